@@ -45,6 +45,8 @@ pub struct Config {
     pub gc_ttl: Duration,
     /// An open transaction keeps the versions that it reads beyond that, until its snapshot is so old. Not above `gc_ttl`: it does not.
     pub snapshot_age_max: Duration,
+    /// Versions below may have been collected under a shorter `gc_ttl`: reads there are refused.
+    pub collected_below: Timestamp,
     /// How often old versions are collected.
     pub gc_period: Duration,
     /// Tasks that read one large table at the same time, each its part of it.
@@ -71,6 +73,7 @@ impl Default for Config {
             proposal_bytes_max: 4 << 20,
             gc_ttl: Duration::from_secs(4 * 3600),
             snapshot_age_max: Duration::from_secs(24 * 3600),
+            collected_below: Timestamp::ZERO,
             gc_period: Duration::from_secs(300),
             scan_tasks: 2,
             row_cache_bytes: 16 << 20,
@@ -130,7 +133,7 @@ impl Node {
         on.tasks.spawn(leaseholders.clone().tend_row_caches());
         let counter = AtomicU32::new(on.entropy.fork("attempts").rng().random());
         let (owners, lease) = (AtomicU32::new(0), Arc::new(OwnersLease::default()));
-        let protection = Protection::new(Rules { ttl: config.gc_ttl, age_max: config.snapshot_age_max });
+        let protection = Protection::new(Rules { ttl: config.gc_ttl, age_max: config.snapshot_age_max }, config.collected_below);
         let (id, period, clock) = (router.node, config.gc_period, on.clock.clone());
         let gateway = Gateway {
             router,

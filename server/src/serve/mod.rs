@@ -17,6 +17,7 @@ mod cluster;
 pub mod flags;
 mod greeting;
 mod pages;
+mod retention;
 mod security;
 mod status;
 mod store;
@@ -150,6 +151,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
 
     let spill_dir = flags.store.data_dir.join("spill");
     std::fs::create_dir_all(&spill_dir)?;
+    let collected_below = retention::collected_below(&*engine, flags.store.gc_ttl, clock.now().latest)?;
     let foundation = Foundation {
         engine,
         log_mode: LogWriterMode::Thread,
@@ -165,7 +167,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
         registry: cluster::registry_options(&options),
         store: cluster::store(&options),
         placement: cluster::placement(&options),
-        txn: store::txn_config(&flags.store),
+        txn: store::txn_config(&flags.store, collected_below),
     };
     *status.not_ready.lock() = Some(begins_by.into());
     if let Some(text) = greeting::waiting(&options).filter(|_| !is_member) {

@@ -167,7 +167,7 @@ fn end(trouble: &Trouble, dir: &Path, has_peers: bool) {
 }
 
 /// How transactions use memory and keep old versions.
-pub(super) fn txn_config(flags: &StoreFlags) -> TxnConfig {
+pub(super) fn txn_config(flags: &StoreFlags, collected_below: meridian_clock::Timestamp) -> TxnConfig {
     let defaults = TxnConfig::default();
     // A short TTL wants to be followed closely.
     let gc_period = (flags.gc_ttl / 4).clamp(Duration::from_secs(1), defaults.gc_period);
@@ -175,6 +175,7 @@ pub(super) fn txn_config(flags: &StoreFlags) -> TxnConfig {
     TxnConfig {
         gc_ttl: flags.gc_ttl,
         snapshot_age_max: flags.snapshot_age_max,
+        collected_below,
         gc_period,
         scan_tasks,
         row_cache_bytes: flags.cache_bytes() / 8 * 5,

@@ -211,6 +211,8 @@ pub(crate) async fn remove(kv: &dyn SystemKv, lapsed: Vec<(Key, Bytes)>) -> Resu
 #[derive(Debug)]
 pub(crate) struct Protection {
     rules: Rules,
+    /// Versions below may have been collected under a shorter TTL.
+    collected_below: Timestamp,
     state: Mutex<State>,
     /// A snapshot has just been opened that will not wait for the next look.
     urgent: Notify,
@@ -220,8 +222,8 @@ pub(crate) struct Protection {
 
 impl Protection {
     /// With nothing open.
-    pub fn new(rules: Rules) -> Arc<Self> {
-        Arc::new(Protection { rules, state: Mutex::default(), urgent: Notify::new(), horizon: AtomicU64::new(0) })
+    pub fn new(rules: Rules, collected_below: Timestamp) -> Arc<Self> {
+        Arc::new(Protection { rules, collected_below, state: Mutex::default(), urgent: Notify::new(), horizon: AtomicU64::new(0) })
     }
 
     /// A transaction begins that reads at `at`; `latest` is the present.
@@ -237,12 +239,18 @@ impl Protection {
     /// Whether what was read at `at` is what was there then. `now` is to be taken after the answer has come.
     pub fn allows(&self, at: Timestamp, now: ClockInterval) -> bool {
         // The common case, without the lock.
-        at >= now.latest.minus(self.rules.ttl) || self.state.lock().allows(&self.rules, at, now)
+        at >= self.collected_below && (at >= now.latest.minus(self.rules.ttl) || self.state.lock().allows(&self.rules, at, now))
     }
 
     /// Why a read at `at` is refused, in words; `begun`: when its transaction began.
     pub fn refusal(&self, at: Timestamp, begun: Timestamp, now: ClockInterval) -> String {
         let (ttl, age_max) = (self.rules.ttl, self.rules.age_max);
+        if at < self.collected_below && at >= now.latest.minus(ttl) {
+            return format!(
+                "cannot read at {at}: versions before {} may have been collected under a shorter --gc-ttl",
+                self.collected_below
+            );
+        }
         let why = if begun.minus(ttl) > at {
             String::new()
         } else if at < now.latest.minus(age_max) || age_max <= ttl {
