@@ -7,6 +7,8 @@
 //! Every request may be repeated (C8). Reads are idempotent. A repeated write recognises its own intents and versions. Records move by compare-and-set,
 //! and final states stay.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_replication::api::{NodeId, NotLeaseholder, RangeDescriptor, RangeId};
@@ -172,7 +174,7 @@ pub enum Request {
     Scan(RangeScan),
     /// Are these reads still valid at `at`? Raises the timestamp cache there like any read.
     Validate { reads: Reads, at: Timestamp },
-    /// Commit at or above `at` in one proposal. `remote_reads`: there are reads elsewhere too, so a pushed commit must come back.
+    /// Commit in one proposal, at `at` or up to [`ONE_PHASE_REACH`] above it. `remote_reads`: there are reads elsewhere too, so a pushed commit must come back.
     OnePhase { at: Timestamp, writes: Vec<Write>, reads: Reads, remote_reads: bool },
     /// Lay intents at or above `at`; in the anchor's range also write the staging record (parallel commit).
     Intents { at: Timestamp, anchor: Key, writes: Vec<Write>, stage: Option<Vec<Key>> },
@@ -222,6 +224,8 @@ pub enum Request {
     CheckedOnePhase { elsewhere: Vec<(RangeId, Reads)>, at: Timestamp, writes: Vec<Write>, reads: Reads },
     /// Writes entries of an index that nobody reads yet, ascending by key and as of `since`, but none under whose key something was written after that.
     Fill { since: Timestamp, entries: Vec<(Key, Bytes)> },
+    /// Has the attempt committed a version of `key`? If not, it never will at or below `until` (C11). From `Version::NEGOTIATED` on.
+    Fence { key: Key, until: Timestamp },
 }
 
 impl Request {
@@ -326,7 +330,7 @@ pub enum Response {
     Page(ScanReply),
     /// To `Validate`: all valid; the newest version compared.
     Valid(Timestamp),
-    /// To `OnePhase`: committed at.
+    /// To `OnePhase`, `Fence`: committed at.
     Committed(Timestamp),
     /// To `OnePhase`, `Stage`, `Intents`: not done at the timestamp asked for; possible at or above this one. (Intents are laid nonetheless.)
     Pushed(Timestamp),
@@ -419,6 +423,10 @@ pub enum Envelope {
     /// A read in the past that the replica there may answer if it can; the answer is `Option<Response>`.
     Nearby(Batch),
 }
+
+/// C11: how far above the timestamp that it names a one-phase request may commit. A commit that is pushed further takes a second round. A commit whose
+/// answer was lost waits at most so long before its client hears of a refusal. All nodes must agree on it.
+pub const ONE_PHASE_REACH: Duration = Duration::from_secs(1);
 
 /// How strong a lock a landing write needs if its transaction holds none.
 pub const LANDING_LOCK: Locking = Locking { strength: LockStrength::Update, wait: LockWait::Block(None) };

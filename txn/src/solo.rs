@@ -84,6 +84,8 @@ pub struct NetworkFaults {
     pub answer_lost: u32,
     /// Delivered twice.
     pub twice: u32,
+    /// Of the calls that are lost, none stays so: each is delivered after this long.
+    pub lost_arrive_after: Option<Duration>,
     /// Longest delay of a call, in milliseconds.
     pub delay_ms_max: u32,
 }
@@ -623,6 +625,12 @@ impl Transport for Host {
         }
         die -= faults.refused;
         if die < faults.lost {
+            if let Some(late) = faults.lost_arrive_after {
+                self.cluster.tasks.spawn(async move {
+                    tokio::time::sleep(late).await;
+                    let _ = handler.call(from, body).await;
+                });
+            }
             tokio::time::sleep(delay * 4).await;
             return Err(TransportError::NoAnswer(to));
         }

@@ -228,7 +228,7 @@ async fn history(seed: u64) {
         2 => solo::Fault::AmbiguousLost,
         _ => solo::Fault::None,
     })));
-    host.set_network(solo::NetworkFaults { refused: 5, lost: 5, answer_lost: 10, twice: 20, delay_ms_max: 3 });
+    host.set_network(solo::NetworkFaults { refused: 5, lost: 5, answer_lost: 10, twice: 20, delay_ms_max: 3, lost_arrive_after: None });
     let (events, log): (Arc<AtomicU64>, Arc<Mutex<Vec<Taken>>>) = Default::default();
     let clients = (0..8).map(|n| {
         let client = Client { node: nodes[n % 4].clone(), events: events.clone(), log: log.clone(), sets: (n < 2).then_some(n) };

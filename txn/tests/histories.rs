@@ -181,7 +181,14 @@ async fn run(seed: u64, plan: Plan) {
             3 => solo::Fault::AmbiguousLost,
             _ => solo::Fault::None,
         })));
-        cluster.set_network(solo::NetworkFaults { refused: 5, lost: 5, answer_lost: 8, twice: 10, delay_ms_max: 3 });
+        cluster.set_network(solo::NetworkFaults {
+            refused: 5,
+            lost: 5,
+            answer_lost: 8,
+            twice: 10,
+            delay_ms_max: 3,
+            lost_arrive_after: None,
+        });
     } else {
         cluster.set_network(solo::NetworkFaults { delay_ms_max: 3, ..Default::default() });
     }

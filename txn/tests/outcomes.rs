@@ -87,16 +87,54 @@ async fn a_lost_answer_is_asked_for() {
     }
 }
 
-/// The answers of a range's only leaseholder do not arrive any more: nobody else can be asked, and that is what the client hears.
-#[tokio::test(start_paused = true)]
-async fn only_where_nobody_can_be_asked_is_it_unknown() {
+/// One node that leads the only range, and a gateway without a replica.
+fn leaseholder_and_gateway() -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
     let members = (0..2)
         .map(|_| {
             let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
             (Clock::new(physical).unwrap(), TaskGroup::new())
         })
         .collect();
-    let (host, nodes) = solo::Cluster::start(Arc::new(MemoryEngine::new()), members, 1, &Entropy::seeded(7), Config::default());
+    solo::Cluster::start(Arc::new(MemoryEngine::new()), members, 1, &Entropy::seeded(7), Config::default())
+}
+
+/// The first request of an insert is held up, and its repetition finds the key taken. The key is deleted, and the first request arrives, at any moment
+/// around the refusal. The client always hears an outcome, and it is true (C11).
+#[tokio::test(start_paused = true)]
+async fn a_request_that_arrives_late_does_not_undo_a_refusal() {
+    let mut outcomes = (0, 0);
+    for (deleted_after, arrives_after) in [(300, 600), (300, 900), (300, 1100), (300, 3000), (1200, 1300), (2000, 2500)] {
+        let (host, nodes) = leaseholder_and_gateway();
+        let (leaseholder, gateway) = (nodes[0].clone(), &nodes[1]);
+        add(gateway, &["a"]).await.unwrap();
+        let mut insert = gateway.begin(TxnOptions::default());
+        insert.begin_statement();
+        insert.put(key("a"), Bytes::copy_from_slice(&7_u64.to_be_bytes()), Expect::Absent).unwrap();
+        let lost_arrive_after = Some(Duration::from_millis(arrives_after));
+        host.set_network(solo::NetworkFaults { lost: 1000, lost_arrive_after, ..Default::default() });
+        let meanwhile = async {
+            tokio::task::yield_now().await;
+            host.set_network(solo::NetworkFaults::default());
+            tokio::time::sleep(Duration::from_millis(deleted_after)).await;
+            let mut delete = leaseholder.begin(TxnOptions::default());
+            delete.begin_statement();
+            delete.delete(key("a")).unwrap();
+            delete.commit().await.unwrap();
+        };
+        let (outcome, ()) = tokio::join!(insert.commit(), meanwhile);
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let case = format!("deleted after {deleted_after} ms, arrives after {arrives_after} ms: {outcome:?}");
+        assert!(matches!(outcome, Ok(_) | Err(KvError::KeyExists { .. })), "{case}");
+        assert_eq!(value(gateway, "a").await, if outcome.is_ok() { 7 } else { 0 }, "{case}");
+        *(if outcome.is_ok() { &mut outcomes.0 } else { &mut outcomes.1 }) += 1;
+    }
+    assert_eq!(outcomes, (2, 4), "it commits if it arrives within its reach, and only then");
+}
+
+/// The answers of a range's only leaseholder do not arrive any more: nobody else can be asked, and that is what the client hears.
+#[tokio::test(start_paused = true)]
+async fn only_where_nobody_can_be_asked_is_it_unknown() {
+    let (host, nodes) = leaseholder_and_gateway();
     let gateway = &nodes[1];
     add(gateway, &["a"]).await.unwrap();
     let mut txn = gateway.begin(TxnOptions::default());

@@ -500,6 +500,7 @@ impl Leaseholders {
             Request::Heartbeat { anchor } => self.try_heartbeat(state, header, anchor),
             Request::Push { target, anchor, to, force, suspect } => self.try_push(state, *target, anchor, *to, *force, *suspect),
             Request::Prevent { target, at, keys } => self.try_prevent(state, *target, *at, keys),
+            Request::Fence { key, until } => self.try_fence(state, header, key, *until),
             Request::Recover { target, anchor, staged, commit } => self.try_recover(state, *target, anchor, *staged, *commit),
             Request::Resolve { target, at, keys } => self.try_resolve(state, *target, *at, keys),
             Request::ResolveSpan { target, at, span } => self.try_resolve_span(state, *target, *at, span),

@@ -1,4 +1,4 @@
-//! Writes at the leaseholder: one-phase commit, intents, resolution (C3, C4, C5, C8).
+//! Writes at the leaseholder: one-phase commit, intents, resolution (C3, C4, C5, C8, C11).
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::range::{After, Blocked, LatchGuard, RangeState};
 use super::read::{raise, take_lock};
 use super::records::{record_latch, with_records};
 use crate::api::{KvError, RetryCause};
-use crate::request::{Header, Landing, Reads, Refusal, Response, Write};
+use crate::request::{Header, Landing, ONE_PHASE_REACH, Reads, Refusal, Response, Write};
 
 /// An evaluated command, its latches held, ready to propose.
 pub(super) struct Evaluated {
@@ -80,7 +80,7 @@ impl Leaseholders {
                 Err(blocked) => return Err(blocked),
             }
         }
-        if need > at && remote_reads {
+        if need > at && (remote_reads || need > at.plus(ONE_PHASE_REACH)) {
             return Ok(Outcome::Answer(Response::Pushed(need)));
         }
         if !state.reaches(&lease, need) {
@@ -316,24 +316,22 @@ impl Leaseholders {
     /// C6: which of `keys` hold an intent of `target` at or below `at`? The others never will: the timestamp cache goes up to `at`
     /// there, in memory, where L2 and the hand-over keep it across lease moves, and against everybody, the transaction itself included.
     pub(super) fn try_prevent(&self, state: &Arc<RangeState>, target: AttemptId, at: Timestamp, keys: &[Key]) -> Result<Outcome, Blocked> {
-        state.lease_at(at)?;
-        {
-            let mut inner = state.lock();
-            for key in keys {
-                state.admit(&inner, key)?;
-                if let Some(id) = inner.latches.writer_of(key) {
-                    return Err(Blocked::Latch(inner.latches.wait(id)));
-                }
-            }
-            for key in keys {
-                inner.tscache.raise_point(key, at, crate::attempt::NOBODY);
-            }
-        }
+        close_keys(state, keys, at)?;
         let mut all = true;
         for key in keys {
             all &= mvcc::intent(self.reader(), key)?.is_some_and(|i| i.attempt == target && i.ts <= at);
         }
         Ok(Outcome::Answer(Response::AllThere(all)))
+    }
+
+    /// C11: whether the attempt has committed a version of `key`. If not, it never will at or below `until`.
+    pub(super) fn try_fence(&self, state: &Arc<RangeState>, header: &Header, key: &Key, until: Timestamp) -> Result<Outcome, Blocked> {
+        close_keys(state, std::slice::from_ref(key), until)?;
+        match self.own_version(header, key, Timestamp::MAX)? {
+            Some(committed) => Ok(Outcome::Answer(Response::Committed(committed))),
+            None if header.read_ts < state.collected() => Err(too_old(header.read_ts).into()),
+            None => Ok(Outcome::Answer(Response::Done)),
+        }
     }
 
     /// Latches writes and reads at once, makes sure that nobody else holds a row that is written, and answers the least timestamp
@@ -526,6 +524,22 @@ impl Leaseholders {
         }
         Ok(Checked::Above(newest.map_or(Timestamp::ZERO, |(ts, _)| ts.next())))
     }
+}
+
+/// Waits for writes of `keys` that are under way. From then on nothing lands there at or below `at`, whoever writes it.
+fn close_keys(state: &RangeState, keys: &[Key], at: Timestamp) -> Result<(), Blocked> {
+    state.lease_at(at)?;
+    let mut inner = state.lock();
+    for key in keys {
+        state.admit(&inner, key)?;
+        if let Some(id) = inner.latches.writer_of(key) {
+            return Err(Blocked::Latch(inner.latches.wait(id)));
+        }
+    }
+    for key in keys {
+        inner.tscache.raise_point(key, at, crate::attempt::NOBODY);
+    }
+    Ok(())
 }
 
 fn too_old(read_ts: Timestamp) -> KvError {

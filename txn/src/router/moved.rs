@@ -36,6 +36,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         Request::ResolveSpan { span, .. } | Request::Clear { span, .. } => Some(&span.start),
         Request::Learn { key, .. }
         | Request::Release { key }
+        | Request::Fence { key, .. }
         | Request::Split { key }
         | Request::Unlock { key, .. }
         | Request::Count { key, .. }

@@ -13,7 +13,7 @@ use super::{ELECTION_PATIENCE, NEWS_CHECK, Router, SendError, near};
 use crate::api::{LockInfo, SessionId};
 use crate::attempt;
 use crate::leaseholder::RangeState;
-use crate::request::{Batch, Envelope, Refusal, Request, Response};
+use crate::request::{Batch, Envelope, ONE_PHASE_REACH, Refusal, Request, Response};
 
 /// How often a commit that is pushed is tried again where it has come to. Beyond that it lays intents, which keep their place (C9).
 const PUSHES_HERE: u32 = 2;
@@ -45,7 +45,7 @@ impl Router {
     async fn serve_batch(&self, batch: Batch) -> Result<Response, Refusal> {
         match batch.request {
             Request::CheckedOnePhase { elsewhere, mut at, writes, reads } => {
-                let (header, mut pushes) = (batch.header, 0);
+                let (header, reach, mut pushes) = (batch.header, at.plus(ONE_PHASE_REACH), 0);
                 loop {
                     for (range, part) in &elsewhere {
                         let request = Request::Validate { reads: part.clone(), at };
@@ -55,7 +55,9 @@ impl Router {
                     let request = Request::OnePhase { at, writes: writes.clone(), reads: reads.clone(), remote_reads: true };
                     match self.serve_one(Batch { range: batch.range, header, request, forward: batch.forward }).await? {
                         // Somebody has read there meanwhile. It is no trip from here to look at the other reads again.
-                        Response::Pushed(to) if pushes < PUSHES_HERE && to <= self.clock.now().latest => (at, pushes) = (to, pushes + 1),
+                        Response::Pushed(to) if pushes < PUSHES_HERE && to <= reach.min(self.clock.now().latest) => {
+                            (at, pushes) = (to, pushes + 1)
+                        }
                         answer => return Ok(answer),
                     }
                 }

@@ -1,4 +1,4 @@
-//! Commit: one proposal where possible, parallel commit otherwise, and what happens behind the client's back (C3–C9).
+//! Commit: one proposal where possible, parallel commit otherwise, and what happens behind the client's back (C3–C9, C11).
 //!
 //! ```text
 //!   writes in one range                      writes in several ranges (or pushed once with remote reads, C9)
@@ -18,9 +18,10 @@
 //! **Ranges that close timestamps ahead of the present** (`leaseholder/ahead`) accept writes only in the future, and that border moves on all the time.
 //! There the intents come first, at whatever timestamp they are given, and the reads are validated at that one.
 //!
-//! **A lost answer** is asked for again: a repeated write recognises its own work (C8). Only if that goes on for too long is the outcome reported as
-//! unknown.
+//! **A lost answer** is asked for again: a repeated write recognises its own work (C8). If the commit then fails, the first request is shut out before
+//! the client hears of it (`fence`). Only if nobody answers for too long is the outcome reported as unknown.
 
+mod fence;
 mod finish;
 mod intents;
 mod one_phase;
@@ -121,7 +122,10 @@ impl Txn {
                 }
             },
         }
-        Err(if progress.is_ambiguous() { KvError::Ambiguous(error.to_string()) } else { error })
+        match progress.unanswered_at() {
+            Some(at) => Box::pin(self.settle_unanswered(&anchor, at, error)).await,
+            None => Err(error),
+        }
     }
 
     /// A commit that failed may have taken locks for what was written unlocked.

@@ -62,6 +62,7 @@ impl Txn {
                 Request::OnePhase { at, writes: writes.to_vec(), reads: here, remote_reads }
             }
         };
+        progress.send_one_phase(at);
         self.count(route);
         self.went([route]);
         let (header, checked) = (self.header(), matches!(request, Request::CheckedOnePhase { .. }));

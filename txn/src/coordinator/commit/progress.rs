@@ -6,7 +6,7 @@
 //!   requests that commit in one phase    intents         left to do             the client hears
 //!   ─────────────────────────────────    ────────────    ───────────────────    ────────────────────────────
 //!   over                                 none            nothing                the error
-//!   unheard or under way                 none            nothing                that the outcome is unknown
+//!   unheard or under way                 none            set a fence            the outcome, else that it is unknown
 //!   over or unheard                      all answered    remove the intents     as above
 //!   under way                            any             ask the record         the outcome, else as above
 //!   any                                  unanswered      ask the record         the outcome, else as above
@@ -41,6 +41,8 @@ pub(super) struct Intents {
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     one_phase: OnePhase,
+    /// The highest timestamp that a one-phase request has named.
+    named: Timestamp,
     /// `None`: no intent and no record was ever sent.
     intents: Option<Intents>,
 }
@@ -79,6 +81,11 @@ impl Progress {
         self.intents.as_ref().is_some_and(|intents| intents.staged.is_some())
     }
 
+    /// A one-phase request for `at` goes out.
+    pub fn send_one_phase(&mut self, at: Timestamp) {
+        self.named = self.named.max(at);
+    }
+
     /// A one-phase request was evaluated and did not commit. The evaluation looked for a version of ours first, so an earlier one that changed leaders on the way did not
     /// commit either (its lease is over, it never will); one whose answer was lost may still be under way.
     pub fn evaluated(&mut self) {
@@ -107,6 +114,11 @@ impl Progress {
     /// Whether a one-phase request may have committed, or may yet, and nobody can tell.
     pub fn is_ambiguous(&self) -> bool {
         self.one_phase != OnePhase::Over
+    }
+
+    /// If so, a timestamp at or above the one that it names.
+    pub fn unanswered_at(&self) -> Option<Timestamp> {
+        self.is_ambiguous().then_some(self.named)
     }
 
     /// What is left to do once the commit has failed.
