@@ -1,16 +1,18 @@
 //! Dates and times as people and spreadsheets write them: `2024-01-31`, `31.01.2024`, `1/31/2024 5:30 PM`, `31 Jan 2024`, `2024-01-31T12:00:00Z`.
 //!
-//! With slashes or dashes and the year last, the day or the month may come first: `03/04/2025` is read both ways, and the whole file decides.
+//! With slashes or dashes and the year last, the day or the month may come first: `03/04/2025` is read both ways, and the whole file decides. With a year of two digits, that may come first too: `24-01-31`.
 
 use std::fmt::Write as _;
 
-/// What comes first where the year comes last.
+/// What comes first in a date that does not show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum DateOrder {
     /// `31/01/2024`
     Dmy,
     /// `01/31/2024`
     Mdy,
+    /// `24-01-31`
+    Ymd,
 }
 
 /// What is there.
@@ -29,6 +31,8 @@ pub enum Kind {
 pub struct Date {
     /// As SQL writes it: `2024-01-31 12:00:00+02:00`.
     pub iso: String,
+    /// Its year.
+    pub year: u32,
     /// What it has.
     pub kind: Kind,
     /// The order of day and month was asked for, not seen.
@@ -54,7 +58,7 @@ impl Date {
         let ((year, month, day), by_order) = read_day(day, order)?;
         let mut iso = format!("{year:04}-{month:02}-{day:02}");
         let kind = if rest.is_empty() { Kind::Date } else { append_time(rest, &mut iso)? };
-        Some(Date { iso, kind, by_order })
+        Some(Date { iso, year, kind, by_order })
     }
 }
 
@@ -120,6 +124,9 @@ fn read_day(text: &str, order: DateOrder) -> Option<(Day, bool)> {
     if let Some(year) = number(one, 4..=4) {
         return checked(year, number(two, 1..=2)?, number(three, 1..=2)?).map(|day| (day, false));
     }
+    if order == DateOrder::Ymd && three.len() <= 2 {
+        return checked(full_year(one)?, number(two, 2..=2)?, number(three, 2..=2)?).map(|day| (day, true));
+    }
     let (one, two, year) = (number(one, 1..=2)?, number(two, 1..=2)?, full_year(three)?);
     // 1.2.10 is a version; as a date it is written 01.02.10.
     if first == '.' && text.len() < 8 {
@@ -129,7 +136,7 @@ fn read_day(text: &str, order: DateOrder) -> Option<(Day, bool)> {
     if first == '.' || order == DateOrder::Dmy {
         return checked(year, two, one).map(|day| (day, first != '.' && one != two));
     }
-    checked(year, one, two).map(|day| (day, one != two))
+    checked(year, one, two).filter(|_| order == DateOrder::Mdy).map(|day| (day, one != two))
 }
 
 fn checked(year: u32, month: u32, day: u32) -> Option<Day> {

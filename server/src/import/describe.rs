@@ -53,7 +53,12 @@ impl Plan {
         }
         if let Some((order, (_, text))) = &self.conventions.1 {
             let plain = Date::read(text, *order).map_or(String::new(), |date| format!(": {text} is {}", date.iso));
-            line("dates:", &format!("with the {} first{plain}", if *order == DateOrder::Dmy { "day" } else { "month" }));
+            let first = match order {
+                DateOrder::Dmy => "day",
+                DateOrder::Mdy => "month",
+                DateOrder::Ymd => "year",
+            };
+            line("dates:", &format!("with the {first} first{plain}"));
         }
         self.notes.iter().for_each(|note| line("note:", note));
         out + &self.columns_in_words()

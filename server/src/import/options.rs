@@ -58,7 +58,7 @@ pub struct Reading {
     /// What stands before the fraction of a number: point or comma.
     #[arg(long, value_enum)]
     pub decimal: Option<Decimal>,
-    /// What comes first in dates such as 03/04/2025: the day (dmy) or the month (mdy).
+    /// What comes first in dates such as 03/04/2025 and 24-01-31: the day (dmy), the month (mdy) or the year (ymd).
     #[arg(long, value_enum)]
     pub date_order: Option<DateOrder>,
     /// A text that stands for no value, such as n/a; may be repeated.

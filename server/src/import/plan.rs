@@ -347,19 +347,36 @@ fn date_order(profile: &Profile, left_out: &[u64], unit: &str, reading: &Reading
     let (day, month, open) = together(profile, |column| of_order(column, left_out));
     let example = profile.columns.iter().find_map(|column| column.either_order.clone());
     if let Some(order) = reading.date_order {
-        return Ok((order, example));
+        return Ok((order, example.or_else(|| profile.columns.iter().find_map(|column| column.either_year.clone()))));
+    }
+    if let Some((column, example)) = profile.columns.iter().find_map(|column| Some((column, year_may_lead(column, left_out)?))) {
+        return Err(which_order(&column.name, unit, example, &[DateOrder::Ymd, DateOrder::Dmy, DateOrder::Mdy]).into());
     }
     match (day, month, open) {
         (true, false, _) => Ok((DateOrder::Dmy, example)),
         (false, true, _) => Ok((DateOrder::Mdy, example)),
         (_, _, None) => Ok((DateOrder::Dmy, None)),
-        (_, _, Some((name, (row, text)))) => {
-            let read = |order| super::date::Date::read(&text, order).map(|date| date.iso).unwrap_or_default();
-            let question = Question::new(format!("Column \"{name}\" can be read in two ways, {unit} {row}: \"{text}\""));
-            let question = question.or(Answer::DateOrder(DateOrder::Dmy), format!("it is {}", read(DateOrder::Dmy)));
-            Err(question.or(Answer::DateOrder(DateOrder::Mdy), format!("it is {}", read(DateOrder::Mdy))).into())
-        }
+        (_, _, Some((name, example))) => Err(which_order(&name, unit, &example, &[DateOrder::Dmy, DateOrder::Mdy]).into()),
     }
+}
+
+/// A date of a column that reads as well with a year of two digits first. Days that are taken for years scatter over three decades, so the reading whose
+/// years lie closer together is the likely one. Where that says nothing, dashes do: they are how dates with the year first are written.
+fn year_may_lead<'c>(column: &'c Column, left_out: &[u64]) -> Option<&'c Example> {
+    let example = column.either_year.as_ref()?;
+    let [day, month, year] = &column.dates;
+    let last = if day.fit.fits >= month.fit.fits { day } else { month };
+    let fits = year.fit.without(left_out);
+    let likely = fits.fits > last.fit.fits || year.spread() < last.spread() || year.spread() == last.spread() && example.1.contains('-');
+    (mostly(&fits) && fits.fits >= last.fit.fits && likely).then_some(example)
+}
+
+/// The question in which of these orders a date is meant.
+fn which_order(column: &str, unit: &str, (row, text): &Example, orders: &[DateOrder]) -> Question {
+    let readings: Vec<_> = orders.iter().filter_map(|order| Some((*order, super::date::Date::read(text, *order)?.iso))).collect();
+    let ways = if readings.len() > 2 { "three" } else { "two" };
+    let question = Question::new(format!("Column \"{column}\" can be read in {ways} ways, {unit} {row}: \"{text}\""));
+    readings.into_iter().fold(question, |question, (order, iso)| question.or(Answer::DateOrder(order), format!("it is {iso}")))
 }
 
 /// The file's conventions, but for a column whose own values leave no doubt.

@@ -110,6 +110,15 @@ pub struct Dates {
     pub timed: Option<Example>,
     /// See there.
     pub offset: Option<Example>,
+    /// The earliest and the latest year.
+    years: Option<(u32, u32)>,
+}
+
+impl Dates {
+    /// How many years lie between the earliest and the latest.
+    pub fn spread(&self) -> u32 {
+        self.years.map_or(0, |(earliest, latest)| latest - earliest)
+    }
 }
 
 /// A column.
@@ -125,10 +134,12 @@ pub struct Column {
     pub numbers: [Numbers; 2],
     /// A number that these two read differently.
     pub either_decimal: Option<Example>,
-    /// With the day first, and with the month first.
-    pub dates: [Dates; 2],
-    /// A date that these two read differently.
+    /// With the day first, with the month first, and with the year first.
+    pub dates: [Dates; 3],
+    /// A date that the first two read differently.
     pub either_order: Option<Example>,
+    /// A date that has another year if the year comes first.
+    pub either_year: Option<Example>,
     /// true and false.
     pub booleans: Fit,
     /// Times of day; `true`: some are longer than a day.
@@ -322,8 +333,13 @@ impl Column {
 
     fn take_date(&mut self, at: u64, text: &str) {
         let read = |order, dates: &Dates| if dates.fit.is_hopeless() { None } else { Date::read(text, order) };
-        let read = [read(DateOrder::Dmy, &self.dates[0]), read(DateOrder::Mdy, &self.dates[1])];
-        if let [Some(day), Some(month)] = &read
+        let read = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd].map(|order| read(order, &self.dates[order as usize]));
+        if let [day, month, Some(first)] = &read
+            && [day, month].into_iter().flatten().any(|last| last.year != first.year)
+        {
+            self.either_year.get_or_insert_with(|| (at, text.to_owned()));
+        }
+        if let [Some(day), Some(month), _] = &read
             && day.iso != month.iso
         {
             self.either_order.get_or_insert_with(|| (at, text.to_owned()));
@@ -331,6 +347,8 @@ impl Column {
         for (dates, date) in self.dates.iter_mut().zip(read) {
             dates.fit.count(date.is_some(), at, text);
             if let Some(date) = date {
+                let (earliest, latest) = dates.years.unwrap_or((date.year, date.year));
+                dates.years = Some((earliest.min(date.year), latest.max(date.year)));
                 let example = || (at, text.to_owned());
                 if date.kind != Kind::Date && !date.iso.contains(" 00:00:00") {
                     dates.timed.get_or_insert_with(example);

@@ -96,6 +96,8 @@ fn what_can_be_read_in_two_ways_is_asked_and_the_answer_settles_it() {
     let scratch = Scratch::new("questions");
     for (text, first, loaded) in [
         ("id,day\n1,03/04/2025\n2,05/06/2025\n", "--date-order dmy", "2025-04-03"),
+        ("id,day\n1,24-01-31\n2,24-02-05\n", "--date-order ymd", "2024-01-31"),
+        ("id,day\n1,24/01/31\n2,24/02/15\n", "--date-order ymd", "2024-02-15"),
         ("id;weight\n1;1,234\n2;2,500\n", "--decimal point", "1234"),
         ("nom\ncr\u{e8}me\n", "--encoding windows-1252", "crème"),
         ("id,amount\n1,5\n2,6\n3,about 7\n", "--type amount=text", "about 7"),
