@@ -61,6 +61,8 @@ fn keeps(expr: &Expr) -> bool {
         Expr::Row { .. }
         | Expr::Field { .. }
         | Expr::Domain { .. }
+        | Expr::Let { .. }
+        | Expr::Bound { .. }
         | Expr::Column { .. }
         | Expr::Outer { .. }
         | Expr::Subquery { .. }

@@ -50,6 +50,10 @@ pub enum Expr {
     IsDistinct { left: Box<Expr>, right: Box<Expr>, negated: bool },
     /// Searched CASE (simple CASE is rewritten with `=`).
     Case { branches: Vec<(Expr, Expr)>, otherwise: Option<Box<Expr>>, ty: DataType },
+    /// `body`, in which `value` is computed once however often it is used.
+    Let { value: Box<Expr>, body: Box<Expr> },
+    /// The value of the nearest `Let` around.
+    Bound { ty: DataType },
     /// `COALESCE`
     Coalesce { args: Vec<Expr>, ty: DataType },
     /// `GREATEST` / `LEAST`
@@ -112,6 +116,7 @@ impl Expr {
             | Expr::Param { ty, .. }
             | Expr::Call { ty, .. }
             | Expr::Case { ty, .. }
+            | Expr::Bound { ty }
             | Expr::Coalesce { ty, .. }
             | Expr::MinMax { ty, .. }
             | Expr::Subscript { ty, .. }
@@ -120,6 +125,7 @@ impl Expr {
             | Expr::ExecutorCall { ty, .. } => *ty,
             Expr::Cast { to, .. } => *to,
             Expr::Domain { checks, .. } => checks.ty,
+            Expr::Let { body, .. } => body.ty(),
             Expr::And(_)
             | Expr::Or(_)
             | Expr::Not(_)

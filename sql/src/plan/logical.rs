@@ -262,7 +262,7 @@ pub fn subquery_ref(plan: &Plan) -> usize {
 /// Calls `f` on each direct child expression.
 pub fn children<'a>(expr: &'a Expr, f: &mut dyn FnMut(&'a Expr)) {
     match expr {
-        Expr::Const { .. } | Expr::Column { .. } | Expr::Outer { .. } | Expr::Param { .. } => {}
+        Expr::Const { .. } | Expr::Column { .. } | Expr::Outer { .. } | Expr::Param { .. } | Expr::Bound { .. } => {}
         Expr::Call { args, .. } | Expr::ExecutorCall { args, .. } | Expr::Coalesce { args, .. } | Expr::MinMax { args, .. } => {
             args.iter().for_each(f)
         }
@@ -273,7 +273,7 @@ pub fn children<'a>(expr: &'a Expr, f: &mut dyn FnMut(&'a Expr)) {
         | Expr::IsNull { input, .. }
         | Expr::IsBool { input, .. }
         | Expr::Field { input, .. } => f(input),
-        Expr::IsDistinct { left, right, .. } => {
+        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right } => {
             f(left);
             f(right);
         }
@@ -310,7 +310,7 @@ pub fn children<'a>(expr: &'a Expr, f: &mut dyn FnMut(&'a Expr)) {
 /// Calls `f` on each direct child expression, to change it.
 pub fn children_mut(expr: &mut Expr, f: &mut dyn FnMut(&mut Expr)) {
     match expr {
-        Expr::Const { .. } | Expr::Column { .. } | Expr::Outer { .. } | Expr::Param { .. } => {}
+        Expr::Const { .. } | Expr::Column { .. } | Expr::Outer { .. } | Expr::Param { .. } | Expr::Bound { .. } => {}
         Expr::Call { args, .. } | Expr::ExecutorCall { args, .. } | Expr::Coalesce { args, .. } | Expr::MinMax { args, .. } => {
             args.iter_mut().for_each(f)
         }
@@ -321,7 +321,7 @@ pub fn children_mut(expr: &mut Expr, f: &mut dyn FnMut(&mut Expr)) {
         | Expr::IsNull { input, .. }
         | Expr::IsBool { input, .. }
         | Expr::Field { input, .. } => f(input),
-        Expr::IsDistinct { left, right, .. } => {
+        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right } => {
             f(left);
             f(right);
         }

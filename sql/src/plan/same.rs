@@ -50,6 +50,7 @@ pub fn same(a: &Expr, b: &Expr) -> bool {
         // Rare ones, by their printed form, which has everything.
         (Expr::Subscript { .. }, Expr::Subscript { .. })
         | (Expr::Subquery { .. }, Expr::Subquery { .. })
+        | (Expr::Let { .. }, Expr::Let { .. })
         | (Expr::Domain { .. }, Expr::Domain { .. }) => format!("{a:?}") == format!("{b:?}"),
         _ => false,
     }

@@ -100,8 +100,7 @@ impl CursorState {
 
 impl Session {
     pub(super) async fn declare(&mut self, declare: &Declare, text: &str, sink: &mut dyn ResultSink) -> Result<()> {
-        let explicit = self.txn.as_ref().is_some_and(|t| t.explicit);
-        if !explicit && !declare.hold && self.env.blocks == 0 {
+        if !declare.hold && !self.is_in_block() {
             return Err(SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "DECLARE CURSOR can only be used in transaction blocks"));
         }
         self.open_cursor(declare, text, &[], &|| Arc::from([])).await?;

@@ -59,6 +59,8 @@ pub struct Environment {
     pid: i32,
     /// Procedural blocks that run within each other.
     pub blocks: usize,
+    /// The query string that runs has several statements.
+    pub several_statements: bool,
     /// The schema of the session's temporary objects: relations are looked for there first.
     pub temporary_schema: Option<String>,
     /// The catalog under these settings, kept while the catalog stands.
@@ -96,6 +98,7 @@ impl Environment {
             database: start.database.clone(),
             pid,
             blocks: 0,
+            several_statements: false,
             temporary_schema: None,
             names: Mutex::default(),
             types: Seen::default(),

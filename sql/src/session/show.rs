@@ -74,10 +74,10 @@ impl Session {
     pub(super) async fn setting_statement(&mut self, statement: &front::Session, sink: &mut dyn ResultSink) -> Result<()> {
         match statement {
             front::Session::Set { name, value, local, .. } => {
-                if *local && self.env.blocks == 0 && !self.txn.as_ref().is_some_and(|t| t.explicit) {
+                if *local && !self.is_in_block() {
                     let warning = SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "SET LOCAL can only be used in transaction blocks");
                     self.send_notices(vec![("WARNING", warning)], sink).await?;
-                    if let (None, 0, Some(value)) = (&self.txn, self.env.blocks, value) {
+                    if let (None, Some(value)) = (&self.txn, value) {
                         // There is nothing that it could end with.
                         Settings::checked(name, value)?;
                         return sink.complete("SET").await;
@@ -333,7 +333,7 @@ impl Session {
         nowait: bool,
         sink: &mut dyn ResultSink,
     ) -> Result<()> {
-        if self.env.blocks == 0 && !self.txn.as_ref().is_some_and(|t| t.explicit) {
+        if !self.is_in_block() {
             return Err(SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "LOCK TABLE can only be used in transaction blocks"));
         }
         let catalog = self.catalog().await?;

@@ -28,6 +28,7 @@ impl Session {
         self.portals.remove("");
         self.begin_activity(sql);
         let outcome = pin!(self.query_string(sql, sink)).await;
+        self.env.several_statements = false;
         let outcome = outcome.map_err(|e| redact::error(self.explain_commit_error(e), sql));
         if outcome.is_err() {
             Box::pin(self.statement_failed()).await;
@@ -64,6 +65,7 @@ impl Session {
     }
 
     async fn run_statements(&mut self, statements: &[Parsed], sink: &mut dyn ResultSink) -> Result<()> {
+        self.env.several_statements = statements.len() > 1;
         for (at, parsed) in statements.iter().enumerate() {
             if at > 0 {
                 // PostgreSQL: `statement_timeout` is for each statement of a query string.
@@ -220,10 +222,13 @@ impl Session {
                 "ROLLBACK"
             }
             Transaction::Set(modes) => {
-                if self.env.blocks == 0 && !self.txn.as_ref().is_some_and(|t| t.explicit) {
+                if !self.is_in_block() {
                     let warning =
                         SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "SET TRANSACTION can only be used in transaction blocks");
                     self.send_notices(vec![("WARNING", warning)], sink).await?;
+                } else {
+                    // The first statement of a query string finds none open.
+                    self.transaction();
                 }
                 self.set_transaction(modes).await?;
                 "SET"
@@ -233,7 +238,7 @@ impl Session {
                 "SET"
             }
             Transaction::SetConstraints { names, deferred } => {
-                if self.env.blocks == 0 && !self.txn.as_ref().is_some_and(|t| t.explicit) {
+                if !self.is_in_block() {
                     let warning =
                         SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "SET CONSTRAINTS can only be used in transaction blocks");
                     self.send_notices(vec![("WARNING", warning)], sink).await?;

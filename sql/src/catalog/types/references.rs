@@ -9,6 +9,9 @@
 //!   shown      state = 'new'::order_state           '{new}'::order_state[]
 //! ```
 //! The ordinary binder reads both: `"@…"` is a type like any other ([`super::syntax`]), and enums read positions as well as labels.
+//!
+//! A literal of a date or a time outlives the session that wrote it, with its time zone, its order of day and month, and its `now`. It is stored as the
+//! value that it had there: `'2024-01-01'` becomes `'2024-01-01 05:00:00+00'`.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -22,11 +25,13 @@ use crate::types::own::{self, KnowsTypes, Label, Seen, Shape, within_now};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, enums, parse_text, to_text};
 use crate::value::neutral_session;
 
-/// A literal that was read as a value of a user's type.
+/// A literal that was read as a value of a user's type, or as a date or time.
 #[derive(Clone, Debug)]
 pub struct TypedLiteral {
     /// Where it stands.
     pub at: Location,
+    /// What it says.
+    pub written: Box<str>,
     /// Its type.
     pub ty: DataType,
     /// Its value.
@@ -85,8 +90,11 @@ fn own_type(ty: &ast::DataType) -> Option<DataType> {
 
 /// Has syntax that was bound, and whose `literals` were read as these values, name types and labels for good.
 pub fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
-    let literal = |span: Span| literals.iter().find(|literal| literal.at == span.start);
+    let literal = |span: Span| literals.iter().find(|literal| literal.at == span.start && literal.ty.is_own());
     let _ = ast::visit_expressions_mut(tree, |expr| {
+        if let Expr::Value(value) | Expr::TypedString(ast::TypedString { value, .. }) = expr {
+            settle_time(value, literals);
+        }
         let stored = match expr {
             Expr::Value(value) => literal(value.span).map(|l| text_as(lasting_text(&l.value, l.ty), reference(l.ty))),
             Expr::TypedString(typed) => literal(typed.value.span).map(|l| text_as(lasting_text(&l.value, l.ty), reference(l.ty))),
@@ -105,6 +113,16 @@ pub fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
         }
         ControlFlow::<()>::Continue(())
     });
+}
+
+/// Writes a literal that was read as a date or time so that every session reads the same.
+fn settle_time(literal: &mut ast::ValueWithSpan, literals: &[TypedLiteral]) {
+    let Some(written) = literal.value.clone().into_string() else { return };
+    let mut readings = literals.iter().filter(|read| read.at == literal.span.start && *read.written == *written);
+    // `'…' BETWEEN day AND moment` reads it as two types, and no one text says both.
+    if let Some(read) = readings.next().filter(|first| !first.ty.is_own() && readings.all(|other| other.ty == first.ty)) {
+        literal.value = Value::SingleQuotedString(to_text(&read.value, read.ty, neutral_session()));
+    }
 }
 
 /// `CAST(a + b AS t)` needs parentheses as `(a + b)::t`.

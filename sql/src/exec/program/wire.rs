@@ -222,7 +222,7 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
         }
         Expr::Row { fields } => WireExpr::Row(many!(fields)),
         Expr::Field { input, index, ty } => WireExpr::Field(boxed!(input), *index as u32, *ty),
-        Expr::Subquery { .. } | Expr::ExecutorCall { .. } | Expr::Domain { .. } => return Ok(None),
+        Expr::Subquery { .. } | Expr::ExecutorCall { .. } | Expr::Domain { .. } | Expr::Let { .. } | Expr::Bound { .. } => return Ok(None),
     }))
 }
 

@@ -24,25 +24,17 @@ impl Binder<'_> {
         let part = part.range_of().unwrap_or(part);
         let by_settings = matches!(
             part.range_subtype().unwrap_or(part),
-            DataType::TIMESTAMPTZ
-                | DataType::TIMESTAMP
-                | DataType::DATE
-                | DataType::TIME
-                | DataType::TIMETZ
-                | DataType::REGCLASS
-                | DataType::REGTYPE
+            DataType::TIMESTAMPTZ | DataType::TIMESTAMP | DataType::DATE | DataType::TIME | DataType::TIMETZ
         );
-        if by_settings
-            && text.bytes().any(|b| b.is_ascii_alphabetic() && b != b'T' && b != b'Z')
-            && !matches!(ty, DataType::REGCLASS | DataType::REGTYPE)
-        {
+        let names_objects = ty.is_array() && matches!(part, DataType::REGCLASS | DataType::REGTYPE);
+        if (by_settings || names_objects) && text.bytes().any(|b| b.is_ascii_alphabetic() && b != b'T' && b != b'Z') {
             // 'now', 'today': a constant of this statement only.
             self.cacheable = false;
         }
         match parse_text(ty, typmod, text, self.io()) {
             Ok(value) => {
-                if ty.is_own() {
-                    self.typed_literals.push(TypedLiteral { at: span.start, ty, value: value.clone() });
+                if ty.is_own() || by_settings {
+                    self.typed_literals.push(TypedLiteral { at: span.start, written: text.into(), ty, value: value.clone() });
                 }
                 Ok(Expr::Const { value, ty })
             }

@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, BinaryOperator as Op, Spanned, UnaryOperator, Value};
 use sqlparser::tokenizer::Span;
 
+use super::once::Once;
 use super::{Binder, MAX_EXPR_DEPTH};
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
@@ -346,7 +347,7 @@ impl Binder<'_> {
         let subject = match operand {
             Some(x) => {
                 let bound = self.expr(x)?;
-                Some((self.settle(bound)?, x.span()))
+                Some((Once::new(self.settle(bound)?), x.span()))
             }
             None => None,
         };
@@ -365,7 +366,7 @@ impl Binder<'_> {
                 scope.no_sets = Some("CASE");
             }
             whens.push(match &subject {
-                Some((subject, span)) => self.operator("=", subject.clone(), condition, *span, when.condition.span())?,
+                Some((subject, span)) => self.operator("=", subject.place(), condition, *span, when.condition.span())?,
                 None => self.boolean(condition, "CASE/WHEN", when.condition.span())?,
             });
             results.push(self.expr(&when.result)?);
@@ -373,7 +374,11 @@ impl Binder<'_> {
         }
         let (mut results, ty) = self.unify(results, "CASE", &spans)?;
         let otherwise = if otherwise.is_some() { Some(Box::new(results.remove(0))) } else { None };
-        Ok(Expr::Case { branches: whens.into_iter().zip(results).collect(), otherwise, ty })
+        let case = Expr::Case { branches: whens.into_iter().zip(results).collect(), otherwise, ty };
+        Ok(match subject {
+            Some((subject, _)) => subject.around(case),
+            None => case,
+        })
     }
 }
 

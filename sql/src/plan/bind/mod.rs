@@ -40,6 +40,7 @@ mod merge;
 mod missing;
 mod modify;
 mod names;
+mod once;
 mod own;
 mod part;
 mod partition;

@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::expr::{call_expr, operator_name};
+use super::once::Once;
 use crate::catalog::collation;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
@@ -430,13 +431,16 @@ impl Binder<'_> {
                 let left = self.expr(a)?;
                 let right = self.expr(b)?;
                 let left = if right.ty() == DataType::UNKNOWN { self.settle(left)? } else { left };
+                let once = Once::new(left);
+                let left = once.place();
                 let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
                 let l = self.coerce(left.clone(), resolved.call.arg_types[0], a.span())?;
                 let r = self.coerce(right, resolved.call.arg_types[1], b.span())?;
                 let kept = if left.ty() == DataType::UNKNOWN { l.clone() } else { left };
                 let ty = kept.ty();
                 let test = call_expr(resolved.call.def, vec![l, r], DataType::BOOL);
-                Ok(Some(Expr::Case { branches: vec![(test, Expr::Const { value: Datum::Null, ty })], otherwise: Some(Box::new(kept)), ty }))
+                let branches = vec![(test, Expr::Const { value: Datum::Null, ty })];
+                Ok(Some(once.around(Expr::Case { branches, otherwise: Some(Box::new(kept)), ty })))
             }
             _ => Ok(None),
         }

@@ -37,6 +37,8 @@ pub struct EvalCx<'a> {
     pub slots: Vec<(usize, Slot)>,
     /// What evaluation stopped for.
     pub pending: Option<Pending>,
+    /// The value of the nearest `Expr::Let`.
+    bound: Datum,
     depth: u32,
 }
 
@@ -80,7 +82,7 @@ impl std::fmt::Debug for FunctionDef {
 impl<'a> EvalCx<'a> {
     /// Ready to evaluate.
     pub fn new(functions: EvalContext<'a>, params: &'a [Datum], outer: &'a [Arc<[Datum]>]) -> Self {
-        EvalCx { functions, params, outer, slots: Vec::new(), pending: None, depth: 0 }
+        EvalCx { functions, params, outer, slots: Vec::new(), pending: None, bound: Datum::Null, depth: 0 }
     }
 
     fn slot(&self, id: usize) -> Option<&Slot> {
@@ -191,6 +193,8 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
             }
             otherwise.as_ref().map_or(Ok(Datum::Null), |e| eval(e, row, cx))
         }
+        Expr::Let { value, body } => with_bound(eval(value, row, cx)?, body, row, cx),
+        Expr::Bound { .. } => Ok(cx.bound.clone()),
         Expr::Coalesce { args, .. } => {
             for arg in args {
                 let value = eval(arg, row, cx)?;
@@ -218,6 +222,14 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
         Expr::Subquery { .. } => special::subquery(expr, row, cx),
         Expr::ExecutorCall { .. } => special::executor_call(expr, row, cx),
     }
+}
+
+/// The value of `body`, in which `Expr::Bound` is `value`.
+fn with_bound(value: Datum, body: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+    let around = std::mem::replace(&mut cx.bound, value);
+    let result = eval(body, row, cx);
+    cx.bound = around;
+    result
 }
 
 /// AND (`dominant` false) and OR (`dominant` true): the dominant value decides at once, otherwise NULL beats the rest.

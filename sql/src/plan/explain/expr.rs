@@ -119,6 +119,8 @@ impl Printer<'_> {
                 (Some(op), [a]) => format!("({op} {})", s(a)),
                 _ => format!("{}({})", function.0.name, self.list(args, names)),
             },
+            Expr::Let { value, body } => format!("({} WITH operand = {})", s(body), s(value)),
+            Expr::Bound { .. } => "operand".to_owned(),
             Expr::Domain { input, checks } => format!("({})::{}", s(input), checks.shown),
             Expr::Cast { input, to, typmod, .. } => format!("({})::{}", s(input), crate::types::format_type(*to, *typmod)),
             Expr::And(args) => format!("({})", args.iter().map(s).collect::<Vec<_>>().join(" AND ")),
