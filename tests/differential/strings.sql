@@ -100,6 +100,7 @@ select 'abc' collate "nope";
 select min(t), max(t) from s;
 select t from s order by t collate "C" desc nulls last, v;
 select to_ascii('abc');
+select to_ascii('Karél', 'LATIN1'), to_ascii('Karél', 9);
 select normalize('é'), unistr('\00e9'), 'é' is normalized;
 select parse_ident('a.b."C"');
 select btrim('\x00ff00'::bytea, '\x00'::bytea), reverse('abc'), 'x'::text::varchar::bpchar::name;

@@ -348,6 +348,26 @@ fn encoding(name: &str, side: &str) -> Result<Encoding> {
     Ok(encoding)
 }
 
+/// What `to_ascii` makes of the bytes from 0x80 on, as PostgreSQL 15 answers for each of them. None for an encoding that it refuses.
+fn ascii_of_high_bytes(encoding: Encoding) -> Option<&'static [u8; 128]> {
+    Some(match encoding.name() {
+        "LATIN1" => br#"                                  cL Y  "Ca  -R     'u .,      ?AAAAAAACEEEEIIII NOOOOOxOUUUUYTBaaaaaaaceeeeiiii nooooo/ouuuuyty"#,
+        "LATIN2" => br#"                                 A L LS "SSTZ-ZZ a,l'ls ,sstz"zzRAAAALCCCEEEEIIDDNNOOOOxRUUUUYTBraaaalccceeeeiiddnnoooo/ruuuuyt."#,
+        "LATIN9" => br#"                                  cL YS sCa  -R     Zu .z   EeY?AAAAAAACEEEEIIII NOOOOOxOUUUUYTBaaaaaaaceeeeiiii nooooo/ouuuuyty"#,
+        "WIN1250" => br#"  ' "    %S<STZZ `'"".--  s>stzz   L A  "CS  -RZ  ,l'u .,as L"lzRAAAALCCCEEEEIIDDNNOOOOxRUUUUYTBraaaalccceeeeiiddnnoooo/ruuuuyt "#,
+        _ => return None,
+    })
+}
+
+/// `to_ascii`. As in PostgreSQL the text is not converted first: each byte of its UTF-8 is taken for a character of `encoding`, so `é` in LATIN1 gives `AC`.
+fn to_ascii(value: &str, encoding: Encoding) -> Result<Datum> {
+    let Some(high) = ascii_of_high_bytes(encoding) else {
+        return err(SqlState::FEATURE_NOT_SUPPORTED, format!("encoding conversion from {} to ASCII not supported", encoding.name()));
+    };
+    let ascii = |byte: u8| char::from(if byte.is_ascii() { byte } else { high[usize::from(byte - 0x80)] });
+    Ok(txt(value.bytes().map(ascii).collect::<String>()))
+}
+
 fn nulls(x: &[Datum], count_nulls: bool) -> Result<Datum> {
     let n = x.iter().filter(|d| matches!(d, Datum::Null) == count_nulls).count();
     Ok(Datum::Int4(n as i32))
@@ -406,6 +426,22 @@ pub(super) const ENTRIES: &[Entry] = &[
         Ok(Datum::Bytea(encoding(text(&x[2])?, "destination")?.encode(&read)?.into()))
     }),
     s("pg_convert_to", |_, x| Ok(Datum::Bytea(encoding(text(&x[1])?, "destination")?.encode(text(&x[0])?)?.into()))),
+    // Always an error, as in a PostgreSQL database whose encoding is UTF8.
+    s("to_ascii_default", |_, x| to_ascii(text(&x[0])?, Encoding::UTF8)),
+    s("to_ascii_enc", |_, x| {
+        let number = i4(&x[1])?;
+        let Some(encoding) = Encoding::numbered(number) else {
+            return err(SqlState::UNDEFINED_OBJECT, format!("{number} is not a valid encoding code"));
+        };
+        to_ascii(text(&x[0])?, encoding)
+    }),
+    s("to_ascii_encname", |_, x| {
+        let name = text(&x[1])?;
+        let Some(encoding) = Encoding::named(name) else {
+            return err(SqlState::UNDEFINED_OBJECT, format!("{name} is not a valid encoding name"));
+        };
+        to_ascii(text(&x[0])?, encoding)
+    }),
     s("parse_ident", |_, x| parse_ident(text(&x[0])?, x.get(1).map_or(Ok(true), boolean)?)),
     s("array_to_text", |c, x| join(c, x)),
     s("array_to_text_null", |c, x| join(c, x)),
