@@ -144,6 +144,7 @@ impl Node {
             owners,
             lease,
             waits: Waits::default(),
+            unknown_commits: Default::default(),
             resolved: Default::default(),
         };
         let node = Arc::new(Node { gateway: Arc::new(gateway), version, others });
@@ -178,6 +179,11 @@ impl Node {
     /// that took altogether.
     pub fn validations(&self) -> (u64, u64) {
         self.gateway.waits.validations.read()
+    }
+
+    /// Commits of this gateway that ended with an unknown outcome (`40003`): those of clients, and the node's own.
+    pub fn unknown_commits(&self) -> u64 {
+        self.gateway.unknown_commits.load(Ordering::Relaxed)
     }
 
     /// Memory that the row caches of this node take.

@@ -78,6 +78,7 @@ async fn a_lost_answer_is_asked_for() {
                 host.set_fault_hook(None);
                 // A serialization failure may be the truth (locks went with the lease); an unknown outcome is not: everybody can be asked.
                 assert!(matches!(outcome, Ok(()) | Err(KvError::Retry { .. })), "{keys:?}, proposal {n}, {fault:?}: {outcome:?}");
+                assert_eq!(node.unknown_commits(), 0, "{keys:?}, proposal {n}, {fault:?}");
                 let expected = if outcome.is_ok() { 2 } else { 1 };
                 for k in keys {
                     assert_eq!(value(&node, k).await, expected, "{k} of {keys:?}, proposal {n}, {fault:?}: {outcome:?}");
@@ -145,6 +146,7 @@ async fn only_where_nobody_can_be_asked_is_it_unknown() {
     host.set_network(solo::NetworkFaults { answer_lost: 1000, ..Default::default() });
     let outcome = txn.commit().await;
     assert!(matches!(outcome, Err(KvError::Ambiguous(_))), "{outcome:?}");
+    assert_eq!((nodes[0].unknown_commits(), gateway.unknown_commits()), (0, 1), "counted once, at the gateway");
     host.set_network(solo::NetworkFaults::default());
     assert_eq!(value(gateway, "a").await, 2, "it was applied, once, however often it was asked for");
 }

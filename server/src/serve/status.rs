@@ -114,6 +114,8 @@ fn transactions(node: &Node) -> Vec<Metric> {
     let help = "Times that the reads of a transaction were validated at a later timestamp.";
     metrics.push(Metric::counter("txn_validations_total", help, validations));
     metrics.push(Metric::counter("txn_validation_microseconds_total", "Time that validating reads took.", validation_micros));
+    let help = "Commits that ended with an unknown outcome (40003), the node's own among them.";
+    metrics.push(Metric::counter("txn_unknown_commits_total", help, node.kv.unknown_commits()));
     let age = "Age of the oldest snapshot for which this node holds back the collection of old versions; 0: it does not.";
     metrics.push(Metric::gauge("txn_protected_age_seconds", age, node.kv.protected_age().as_secs()));
     let rows = "Memory that rows kept by leaseholders of this node take.";

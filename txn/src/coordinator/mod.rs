@@ -118,6 +118,8 @@ pub(crate) struct Gateway {
     pub owners: AtomicU32,
     pub lease: Arc<OwnersLease>,
     pub waits: Waits,
+    /// Commits that ended with [`KvError::Ambiguous`].
+    pub unknown_commits: AtomicU64,
     /// Records of committed transactions whose intents are resolved (see `forget`).
     pub resolved: Mutex<Vec<(Key, AttemptId)>>,
 }
@@ -592,6 +594,9 @@ impl KvTxn for Txn {
         };
         if outcome.is_ok() {
             self.state = State::Done;
+        }
+        if matches!(outcome, Err(KvError::Ambiguous(_))) {
+            self.gateway.unknown_commits.fetch_add(1, Ordering::Relaxed);
         }
         self.let_go();
         // T3, C10: an error depends on what was seen, too.
