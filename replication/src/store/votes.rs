@@ -52,13 +52,13 @@ impl Replica {
         stamp
     }
 
-    /// Whether something forbids this replica to vote or campaign now, other than the release in `release`.
+    /// Whether a promise forbids this replica to vote or campaign now. `release` is a leader's word that it has given its lease up: that lifts the promise.
     pub(super) fn is_held(&self, now: ClockInterval, release: Option<Release>) -> bool {
         if controls::off(Control::VotePromise) {
             return false;
         }
         if let Some(release) = release {
-            // The leader of this term gave its lease up, and everything before it had ended when it was elected.
+            // The leader of this term gave its lease up. All earlier leases had ended before that leader was elected.
             let newest = self.binding.bound.as_ref().map_or(0, |b| b.term);
             if newest <= release.term && self.term() <= release.term + 1 {
                 return false;
@@ -147,14 +147,14 @@ impl Replica {
         }
     }
 
-    /// Voting by a release leaves old promises standing against all who carry none.
+    /// After a vote for a candidate with a release, the old promises still hold against candidates without one.
     pub(super) fn hold_for_successor(&mut self, now: ClockInterval) {
         if let Some(until) = self.binding.bound.as_ref().and_then(|b| b.peer.binds(b.epoch, now)) {
             self.binding.hold_until = self.binding.hold_until.max(until);
         }
     }
 
-    /// The right half of a split starts bound as the left half is. What bound the left in whatever term yields to the left leader's release.
+    /// The right half of a split starts bound as the left half is. Any release by the left half's leader lifts that, whatever the term of the promise.
     pub(crate) fn inherit(&mut self, bound: Option<Bound>, hold_until: Timestamp) {
         let (bound, hold_until) = if controls::off(Control::SplitBinding) { (None, Timestamp::ZERO) } else { (bound, hold_until) };
         self.binding.bound = bound.map(|b| Bound { term: 0, ..b });

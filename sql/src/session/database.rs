@@ -18,7 +18,7 @@ use super::plan_cache::PlanCache;
 use super::upkeep::changes::Changes;
 use crate::cancel::CancelToken;
 use crate::catalog::store::CatalogStore;
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, SqlState};
 use crate::exec::program::SqlPrograms;
 use crate::exec::spill::{DEFAULT_SPILL_BYTES, SpillArea};
 use crate::system_catalog::SystemCatalog;
@@ -78,8 +78,12 @@ impl SqlCounters {
         self.retries_by_cause.add(error);
     }
 
-    /// This error reaches a client.
+    /// Counts an error that reaches a client.
     pub fn shown_to_client(&self, error: &SqlError) {
+        Self::add(&self.errors);
+        if error.code == SqlState::SERIALIZATION_FAILURE {
+            Self::add(&self.serialization_failures);
+        }
         self.conflicts_by_cause.add(error);
     }
 

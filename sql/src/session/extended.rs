@@ -484,7 +484,7 @@ impl Session {
             self.cancel.reset();
             self.cancel.set_deadline(None);
             outcome = self.commit().await;
-            self.show_idle();
+            self.end_activity(outcome.as_ref().err());
         }
         heavy::leave();
         outcome

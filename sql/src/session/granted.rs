@@ -99,7 +99,7 @@ impl Session {
         self.txn.as_ref().is_some_and(|txn| txn.kv.has_guessed())
     }
 
-    /// An error of a statement, or the news that it rested on a catalog or on rows of yesterday.
+    /// Returns the statement's error, or a retry if the statement rested on an outdated catalog or on outdated rows.
     pub(super) async fn blame(&mut self, error: SqlError) -> Result<SqlError> {
         // What may have been committed is not done again.
         let unknown = matches!(error.kv(), Some(KvError::Ambiguous(_)));

@@ -305,10 +305,6 @@ impl Session {
     fn end_activity(&mut self, failed: Option<&SqlError>) {
         heavy::leave();
         if let Some(error) = failed {
-            SqlCounters::add(&self.db.counters.errors);
-            if error.code == SqlState::SERIALIZATION_FAILURE {
-                SqlCounters::add(&self.db.counters.serialization_failures);
-            }
             self.db.counters.shown_to_client(error);
         }
         self.show_idle();

@@ -108,7 +108,7 @@ impl Txn {
         match progress.cleanup() {
             Cleanup::None => {}
             Cleanup::Remove => self.finish_behind(anchor.clone(), written(), None),
-            // Before anybody hears that it failed.
+            // The record says ABORTED before the client hears of the failure.
             Cleanup::Ask => match Box::pin(self.abort_now(&anchor)).await {
                 Ok(committed) => {
                     self.finish_behind(anchor.clone(), written(), committed);
