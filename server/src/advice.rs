@@ -10,9 +10,17 @@ use meridian_workload::frame::gateway::explain;
 
 /// `None`: the error says it itself, or it depends.
 pub fn after(error: &Error) -> Option<&'static str> {
-    if let Some(RegistryError::Peer { error: TransportError::Unreachable(_), .. }) = error.downcast_ref() {
+    if let Some(RegistryError::Peer { error: TransportError::Unreachable(_) | TransportError::NoAnswer(_), .. }) = error.downcast_ref() {
         return Some(
-            "No node listens there for others: does it run, and is this its --rpc-listen address? Both sides need --certs-dir, or neither",
+            "No node answers there to others: does it run, and is this its --rpc-listen address? Both sides need --certs-dir, or neither",
+        );
+    }
+    if error.downcast_ref().is_some_and(RegistryError::wants_tls) {
+        return Some("That cluster is secure: give this command --certs-dir, with a node's certificate (ca.crt, node.crt, node.key)");
+    }
+    if error.chain().any(|cause| matches!(cause.downcast_ref(), Some(GrpcError::TlsFile(_, why)) if why.kind() == ErrorKind::NotFound)) {
+        return Some(
+            "--certs-dir must hold a node's certificate, also for commands: ca.crt, node.crt and node.key (`meridian cert create-node`)",
         );
     }
     let kind = error.chain().find_map(|cause| match cause.downcast_ref::<GrpcError>() {
@@ -53,5 +61,14 @@ mod tests {
         assert_eq!(after(&Error::msg("something else")), None);
         let peer = RegistryError::Peer { address: "db1:26357".into(), error: TransportError::Unreachable(NodeId(0)) };
         assert!(after(&Error::new(peer).context("asking db1:26357")).unwrap().contains("--rpc-listen"));
+    }
+
+    #[test]
+    fn a_command_without_a_certificate_is_told_which_one_it_needs() {
+        let missing = GrpcError::TlsFile("ca/node.crt".into(), ErrorKind::NotFound.into());
+        let refused = TransportError::Refused(NodeId(0), "it wants TLS, and this node runs with --insecure".into());
+        for error in [Error::new(missing), Error::new(RegistryError::Peer { address: "db1:26357".into(), error: refused })] {
+            assert!(after(&error.context("asking")).unwrap().contains("a node's certificate"));
+        }
     }
 }

@@ -41,7 +41,7 @@ pub enum Command {
         /// The node's node-to-node address.
         #[arg(long)]
         host: String,
-        /// Certificates directory of a secure cluster.
+        /// In a secure cluster, a directory with the certificate of any node: ca.crt, node.crt and node.key. Root's certificate is not enough.
         #[arg(long)]
         certs_dir: Option<PathBuf>,
         /// Do not wait for the node's --join addresses to answer: there is certainly no cluster yet.

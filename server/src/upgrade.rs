@@ -28,7 +28,7 @@ pub struct Asked {
     /// The node-to-node address of any node.
     #[arg(long)]
     pub host: String,
-    /// Certificates directory of a secure cluster.
+    /// In a secure cluster, a directory with the certificate of any node: ca.crt, node.crt and node.key. Root's certificate is not enough.
     #[arg(long)]
     pub certs_dir: Option<PathBuf>,
 }

@@ -148,7 +148,12 @@ impl RegistryError {
 
     /// Whether it is no use to ask for `init` again before somebody has done something about the node.
     pub fn is_final(&self) -> bool {
-        self.refusal_begins(SET_ASIDE)
+        self.refusal_begins(SET_ASIDE) || self.wants_tls()
+    }
+
+    /// Whether the node that was asked takes only TLS, and was asked without.
+    pub fn wants_tls(&self) -> bool {
+        matches!(self, RegistryError::Peer { error: TransportError::Refused(_, why), .. } if why.contains("it wants TLS"))
     }
 
     /// Whether the node that was asked has no cluster.

@@ -405,6 +405,8 @@ impl Registry {
     /// Asks around for an id until one is given or somebody founds the cluster here.
     async fn enter(&self) -> Entrance {
         let mut rng = self.entropy.fork("join").rng();
+        // By address: a line is logged when its answer changes.
+        let mut told = std::collections::BTreeMap::new();
         loop {
             for address in &self.others() {
                 if let Some(founder) = self.identity.get() {
@@ -423,7 +425,10 @@ impl Registry {
                     }
                     Ok(other) => tracing::warn!(address, "unexpected answer to a join: {other:?}"),
                     Err(error) => {
-                        tracing::info!("cannot join yet: {error}");
+                        let why = error.to_string();
+                        if told.insert(address.clone(), why.clone()).as_ref() != Some(&why) {
+                            tracing::info!("cannot join yet: {why}");
+                        }
                         if error.is_no_cluster() {
                             self.founding.lock().without_cluster(address, asked);
                         }

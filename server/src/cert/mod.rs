@@ -126,6 +126,12 @@ fn read_all(path: &Path) -> Result<Vec<(CertificateDer<'static>, Certificate)>> 
     Ok(all)
 }
 
+/// The names and addresses in the node's certificate in `dir`; none if that cannot be read.
+pub fn hosts_of_node(dir: &Path) -> Vec<String> {
+    let first = read_all(&dir.join("node.crt")).ok().and_then(|all| all.into_iter().next());
+    first.map(|(_, certificate)| certificate.hosts).unwrap_or_default()
+}
+
 /// The day on which a certificate ends.
 pub fn day(ends: i64) -> String {
     jiff::Timestamp::from_second(ends).map_or_else(|_| "for ever".into(), |at| at.strftime("%Y-%m-%d").to_string())
