@@ -1,7 +1,7 @@
 //! The two servers under comparison, private to the test: own data directory, own port, stopped when dropped.
 
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -124,7 +124,7 @@ pub struct Meridian {
 
 impl Meridian {
     pub fn start() -> anyhow::Result<Self> {
-        let binary = meridian_binary()?;
+        let binary = crate::process::binary();
         let directory = tempfile::Builder::new().prefix("meridian-differential").tempdir()?;
         let (port, http) = (free_port()?, free_port()?);
         let log = std::fs::File::create(directory.path().join("log"))?;
@@ -155,25 +155,4 @@ impl Drop for Meridian {
         let _ = self.process.wait();
         report_held_threads(&std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default());
     }
-}
-
-/// `MERIDIAN_BIN`, or the binary beside this test in the target directory, built on demand.
-fn meridian_binary() -> anyhow::Result<PathBuf> {
-    if let Some(path) = std::env::var_os("MERIDIAN_BIN") {
-        return Ok(path.into());
-    }
-    // The test is <target>/<profile>/deps/differential-…
-    let test = std::env::current_exe()?;
-    let profile = test.ancestors().nth(2).context("the test stands outside a target directory")?;
-    let binary = profile.join("meridian");
-    // Always asked, since cargo knows whether the binary is older than the sources; a build that is current costs a moment.
-    let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    build.args(["build", "-p", "meridian", "--bin", "meridian", "--target-dir"]);
-    build.arg(profile.parent().context("the target directory has no parent")?);
-    if profile.ends_with("release") {
-        build.arg("--release");
-    }
-    build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    ensure!(build.status()?.success(), "building the meridian binary failed");
-    Ok(binary)
 }
