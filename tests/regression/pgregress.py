@@ -62,7 +62,7 @@ def source():
     if not os.path.exists(d + '/done'):
         os.makedirs(d, exist_ok=True)
         if subprocess.call(f"git --git-dir={A.git} archive {commit} src/test/regress | tar x -C {d}", shell=True):
-            sys.exit(f'cannot read {A.git}: clone PostgreSQL's repository and name its git directory with --git, or give --src')
+            sys.exit(f"cannot read {A.git}: clone PostgreSQL's repository and name its git directory with --git, or give --src")
         open(d + '/done', 'w').close()
     os.chmod(d, 0o755)
     return d + '/src/test/regress'
