@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
@@ -28,6 +28,8 @@ use crate::workloads::{Level, Load, LoadPlan, Workload};
 use fault::{Fault, Kind, Target};
 use figures::{Figures, Summary};
 
+/// How often the replicas are compared before a range that stays unchecked is an error.
+const COMPARISONS_MAX: usize = 3;
 /// Nodes: one a region.
 pub const NODES: usize = 3;
 /// Quiet time before each fault: what p99 is compared with.
@@ -242,14 +244,22 @@ async fn wait_for_commits(load: &Load, since: u64, gateways: &[usize], wrong: &m
     }
 }
 
+/// Has each node compare the replicas of the ranges that it leads; answers how many there are. A lease that moves meanwhile leaves its range unchecked: then
+/// all nodes are asked again.
 fn compare_replicas(cluster: &LocalCluster) -> Result<usize> {
-    let mut ranges = 0;
-    for node in 1..=NODES {
-        let (status, text) = http_get(cluster.http_port(node), "/debug/check-replicas")?;
-        ensure!(status == 200, "replicas differ, or could not be compared, at node {node}: {text}");
-        ranges += text.lines().filter(|line| line.contains("\"agree\":true")).count();
+    let mut unchecked = String::new();
+    for _ in 0..COMPARISONS_MAX {
+        let answers = (1..=NODES).map(|node| http_get(cluster.http_port(node), "/debug/check-replicas")).collect::<Result<Vec<_>>>()?;
+        let lines = || answers.iter().flat_map(|(_, text)| text.lines());
+        if let Some(line) = lines().find(|line| line.contains("\"agree\":false")) {
+            bail!("replicas differ, or one is missing: {line}");
+        }
+        match answers.iter().find(|(status, _)| *status != 200) {
+            Some((_, text)) => unchecked.clone_from(text),
+            None => return Ok(lines().filter(|line| line.contains("\"agree\":true")).count()),
+        }
     }
-    Ok(ranges)
+    bail!("replicas could not be compared: {unchecked}")
 }
 
 /// Writes the report.
