@@ -108,3 +108,6 @@ select jsonb '{"a":1}' -> 'a' = '1', jsonb '[]' = '[]';
 select json_object('{a,1,b,2}'), json_object('{a,b}', '{1,2}'), jsonb_object('{a,1}');
 update ar set a[2] = 20 where id = 1 returning a;
 update ar set a[5] = 50 where id = 3 returning a;
+-- A NULL in a path is an error only where the path leads to it.
+select '{"a": 1}'::jsonb #- '{b,NULL,c}', jsonb_set('{"a": 1}', '{b,NULL}', '2'), jsonb_insert('[1]', '{3,NULL}', '2');
+select '{"a": 1}'::jsonb #- '{a,NULL}';

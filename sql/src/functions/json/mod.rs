@@ -281,10 +281,14 @@ fn steps(x: &[Datum], verb: &str) -> Result<Vec<String>> {
     }
     let mut steps = Vec::new();
     for (i, p) in array(&x[1])?.elements.iter().enumerate() {
-        if matches!(p, Datum::Null) {
-            return err(SqlState::NULL_VALUE_NOT_ALLOWED, format!("path element at position {} is null", i + 1));
+        match p {
+            Datum::Null if j.get_path(&steps).is_some() => {
+                return err(SqlState::NULL_VALUE_NOT_ALLOWED, format!("path element at position {} is null", i + 1));
+            }
+            // The path ends before it comes here, so nothing looks at this step.
+            Datum::Null => steps.push(String::new()),
+            p => steps.push(text(p)?.to_owned()),
         }
-        steps.push(text(p)?.to_owned());
     }
     Ok(steps)
 }
