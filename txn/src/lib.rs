@@ -3,7 +3,7 @@
 //! ```text
 //!   api            what SQL sees: `Kv`, `KvTxn`, requests, errors, scan programs
 //!   node           the assembly of one node
-//!   coordinator    one transaction at its gateway: buffer, savepoints, read set, commit, the reply rule (T1, T3, C1–C10)
+//!   coordinator    one transaction at its gateway: buffer, savepoints, read set, commit, the reply rule (T1, T3, C1–C11)
 //!   router         range cache; batches grouped by range; local call or one RPC
 //!   counter        numbers in order, for SQL's sequences: the rule and the row
 //!   request        what coordinators and leaseholders say to each other
@@ -15,7 +15,7 @@
 //!   system         cluster state for the control plane
 //!   solo           a whole store in one process, without Raft, for tests and embedded use
 //! ```
-//! The protocol is that of `ARCHITECTURE.md`, section "Transactions"; its rules T1–T3 and C1–C10 are named where the code upholds them.
+//! The protocol is that of `ARCHITECTURE.md`, section "Transactions"; its rules T1–T3 and C1–C11 are named where the code upholds them.
 
 pub mod api;
 mod attempt;

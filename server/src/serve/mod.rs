@@ -5,6 +5,7 @@
 //!   store      data, caches, the space on the disk
 //!   time       the clock
 //!   cluster    peers, placement
+//!   retention  how far back old versions reach after `--gc-ttl` was raised
 //!   security   certificates, rules for logins, the first password, the audit log
 //!   pages      who may see the pages for administrators
 //!   clients    the SQL port

@@ -38,7 +38,8 @@
 //! Where the question is part of the write's own step, the write lies above `now.latest − TTL` of its leaseholder, by case 1.
 //!
 //! The slack is not used in this argument. It forgives a clock that is a little out of its bounds. A write whose outcome is not known changes nothing:
-//! the floor is at or above both rows, `until` at or below both. All nodes must have the same TTL.
+//! the floor is at or above both rows, `until` at or below both. All nodes must have the same TTL. After it was raised, reads below
+//! `collected_below` are refused as well: the shorter one may have removed versions there.
 //!
 //! READ COMMITTED counts with the snapshot of its last statement, since nobody says when a statement's cursors are done with. Reads in the past (`AS OF
 //! SYSTEM TIME`) count with theirs: one that is newer than the TTL at its beginning may stay open as any other.

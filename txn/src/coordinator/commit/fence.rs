@@ -9,7 +9,7 @@
 //!                            ▲ the fence: the first key counts as read here, by everybody (C2). Nothing can land at or below.
 //! ```
 //! The leaseholder that sets the fence also looks for a version of the attempt. What it finds is the outcome, for good. A commit that gets its answers
-//! pays nothing for this.
+//! sets no fence. It takes a second round only if it is pushed beyond its reach.
 
 use meridian_clock::Timestamp;
 use meridian_storage::{Key, Version};
