@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use meridian_clock::Timestamp;
 use meridian_storage::engine::{Batch, Engine, Space};
 
@@ -15,10 +15,12 @@ const RETENTION_META_KEY: &[u8] = &[0x12];
 /// Notes that the node runs with `ttl` from `now` on. Returns the timestamp below which versions may be gone, whatever that TTL says.
 pub(super) fn collected_below(engine: &dyn Engine, ttl: Duration, now: Timestamp) -> Result<Timestamp> {
     let number = |bytes: &[u8]| bytes.try_into().ok().map(u64::from_be_bytes);
-    let stored = engine.get(Space::Meta, RETENTION_META_KEY)?.and_then(|bytes| {
+    let stored = engine.get(Space::Meta, RETENTION_META_KEY)?;
+    let read = |bytes: &[u8]| {
         let (millis, below) = bytes.split_at_checked(8)?;
         Some((Duration::from_millis(number(millis)?), Timestamp::from_raw(number(below)?)))
-    });
+    };
+    let stored = stored.map(|bytes| read(&bytes).context("the store's note of its --gc-ttl is illegible")).transpose()?;
     let millis = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     let below = match stored {
         Some((former, below)) if former == Duration::from_millis(millis) => return Ok(below),
@@ -50,5 +52,9 @@ mod tests {
         assert_eq!(start(24, 120), hour(119));
         assert_eq!(start(24, 121), hour(119), "a restart forgets nothing");
         assert_eq!(start(48, 122), hour(119), "nor does a second change");
+        let mut cut = Batch::new();
+        cut.put(Space::Meta, RETENTION_META_KEY, vec![1]);
+        engine.apply(&cut).unwrap();
+        assert!(collected_below(&engine, hours(48), hour(123)).is_err(), "an illegible note is not taken for none");
     }
 }
