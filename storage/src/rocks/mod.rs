@@ -40,7 +40,7 @@
 //! # Reads
 //!
 //! `Data` has a bloom filter over the key without its version, for blocks and for the memtable. So a point read asks one iterator for one prefix, and
-//! files without the key are not touched. The other spaces are read by whole key. All of `Lock` is in memory as long as it is little (`lock_space`).
+//! files without the key are not touched. The other spaces are read by whole key. `Lock` is in memory, but for spans that hold much (`lock_space`).
 
 mod examine;
 mod guard;
@@ -52,6 +52,7 @@ mod numbers;
 mod rescue;
 mod scrub;
 mod trouble;
+mod unknown_spans;
 mod witness;
 
 use std::fmt;
@@ -80,6 +81,7 @@ pub use rescue::{accept_loss, aside, read_all, set_aside, take_back};
 use scrub::Scrub;
 use trouble::Troubles;
 pub use trouble::{Handler as TroubleHandler, Trouble};
+use unknown_spans::KeyRange;
 use witness::Witness;
 
 type Db = DBWithThreadMode<SingleThreaded>;
@@ -87,7 +89,7 @@ type Db = DBWithThreadMode<SingleThreaded>;
 /// A range of fewer keys is deleted key by key: RocksDB's range tombstones make every later read of the family dearer.
 const RANGE_DELETE_FROM_KEYS: usize = 512;
 /// Deleted entries that a look at the lock space steps over.
-const SKIPS_MAX: u64 = 4096;
+const SKIPS_MAX: u64 = 16_384;
 /// What a write takes in RocksDB's batch beside its bytes.
 const WRITE_OVERHEAD: usize = 12;
 /// Bytes of the version part of a `Data` key.
@@ -438,14 +440,17 @@ impl RocksEngine {
         Ok(out)
     }
 
-    /// What the lock space holds, if that is little. Not where one would have to step over many deleted entries to find out.
-    fn look_at_locks(&self) -> Option<Entries> {
+    /// What the lock space holds in `span`, if that is little. Not where one would have to step over many deleted entries to find out.
+    fn look_at_locks(&self, span: &KeyRange) -> Option<Entries> {
         let mut options = ReadOptions::default();
         options.set_total_order_seek(true);
+        if let Some(end) = &span.end {
+            options.set_iterate_upper_bound(&end[..]);
+        }
         options.set_max_skippable_internal_keys(SKIPS_MAX);
         let mut iterator = self.db.raw_iterator_cf_opt(self.family(Space::Lock).ok()?, options);
         let mut found = Vec::new();
-        iterator.seek_to_first();
+        iterator.seek(&span.start);
         while let Some((key, value)) = iterator.item() {
             if found.len() == LOOK_MAX {
                 return None;
@@ -489,7 +494,7 @@ impl Drop for RocksEngine {
 impl Reader for RocksEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>> {
         if space == Space::Lock
-            && let Some(known) = self.locks.get(key, || self.look_at_locks())
+            && let Some(known) = self.locks.get(key, &|span| self.look_at_locks(span))
         {
             return Ok(known);
         }
@@ -499,7 +504,7 @@ impl Reader for RocksEngine {
 
     fn cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
         if space == Space::Lock
-            && let Some(cursor) = self.locks.cursor(lower, upper, || self.look_at_locks())
+            && let Some(cursor) = self.locks.cursor(lower, upper, &|span| self.look_at_locks(span))
         {
             return Ok(Box::new(cursor));
         }
@@ -576,7 +581,7 @@ impl Engine for RocksEngine {
         let encoded = self.encode(batch)?;
         let written = self.db.write_opt(encoded, &self.state_writes).map_err(|error| self.unwritten(error));
         if written.is_ok() {
-            self.locks.wrote(batch)
+            self.locks.wrote(batch, &|span| self.look_at_locks(span))
         } else {
             self.locks.forget()
         }
