@@ -40,7 +40,7 @@ mod system;
 pub use attempt::coordinator;
 pub use borders::{forget_borders, keep_border, release_borders, split_for_good};
 pub use home::prepare;
-pub use leaseholder::Leaseholders;
+pub use leaseholder::{CacheKind, Leaseholders};
 pub use node::{Config, Foundation, Node};
 pub use record::staged_at;
 pub use system::System;

@@ -24,7 +24,7 @@ use crate::api::{
     TxnOptions,
 };
 use crate::coordinator::{Gateway, Locks, OwnersLease, Registry, Txn, Waits, counters, fill};
-use crate::leaseholder::Leaseholders;
+use crate::leaseholder::{CacheKind, Leaseholders};
 use crate::others::Others;
 use crate::protect::{Protection, Rules};
 use crate::request::{Request, Response};
@@ -55,6 +55,8 @@ pub struct Config {
     pub row_cache_bytes: usize,
     /// Memory for rows in columns, which aggregations read again and again, of all ranges together.
     pub column_cache_bytes: usize,
+    /// Caches of rows that this node does without.
+    pub unused_caches: Vec<CacheKind>,
     /// Rows that are kept in columns together, and forgotten together when one of them changes.
     pub column_block_rows: usize,
     /// Writes of one request from which on their leaseholder looks at locks, latches and intents of all of them together.
@@ -78,6 +80,7 @@ impl Default for Config {
             scan_tasks: 2,
             row_cache_bytes: 16 << 20,
             column_cache_bytes: 16 << 20,
+            unused_caches: Vec::new(),
             column_block_rows: 8192,
             many_writes: 64,
             closed_lead: Duration::from_millis(500),

@@ -39,6 +39,9 @@ pub struct StoreFlags {
     /// blocks of the store.
     #[arg(long, default_value_t = 256)]
     pub cache_mib: usize,
+    /// Runs without these caches of rows: rows, runs, dead, columns. That is slower, and shows what each of them is worth for a workload.
+    #[arg(long, value_delimiter = ',', value_name = "CACHES")]
+    pub without_cache: Vec<meridian_txn::CacheKind>,
     /// Free space on the disk, in MiB, below which writes are refused.
     #[arg(long, default_value_t = 256)]
     pub min_free_mib: u64,
@@ -180,6 +183,7 @@ pub(super) fn txn_config(flags: &StoreFlags, collected_below: meridian_clock::Ti
         scan_tasks,
         row_cache_bytes: flags.cache_bytes() / 8 * 5,
         column_cache_bytes: flags.cache_bytes() / 8,
+        unused_caches: flags.without_cache.clone(),
         ..defaults
     }
 }

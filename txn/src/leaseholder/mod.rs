@@ -77,6 +77,7 @@ use crate::attempt;
 use crate::node::Config;
 use crate::request::{Header, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
 use crate::router::Router;
+pub use cache::CacheKind;
 use cache::{Cache, Memory};
 use counters::{Carried, Counters};
 use latches::LatchSpec;
@@ -207,6 +208,11 @@ impl Leaseholders {
         let _ = self.closed_lead.set(config.closed_lead);
         self.memory.rows.set(config.row_cache_bytes);
         self.memory.columns.set(config.column_cache_bytes);
+        if !config.unused_caches.is_empty() {
+            let _ = self.memory.unused.set(config.unused_caches.clone());
+            // A lease may have begun already, though nothing has been served.
+            self.all().iter().for_each(|state| state.lock().cache = Cache::new(self.memory.clone()));
+        }
         let _ = self.block_rows.set(config.column_block_rows);
         let _ = self.many_writes.set(config.many_writes);
         let _ = self.engine.set(Paced(host.engine().clone()));

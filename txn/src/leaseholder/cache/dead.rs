@@ -12,7 +12,7 @@ use meridian_storage::{Key, Span};
 /// At least this many dead rows must stand in front of a live one to be noted.
 pub const DEAD_MIN: usize = 4;
 /// Spans of a range; with more, all are forgotten.
-const SPANS_MAX: usize = 512;
+pub const SPANS_MAX: usize = 512;
 
 #[derive(Debug)]
 struct Dead {
@@ -21,12 +21,18 @@ struct Dead {
 }
 
 /// Those of one range, by their first key.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct DeadSpans {
     spans: BTreeMap<Key, Dead>,
+    spans_max: usize,
 }
 
 impl DeadSpans {
+    /// None, with room for so many.
+    pub fn new(spans_max: usize) -> Self {
+        DeadSpans { spans: BTreeMap::new(), spans_max }
+    }
+
     /// Where a read of `span` at `at`, forward, may begin, and up to when the rows died that it does not look at. `None`: at its start.
     pub fn skip(&self, span: &Span, at: Timestamp) -> Option<(Key, Timestamp)> {
         let (_, dead) = self.at(&span.start)?;
@@ -39,7 +45,7 @@ impl DeadSpans {
 
     /// Notes that all of `span` died at or before `newest`.
     pub fn add(&mut self, span: &Span, newest: Timestamp) {
-        if span.is_empty() {
+        if span.is_empty() || self.spans_max == 0 {
             return;
         }
         let mut merged = (span.start.clone(), Dead { end: span.end.clone(), newest });
@@ -55,7 +61,7 @@ impl DeadSpans {
                 merged.1.end = merged.1.end.max(other.end);
             }
         }
-        if self.spans.len() >= SPANS_MAX {
+        if self.spans.len() >= self.spans_max {
             self.spans.clear();
         }
         self.spans.insert(merged.0, merged.1);
@@ -120,7 +126,7 @@ mod tests {
         /// Scans that note what they find dead in front, deletions, insertions: nothing alive is ever skipped, and nothing that died too late.
         #[test]
         fn nothing_alive_is_skipped(steps in proptest::collection::vec(step(), 1..300)) {
-            let mut dead = DeadSpans::default();
+            let mut dead = DeadSpans::new(SPANS_MAX);
             let (mut live, mut died) = (BTreeSet::new(), [0_u64; KEYS as usize]);
             for (now, step) in (1_u64..).zip(steps) {
                 match step {

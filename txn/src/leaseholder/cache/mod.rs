@@ -28,7 +28,8 @@ pub mod dead;
 pub mod rows;
 pub mod runs;
 
-use std::sync::Arc;
+use std::str::FromStr;
+use std::sync::{Arc, OnceLock};
 
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::{AttemptId, Version};
@@ -42,6 +43,34 @@ use self::runs::Runs;
 
 /// Up to this many bytes are freed at once, though others may wait for the mutex that is held meanwhile. More is freed on a thread of its own.
 pub(super) const FREED_HERE_BYTES: usize = 256 << 10;
+
+/// One of the four caches. A node can run without some of them, to measure what each is worth.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CacheKind {
+    /// Single rows.
+    Rows,
+    /// Neighbouring rows.
+    Runs,
+    /// Spans of deleted rows.
+    Dead,
+    /// Blocks of columns.
+    Columns,
+}
+
+impl FromStr for CacheKind {
+    type Err = &'static str;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        match name {
+            "rows" => Ok(CacheKind::Rows),
+            "runs" => Ok(CacheKind::Runs),
+            "dead" => Ok(CacheKind::Dead),
+            "columns" => Ok(CacheKind::Columns),
+            _ => Err("the caches are rows, runs, dead and columns"),
+        }
+    }
+}
+
 /// The memory of all caches of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Memory {
@@ -49,6 +78,8 @@ pub struct Memory {
     pub rows: Arc<Budget>,
     /// Memory for columns.
     pub columns: Arc<Budget>,
+    /// Caches that get none of it.
+    pub unused: Arc<OnceLock<Vec<CacheKind>>>,
 }
 
 /// What a look at a key gives.
@@ -76,11 +107,13 @@ pub struct Cache {
 impl Cache {
     /// Nothing, yet (K4).
     pub fn new(memory: Memory) -> Self {
+        let is_used = |kind| memory.unused.get().is_none_or(|unused| !unused.contains(&kind));
+        let budget = |kind, shared: &Arc<Budget>| if is_used(kind) { shared.clone() } else { Arc::default() };
         Cache {
-            rows: RowCache::new(memory.rows.clone()),
-            runs: Runs::new(memory.rows.clone()),
-            dead: DeadSpans::default(),
-            columns: Columns::new(memory.columns.clone()),
+            rows: RowCache::new(budget(CacheKind::Rows, &memory.rows)),
+            runs: Runs::new(budget(CacheKind::Runs, &memory.rows)),
+            dead: DeadSpans::new(if is_used(CacheKind::Dead) { dead::SPANS_MAX } else { 0 }),
+            columns: Columns::new(budget(CacheKind::Columns, &memory.columns)),
             memory,
         }
     }

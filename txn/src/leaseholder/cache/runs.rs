@@ -459,7 +459,7 @@ impl Runs {
             return true;
         }
         self.unpaid += 1;
-        self.unpaid.is_multiple_of(UNPAID)
+        max > 0 && self.unpaid.is_multiple_of(UNPAID)
     }
 
     /// The run that the search for room looks at next.
