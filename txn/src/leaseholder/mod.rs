@@ -591,7 +591,8 @@ impl Leaseholders {
         match state.replica.split(key.clone()).await {
             Ok(()) => Ok(Response::Done),
             Err(AdminError::NotLeaseholder(e)) => Err(Refusal::NotLeaseholder(e)),
-            Err(AdminError::Invalid(m)) => Err(KvError::Internal(format!("split: {m}")).into()),
+            // The range's members, its lease or its bounds are changing. The router asks again.
+            Err(AdminError::Invalid(why)) => Err(Refusal::Ambiguous(format!("split: {why}"))),
             Err(AdminError::Propose(e)) => Err(Refusal::Ambiguous(format!("split: {e}"))),
         }
     }
