@@ -1,6 +1,6 @@
 //! Two answers to one statement: the same, different, or without one right answer.
 
-use crate::differential::client::Answer;
+use crate::differential::client::{Answer, ServerError};
 use crate::differential::compare::Outcome;
 
 /// How two answers compare.
@@ -33,7 +33,21 @@ impl Verdict {
 /// OIDs of float4 and float8.
 const FLOATS: [u32; 2] = [700, 701];
 
-/// Errors of data (`22…`) depend on which rows and expressions a plan computes at all. Only where there is nothing to choose do they have to agree.
+/// What `to_char` says of a format that is none for numbers. The SQLSTATE is that of a syntax error, but the format is a value.
+const NUMBER_FORMAT_ERRORS: [&str; 2] = ["cannot use \"", "multiple decimal points"];
+
+/// Whether an error comes from a value, and so only from a plan that computes this value.
+pub fn is_of_a_value(error: &ServerError) -> bool {
+    error.sqlstate.starts_with("22")
+        || error.sqlstate == "42601" && NUMBER_FORMAT_ERRORS.iter().any(|words| error.message.starts_with(words))
+}
+
+/// Whether an error is met at some row while a statement runs: a value, a subquery with several rows, a violated constraint.
+fn is_of_a_row(error: &ServerError) -> bool {
+    is_of_a_value(error) || error.sqlstate == "21000" || error.sqlstate.starts_with("23")
+}
+
+/// Errors of values depend on which rows and expressions a plan computes at all. Only where there is nothing to choose do they have to agree.
 pub fn compare(theirs: &Outcome, ours: &Outcome, ordered: bool, one_plan: bool) -> Verdict {
     let (Ok(theirs), Ok(ours)) = (theirs, ours) else { return if theirs.is_err() { Verdict::Refused } else { Verdict::Lost } };
     match (&theirs.error, &ours.error) {
@@ -43,9 +57,9 @@ pub fn compare(theirs: &Outcome, ours: &Outcome, ordered: bool, one_plan: bool) 
         (Some(error), _) | (_, Some(error)) if error.sqlstate == "57014" => Verdict::Refused,
         (_, Some(ours)) if ours.sqlstate == "0A000" => Verdict::Unsupported,
         (Some(theirs), Some(ours)) if theirs.sqlstate == ours.sqlstate => Verdict::Refused,
-        (Some(error), _) | (None, Some(error)) if error.sqlstate.starts_with("22") && !one_plan => Verdict::Refused,
-        // Of several violated constraints either may be named.
-        (Some(theirs), Some(ours)) if theirs.sqlstate.starts_with("23") && ours.sqlstate.starts_with("23") => Verdict::Refused,
+        (Some(error), _) | (None, Some(error)) if is_of_a_value(error) && !one_plan => Verdict::Refused,
+        // A statement that fails at several rows may name any of them.
+        (Some(theirs), Some(ours)) if is_of_a_row(theirs) && is_of_a_row(ours) && !one_plan => Verdict::Refused,
         (Some(_), _) => Verdict::TheyRefuse,
         (None, Some(_)) => Verdict::WeRefuse,
     }
@@ -75,6 +89,19 @@ fn rounded(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn either_of_two_failing_rows_may_be_named_but_a_violation_may_not_be_invented() {
+        let fails = |sqlstate: &str, message: &str| {
+            Ok(Answer { error: Some(ServerError { sqlstate: sqlstate.into(), message: message.into() }), ..Answer::default() })
+        };
+        let (null, format, syntax) =
+            (fails("23502", "null value"), fails("42601", "multiple decimal points"), fails("42601", "syntax error"));
+        assert_eq!(compare(&null, &format, false, false), Verdict::Refused);
+        assert_eq!(compare(&null, &syntax, false, false), Verdict::TheyRefuse);
+        assert_eq!(compare(&Ok(Answer::default()), &null, false, false), Verdict::WeRefuse);
+        assert_eq!(compare(&null, &Ok(Answer::default()), false, false), Verdict::TheyRefuse);
+    }
 
     #[test]
     fn the_last_digits_of_floats_do_not_count() {

@@ -111,7 +111,7 @@ impl Maker<'_> {
     /// An argument that the function takes: few statements are to end in an error.
     pub(super) fn argument(&mut self, call: &Call, n: usize, scope: &Scope, depth: u32) -> Piece {
         let of = call.arguments[n];
-        if let Some((_, _, words)) = WORDS.iter().find(|(name, at, _)| *name == call.name && *at == n) {
+        if let Some((_, _, words)) = WORDS.iter().find(|(name, at, _)| *name == call.name && *at == n && of != Type::Bytea) {
             return (*self.pick(words)).into();
         }
         // Nothing is divided by zero.

@@ -9,7 +9,7 @@
 //! | judged later | the condition is a column that is looked at when all rows are there |
 //! | other order | the relations behind FROM, turned round |
 
-use super::compare::rows;
+use super::compare::{is_of_a_value, rows};
 use super::maker::{Maker, Scope};
 use super::piece::{Piece, all};
 use super::scene::Scene;
@@ -21,8 +21,8 @@ use crate::differential::sides::Side;
 pub const STATEMENTS: u64 = 60;
 /// Differences that are made small.
 const SHRUNK_MAX: usize = 20;
-/// Errors that depend on what is computed at all: with them there is nothing to compare.
-const UNCLEAR: [&str; 3] = ["22", "0A", "57"];
+/// Classes of errors that leave nothing to compare, as those of values do: not supported, and cancelled.
+const UNCLEAR: [&str; 2] = ["0A", "57"];
 
 /// A query that claims can be made about.
 #[derive(Clone)]
@@ -175,7 +175,10 @@ fn check(side: &mut Side, claim: &Claim) -> Outcome {
 
 fn judge(claim: &Claim, answers: &[crate::differential::compare::Outcome]) -> Outcome {
     let (one, other) = answers.split_at(claim.one.len());
-    let unclear = |error: &String| UNCLEAR.iter().any(|class| error.starts_with(class));
+    let mut errors = answers.iter().flatten().filter_map(|answer| answer.error.as_ref());
+    if errors.any(|error| is_of_a_value(error) || UNCLEAR.iter().any(|class| error.sqlstate.starts_with(class))) {
+        return Outcome::Unclear;
+    }
     match (together(one), together(other)) {
         (Ok(one), Ok(other)) if one == other => Outcome::Holds,
         (Ok(one), Ok(other)) => {
@@ -184,7 +187,6 @@ fn judge(claim: &Claim, answers: &[crate::differential::compare::Outcome]) -> Ou
             let shown: Vec<_> = missing.into_iter().chain(added).collect();
             Outcome::Broken(format!("{} rows and {} rows; {}", one.len(), other.len(), shown.join("; ")))
         }
-        (Err(error), _) | (_, Err(error)) if unclear(&error) => Outcome::Unclear,
         (Err(one), Err(other)) if one == other => Outcome::Unclear,
         (one, other) => Outcome::Broken(format!("{:?} and {:?}", one.map(|rows| rows.len()), other.map(|rows| rows.len()))),
     }

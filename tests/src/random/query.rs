@@ -176,7 +176,9 @@ impl Maker<'_> {
         } else {
             let of = self.types(false);
             let how = *self.pick(&["as (", "as (", "as materialized (", "as not materialized ("]);
-            (all!["with ", format!("{name} ({}) {how}", numbered(&of)), self.query(&of, &Scope::default(), depth), ") "], of)
+            // In a list, so that its columns are not taken for those of the query that uses it.
+            let definition = Piece::List(vec![self.query(&of, &Scope::default(), depth)], "");
+            (all!["with ", format!("{name} ({}) {how}", numbered(&of)), definition, ") "], of)
         };
         self.ctes.push((name, of));
         let body = self.query(types, outer, depth);
