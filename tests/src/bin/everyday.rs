@@ -131,12 +131,14 @@ fn day(words: &Words, servers: &mut [Server; 2]) -> Result<()> {
     let pieces: Vec<_> = list.pieces.iter().filter(|piece| words.only.is_match(&piece.name)).collect();
     let mut report = Report::beside(words.beside.as_deref())?;
     let mut lines = std::fs::File::create(words.out.join("everyday.jsonl"))?;
+    let mut periods = std::fs::File::create(words.out.join("periods.tsv"))?;
     load(servers, &list, &numbers)?;
     for (at, piece) in pieces.iter().enumerate() {
         let share = time.saturating_sub(began.elapsed()) / (pieces.len() - at) as u32;
         let line = Line::new(piece, measure(servers, piece, &numbers, &words.options(), share));
         eprintln!("{}", line.brief());
         writeln!(lines, "{}", line.json(words.rows))?;
+        periods.write_all(line.periods().as_bytes())?;
         report.lines.push(line);
         // What is there if somebody stops it.
         std::fs::write(words.out.join("everyday.md"), report.markdown())?;

@@ -4,7 +4,7 @@
 //! measured: the first time, plans are made and caches filled. Then as many rounds follow as were asked for and time allows. What takes so long that there is no time for a second run is taken as it was.
 
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use super::client::{Answer, Failure};
 use super::list::Piece;
@@ -38,11 +38,19 @@ pub struct Taken {
     pub rounds: Vec<f64>,
     /// How long the neighbour waited for his rows meanwhile.
     pub waits: Times,
+    /// When the timed work of the rounds ran, for a profile.
+    pub periods: Vec<Range<SystemTime>>,
     /// Why there is no time, or only the limit.
     pub failure: Option<Failure>,
 }
 
 impl Taken {
+    fn add(&mut self, round: Round) {
+        self.rounds.push(round.seconds);
+        self.waits.add(round.waits);
+        self.periods.extend(round.periods);
+    }
+
     /// Seconds of a run: the median of the rounds, or the limit if it took longer.
     pub fn seconds(&self) -> Option<f64> {
         match &self.failure {
@@ -78,6 +86,7 @@ struct Round {
     whole: f64,
     answer: Answer,
     waits: Times,
+    periods: Vec<Range<SystemTime>>,
 }
 
 /// Measures a piece; after so much `time` no further round begins.
@@ -111,10 +120,7 @@ pub fn measure(servers: &mut [Server; 2], piece: &Piece, numbers: &Numbers, opti
             // Each server is the first one in every other round.
             for at in [number % 2, 1 - number % 2] {
                 match round(&mut servers[at], piece, numbers, options, from..from + runs) {
-                    Ok(round) => {
-                        taken[at].rounds.push(round.seconds);
-                        taken[at].waits.add(round.waits);
-                    }
+                    Ok(round) => taken[at].add(round),
                     Err(failure) => taken[at].failure = Some(failure),
                 }
             }
@@ -124,8 +130,7 @@ pub fn measure(servers: &mut [Server; 2], piece: &Piece, numbers: &Numbers, opti
     if !tried {
         let without_failure = taken.iter_mut().filter(|taken| taken.failure.is_none());
         for (taken, round) in without_failure.zip(first) {
-            taken.rounds.push(round.seconds);
-            taken.waits = round.waits;
+            taken.add(round);
         }
     }
     for (server, taken) in servers.iter_mut().zip(&mut taken) {
@@ -151,13 +156,16 @@ fn round(server: &mut Server, piece: &Piece, numbers: &Numbers, options: &Option
     let apart = !(piece.before.is_empty() && piece.after.is_empty());
     let (count, began) = ((runs.end - runs.start) as f64, Instant::now());
     let (mut took, mut answer, mut waits) = (Duration::ZERO, Answer::default(), Times::default());
+    let mut periods = Vec::new();
     for n in runs.clone() {
         let numbers = numbers.with("n", n);
         server.prepare(&piece.before, &numbers)?;
         if let Some(neighbours) = neighbours.as_ref().filter(|_| apart || n == runs.start) {
             neighbours.take(Wish::Read);
         }
+        let from = SystemTime::now();
         let done = server.work(piece, &numbers, options.limit)?;
+        periods.push(from..SystemTime::now());
         if let Some(neighbours) = neighbours.as_ref().filter(|_| apart || n + 1 == runs.end) {
             waits.add(neighbours.take(Wish::Read));
         }
@@ -169,5 +177,5 @@ fn round(server: &mut Server, piece: &Piece, numbers: &Numbers, options: &Option
     if let Some(neighbours) = neighbours {
         neighbours.leave()?;
     }
-    Ok(Round { seconds: took.as_secs_f64() / count, whole: whole.as_secs_f64() / count, answer, waits })
+    Ok(Round { seconds: took.as_secs_f64() / count, whole: whole.as_secs_f64() / count, answer, waits, periods })
 }

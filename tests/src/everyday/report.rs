@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -58,6 +60,13 @@ impl Line {
         });
         json!({ "work": self.name, "who": self.who.name(), "watched": self.watched, "rows": rows, "postgresql": theirs, "meridian": ours,
             "ratio": self.ratio(), "difference": self.difference })
+    }
+
+    /// When Meridian did its timed work: a line for each run, with the name, and beginning and end in seconds since 1970.
+    pub fn periods(&self) -> String {
+        let seconds = |at: SystemTime| at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
+        let line = |period: &Range<SystemTime>| format!("{}\t{:.6}\t{:.6}\n", self.name, seconds(period.start), seconds(period.end));
+        self.taken[1].periods.iter().map(line).collect()
     }
 
     /// One line, for who waits.
