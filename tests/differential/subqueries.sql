@@ -167,3 +167,22 @@ select from t where id = 1;
 select all id from t where id = 1;
 -- a subquery gives its column's name
 select (select true)::int4, (select 5::int8)::text;
+
+-- A row is compared with the one row of a subquery, column by column.
+create table notes (tenant smallint, id int, body text, primary key (tenant, id));
+insert into notes values (1, 1, 'a'), (1, 2, 'b'), (2, 1, null), (2, 2, 'd');
+select * from notes where (tenant, id) = (select tenant, id from notes where body = 'b' limit 1);
+select * from notes where (tenant, id) > (select tenant, id from notes where body = 'b') order by 1, 2;
+select * from notes where row(tenant, id) <> (select min(tenant), max(id) from notes) order by 1, 2;
+select tenant, id, (tenant, body) <= (select 2, 'a'), (id, body) = (select id, body from notes where false) from notes order by 1, 2;
+select * from notes n where (id, body) = (select id, body from notes o where o.tenant = n.tenant order by id desc limit 1) order by 1;
+select tenant from notes group by tenant having (min(id), count(body)) = (select 1, 2);
+select row(1) = (select 1), row(1, 2) = (select 1, null::int), row(1, 2) = (select 3, null::int);
+select count(*) from notes where (tenant, id) = (select tenant, id from notes order by random() limit 1);
+select * from notes where (tenant, id) = (select tenant, id from notes);
+select * from notes where (tenant, id) = (select tenant, id, body from notes);
+select * from notes where (tenant, id, body) = (select tenant, id from notes);
+select * from notes where (tenant, id) <> all (select id, tenant from notes where body = 'b') order by 1, 2;
+-- All columns that one subquery sets come from one row of it.
+update notes set (id, body) = (select g, g::text from generate_series(10, 9999) g order by random() limit 1) where id = 1 returning id::text = body;
+drop table notes;

@@ -226,6 +226,9 @@ impl Binder<'_> {
         if name == "overlaps" {
             return self.overlaps(left, right);
         }
+        if let Some(comparison) = self.row_with_subquery(&name, left, right)? {
+            return Ok(comparison);
+        }
         // Left-deep chains (`a + b + c …`) are walked in a loop by recursion on the left only: depth is counted there.
         let l = self.expr(left)?;
         let r = self.expr(right)?;

@@ -50,6 +50,7 @@ mod records;
 mod recursion;
 mod rewrite;
 mod rights;
+mod row_subquery;
 mod scope;
 mod search;
 mod select;

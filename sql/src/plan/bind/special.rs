@@ -279,6 +279,10 @@ impl Binder<'_> {
             inner = e;
         }
         if let ast::Expr::Subquery(query) = inner {
+            if all && name == "<>" && matches!(l, Expr::Row { .. }) {
+                // NOT IN in other words.
+                return Ok(Expr::Not(Box::new(self.quantified(l, "=", query, false, span)?)));
+            }
             return self.quantified(l, &name, query, all, span);
         }
         let r = self.expr(right)?;
@@ -338,7 +342,7 @@ impl Binder<'_> {
         } else if name == "=" && !all {
             SubqueryKind::RowIn { left: coerced, functions }
         } else {
-            return self.unsupported(span, "row comparison with ANY/ALL other than = ANY");
+            return self.unsupported(span, "row comparison with ANY/ALL other than = ANY and <> ALL");
         };
         Ok(subquery_expr(index, kind, correlated, DataType::BOOL))
     }

@@ -261,20 +261,8 @@ impl Binder<'_> {
             ast::Expr::Subquery(query) => {
                 let (index, cols) = self.subquery(query)?;
                 count(self, cols.len())?;
-                // One subquery for each column; each is the same tree with one column projected.
-                for (column, col) in columns.iter().zip(&cols) {
+                for (column, expr) in columns.iter().zip(self.column_values(index)) {
                     self.refuse_generated(column, "updated", value.span())?;
-                    let mut copy = self.subqueries[index].clone();
-                    copy.cols = vec![*col];
-                    let ty = self.cols[*col].ty;
-                    let correlated = !copy.free.is_empty();
-                    self.subqueries.push(copy);
-                    let expr = crate::plan::logical::subquery_expr(
-                        self.subqueries.len() - 1,
-                        crate::plan::expr::SubqueryKind::Scalar,
-                        correlated,
-                        ty,
-                    );
                     let expr = self.assign(expr, &column.name, column.ty, column.typmod, value.span())?;
                     out.push((column.id, expr));
                 }
