@@ -19,3 +19,4 @@ select regexp_match('aXbXc', 'X', 'g');
 select regexp_replace('a', 'a', 'b', 'z');
 select substring('aabcc' similar 'a*#"%#"c*' escape '#'), substring('xaby' similar 'x#"a_#"%' escape '#');
 select 'a b' ~ '(?x)a [ ] b # the end', 'ab' ~ 'a(?#nothing)b';
+select c, c ~ '[[:graph:]]', c ~ '[[:print:]]', c ~ '[[:punct:]]', c ~ '[^[:cntrl:]]', c ~ '(?=[[:graph:]])[^[:punct:]]' from unnest(array['a', 'ä', '$', '¿', '€', ' ', e'\t', '漢']) c;

@@ -43,3 +43,4 @@ select to_tsquery('german', 'Häuser & laufende') @@ to_tsvector('german', 'Das 
 select plainto_tsquery('spanish', 'los niños corrieron'), phraseto_tsquery('russian', 'новые books'), to_tsvector('swedish', 'och flickorna');
 select ts_lexize('italian_stem', 'bellissime'), ts_lexize('dutch_stem', 'de');
 select to_tsvector('klingon', 'x');
+select websearch_to_tsquery('simple', 'abc <-> def'), websearch_to_tsquery('simple', 'a<b -. c -.d :e'), websearch_to_tsquery('simple', ', or a .or b');

@@ -393,7 +393,11 @@ fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool
                     let class: &str = match name.as_str() {
                         "alnum" => "\\p{Alphabetic}\\p{Nd}",
                         "alpha" => "\\p{Alphabetic}",
+                        "cntrl" => "\\p{Cc}",
                         "digit" => "\\d",
+                        "graph" => "[^\\s\\p{Cc}]",
+                        "print" => "\\P{Cc}",
+                        "punct" => "[^\\s\\p{Cc}\\p{Alphabetic}\\p{Nd}]",
                         "lower" => "\\p{Lowercase}",
                         "upper" => "\\p{Uppercase}",
                         "space" => "\\s",

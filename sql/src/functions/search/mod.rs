@@ -188,8 +188,10 @@ fn web_query(config: Config, text: &str) -> Result<Datum> {
     let mut rest = text;
     // Each dash negates what comes next, another dash's negation included.
     let mut dashes = 0;
+    // Other signs are words, though nothing is left of them: in `a <-> b` the dash negates `>`.
+    let between = |c: char| c.is_whitespace() || matches!(c, '!' | '&' | '|' | '(' | ')' | '<');
     loop {
-        rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c.is_ascii_punctuation() && !matches!(c, '"' | '-'));
+        rest = rest.trim_start_matches(between);
         let Some(first) = rest.chars().next() else { break };
         if first == '-' {
             (rest, dashes) = (&rest[1..], dashes + 1);
@@ -214,8 +216,8 @@ fn web_query(config: Config, text: &str) -> Result<Datum> {
                     rest = after;
                     continue;
                 }
-                let ends = |c: char| c.is_whitespace() || matches!(c, '"' | '!' | '&' | '|' | '(' | ')' | ':');
-                let end = rest.find(ends).unwrap_or(rest.len());
+                let behind = rest.char_indices().skip(1).find(|(_, c)| between(*c) || matches!(c, '"' | ':'));
+                let end = behind.map_or(rest.len(), |(at, _)| at);
                 let word = &rest[..end];
                 rest = &rest[end..];
                 word
