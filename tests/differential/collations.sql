@@ -76,3 +76,28 @@ alter collation digits set schema for_orders;
 select 'a' collate for_orders.digits;
 drop collation for_orders.digits, german_book, bytes, like_bytes;
 drop table people;
+
+-- Turkish has a dotted and a dotless i, each with its capital.
+create table turkish (id int primary key, name text collate "tr-x-icu");
+insert into turkish values (1, 'istanbul ILIK'), (2, 'ılık İzmir'), (3, null);
+select id, lower(name), upper(name), initcap(name), lower(coalesce(name, 'I')) from turkish order by id;
+select id, name ilike '%ILIK%', name ilike '%ilik%', name not ilike 'İ%' from turkish order by id;
+select id from turkish where upper(name) = 'ILIK İZMİR';
+select upper('i' collate "az-x-icu"), upper('i' collate "en-x-icu");
+drop table turkish;
+
+-- Arrays hand the collation of their texts on.
+create table swedish (id int primary key, name text collate "sv-x-icu", names text[] collate "sv-x-icu");
+insert into swedish values (1, 'ö', '{Z,å,a}'), (2, 'Z', '{b}'), (3, 'å', '{ä}'), (4, 'a', '{B}');
+select * from unnest((select array_agg(name) from swedish)) order by 1;
+select * from unnest(array(select name from swedish)) order by 1;
+select unnest(names) from swedish order by 1;
+select id from swedish order by names[1];
+drop table swedish;
+
+-- Locales in ICU's own notation.
+create collation phone_book (provider = icu, locale = 'de@collation=phonebook');
+create collation by_number (provider = icu, locale = '@colNumeric=yes');
+create collation any_case (provider = icu, locale = '@colStrength=secondary', deterministic = false);
+select 'Äz' < 'Af' collate phone_book, 'a9' < 'a10' collate by_number, 'abc' = 'ABC' collate any_case, 'abc' = 'äbc' collate any_case;
+drop collation phone_book, by_number, any_case;

@@ -33,6 +33,29 @@ pub static SORT_KEY: FunctionDef = function("sort_key", DataType::BYTEA, |_, x| 
     Ok(Datum::Bytea(key.into()))
 });
 
+/// `(text, name of a function)`: the text with those i and I already changed whose case that function would change wrongly in Turkish and Azerbaijani.
+/// There the capital of i is İ, and the small letter of I is ı. Nobody can call it by name.
+pub static TURKIC: FunctionDef = function("turkic", DataType::TEXT, |_, x| {
+    let (Some(text), Some(function)) = (x[0].as_str(), x[1].as_str()) else { return Err(SqlError::internal("the case of no text")) };
+    let mut in_word = false;
+    let changed = text.chars().map(|c| {
+        let capital = function == "upper" || function == "initcap" && !in_word;
+        in_word = c.is_alphanumeric();
+        match (c, capital) {
+            ('i', true) => 'İ',
+            ('I', false) => 'ı',
+            ('İ', false) => 'i',
+            _ => c,
+        }
+    });
+    Ok(Datum::text(changed.collect::<String>()))
+});
+
+/// Whether the language of a locale has a dotted and a dotless i.
+pub fn is_turkic(locale: &str) -> bool {
+    locale.split(['-', '_', '@']).next().is_some_and(|language| ["tr", "az"].iter().any(|name| language.eq_ignore_ascii_case(name)))
+}
+
 const fn function(name: &'static str, returns: DataType, body: fn(&mut EvalContext<'_>, &[Datum]) -> Result<Datum>) -> FunctionDef {
     let (volatility, body) = (Volatility::Immutable, FunctionBody::Scalar(body));
     FunctionDef { oid: 0, name, args: &[], variadic: true, optional: 0, returns, strict: true, volatility, body }
@@ -51,15 +74,16 @@ fn sort_key(locale: &str, text: &str) -> Result<Vec<u8>> {
     })
 }
 
-/// The collator of a locale such as `de-u-co-phonebk` or `und-u-ks-level2`.
+/// The collator of a locale such as `de-u-co-phonebk`, `und-u-ks-level2` or `de@collation=phonebook`.
 ///
 /// # Errors
 /// It is none.
 pub fn open(locale: &str) -> Result<CollatorBorrowed<'static>> {
     let invalid = || SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("could not open collator for locale \"{locale}\""));
-    let parsed = Locale::try_from_str(&locale.replace('_', "-")).map_err(|_| invalid())?;
+    let tag = language_tag(locale).ok_or_else(invalid)?;
+    let parsed = Locale::try_from_str(&tag).map_err(|_| invalid())?;
     let mut options = CollatorOptions::default();
-    for (key, value) in keywords(locale) {
+    for (key, value) in keywords(&tag) {
         match (key.as_str(), value.as_str()) {
             ("ks", "level1") => options.strength = Some(Strength::Primary),
             ("ks", "level2") => options.strength = Some(Strength::Secondary),
@@ -84,10 +108,50 @@ pub fn open(locale: &str) -> Result<CollatorBorrowed<'static>> {
     Collator::try_new(parsed.into(), options).map_err(|_| invalid())
 }
 
-/// What stands behind `-u-`: keys of two characters, each with its value.
-fn keywords(locale: &str) -> Vec<(String, String)> {
+/// Keys and values of ICU's own notation, and the same in a language tag.
+const LONG_WORDS: [(&str, &str); 21] = [
+    ("collation", "co"),
+    ("colalternate", "ka"),
+    ("colbackwards", "kb"),
+    ("colcaselevel", "kc"),
+    ("colcasefirst", "kf"),
+    ("colnormalization", "kk"),
+    ("colnumeric", "kn"),
+    ("colreorder", "kr"),
+    ("colstrength", "ks"),
+    ("maxvariable", "kv"),
+    ("primary", "level1"),
+    ("secondary", "level2"),
+    ("tertiary", "level3"),
+    ("quaternary", "level4"),
+    ("identical", "identic"),
+    ("non-ignorable", "noignore"),
+    ("yes", "true"),
+    ("no", "false"),
+    ("phonebook", "phonebk"),
+    ("traditional", "trad"),
+    ("dictionary", "dict"),
+];
+
+/// A locale as a language tag in small letters: `de_AT@colStrength=primary` is `de-at-u-ks-level1`. `None`: an attribute has no value, or is unknown.
+fn language_tag(locale: &str) -> Option<String> {
     let lower = locale.to_lowercase().replace('_', "-");
-    let Some((_, extension)) = lower.split_once("-u-") else { return vec![] };
+    let (language, attributes) = lower.split_once('@').unwrap_or((&lower, ""));
+    let mut tag = if language.is_empty() { "und" } else { language }.to_owned();
+    if !attributes.is_empty() {
+        tag.push_str("-u");
+    }
+    let short = |word: &str| LONG_WORDS.iter().find(|(long, _)| *long == word).map(|(_, short)| *short);
+    for attribute in attributes.split_terminator(';') {
+        let (key, value) = attribute.split_once('=')?;
+        tag.push_str(&format!("-{}-{}", short(key)?, short(value).unwrap_or(value)));
+    }
+    Some(tag)
+}
+
+/// What stands behind `-u-` in a language tag: keys of two characters, each with its value.
+fn keywords(tag: &str) -> Vec<(String, String)> {
+    let Some((_, extension)) = tag.split_once("-u-") else { return vec![] };
     let mut out: Vec<(String, String)> = vec![];
     for part in extension.split('-').take_while(|part| part.len() != 1) {
         match out.last_mut() {
@@ -127,6 +191,8 @@ mod tests {
         assert!(equal("und-u-ks-level2", "ANDREW", "Andrew") && !equal("und-u-ks-level2", "a", "ä"));
         assert!(equal("und-u-ks-level1", "a", "Ä") && !equal("und-u-ks-level1-kc-true", "a", "Ä"));
         assert!(!equal("und", "ANDREW", "Andrew"));
+        assert!(equal("@colStrength=primary;colCaseLevel=yes", "a", "ä") && !equal("@colStrength=primary;colCaseLevel=yes", "a", "A"));
+        assert!(open("@colStrength").is_err() && open("de@colour=red").is_err());
         assert!(open("no locale at all").is_err() && open("und-u-kb-true").is_err());
     }
 }

@@ -4,6 +4,7 @@
 //!   ORDER BY name                    ORDER BY sort_key(name, 'sv')
 //!   name < 'ö' COLLATE "sv-x-icu"    sort_key(name, 'sv') < sort_key('ö', 'sv')
 //!   max(name)                        (array_agg(name ORDER BY sort_key(name, 'sv') DESC))[1]
+//!   upper(name COLLATE "tr-x-icu")   upper(turkic(name, 'upper'))
 //! ```
 //! The binder leaves COLLATE standing as a call ([`COLLATED`]). Here each column learns its collation, from its table or from what it is made of, as PostgreSQL derives it. Under a
 //! deterministic collation only the same bytes are equal: joins, groups, keys and indexes are as ever. Under others equality is that of keys, and what would need more than a
@@ -21,7 +22,7 @@ use super::node::{AggregateCall, MergeAction, OnConflict, RowChecks, SetOpKind, 
 use crate::catalog::collation::{Order, order};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::collation::{COLLATED, SORT_KEY};
+use crate::functions::collation::{COLLATED, SORT_KEY, TURKIC, is_turkic};
 use crate::functions::registry::function_by_oid;
 use crate::types::{DataType, Datum};
 
@@ -96,6 +97,11 @@ fn is_text(ty: DataType) -> bool {
     matches!(ty.stored(), DataType::TEXT | DataType::VARCHAR | DataType::BPCHAR)
 }
 
+/// An array of texts hands their collation on.
+fn has_collation(ty: DataType) -> bool {
+    is_text(ty.stored().element().unwrap_or(ty))
+}
+
 fn refuse<T>(what: &str) -> Result<T> {
     Err(SqlError::unsupported(what)
         .hint("An expression like lower(column), or a column of type citext, can be used where case is not to matter."))
@@ -104,7 +110,7 @@ fn refuse<T>(what: &str) -> Result<T> {
 impl Pass<'_> {
     /// The collation of an expression's value.
     fn of(&self, e: &Expr) -> Collated {
-        if !is_text(e.ty()) {
+        if !has_collation(e.ty()) {
             return Collated::default();
         }
         match e {
@@ -116,7 +122,7 @@ impl Pass<'_> {
                 };
                 Collated { order: order(self.cx.catalog, self.cx.database, name), explicit: true }
             }
-            Expr::Subquery { plan, kind: SubqueryKind::Scalar, .. } => {
+            Expr::Subquery { plan, kind: SubqueryKind::Scalar | SubqueryKind::Array { .. }, .. } => {
                 let column = self.outputs.get(subquery_ref(plan)).and_then(|cols| cols.first());
                 Collated { order: column.and_then(|id| self.of_columns.get(id)).cloned(), explicit: false }
             }
@@ -133,7 +139,7 @@ impl Pass<'_> {
     }
 
     fn note(&mut self, id: ColId, order: Option<Arc<Order>>) {
-        if let Some(order) = order.filter(|_| is_text(self.infos[id].ty)) {
+        if let Some(order) = order.filter(|_| has_collation(self.infos[id].ty)) {
             self.of_columns.entry(id).or_insert(order);
         }
     }
@@ -172,6 +178,7 @@ impl Pass<'_> {
                     self.note(*id, self.of_all(rows.iter().filter_map(|row| row.get(n))).order);
                 }
             }
+            Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_all(args).order)),
             Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e).order)),
             Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note(*id, self.of_all(args).order)),
             Rel::Aggregate(a) => {
@@ -334,7 +341,7 @@ impl Pass<'_> {
         let mut firsts = vec![];
         for (id, call) in &mut a.calls {
             let collated = self.of_all(&call.args);
-            let is_extreme = matches!(call.function.0.name, "min" | "max");
+            let is_extreme = matches!(call.function.0.name, "min" | "max") && is_text(call.ty);
             let order = collated.order.clone().filter(|_| is_extreme);
             if call.distinct {
                 self.must_be_bytes(collated, "DISTINCT")?;
@@ -363,7 +370,7 @@ impl Pass<'_> {
 
     fn keys(&self, keys: &mut [SortKey]) -> Result<()> {
         for key in keys {
-            let order = self.of(&key.expr).order;
+            let order = self.of(&key.expr).order.filter(|_| is_text(key.expr.ty()));
             self.expr(&mut key.expr)?;
             if let Some(order) = order {
                 by_key(&mut key.expr, &order);
@@ -391,6 +398,7 @@ impl Pass<'_> {
     /// Rewrites an expression; COLLATE has done its work then.
     fn expr(&self, e: &mut Expr) -> Result<()> {
         let order = self.compares_by(e)?;
+        self.keep_dots(e);
         let mut result = Ok(());
         children_mut(e, &mut |child| {
             if result.is_ok() {
@@ -429,6 +437,19 @@ impl Pass<'_> {
         Ok(())
     }
 
+    /// Has a function that changes or ignores case treat i and ı as the language of its collation does.
+    fn keep_dots(&self, e: &mut Expr) {
+        let Expr::Call { function, args, .. } = e else { return };
+        let name = function.0.name;
+        let has_case = matches!(name, "lower" | "upper" | "initcap" | "texticlike" | "texticnlike");
+        if has_case && self.of_all(&*args).order.is_some_and(|order| is_turkic(&order.locale)) {
+            for arg in args.iter_mut().filter(|arg| is_text(arg.ty())) {
+                let args = vec![std::mem::replace(arg, Expr::And(vec![])), Expr::Const { value: Datum::text(name), ty: DataType::TEXT }];
+                *arg = Expr::Call { function: FunctionRef(&TURKIC), args, ty: DataType::TEXT };
+            }
+        }
+    }
+
     /// What a comparison has to compare keys for.
     fn compares_by(&self, e: &Expr) -> Result<Option<Arc<Order>>> {
         let (collated, function) = match e {
@@ -449,7 +470,7 @@ impl Pass<'_> {
                 let elements = if let Expr::Array { elements, .. } = &**array { &elements[..] } else { &[] };
                 (self.of(left).or(self.of_all(elements)), function)
             }
-            Expr::IsDistinct { left, right, .. } => {
+            Expr::IsDistinct { left, right, .. } if is_text(left.ty()) => {
                 let order = self.of(left).or(self.of(right)).order;
                 return Ok(order.filter(|order| !order.deterministic));
             }
