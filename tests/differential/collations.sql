@@ -93,6 +93,7 @@ select * from unnest((select array_agg(name) from swedish)) order by 1;
 select * from unnest(array(select name from swedish)) order by 1;
 select unnest(names) from swedish order by 1;
 select id from swedish order by names[1];
+select unnest(names collate "de-x-icu") from swedish order by 1;
 drop table swedish;
 
 -- Locales in ICU's own notation.
@@ -100,4 +101,7 @@ create collation phone_book (provider = icu, locale = 'de@collation=phonebook');
 create collation by_number (provider = icu, locale = '@colNumeric=yes');
 create collation any_case (provider = icu, locale = '@colStrength=secondary', deterministic = false);
 select 'Äz' < 'Af' collate phone_book, 'a9' < 'a10' collate by_number, 'abc' = 'ABC' collate any_case, 'abc' = 'äbc' collate any_case;
+select relname from pg_class where relname = 'PG_CLASS'::text collate any_case;
+select 'B'::name < 'a'::text collate "en-x-icu", 'B'::text >= 'a'::name collate "en-x-icu", 'B'::name > 'a'::name collate "en-x-icu";
+select strpos('abc' collate any_case, 'B');
 drop collation phone_book, by_number, any_case;

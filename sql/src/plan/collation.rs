@@ -26,21 +26,19 @@ use crate::functions::collation::{COLLATED, SORT_KEY, TURKIC, is_turkic};
 use crate::functions::registry::function_by_oid;
 use crate::types::{DataType, Datum};
 
-/// Comparisons of texts and the same of keys, by their OIDs in `pg_proc`; equality and its contrary come first.
-const COMPARISONS: [(Oid, Oid); 12] = [
-    (67, 1948),
-    (157, 1953),
-    (1048, 1948),
-    (1053, 1953),
-    (740, 1949),
-    (741, 1950),
-    (742, 1951),
-    (743, 1952),
-    (1049, 1949),
-    (1050, 1950),
-    (1051, 1951),
-    (1052, 1952),
+/// The comparisons of keys, each with the same of `text`, `character`, `name`, `name` with `text`, and `text` with `name`: OIDs in `pg_proc`.
+const COMPARISONS: [(Oid, [Oid; 5]); 6] = [
+    (1948, [67, 1048, 62, 240, 247]),
+    (1953, [157, 1053, 659, 245, 252]),
+    (1949, [740, 1049, 655, 241, 248]),
+    (1950, [741, 1050, 656, 242, 249]),
+    (1951, [742, 1051, 657, 244, 251]),
+    (1952, [743, 1052, 658, 243, 250]),
 ];
+/// So many of them come first that ask for equality or its contrary.
+const EQUALITIES: usize = 2;
+/// Functions that look for one text within another.
+const SEARCHES: [&str; 7] = ["position", "strpos", "replace", "split_part", "starts_with", "string_to_array", "string_to_table"];
 /// `array_agg(anynonarray)`
 const COLLECT: Oid = 2335;
 
@@ -94,7 +92,7 @@ struct Pass<'a> {
 }
 
 fn is_text(ty: DataType) -> bool {
-    matches!(ty.stored(), DataType::TEXT | DataType::VARCHAR | DataType::BPCHAR)
+    matches!(ty.stored(), DataType::TEXT | DataType::VARCHAR | DataType::BPCHAR | DataType::NAME)
 }
 
 /// An array of texts hands their collation on.
@@ -454,9 +452,7 @@ impl Pass<'_> {
     fn compares_by(&self, e: &Expr) -> Result<Option<Arc<Order>>> {
         let (collated, function) = match e {
             Expr::Call { function, args, .. } => {
-                let name = function.0.name;
-                let pattern = if name.contains("like") { "LIKE" } else { "regular expressions" };
-                if name.contains("like") || name.contains("regex") {
+                if let Some(pattern) = search_of(function) {
                     let nondeterministic = self.of_all(args).order.is_some_and(|order| !order.deterministic);
                     let message = format!("nondeterministic collations are not supported for {pattern}");
                     return if nondeterministic { Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)) } else { Ok(None) };
@@ -484,7 +480,7 @@ impl Pass<'_> {
             Expr::Subquery { plan, kind, .. } => {
                 let right = self.outputs.get(subquery_ref(plan)).map_or(&[][..], |cols| &cols[..]);
                 match kind {
-                    SubqueryKind::AnyAll { left, function, .. } if place(function).is_some_and(|at| at >= 4) => {
+                    SubqueryKind::AnyAll { left, function, .. } if place(function).is_some_and(|at| at >= EQUALITIES) => {
                         if self.of(left).order.is_some() || right.iter().any(|id| self.of_columns.contains_key(id)) {
                             return refuse("a comparison by ANY or ALL with a subquery, of texts that a language orders,");
                         }
@@ -498,19 +494,28 @@ impl Pass<'_> {
             }
             _ => return Ok(None),
         };
-        let is_equality = place(function).is_some_and(|at| at < 4);
+        let is_equality = place(function).is_some_and(|at| at < EQUALITIES);
         Ok(collated.order.filter(|order| place(function).is_some() && !(is_equality && order.deterministic)))
+    }
+}
+
+/// What a function does that needs more of texts than whether they are equal, in the words of PostgreSQL's error.
+fn search_of(function: &FunctionRef) -> Option<&'static str> {
+    match function.0.name {
+        name if name.contains("like") => Some("LIKE"),
+        name if name.contains("regex") => Some("regular expressions"),
+        name => SEARCHES.contains(&name).then_some("substring searches"),
     }
 }
 
 /// Where a function is among the comparisons of texts.
 fn place(function: &FunctionRef) -> Option<usize> {
-    COMPARISONS.iter().position(|(of_texts, _)| *of_texts == function.0.oid)
+    COMPARISONS.iter().position(|(_, of_texts)| of_texts.contains(&function.0.oid))
 }
 
 fn of_keys(of_texts: &FunctionRef) -> Result<FunctionRef> {
     let at = place(of_texts).ok_or_else(|| SqlError::internal("no comparison of texts"))?;
-    function(COMPARISONS[at].1)
+    function(COMPARISONS[at].0)
 }
 
 fn function(oid: Oid) -> Result<FunctionRef> {

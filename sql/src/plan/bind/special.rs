@@ -91,7 +91,7 @@ impl Binder<'_> {
             let message = format!("collation \"{name}\" for encoding \"UTF8\" does not exist");
             return self.fail(expr.span(), SqlState::UNDEFINED_OBJECT, message);
         }
-        if !matches!(input.ty().category(), 'S') {
+        if input.ty().element().unwrap_or(input.ty()).category() != 'S' {
             let message = format!("collations are not supported by type {}", input.ty().name());
             return self.fail(expr.span(), SqlState::DATATYPE_MISMATCH, message);
         }
