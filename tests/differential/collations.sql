@@ -104,4 +104,5 @@ select 'Äz' < 'Af' collate phone_book, 'a9' < 'a10' collate by_number, 'abc' = 
 select relname from pg_class where relname = 'PG_CLASS'::text collate any_case;
 select 'B'::name < 'a'::text collate "en-x-icu", 'B'::text >= 'a'::name collate "en-x-icu", 'B'::name > 'a'::name collate "en-x-icu";
 select strpos('abc' collate any_case, 'B');
+select array['abc'] = array['ABC'] collate any_case;
 drop collation phone_book, by_number, any_case;

@@ -457,6 +457,9 @@ impl Pass<'_> {
                     let message = format!("nondeterministic collations are not supported for {pattern}");
                     return if nondeterministic { Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)) } else { Ok(None) };
                 }
+                if e.ty() == DataType::BOOL && args.iter().any(|arg| arg.ty().is_array()) {
+                    self.must_be_bytes(self.of_all(args), "a comparison of arrays")?;
+                }
                 if place(function).is_none() {
                     return Ok(None);
                 }
