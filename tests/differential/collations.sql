@@ -94,6 +94,7 @@ select * from unnest(array(select name from swedish)) order by 1;
 select unnest(names) from swedish order by 1;
 select id from swedish order by names[1];
 select unnest(names collate "de-x-icu") from swedish order by 1;
+select (1, 'B') < (select 1, name from swedish where id = 4);
 drop table swedish;
 
 -- Locales in ICU's own notation.

@@ -1,6 +1,7 @@
 //! Subqueries of one row with several columns: `(a, b) < (SELECT x, y …)` and `SET (a, b) = (SELECT x, y …)`.
 //!
 //! The subquery becomes a scalar one whose value is a record, and its columns are fields of that. So all of them come from the same row.
+//! The exception is a correlated subquery in `SET`, which runs once for each column.
 
 use sqlparser::ast::{self, Spanned};
 
@@ -49,6 +50,10 @@ impl Binder<'_> {
         {
             let value = Expr::Field { input: Box::new(record), index: 0, ty };
             return self.operator(name, row, value, left.span(), right.span()).map(Some);
+        }
+        if self.is_collated() && types.iter().any(|ty| ty.category() == 'S') {
+            // Fields of a record have no collation, so their texts would be compared by their bytes.
+            return self.unsupported(left.span(), "a comparison of a row with texts of a subquery, in a statement with collations of ICU,");
         }
         if types.len() != width {
             let message = if width < types.len() { "subquery has too many columns" } else { "subquery has too few columns" };
