@@ -520,3 +520,38 @@ fn sigkill_loses_nothing_that_was_promised() {
         assert!(applied(Space::Data) == applied(Space::Meta) && applied(Space::Lock) == applied(Space::Meta));
     }
 }
+
+/// RocksDB's side answers from memory where it can. A load is too large for that, and goes again by range deletions and single ones.
+#[test]
+fn the_lock_space_is_right_while_a_load_comes_and_goes() {
+    const PORTION: u32 = 4000;
+    const KEYS: u32 = 8 * PORTION;
+    let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
+    let (rocks, memory) = (Rocks::new(), MemoryEngine::new());
+    let seen = |engine: &dyn Engine, n: u32| {
+        let mut cursor = engine.cursor(Space::Lock, &key(n), &key(n + 50)).unwrap();
+        cursor.seek_to_first();
+        (engine.get(Space::Lock, &key(n)).unwrap(), cursor.valid().then(|| cursor.key().to_vec()))
+    };
+    let apply = |fill: &dyn Fn(&mut Batch)| {
+        let mut batch = Batch::new();
+        fill(&mut batch);
+        rocks.engine.apply(&batch).unwrap();
+        memory.apply(&batch).unwrap();
+        for n in (0..=KEYS).step_by(100).flat_map(|n| [n.saturating_sub(1), n]) {
+            assert_eq!(seen(&rocks.engine, n), seen(&memory, n), "at {n}");
+        }
+    };
+    for first in (0..KEYS).step_by(PORTION as usize) {
+        apply(&|batch| (first..first + PORTION).for_each(|n| batch.put(Space::Lock, key(n), key(first))));
+    }
+    for first in [2, 0, 7, 1, 5, 3, 6, 4].map(|portion| portion * PORTION) {
+        // The last key of each portion stays.
+        let end = first + PORTION - 1;
+        match first / PORTION % 3 {
+            0 => apply(&|batch| (first..end).for_each(|n| batch.delete(Space::Lock, key(n)))),
+            _ => apply(&|batch| batch.delete_range(Space::Lock, key(first), key(end))),
+        }
+    }
+    assert_eq!(seen(&rocks.engine, KEYS - 2), (None, Some(key(KEYS - 1).to_vec())));
+}
