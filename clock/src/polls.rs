@@ -69,7 +69,7 @@ mod watching {
     use std::fmt::Display;
     use std::pin::Pin;
     use std::task::{Context, Poll};
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
 
     use super::{HELD, POLL_CPU_MAX, thread_cpu};
 
@@ -77,12 +77,24 @@ mod watching {
     const REPORTS_MAX: usize = 20;
     /// How many characters of a task's description go into a report.
     const WORK_CHARS_MAX: usize = 200;
+    /// A reading of the processor time serves for so long. It costs a call of the kernel, which is more than most polls take.
+    const READING_AGE_MAX: Duration = Duration::from_micros(500);
 
     thread_local! {
+        /// When the processor time of this thread was last read, and what it was.
+        static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
         static EXEMPT: Cell<bool> = const { Cell::new(false) };
         /// What the task that is being polled says that it is at.
         static WORK: RefCell<String> = const { RefCell::new(String::new()) };
         static REPORTS: RefCell<Vec<String>> = const { RefCell::new(vec![]) };
+    }
+
+    /// The present, and the most processor time that this thread can have used until then.
+    fn used_so_far() -> (Instant, Duration) {
+        let now = Instant::now();
+        let (read, used) = READING.get().filter(|(read, _)| now - *read < READING_AGE_MAX).unwrap_or_else(|| (now, thread_cpu()));
+        READING.set(Some((read, used)));
+        (now, used + (now - read))
     }
 
     /// A task whose polls are measured.
@@ -103,13 +115,15 @@ mod watching {
         }
 
         fn measured<T>(&mut self, step: impl FnOnce(&mut Option<Pin<Box<F>>>) -> T) -> T {
-            let began = thread_cpu();
+            let (began, used) = used_so_far();
             let outer = WORK.replace(std::mem::take(&mut self.work));
             let result = step(&mut self.task);
             self.work = WORK.replace(outer);
-            let took = thread_cpu().saturating_sub(began);
-            if took > POLL_CPU_MAX && !EXEMPT.get() {
-                report(&self.name, took, &self.work);
+            if began.elapsed() > POLL_CPU_MAX && !EXEMPT.get() {
+                let took = thread_cpu().saturating_sub(used);
+                if took > POLL_CPU_MAX {
+                    report(&self.name, took, &self.work);
+                }
             }
             result
         }

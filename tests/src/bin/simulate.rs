@@ -16,6 +16,10 @@ use meridian_tests::sim::{Fault, Overrides, Plan, Report, run, shrink, simulated
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
+/// The product's allocator. With glibc's, a seed takes a tenth longer.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// A seed that takes longer than this in real time spins without virtual time moving.
 const SEED_LIMIT: Duration = Duration::from_secs(240);
 
