@@ -47,7 +47,8 @@
 //! **Restarts.** Promises and bindings are not persisted. A node that starts is silent, that is, it neither votes nor campaigns, until its `earliest` has
 //! passed `start.latest + duration`. That is above every `T` which its former self can have given (`T <= earliest + duration` then). Ranges whose only
 //! voter is this node need no silence. Their lease is the leader's word to itself, a little ahead of its clock (see [`solo_ahead`]), and their low-water
-//! mark after a restart is as much further ahead.
+//! mark after a restart is as much further ahead. If such a range has had other voters, the former self may have served up to their promises. Then the
+//! low-water mark is at or above the end of the silence.
 //!
 //! All nodes must be configured with the same duration. A promise longer than our own duration is not counted.
 //!
@@ -293,6 +294,11 @@ impl Peers {
     /// Whether this node started too recently to vote.
     pub(crate) fn silent(&self, now: ClockInterval) -> bool {
         now.earliest <= self.silent_until
+    }
+
+    /// Above all promises that the process before this one has given or counted.
+    pub(crate) fn silent_until(&self) -> Timestamp {
+        self.silent_until
     }
 
     /// The peer `node`, known from now on.

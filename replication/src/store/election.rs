@@ -20,6 +20,8 @@ pub(super) struct Campaign {
     pub patience: usize,
     /// The leader was asked whether it still leads.
     pub asked_leader: bool,
+    /// A candidate has asked for this replica's vote, and a promise stood against it.
+    pub vote_withheld: bool,
     /// The term in which this replica last became a candidate.
     pub candidate_term: u64,
 }
@@ -99,7 +101,9 @@ impl Replica {
 
     /// No leader has been heard of for too long.
     fn leaderless(&mut self, fx: &mut Effects) {
-        if !self.raw.raft.promotable() {
+        let may_run = self.raw.raft.promotable();
+        // A replica without state, or one that has not heard of its promotion, cannot run. But the others may need its vote.
+        if !may_run && !self.campaign.vote_withheld {
             // It may have been removed while it was away, and would never hear of it.
             let others = self.descriptor.iter().flat_map(|d| &d.replicas).filter(|r| super::codec::votes(r) && r.id != self.id);
             let voters: Vec<_> = others.copied().collect();
@@ -131,6 +135,10 @@ impl Replica {
             {
                 bound.peer.withdraw(bound.epoch);
             }
+            return;
+        }
+        self.campaign.vote_withheld = false;
+        if !may_run {
             return;
         }
         if self.missed_by_majority(leader) {

@@ -161,6 +161,9 @@ impl Replica {
         // The only voter's lease is not bounded by anybody's promise: after a restart its former self may have served this far ahead.
         let low_water = if self.is_alone() { now.latest.plus(solo_ahead(now) * 2) } else { now.latest };
         let low_water = if self.applied.index <= super::layout::INITIAL_INDEX + 1 { now.latest } else { low_water.max(heard) };
+        // The only voter is not silent after a start, though its former self may have served on the promises of voters that have just left.
+        let had_others = self.descriptor.as_ref().is_some_and(|descriptor| descriptor.next_replica.0 > 2);
+        let low_water = if self.is_alone() && had_others { low_water.max(self.ctx.peers.silent_until()) } else { low_water };
         // In this very term it may have served before, until a merge that came to nothing.
         let low_water = low_water.max(handle.served());
         let basis = self.basis(low_water);

@@ -429,6 +429,7 @@ impl Replica {
             MsgAppend | MsgHeartbeat | MsgSnapshot if message.term >= self.term() => {
                 self.campaign.silence = 0;
                 self.campaign.asked_leader = false;
+                self.campaign.vote_withheld = false;
                 self.campaign.patience = self.full_patience();
             }
             MsgAppendResponse | MsgHeartbeatResponse => self.note_stamp(node, &message, stamp),

@@ -1,8 +1,8 @@
 //! Splits of a range, as its leader sees them.
 //!
 //! The right half is led by whoever leads the left when the split is applied there; until then the leader may serve keys of the right half under the left one's lease. So the right
-//! replicas are born bound as the left ones are, only the leader's own right replica campaigns with a release, and a replica that has not yet applied the split votes for nobody else
-//! as long as its left half still covers the span.
+//! replicas are born bound as the left ones are, only the leader's own right replica campaigns with a release, and a replica that has not yet taken up the right half votes for nobody
+//! as long as the left half covers the span, or the right half waits for its flush.
 
 use meridian_storage::Key;
 use tokio::sync::oneshot;

@@ -85,17 +85,19 @@ impl Replica {
             self.hold_for_successor(now);
             return true;
         }
-        // Before the split is applied here, the promises of the left half speak for the right one.
-        if self.descriptor.is_none() && self.ctx.map.read().for_key(start).is_some_and(|h| h.range_id() != self.range) {
+        // The promises of the left half speak for the right one: until the split is applied here, and then until the right half has inherited them.
+        if self.descriptor.is_none() && self.ctx.map.read().for_key(start).is_some() {
             return false;
         }
         let pre_vote = message.get_msg_type() == MessageType::MsgRequestPreVote;
         if self.is_leader() && !self.lay_down_lapsed_lease(now, pre_vote) {
             return false;
         }
-        // Raft's own stickiness counts ticks, which a quiet replica does not have. It yields when the leader's node is gone.
+        // Raft's own stickiness counts ticks, which a quiet replica does not have. It yields when the leader's node is gone. A voter forgets its
+        // leader when it campaigns; a replica that cannot run would stick to it for ever.
         let leader = self.node_of(self.raw.raft.leader_id);
-        if leader.is_none_or(|l| l != self.ctx.node && !self.ctx.peers.peer(l).live()) || controls::off(Control::VotePromise) {
+        let is_gone = leader.is_none_or(|l| l != self.ctx.node && !self.ctx.peers.peer(l).live());
+        if is_gone || !self.raw.raft.promotable() || controls::off(Control::VotePromise) {
             self.raw.raft.election_elapsed = self.raw.raft.election_timeout();
         }
         // Another replica is campaigning. Wait: two candidates at once split the vote.
@@ -139,6 +141,7 @@ impl Replica {
             return;
         }
         self.wake();
+        self.campaign.vote_withheld = true;
         if message.from == self.raw.raft.leader_id {
             // It would not ask if it still led.
             self.campaign.asked_leader = true;

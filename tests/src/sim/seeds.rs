@@ -152,5 +152,10 @@ pub fn regressions() -> Vec<Regression> {
         },
         showed: "the only voter that stayed crashed before its disk knew so, and needed the vote of the one that had left for ever",
     });
+    all.push(Regression {
+        seed: 1087,
+        overrides: Overrides { wishes: true, ahead: true, ..Overrides::default() },
+        showed: "the right half of a split voted while it waited for its flush, though the left half was bound: two leases on the same keys (L1)",
+    });
     all
 }

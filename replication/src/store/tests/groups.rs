@@ -244,6 +244,41 @@ async fn a_replica_moves_to_another_node() {
     assert_eq!(world.get(2, "\x1099").as_deref(), Some("x"));
 }
 
+/// The range of tables with its only voter on the first node, and the last lease that rested on promises.
+async fn shrunk_to_one(seed: u64) -> (World, Lease) {
+    let world = World::replicated(seed, 3).await;
+    let store = world.store(1).clone();
+    world.until_done(store.change_replicas(TABLES, None, Some(NodeId(3)))).await.unwrap();
+    let (_, lease) = world.leaseholder(TABLES).unwrap();
+    world.until_done(store.change_replicas(TABLES, None, Some(NodeId(2)))).await.unwrap();
+    (world, lease)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_has_not_heard_of_its_promotion_votes() {
+    let (mut world, _) = shrunk_to_one(31).await;
+    let store = world.store(1).clone();
+    world.until_done(store.add_non_voter(TABLES, NodeId(2))).await.unwrap();
+    world.network.partition(NodeId(1), NodeId(2));
+    world.until_done(store.change_replicas(TABLES, Some(NodeId(2)), None)).await.unwrap_err();
+    world.network.heal_all();
+    let role = |node| world.store(node).replica(TABLES).unwrap().descriptor().replica_on(NodeId(2)).unwrap().role;
+    assert_eq!((role(1), role(2)), (ReplicaRole::Incoming, ReplicaRole::NonVoter));
+    world.await_lease(TABLES, None).await;
+    world.put("\x10a", "1").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_voter_starts_again_above_what_the_others_had_promised() {
+    let (mut world, before) = shrunk_to_one(32).await;
+    meridian_storage::Engine::flush(&*world.nodes[&NodeId(1)].engine).unwrap();
+    world.crash(NodeId(1));
+    world.start(NodeId(1));
+    world.await_lease(TABLES, None).await;
+    let (_, after) = world.leaseholder(TABLES).unwrap();
+    assert!(after.low_water >= before.expiration, "{after:?} after {before:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_missed_the_log_gets_a_snapshot() {
     let mut world = World::replicated(16, 3).await;
