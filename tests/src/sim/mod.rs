@@ -68,6 +68,8 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 /// After everything healed every client must get on within this.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
+/// Commits that a client may have to wait for before its own: twenty clients on two rows, and several attempts each.
+const WRITERS_IN_LINE: u32 = 60;
 /// Tries at comparing the replicas of a range.
 const COMPARISONS: usize = 10;
 
@@ -154,14 +156,16 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     nemesis::heal(cluster).await;
     let healed = Instant::now();
     let get_on = || clients.iter().filter(|c| c.last_commit.lock().is_none_or(|at| at < healed)).collect::<Vec<_>>();
-    let result = eventually(RECOVERY_LIMIT, "every client gets on after everything healed", || {
+    // Where timestamps are closed ahead, each writer of a row keeps the next one waiting for that long.
+    let limit = RECOVERY_LIMIT + cluster.plan.closed_lead * WRITERS_IN_LINE;
+    let result = eventually(limit, "every client gets on after everything healed", || {
         let stuck: Vec<String> = get_on().iter().map(|c| format!("gateway {}: {}", c.gateway, c.doing.lock())).collect();
         if stuck.is_empty() { Ok(()) } else { Err(stuck.join("; ")) }
     })
     .await;
     stop.replace(true);
     result?;
-    let stopped = timeout(RECOVERY_LIMIT, futures::future::join_all(tasks)).await;
+    let stopped = timeout(limit, futures::future::join_all(tasks)).await;
     if stopped.is_err() {
         let doing: Vec<String> = clients.iter().map(|c| c.doing.lock().clone()).collect();
         return Err(format!("some clients do not stop: {doing:?}"));

@@ -199,6 +199,7 @@ impl Leaseholders {
         push_to: Option<Timestamp>,
     ) -> Result<(), Refusal> {
         let target = intent.attempt;
+        tracing::trace!(waiter = ?header.attempt, ?target, ?key, at = %intent.ts, ?push_to, "an intent is in the way");
         let mut woken = state.wait_for_intent(key, header.attempt);
         // The intent may have gone between the look and the registration.
         match mvcc::intent(self.reader(), key)? {

@@ -245,6 +245,7 @@ impl Txn {
             match Box::pin(self.write_intents(groups, commit, at, progress)).await? {
                 Round::Committed(at) => return Ok(at),
                 Round::Pushed(to) => {
+                    tracing::debug!(attempt = ?self.attempt, %at, %to, pushes, "a commit was pushed");
                     // Readers that keep pushing would outrun every round: from the second push on aim ahead of them. The reply rule waits it out.
                     at = to;
                     if pushes > 0 {
