@@ -200,6 +200,8 @@ pub struct Block {
     pub content: Arc<dyn Any + Send + Sync>,
     /// Memory that it takes.
     pub bytes: usize,
+    /// The same block without what only spares later work. It takes this one's place when memory is short.
+    pub lean: Option<Arc<Block>>,
 }
 
 /// A [`Program`] that reads blocks as well as rows, in any alternation.

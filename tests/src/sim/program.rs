@@ -50,6 +50,6 @@ impl Packer for Packed {
         true
     }
     fn finish(self: Box<Self>) -> Block {
-        Block { bytes: self.0.iter().map(|(key, value)| key.len() + value.len()).sum(), content: Arc::new(self.0) }
+        Block { bytes: self.0.iter().map(|(key, value)| key.len() + value.len()).sum(), content: Arc::new(self.0), lean: None }
     }
 }

@@ -47,6 +47,7 @@ mod records;
 mod scan;
 mod settled;
 mod stretch;
+mod tending;
 #[cfg(test)]
 mod tests;
 mod touched;
@@ -92,9 +93,6 @@ pub(crate) use range::RangeState;
 pub(crate) use read::raw_columns;
 pub(crate) use stretch::{covered, rest};
 
-/// The length of a round, in which the age of runs is counted, and the number of rounds between two calls of `tend_row_caches`.
-const RUNS_AGED: Duration = Duration::from_secs(5);
-const ROUNDS_TENDED: u64 = 12;
 /// Bytes of rows after which an answer to many scans ends.
 const SCANS_BYTES: usize = 1 << 20;
 
@@ -270,34 +268,6 @@ impl Leaseholders {
 
     fn block_rows(&self) -> usize {
         self.block_rows.get().copied().unwrap_or(usize::MAX)
-    }
-
-    /// Gives the memory of rows that nobody reads back, for ever, and when it is short that of the range whose rows are read least.
-    pub(crate) async fn tend_row_caches(self: Arc<Self>) {
-        for round in 1_u64.. {
-            tokio::time::sleep(RUNS_AGED).await;
-            self.all().iter().for_each(|state| state.lock().cache.runs.age());
-            self.settle_idle_counters().await;
-            if !round.is_multiple_of(ROUNDS_TENDED) {
-                continue;
-            }
-            let (used, max) = self.memory.rows.usage();
-            let mut busy = Vec::new();
-            for state in self.all() {
-                let mut inner = state.lock();
-                match inner.cache.tend() {
-                    (_, 0) => {}
-                    (0, _) => inner.cache.forget_rows(),
-                    (looks, bytes) => busy.push((looks as f64 / bytes as f64, state.clone())),
-                }
-            }
-            if used > max - max / 8
-                && busy.len() > 1
-                && let Some((_, least)) = busy.into_iter().min_by(|a, b| a.0.total_cmp(&b.0))
-            {
-                least.lock().cache.forget_rows();
-            }
-        }
     }
 
     fn next_id(&self) -> u64 {

@@ -73,7 +73,12 @@ impl Block {
     /// With these columns as well.
     fn with(mut self, sources: Vec<Source>, columns: Vec<Builder>) -> api::Block {
         self.columns.extend(sources.into_iter().zip(columns).map(|(source, column)| (source, Arc::new(column.finish()))));
-        api::Block { bytes: self.bytes(), content: Arc::new(self) }
+        self.shared()
+    }
+
+    fn shared(self) -> api::Block {
+        let lean = self.entries.is_some().then(|| Arc::new(Block { entries: None, ..self.clone() }.shared()));
+        api::Block { bytes: self.bytes(), content: Arc::new(self), lean }
     }
 }
 
@@ -144,7 +149,11 @@ impl Packer for Packing {
     fn finish(self: Box<Self>) -> api::Block {
         let Packing { mut before, sources, columns, rows, entries, .. } = *self;
         before.rows = rows;
-        before.entries = entries.map(Arc::new);
+        before.entries = entries.map(|mut entries| {
+            entries.bytes.shrink_to_fit();
+            entries.ends.shrink_to_fit();
+            Arc::new(entries)
+        });
         before.with(sources, columns)
     }
 }

@@ -8,12 +8,12 @@
 //! A block has the newest version of every key of its stretch, and the newest of all, tombstones included, is `newest`. It is kept only if its stretch, or the claim that it lies in, is
 //! still there under the number that it had before the rows were looked at. A reader at or above `newest` may read the block in peace: what lands later lands above it. Others read rows.
 //!
-//! Where a scan had to read rows, what it read is only noted, and the next one packs it. What nobody has read for a minute goes, and as long as there is no room nothing new is kept.
+//! Where a scan had to read rows, what it read is only noted, and the next one packs it. What nobody has read for long goes, and as long as there is no room nothing new is kept.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_clock::Timestamp;
+use meridian_clock::{Timestamp, heavy};
 use meridian_storage::{Key, Span};
 
 use super::budget::Budget;
@@ -27,6 +27,19 @@ const STRETCHES_A_PART: usize = 4;
 const PIECES_MAX: usize = 256;
 /// Claims of scans under way; older ones are given up.
 const CLAIMS_MAX: usize = 32;
+/// A stretch that nobody reads goes after it was tended so often, even if there is room.
+const UNREAD_MAX: u8 = 30;
+
+/// What columns give up when memory is short, from the least loss to the greatest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Spare {
+    /// Stretches that nobody has read between two calls of [`Columns::tend`].
+    Unread,
+    /// The rows that blocks keep beside their columns.
+    Rows,
+    /// Any stretch.
+    Anything,
+}
 
 /// A block and its newest version.
 #[derive(Clone, Debug)]
@@ -40,8 +53,8 @@ struct Stretch {
     end: Key,
     number: u64,
     packed: Option<Packed>,
-    /// Since it was last tended.
-    read: bool,
+    /// How often it was tended since it was last read.
+    unread: u8,
 }
 
 impl Stretch {
@@ -118,7 +131,7 @@ impl Columns {
     /// Whether there is room for more than what is asked for.
     pub fn is_roomy(&self) -> bool {
         let (used, max) = self.budget.usage();
-        used < max / 4
+        used < max / 2
     }
 
     fn pieces(&mut self, span: &Span, at: Timestamp) -> Vec<Piece> {
@@ -143,7 +156,7 @@ impl Columns {
             if from < *start {
                 pieces.push(Piece { span: Span { start: from, end: start.clone() }, known: Known::New(0) });
             }
-            stretch.read = true;
+            stretch.unread = 0;
             from = stretch.end.clone().min(span.end.clone());
             let usable = stretch.packed.as_ref().is_none_or(|packed| packed.newest <= at) && (room || stretch.packed.is_some());
             let known = if usable && stretch.end <= span.end { Known::Read(stretch.number, stretch.packed.clone()) } else { Known::Rows };
@@ -175,7 +188,7 @@ impl Columns {
         let overlaps = self.stretches.range::<Key, _>(..&span.end).next_back().is_some_and(|(_, before)| before.end > span.start);
         self.next += 1;
         let Span { start, end } = span;
-        let stretch = Stretch { end, number: self.next, packed, read: true };
+        let stretch = Stretch { end, number: self.next, packed, unread: 0 };
         if start < stretch.end && !overlaps && self.take(stretch.cost()) {
             self.stretches.insert(start, stretch);
         }
@@ -233,13 +246,49 @@ impl Columns {
         }
     }
 
-    /// Forgets what was not read since this was last called, and claims of scans that never began.
+    /// Forgets what nobody has read for long, and claims of scans that never began.
     pub fn tend(&mut self) {
         self.claims.clear();
-        let idle: Vec<Key> =
-            self.stretches.iter_mut().filter_map(|(start, s)| (!std::mem::take(&mut s.read)).then(|| start.clone())).collect();
-        for start in idle {
-            self.remove(&start);
+        self.stretches.values_mut().for_each(|stretch| stretch.unread += 1);
+        self.remove_until(0, |stretch| stretch.unread > UNREAD_MAX);
+    }
+
+    /// Gives up this kind of memory, until the columns of all ranges take no more than `enough` bytes.
+    pub fn shed(&mut self, spare: Spare, enough: usize) {
+        match spare {
+            Spare::Unread => self.remove_until(enough, |stretch| stretch.unread > 1),
+            Spare::Rows => self.make_lean(enough),
+            Spare::Anything => self.remove_until(enough, |_| true),
+        }
+    }
+
+    /// From the end, so that what stays is in one piece.
+    fn remove_until(&mut self, enough: usize, goes: impl Fn(&Stretch) -> bool) {
+        let starts: Vec<Key> = self.stretches.iter().rev().filter(|(_, stretch)| goes(stretch)).map(|(start, _)| start.clone()).collect();
+        let mut gone = Vec::new();
+        for start in &starts {
+            if self.budget.usage().0 > enough {
+                gone.extend(self.remove(start));
+            }
+        }
+        if !gone.is_empty() {
+            heavy::free(gone);
+        }
+    }
+
+    fn make_lean(&mut self, enough: usize) {
+        let mut gone = Vec::new();
+        for Packed { block, .. } in self.stretches.values_mut().filter_map(|stretch| stretch.packed.as_mut()) {
+            if self.budget.usage().0 > enough
+                && let Some(lean) = block.lean.take_if(|lean| lean.bytes <= block.bytes)
+            {
+                self.bytes -= block.bytes - lean.bytes;
+                self.budget.give(block.bytes - lean.bytes);
+                gone.push(std::mem::replace(block, Block::clone(&lean)));
+            }
+        }
+        if !gone.is_empty() {
+            heavy::free(gone);
         }
     }
 
@@ -290,7 +339,8 @@ mod tests {
 
     fn packed(rows: &Rows) -> Packed {
         let newest = rows.iter().map(|(_, at)| *at).max().unwrap_or(0);
-        Packed { block: Block { content: Arc::new(rows.clone()), bytes: 100 }, newest: Timestamp::from_raw(newest) }
+        let lean = Block { content: Arc::new(rows.clone()), bytes: 60, lean: None };
+        Packed { block: Block { bytes: 100, lean: Some(Arc::new(lean.clone())), ..lean }, newest: Timestamp::from_raw(newest) }
     }
 
     #[derive(Clone, Debug)]
@@ -302,6 +352,7 @@ mod tests {
         Write(u8),
         WriteSpan(u8, u8),
         Tend,
+        Shed(Spare, usize),
     }
 
     fn step() -> impl Strategy<Value = Step> {
@@ -311,6 +362,8 @@ mod tests {
             2 => (0..KEYS).prop_map(Step::Write),
             1 => (0..KEYS, 0..8_u8).prop_map(|(a, n)| Step::WriteSpan(a, a.saturating_add(n))),
             1 => Just(Step::Tend),
+            1 => (proptest::sample::select(&[Spare::Unread, Spare::Rows, Spare::Anything][..]), 0..3000_usize)
+                .prop_map(|(spare, enough)| Step::Shed(spare, enough)),
         ]
     }
 
@@ -366,6 +419,17 @@ mod tests {
                         (a..b.min(KEYS)).for_each(|n| { truth.insert(n, now); });
                     }
                     Step::Tend => columns.tend(),
+                    Step::Shed(spare, enough) => {
+                        let (stretches, read) = (columns.stretches.len(), columns.stretches.values().filter(|s| s.unread <= 1).count());
+                        columns.shed(spare, enough);
+                        let mut left = columns.stretches.values();
+                        let (is_done, stay) = match spare {
+                            Spare::Unread => (left.all(|s| s.unread <= 1), read),
+                            Spare::Rows => (left.all(|s| s.cost() <= STRETCH_OVERHEAD + 60), stretches),
+                            Spare::Anything => (false, 0),
+                        };
+                        prop_assert!((is_done || columns.bytes <= enough) && columns.stretches.len() >= stay);
+                    }
                 }
                 prop_assert_eq!(columns.bytes, columns.stretches.values().map(Stretch::cost).sum::<usize>());
                 prop_assert_eq!(columns.bytes, budget.usage().0);

@@ -20,7 +20,7 @@
 //! * **K3, collection makes nothing untrue.** It removes no newest version of a live row. Of deleted rows nothing is kept but when the last of them was deleted, which may then be later than need be.
 //! * **K4, a lease begins with nothing.** So does the right side of a split; the left side forgets what has left ([`Cache::leave`]).
 //!
-//! All ranges of a node share two budgets, one for rows and runs and one for columns; ranges that nobody reads give theirs back.
+//! All ranges of a node share two budgets, one for rows and runs and one for columns, which borrows from the first. Ranges that nobody reads give theirs back.
 
 pub mod budget;
 pub mod columns;
@@ -72,7 +72,7 @@ impl FromStr for CacheKind {
 }
 
 /// The memory of all caches of a node.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Memory {
     /// Memory for rows and runs.
     pub rows: Arc<Budget>,
@@ -80,6 +80,13 @@ pub struct Memory {
     pub columns: Arc<Budget>,
     /// Caches that get none of it.
     pub unused: Arc<OnceLock<Vec<CacheKind>>>,
+}
+
+impl Default for Memory {
+    fn default() -> Self {
+        let (rows, columns) = Budget::pair();
+        Memory { rows: Arc::new(rows), columns: Arc::new(columns), unused: Arc::default() }
+    }
 }
 
 /// What a look at a key gives.
@@ -172,7 +179,7 @@ impl Cache {
         self.runs.clear();
     }
 
-    /// Forgets columns that were not read since this was last called. Answers how often rows were looked for since then, and the bytes that they take.
+    /// Lets columns grow older. Answers how often rows were looked for since this was last called, and the bytes that they take.
     pub fn tend(&mut self) -> (u64, usize) {
         self.columns.tend();
         let ((looks, of_rows), (hits, of_runs)) = (self.rows.tend(), self.runs.tend());
