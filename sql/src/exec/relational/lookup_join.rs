@@ -31,7 +31,7 @@ pub struct LookupJoin {
     current: Option<Current>,
     /// Left rows whose turn comes later.
     later: Option<RowBatch>,
-    /// Left rows so far.
+    /// Look-ups so far: one for each left row, and one for each row that an entry of an index has led to.
     looked_up: u64,
     whole: Option<WholeTable>,
     /// It has been thought about whether to read the whole table.
@@ -115,6 +115,7 @@ impl LookupJoin {
             let more = read_stretches(&access, &asked.stretches[first..], most, lock, cx).await?;
             entries.extend(more.into_iter().map(|(number, key, value)| (first + number, key, value)));
         }
+        self.looked_up += (left.len + if scan.fetch_primary { entries.len() } else { 0 }) as u64;
         let stretches = asked.stretches;
         let mut found = Self::decode(self.filter_suspends, scan, &access, stretches.len(), entries, lock, cx).await?;
         if let Some(kept) = kept {
@@ -300,10 +301,6 @@ impl Columnar for LookupJoin {
         let mut out = RowBatch::new(plan.columns.len());
         loop {
             cx.cancel.go_on().await?;
-            if self.current.is_none() && self.later.is_none() && !self.decided && WholeTable::is_due(lookup, self.looked_up, cx) {
-                self.decided = true;
-                self.whole = Box::pin(WholeTable::read(plan, cx)).await?;
-            }
             if let Some(whole) = &mut self.whole {
                 return Ok(whole.next(plan, &mut *self.left, cx).await?.map(Batch::Columns));
             }
@@ -315,14 +312,23 @@ impl Columnar for LookupJoin {
                         None => self.left.next(left, cx).await?,
                     };
                     let Some(mut batch) = next else { return Ok(None) };
-                    let most = ((FOUND_MAX / (plan.rows / left.rows.max(1.0)).max(1.0)) as usize).max(1);
+                    let found_a_row = (plan.rows / left.rows.max(1.0)).max(1.0);
+                    let coming = batch.len as f64 * if lookup.fetch_primary { 1.0 + found_a_row } else { 1.0 };
+                    if !self.decided && WholeTable::is_due(lookup, self.looked_up.saturating_add(coming as u64), cx) {
+                        self.decided = true;
+                        self.whole = Box::pin(WholeTable::read(plan, cx)).await?;
+                        if let Some(whole) = &mut self.whole {
+                            whole.begin_with(Batch::Rows(batch));
+                            continue;
+                        }
+                    }
+                    let most = ((FOUND_MAX / found_a_row) as usize).max(1);
                     if batch.len > most {
                         let mut later = batch.clone();
                         later.skip(most);
                         batch.truncate(most);
                         self.later = Some(later);
                     }
-                    self.looked_up += batch.len as u64;
                     self.look_up(lookup, batch, one, cx).await?
                 }
             };

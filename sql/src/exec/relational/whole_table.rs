@@ -1,6 +1,6 @@
 //! What a look-up join turns to when it has looked up many rows: the whole table, read once and joined in columns.
 //!
-//! A row that is looked up costs as much as dozens that are read in columns, and how many it would be was an estimate. So after one in [`ROWS_A_LOOKUP`] of the table's rows
+//! A row that is looked up costs as much as dozens that are read in columns, and how many it would be was an estimate. So before the look-ups come to one in [`ROWS_A_LOOKUP`] of the table's rows,
 //! the rest of the left side is joined with all of them, and whatever is right, it costs at most about twice as much. Only a statement that reads and ends its transaction does
 //! so: others would depend on all that they have read.
 
@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use super::basic::mismatch;
 use super::column_join::{Built, ColumnJoin, Join};
 use crate::error::{Result, SqlError};
-use crate::exec::columns::ColumnBatch;
 use crate::exec::columns::matches::Order;
+use crate::exec::columns::{Batch, ColumnBatch};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::scan::layout::{IndexLayout, index_of};
 use crate::exec::{Operator, open_node};
@@ -28,6 +28,8 @@ pub struct WholeTable {
     /// What must be equal, over its rows.
     keys: Vec<Expr>,
     join: Box<ColumnJoin>,
+    /// Left rows that were read and not looked up.
+    ahead: VecDeque<Batch>,
 }
 
 /// All of the table that rows are looked up in, with the columns of the key behind those that are wanted; `None`: a look-up is more than an equality.
@@ -109,15 +111,20 @@ impl WholeTable {
         let mut operator = open_node(&right, false);
         let built = ColumnJoin::build(&join(plan, &right, &keys)?, &mut *operator, Order::Oldest, cx).await?;
         Ok(match built {
-            Built::Table(join) => Some(WholeTable { plan: right, keys, join }),
+            Built::Table(join) => Some(WholeTable { plan: right, keys, join, ahead: VecDeque::new() }),
             Built::Rows(_) => None,
         })
+    }
+
+    /// Takes left rows that come before those which the left side has yet to give.
+    pub fn begin_with(&mut self, left: Batch) {
+        self.ahead.push_back(left);
     }
 
     /// The next rows of the join; `None` at the end.
     pub async fn next(&mut self, plan: &Plan, left: &mut dyn Operator, cx: &mut ExecContext<'_>) -> Result<Option<ColumnBatch>> {
         let join = join(plan, &self.plan, &self.keys)?;
-        let mut batch = self.join.next(&join, &mut VecDeque::new(), left, cx).await?;
+        let mut batch = self.join.next(&join, &mut self.ahead, left, cx).await?;
         if let Some(batch) = &mut batch {
             // Without the key, if nobody else wants it.
             batch.slots.truncate(plan.columns.len());

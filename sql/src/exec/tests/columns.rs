@@ -283,12 +283,14 @@ async fn look_ups_turn_to_the_whole_table() {
     };
     for kind in [JoinKind::Inner, JoinKind::Left, JoinKind::Semi, JoinKind::Anti] {
         let mut found = Vec::new();
-        for rows in [0, 40] {
+        // Never, in the middle, and at once.
+        for rows in [0, 200, 40] {
             Arc::get_mut(&mut f.catalog).expect("nobody else has it").row_counts.insert(t.id, rows);
-            found.push(shown(&f.rows(join(kind)).await));
-            found[usize::from(rows > 0)].sort();
+            let mut joined = shown(&f.rows(join(kind)).await);
+            joined.sort();
+            found.push(joined);
         }
         assert!(!found[0].is_empty());
-        assert_eq!(found[0], found[1], "{kind:?}");
+        assert!(found.iter().all(|joined| *joined == found[0]), "{kind:?}: {found:?}");
     }
 }
