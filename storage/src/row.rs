@@ -164,6 +164,7 @@ pub struct Columns<'a> {
 }
 
 impl<'a> Columns<'a> {
+    #[inline(always)]
     fn read(&mut self) -> Result<(ColumnId, ColumnValue<'a>), EncodingError> {
         let header = take_varint(&mut self.rest)?;
         let delta = u32::try_from(header >> KIND_BITS).ok().filter(|&delta| delta > 0);
@@ -196,6 +197,7 @@ impl<'a> Columns<'a> {
 impl<'a> Iterator for Columns<'a> {
     type Item = Result<(ColumnId, ColumnValue<'a>), EncodingError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.rest.is_empty() {
             return None;
@@ -244,7 +246,13 @@ fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
+#[inline(always)]
 fn take_varint(input: &mut &[u8]) -> Result<u64, EncodingError> {
+    // Every header and most lengths.
+    if let [byte @ 0..0x80, rest @ ..] = *input {
+        *input = rest;
+        return Ok(u64::from(*byte));
+    }
     let mut value = 0u64;
     for (i, &byte) in input.iter().enumerate().take(10) {
         if i == 9 && byte > 1 {

@@ -13,6 +13,8 @@ use crate::key::{Key, Span};
 
 /// Halvings of the search: the error is then a millionth of the number range, or what the engine's estimate is good for.
 const HALVINGS: usize = 20;
+/// The search ends when it is off by one in so many of the bytes of a part. Where keys are even, its first guess is.
+const NEAR: u64 = 16;
 
 /// Ascending keys inside of `span` that cut it into at most `parts` parts.
 pub fn cuts(engine: &dyn Engine, span: &Span, parts: usize) -> Result<Vec<Key>> {
@@ -36,8 +38,12 @@ pub fn cuts(engine: &dyn Engine, span: &Span, parts: usize) -> Result<Vec<Key>> 
         if total > 0 {
             let (mut below, mut above) = (low, high);
             for _ in 0..HALVINGS {
+                let bytes = bytes_below(n)?;
+                if bytes.abs_diff(share(total)) <= total / parts as u64 / NEAR {
+                    break;
+                }
+                (below, above) = if bytes < share(total) { (n, above) } else { (below, n) };
                 n = below + (above - below) / 2;
-                if bytes_below(n)? < share(total) { below = n } else { above = n }
             }
         }
         let cut = key(n);
@@ -111,7 +117,7 @@ mod tests {
                 let sizes = part_sizes(&engine, parts);
                 assert_eq!(sizes.iter().sum::<usize>(), 1000, "every row lies in one part");
                 assert_eq!(sizes.len(), parts);
-                assert!(sizes.iter().all(|n| n.abs_diff(1000 / parts) <= 20), "{sizes:?}");
+                assert!(sizes.iter().all(|n| n.abs_diff(1000 / parts) <= 2 * 1000 / parts / NEAR as usize), "{sizes:?}");
             }
         }
     }

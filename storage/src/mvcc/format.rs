@@ -25,7 +25,8 @@ use crate::key::Span;
 use crate::mvcc::{AttemptId, Intent, VersionRef};
 
 /// A short-lived engine key: on the stack unless the user's key is long.
-pub(super) type KeyBuf = SmallVec<[u8; 96]>;
+pub(super) type KeyBuf = SmallVec<[u8; KEY_BUF_BYTES]>;
+const KEY_BUF_BYTES: usize = 96;
 
 const ESCAPE: u8 = 0x00;
 const ESCAPED_ZERO: u8 = 0xff;
@@ -66,6 +67,16 @@ pub fn engine_span(span: &Span) -> (Bytes, Bytes) {
 
 /// `escape(key) 00 00`: what all engine keys of one key begin with.
 pub(super) fn key_prefix(key: &[u8]) -> KeyBuf {
+    if 2 * key.len() + TERMINATOR.len() <= KEY_BUF_BYTES {
+        // Without a branch or a call: most keys are short, and hold a zero.
+        let (mut out, mut end) = ([0; KEY_BUF_BYTES], 0);
+        for &byte in key {
+            (out[end], out[end + 1]) = (byte, ESCAPED_ZERO);
+            end += 1 + usize::from(byte == ESCAPE);
+        }
+        out[end..end + TERMINATOR.len()].copy_from_slice(&TERMINATOR);
+        return KeyBuf::from_buf_and_len(out, end + TERMINATOR.len());
+    }
     let (mut out, mut rest) = (KeyBuf::new(), key);
     // Piece by piece: the number of a table may hold a zero, and then all its keys do.
     while let Some(zero) = rest.iter().position(|&byte| byte == ESCAPE) {
@@ -112,15 +123,20 @@ pub(super) fn user_key<'a>(prefix: &'a [u8], scratch: &'a mut Vec<u8>) -> Result
     if !escaped.contains(&ESCAPE) {
         return Ok(escaped);
     }
-    scratch.clear();
-    let mut bytes = escaped.iter();
-    while let Some(&byte) = bytes.next() {
-        if byte == ESCAPE && bytes.next() != Some(&ESCAPED_ZERO) {
-            return Err(corrupt("a zero byte in a key is not escaped", prefix));
-        }
-        scratch.push(byte);
+    if scratch.len() < escaped.len() {
+        scratch.resize(escaped.len(), 0);
     }
-    Ok(scratch)
+    let (out, mut end, mut after_zero, mut broken) = (&mut scratch[..], 0, false, false);
+    for &byte in escaped {
+        out[end] = byte;
+        end += usize::from(!after_zero);
+        broken |= after_zero & (byte != ESCAPED_ZERO);
+        after_zero = byte == ESCAPE;
+    }
+    if broken || after_zero {
+        return Err(corrupt("a zero byte in a key is not escaped", prefix));
+    }
+    Ok(&out[..end])
 }
 
 /// What a key in `Lock` stands for.
