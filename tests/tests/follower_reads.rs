@@ -3,7 +3,7 @@
 //! Shown by counters, not by clocks: `meridian_kv_follower_reads_total` rises with every such read, and next to no request leaves the node
 //! (what does is the node's own housekeeping). A read in the present from the same gateway does leave it.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use meridian_tests::bank::connect;
@@ -131,4 +131,48 @@ async fn reads_in_the_past_stay_in_their_region() -> Result<()> {
         ensure!(found.as_deref() == Some(code), "{form}: {outcome:?}");
     }
     Ok(())
+}
+
+/// The leaseholder stays where it is and answers, so no refusal tells a gateway of the new replica.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_gateway_finds_a_replica_that_has_come_to_its_region() -> Result<()> {
+    let scratch = Scratch::new("newcomer")?;
+    let flags = ["--regions", "us-east,eu-west", "--nodes-per-region", "2", "--no-latency", "--dead-after", "600"];
+    let cluster = LocalCluster::up(&scratch.path().join("c"), port(560), &flags)?;
+    let client = connect(&cluster.url(1)).await.map_err(anyhow::Error::msg)?;
+    client.batch_execute("ALTER DATABASE defaultdb PRIMARY REGION \"us-east\"").await?;
+    client.batch_execute("ALTER DATABASE defaultdb ADD REGION \"eu-west\"").await?;
+    client.batch_execute("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)").await?;
+    let voter = "num_voters = 1, voter_constraints = '[+region=us-east]', global_reads = true";
+    for (replicas, is_near) in [
+        ("num_replicas = 1, constraints = '[+region=us-east]'", false),
+        ("num_replicas = 2, constraints = '{\"+region=eu-west\": 1}'", true),
+    ] {
+        client.batch_execute(&format!("ALTER TABLE t CONFIGURE ZONE USING {replicas}, {voter}")).await?;
+        let limit = Instant::now() + Duration::from_secs(90);
+        while client.query_one("SHOW RANGES FROM TABLE t", &[]).await?.get::<_, String>("replicas").split(',').count()
+            != 1 + usize::from(is_near)
+        {
+            ensure!(Instant::now() < limit, "the table does not get {replicas}");
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        // Both stand in eu-west, and at most one of them has a replica.
+        for node in [2, 4] {
+            let reader = connect(&cluster.url(node)).await.map_err(anyhow::Error::msg)?;
+            while (trips_of_reads(&cluster, node, &reader).await? < READS / 2) != is_near {
+                ensure!(Instant::now() < limit, "with {replicas}, reads at node {node} do not go where they should");
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn trips_of_reads(cluster: &LocalCluster, node: usize, reader: &Client) -> Result<u64> {
+    let trips = || cluster.metric(node, "meridian_txn_trips_between_regions_total ").context("a gateway does not tell its trips");
+    let before = trips()?;
+    for _ in 0..READS {
+        reader.query_one("SELECT id FROM t WHERE id = 1", &[]).await?;
+    }
+    Ok(trips()? - before)
 }

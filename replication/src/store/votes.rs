@@ -12,7 +12,7 @@ use raft::prelude::{Message, MessageType};
 
 use super::codec::Release;
 use super::replica::{Effects, Replica};
-use crate::api::{NodeId, RangeReplica as _};
+use crate::api::NodeId;
 use crate::liveness::Peer;
 
 /// The leader that a replica acknowledged last, and the epoch of its node's promises at that time.

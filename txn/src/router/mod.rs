@@ -46,7 +46,7 @@ use crate::request::{Batch, Envelope, Header, NodeMessage, Refusal, Request, Res
 use cache::RangeCache;
 use gone::Lost;
 use links::Links;
-use near::Told;
+use near::Reminder;
 
 /// How long a call may take that waits for nobody.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -166,7 +166,10 @@ pub struct Router {
     pub(crate) remote_requests: AtomicU64,
     /// What [`Router::closed_nearby`] found, and when.
     nearby: Mutex<Option<(Instant, Timestamp)>>,
-    told: Told,
+    /// When leaseholders of ranges that close ahead were last told of readers here.
+    told: Reminder,
+    /// When this node last looked for a replica in its region, of ranges that seem to have none.
+    sought: Reminder,
     lost: Lost,
     version: ActiveVersion,
     links: Arc<Links>,
@@ -207,7 +210,8 @@ impl Router {
             follower_reads: AtomicU64::new(0),
             remote_requests: AtomicU64::new(0),
             nearby: Mutex::default(),
-            told: Told::default(),
+            told: Reminder::default(),
+            sought: Reminder::default(),
             lost: Lost::default(),
             rng: Mutex::new(entropy.fork("router").rng()),
         })
@@ -329,28 +333,6 @@ impl Router {
     /// All nodes that are known here.
     pub(crate) fn nodes(&self) -> Vec<NodeInfo> {
         self.directory.nodes()
-    }
-
-    /// A read from a replica in this node's own region, if the leaseholder is in another and this node has none itself.
-    pub(crate) async fn read_in_region(&self, route: &Route, header: &Header, request: &Request) -> Option<Response> {
-        let Target::Remote(leader) = &route.target else { return None };
-        let descriptor = self.cache.lock().get(&route.span.start)?.descriptor.clone();
-        if descriptor.replica_on(self.node).is_some() {
-            return None;
-        }
-        let nodes = self.directory.nodes();
-        let region = |node: NodeId| nodes.iter().find(|n| n.id == node).and_then(|n| n.locality.tier("region"));
-        let ours = region(self.node)?;
-        if region(*leader) == Some(ours) {
-            return None;
-        }
-        let live = |node: NodeId| nodes.iter().any(|n| n.id == node && n.live);
-        let near = |n: &NodeId| region(*n) == Some(ours) && live(*n) && !self.links.is_unreached(*n);
-        let near = descriptor.replicas.iter().map(|r| r.node).find(near)?;
-        let batch = Batch { range: route.range, header: *header, request: request.clone(), forward: false };
-        let body = postcard::to_stdvec(&Envelope::Nearby(batch)).ok()?;
-        let answer = self.unless_lost(route.range, near, self.links.call(near, body.into(), CALL_TIMEOUT)).await.ok()?;
-        postcard::from_bytes::<Option<Response>>(&answer).ok()?
     }
 
     /// The latest time at which all replicas on this node can be read here: led from here, or closed. Looked up anew after [`NEARBY_FRESH`].

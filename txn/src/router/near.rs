@@ -16,30 +16,32 @@ use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
 use super::moved::first_key;
-use super::{Route, Router, Target};
+use super::{CALL_TIMEOUT, Route, Router, Target};
 use crate::api::Trips;
-use crate::request::{Header, PointGet, Reads, Request, Response};
+use crate::request::{Batch, Envelope, Header, PointGet, Reads, Request, Response};
 
 /// How often a leaseholder is told of readers at a replica here: well within the time for which it goes on closing ahead.
 const TELL_EVERY: Duration = Duration::from_secs(10);
+/// How often a gateway that reads from afar asks whether a replica has come to its region.
+const SEEK_EVERY: Duration = Duration::from_secs(3);
 /// A read of a time that lies this far back needs nobody to close timestamps for it.
 const PRESENT: Duration = Duration::from_secs(1);
 /// For so many ranges this is remembered; beyond that the list starts afresh.
 const RANGES_MAX: usize = 10_000;
 
-/// When the leaseholders of ranges that close ahead were last told of readers here.
+/// When something was last done for each range.
 #[derive(Debug, Default)]
-pub(super) struct Told(Mutex<FxHashMap<RangeId, Instant>>);
+pub(super) struct Reminder(Mutex<FxHashMap<RangeId, Instant>>);
 
-impl Told {
-    /// Whether it is time to tell the leaseholder again. Of the first reader it has just heard: it closes ahead for somebody.
-    fn is_due(&self, range: RangeId) -> bool {
-        let mut told = self.0.lock();
-        if told.len() >= RANGES_MAX {
-            told.clear();
+impl Reminder {
+    /// Whether it is time to do it again. The first question starts the clock.
+    fn is_due(&self, range: RangeId, every: Duration) -> bool {
+        let mut done = self.0.lock();
+        if done.len() >= RANGES_MAX {
+            done.clear();
         }
-        let last = told.entry(range).or_insert_with(Instant::now);
-        let due = last.elapsed() >= TELL_EVERY;
+        let last = done.entry(range).or_insert_with(Instant::now);
+        let due = last.elapsed() >= every;
         if due {
             *last = Instant::now();
         }
@@ -162,6 +164,50 @@ impl Router {
         self.leaseholders.applied(key, at)
     }
 
+    /// A read from a replica in this node's own region, if the leaseholder is in another and this node has none itself.
+    pub(crate) async fn read_in_region(&self, route: &Route, header: &Header, request: &Request) -> Option<Response> {
+        let Target::Remote(leader) = &route.target else { return None };
+        if self.host.replica_for_key(&route.span.start).is_some() {
+            return None;
+        }
+        let descriptor = self.cache.lock().get(&route.span.start)?.descriptor.clone();
+        let nodes = self.directory.nodes();
+        let region = |node: NodeId| nodes.iter().find(|n| n.id == node).and_then(|n| n.locality.tier("region"));
+        let ours = region(self.node)?;
+        if region(*leader) == Some(ours) {
+            return None;
+        }
+        let live = |node: NodeId| nodes.iter().any(|n| n.id == node && n.live);
+        let near = |n: &NodeId| *n != self.node && region(*n) == Some(ours) && live(*n) && !self.links.is_unreached(*n);
+        let response = match descriptor.replicas.iter().map(|r| r.node).find(near) {
+            Some(near) => self.read_at(near, route, header, request).await,
+            None => None,
+        };
+        if response.is_none() {
+            self.seek_replicas(route);
+        }
+        response
+    }
+
+    async fn read_at(&self, near: NodeId, route: &Route, header: &Header, request: &Request) -> Option<Response> {
+        let batch = Batch { range: route.range, header: *header, request: request.clone(), forward: false };
+        let body = postcard::to_stdvec(&Envelope::Nearby(batch)).ok()?;
+        let answer = self.unless_lost(route.range, near, self.links.call(near, body.into(), CALL_TIMEOUT)).await.ok()?;
+        postcard::from_bytes::<Option<Response>>(&answer).ok()?
+    }
+
+    /// Looks the range up again, behind the caller's back. As long as its leaseholder stays and answers, nobody else tells this node that replicas have
+    /// come or gone.
+    fn seek_replicas(&self, route: &Route) {
+        let Some(me) = self.registry.router().filter(|_| self.sought.is_due(route.range, SEEK_EVERY)) else { return };
+        let key = route.span.start.clone();
+        self.tasks.spawn(async move {
+            if let Ok(Some(descriptor)) = me.lookup(&key).await {
+                me.cache.lock().insert(&descriptor);
+            }
+        });
+    }
+
     /// Whether points that were read still hold at `at`, if a replica on this node can say so. Answers the newest version compared.
     pub(crate) fn valid_near(&self, reads: &Reads, at: Timestamp) -> Option<Timestamp> {
         let first = reads.points.first()?;
@@ -188,7 +234,7 @@ impl Router {
     /// Notes that a replica here has answered a read at `at` for its leaseholder. The leaseholder is told now and then, since otherwise it would stop closing
     /// ahead.
     pub(super) fn note_read(&self, replica: &Arc<dyn RangeReplica>, key: &Key, at: Timestamp) {
-        if at.plus(PRESENT) < self.clock.now().earliest || !self.told.is_due(replica.range_id()) {
+        if at.plus(PRESENT) < self.clock.now().earliest || !self.told.is_due(replica.range_id(), TELL_EVERY) {
             return;
         }
         let Some(me) = self.registry.router() else { return };
