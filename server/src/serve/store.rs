@@ -35,8 +35,8 @@ pub struct StoreFlags {
     /// COPY touches no file of the server.
     #[arg(long, value_parser = flags::directory)]
     pub copy_dir: Option<PathBuf>,
-    /// Size of the cache, in MiB. Five eighths are for rows that are read again, an eighth for columns of tables that are aggregated, a quarter for
-    /// blocks of the store.
+    /// Size of the cache, in MiB. A quarter is for blocks of the store. Rows that are read again take up to five eighths, and columns of tables
+    /// that are aggregated take the rest.
     #[arg(long, default_value_t = 256)]
     pub cache_mib: usize,
     /// Runs without these caches of rows: rows, runs, dead, columns. That is slower, and shows what each of them is worth for a workload.
@@ -56,7 +56,7 @@ pub struct StoreFlags {
     #[arg(long, default_value_t = 512)]
     pub range_max_mib: u64,
     /// Neighbouring ranges that are small, and have been asked for little for this long, become one; 0: none do.
-    #[arg(long, value_parser = flags::duration, default_value = "0")]
+    #[arg(long, value_parser = flags::duration, default_value = "10m")]
     pub range_merge_after: Duration,
 }
 
