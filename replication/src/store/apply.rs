@@ -290,8 +290,8 @@ impl Replica {
             self.ctx.publisher.publish(descriptor.clone());
         }
         self.members_parted(before.as_deref(), &descriptor);
-        if !descriptor.replicas.iter().any(|r| r.id == self.id) {
-            fx.gone.push((self.range, descriptor.next_replica));
+        if self.has_left() {
+            self.part(before.as_deref(), descriptor.next_replica, fx);
         }
     }
 }

@@ -110,8 +110,11 @@ impl Replica {
             for voter in voters {
                 self.send_to(voter.node, voter.id, PacketBody::Wake, fx);
             }
-            // Not a voter, or no state at all: others take care. Sleep until somebody writes.
-            self.activity.awake = false;
+            // Not a voter, or no state at all: others take care. Sleep until somebody writes. Nobody writes to one that has left, so that asks again.
+            self.activity.awake = self.has_left();
+            if self.has_left() {
+                self.campaign.patience = self.full_patience();
+            }
             return;
         }
         let now = self.ctx.clock.now();

@@ -117,6 +117,10 @@ impl Replica {
     /// Begins and ends leases as Raft's leadership moves.
     pub(super) fn follow_leadership(&mut self, fx: &mut Effects) {
         let Some(handle) = self.handle.clone() else { return };
+        if self.is_leader() && self.has_left() {
+            // It was elected between two sets of voters, and has committed the change that drops it. Raft would let it lead on.
+            self.raw.raft.become_follower(self.term(), raft::INVALID_ID);
+        }
         handle.set_leader(self.node_of(self.raw.raft.leader_id));
         let term = self.term();
         let over = !self.is_leader() || self.leadership.lease_of.is_some_and(|t| t != term);

@@ -3,8 +3,10 @@
 //! What a node has applied is lost in a crash, and so is that a change of members was committed: it stands in the record of the *next* entry. A leader that forgets it finds itself
 //! between two sets of voters, and needs the old member for a majority of the old ones. So the old member must still be there until the new voters cannot forget:
 //! the leader writes an entry after the change, and tells the old member when that is committed, too. Whoever asks for a vote in vain is answered by the same rule.
+//!
+//! A voter that applies its own removal knows no more than that it is committed. So it stays and votes, and asks the others until one of them tells it to go.
 
-use super::codec::PacketBody;
+use super::codec::{PacketBody, votes};
 use super::replica::{Effects, Replica};
 use crate::api::{NodeId, RangeDescriptor, ReplicaId};
 
@@ -32,6 +34,20 @@ impl Replica {
             self.parting.untold.extend(left);
             // If it is refused, the next entry does as well.
             let _ = self.raw.propose(Vec::new(), Vec::new());
+        }
+    }
+
+    /// Whether this replica has applied its own removal.
+    pub(super) fn has_left(&self) -> bool {
+        self.descriptor.as_ref().is_some_and(|descriptor| descriptor.replicas.iter().all(|replica| replica.id != self.id))
+    }
+
+    /// This replica was one of `before` and is a member no more. Only replicas from `next` on may come back to this node.
+    pub(super) fn part(&mut self, before: Option<&RangeDescriptor>, next: ReplicaId, fx: &mut Effects) {
+        if before.iter().flat_map(|before| &before.replicas).any(|replica| replica.id == self.id && votes(replica)) {
+            self.wake();
+        } else {
+            fx.gone.push((self.range, next));
         }
     }
 

@@ -157,5 +157,10 @@ pub fn regressions() -> Vec<Regression> {
         overrides: Overrides { wishes: true, ahead: true, ..Overrides::default() },
         showed: "the right half of a split voted while it waited for its flush, though the left half was bound: two leases on the same keys (L1)",
     });
+    all.push(Regression {
+        seed: 5403,
+        overrides: Overrides { wishes: true, ahead: true, ..Overrides::default() },
+        showed: "an outgoing voter was elected, applied its own removal and went; the only voter that stayed did not know, and needed its vote",
+    });
     all
 }

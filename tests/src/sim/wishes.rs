@@ -14,7 +14,6 @@ use tokio::time::sleep;
 
 use super::cluster::Cluster;
 use super::nemesis::how_long;
-use super::plan::Fault;
 use super::workload::span;
 
 /// Workloads whose rows are such a table's.
@@ -58,13 +57,11 @@ fn draw(cluster: &Cluster, rng: &mut Rng) -> SpanConfig {
     };
     let (placed, voters_placed) = (share(2), share(2));
     let lease = Constraint::region(&region(rng));
-    // The only voter of a range is contradicted by nobody. If its clock lies, it closes timestamps far ahead, and writers wait until then.
-    let fewest = if cluster.plan.faults.contains(&Fault::Lie) && !cluster.plan.ahead.is_empty() { 3 } else { 1 };
     let mut some = |share: Share| if rng.random_bool(0.5) { vec![share] } else { Vec::new() };
     SpanConfig {
         placed: some(placed),
         voters_placed: some(voters_placed),
-        voters: *[0, fewest, 3, 5].choose(rng).unwrap_or(&0),
+        voters: *[0, 1, 3, 5].choose(rng).unwrap_or(&0),
         replicas: rng.random_range(0..=cluster.plan.nodes as u32),
         leases: if rng.random_bool(0.5) { vec![vec![lease]] } else { Vec::new() },
         range_mib: rng.random_range(0..=1),
