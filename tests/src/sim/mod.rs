@@ -70,6 +70,8 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
 /// Commits that a client may have to wait for before its own: twenty clients on two rows, and several attempts each.
 const WRITERS_IN_LINE: u32 = 60;
+/// A leaseholder whose clock lies closes timestamps up to so far ahead, and writers wait until then.
+const CLOSED_BY_A_LIE: Duration = Duration::from_secs(60);
 /// Tries at comparing the replicas of a range.
 const COMPARISONS: usize = 10;
 
@@ -157,7 +159,8 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     let healed = Instant::now();
     let get_on = || clients.iter().filter(|c| c.last_commit.lock().is_none_or(|at| at < healed)).collect::<Vec<_>>();
     // Where timestamps are closed ahead, each writer of a row keeps the next one waiting for that long.
-    let limit = RECOVERY_LIMIT + cluster.plan.closed_lead * WRITERS_IN_LINE;
+    let lies_ahead = !cluster.plan.ahead.is_empty() && cluster.plan.faults.contains(&Fault::Lie);
+    let limit = RECOVERY_LIMIT + cluster.plan.closed_lead * WRITERS_IN_LINE + if lies_ahead { CLOSED_BY_A_LIE } else { Duration::ZERO };
     let result = eventually(limit, "every client gets on after everything healed", || {
         let stuck: Vec<String> = get_on().iter().map(|c| format!("gateway {}: {}", c.gateway, c.doing.lock())).collect();
         if stuck.is_empty() { Ok(()) } else { Err(stuck.join("; ")) }
