@@ -179,3 +179,30 @@ fn texts_that_differ_in_their_literals_are_answered_each_for_itself() -> Result<
     ensure!(made <= 20, "{made} plans for 400 statements of four shapes");
     Ok(())
 }
+
+/// Each of these needs little memory only if its operator knows what the literal is.
+#[test]
+fn a_text_that_comes_again_needs_no_more_memory() -> Result<()> {
+    let scratch = Scratch::new("literals-memory")?;
+    let _server = Server::start_ready(ServerOptions::single(scratch.path(), port(670)))?;
+    let mut client = Client::connect(port(670), USER, DATABASE)?;
+    let made = client
+        .simple("create table t as select g as id, g % 977 as n from generate_series(1, 20000) g; analyze t; set work_mem = '128kB'")?;
+    ensure!(made.error.is_none(), "{:?}", made.error);
+    let windows = [
+        "lag(n, 2) over (order by id)",
+        "lead(n, 3, 0) over (order by id)",
+        "ntile(4) over (order by id)",
+        "sum(n) over (order by id rows 6 preceding)",
+    ];
+    let windows = windows.map(|call| format!("select sum(w) from (select {call} as w from t) s"));
+    let percentiles = "select percentile_cont(array[0.25, 0.5]) within group (order by n) from t".to_owned();
+    for text in windows.into_iter().chain([percentiles]) {
+        let first = client.simple(&text)?;
+        for _ in 0..2 {
+            let again = client.simple(&text)?;
+            ensure!(again.error.is_none() && again.rows == first.rows, "{text}: {again:?} after {first:?}");
+        }
+    }
+    Ok(())
+}

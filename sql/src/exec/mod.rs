@@ -270,6 +270,9 @@ pub fn open_node(plan: &Plan, analyze: bool) -> Box<dyn Operator> {
         Node::Window { input, order, calls, .. } if running::are_running(order, calls) => {
             Box::new(running::RunningWindow::new(whole(input), plan))
         }
+        Node::Window { input, calls, .. } if counted_window::have_parameters(calls) => {
+            Box::new(counted_window::CountedWindow::new(whole(input)))
+        }
         Node::Window { input, .. } => Box::new(window::Window::new(whole(input))),
         Node::HashJoin { left, right, .. } => Box::new(hash_join::HashJoin::new(singly(left), whole(right))),
         Node::MergeJoin { left, right, .. } => Box::new(merge_join::MergeJoin::new(singly(left), singly(right))),

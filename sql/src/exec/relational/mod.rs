@@ -3,6 +3,7 @@
 pub mod aggregate;
 pub mod basic;
 pub mod column_join;
+pub mod counted_window;
 pub mod cte;
 pub mod distinct;
 mod first_rows;

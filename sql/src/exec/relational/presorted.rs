@@ -23,7 +23,7 @@ use crate::exec::memory::MemoryBudget;
 use crate::exec::spill::RowStore;
 use crate::functions::{FunctionBody, Takes};
 use crate::plan::expr::Expr;
-use crate::plan::logical::volatile;
+use crate::plan::logical::{any, has_subquery, volatile};
 use crate::plan::node::{Aggregate, AggregateCall, AggregatePhase, Node, Plan, SortKey};
 use crate::plan::same::same;
 use crate::types::{DataType, Datum};
@@ -98,11 +98,15 @@ fn classes(aggregate: &Aggregate) -> Option<Vec<Class>> {
     (are_safe && !keys.any(|expr| expr.ty() == DataType::BPCHAR || volatile(expr))).then_some(classes)
 }
 
+/// Whether an expression has one value for all rows, or fails for all of them: `array[$1, $2]`.
+fn is_same_for_all(expr: &Expr) -> bool {
+    !volatile(expr) && !has_subquery(expr) && !any(expr, &|part| matches!(part, Expr::Column { .. }))
+}
+
 /// Whether what a call computes behind the sort cannot fail: there another row would be the first to do so.
 fn is_safe(call: &AggregateCall, order: &[SortKey]) -> bool {
-    let is_known = |expr: &Expr| {
-        matches!(expr, Expr::Column { .. } | Expr::Const { .. } | Expr::Param { .. }) || order.iter().any(|key| same(&key.expr, expr))
-    };
+    let is_known =
+        |expr: &Expr| matches!(expr, Expr::Column { .. }) || is_same_for_all(expr) || order.iter().any(|key| same(&key.expr, expr));
     call.filter.is_none() && call.args.iter().all(is_known)
 }
 
