@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use super::basic::mismatch;
-use super::column_join::{Built, ColumnJoin, Join};
+use super::column_join::{Built, ColumnJoin, Join, Room};
 use crate::error::{Result, SqlError};
 use crate::exec::columns::matches::Order;
 use crate::exec::columns::{Batch, ColumnBatch};
@@ -109,7 +109,8 @@ impl WholeTable {
         let rows = cx.catalog.row_counts.get(&lookup.table.id).copied().unwrap_or(0);
         let Some((right, keys)) = whole(lookup, rows)? else { return Ok(None) };
         let mut operator = open_node(&right, false);
-        let built = ColumnJoin::build(&join(plan, &right, &keys)?, &mut *operator, Order::Oldest, cx).await?;
+        // The left side is large by now, whatever the plan says of it, and however few rows the table's filter lets through.
+        let built = ColumnJoin::build_large(&join(plan, &right, &keys)?, &mut *operator, Order::Oldest, Room::Budget, cx).await?;
         Ok(match built {
             Built::Table(join) => Some(WholeTable { plan: right, keys, join, ahead: VecDeque::new() }),
             Built::Rows(_) => None,
