@@ -435,6 +435,9 @@ impl Replica {
             MsgAppendResponse | MsgHeartbeatResponse => self.note_stamp(node, &message, stamp),
             _ => {}
         }
+        if kind == MsgAppendResponse && message.request_snapshot != 0 && message.term == self.term() {
+            self.doubt_progress(message.from);
+        }
         // A vote says how long the voter's log is (a field that Raft has no use for).
         let voter = (kind == MsgRequestVoteResponse && !message.reject).then_some((message.from, message.index));
         // The leader believes in what this replica had before its state was wiped.

@@ -25,7 +25,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_storage::engine::{Batch, Reader, Space, StorageError};
 use meridian_storage::{Span, mvcc};
-use raft::SnapshotStatus;
+use raft::{ProgressState, SnapshotStatus};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -169,6 +169,13 @@ impl Replica {
         self.followers.keep_from = None;
         self.wake();
         self.raw.report_snapshot(to.0, if ok { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
+    }
+
+    /// A follower asks for a snapshot. If it was keeping up when it was wiped, Raft would take that for an old answer, each time.
+    pub(super) fn doubt_progress(&mut self, follower: u64) {
+        if let Some(progress) = self.raw.raft.mut_prs().get_mut(follower).filter(|progress| progress.state == ProgressState::Replicate) {
+            progress.become_probe();
+        }
     }
 }
 

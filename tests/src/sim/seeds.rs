@@ -162,5 +162,10 @@ pub fn regressions() -> Vec<Regression> {
         overrides: Overrides { wishes: true, ahead: true, ..Overrides::default() },
         showed: "an outgoing voter was elected, applied its own removal and went; the only voter that stayed did not know, and needed its vote",
     });
+    all.push(Regression {
+        seed: 7918,
+        overrides: Overrides { wishes: true, ahead: true, ..Overrides::default() },
+        showed: "a follower that kept up was wiped for a snapshot that never came, and its leader took its requests for another one for old answers",
+    });
     all
 }
