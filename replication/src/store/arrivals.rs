@@ -13,6 +13,9 @@
 //! become this replica: no half of a split whose flush is not over, and no empty replica that a heartbeat calls up and that would hide the state
 //! which has just arrived (its leader would send that again, and again).
 //!
+//! **Whose rows they are.** A snapshot wipes only keys that its range holds in the map at that moment. What was there may reach further than what comes: the range
+//! has been split since. That wider span stays the range's until it is wiped, and the mark names the new span alone. From then on a neighbour may take the rest.
+//!
 //! **The right half of a split** that only waits for its flush needs no snapshot: it refuses one, and answers its leader soon.
 
 use std::collections::BTreeMap;
@@ -74,16 +77,9 @@ impl Arrivals {
         self.0.lock().contains_key(&range)
     }
 
-    /// Takes the place of `range` for a new snapshot. `None`: one is being worked on. Else the span of the one that it supersedes.
-    pub(crate) fn reserve(&self, range: RangeId) -> Option<Option<Span>> {
-        let mut slots = self.0.lock();
-        match slots.get(&range) {
-            Some(Slot::Busy) => None,
-            _ => Some(slots.insert(range, Slot::Busy).and_then(|slot| match slot {
-                Slot::Waiting(old) => Some(old.descriptor.span),
-                Slot::Busy => None,
-            })),
-        }
+    /// Takes the place of `range` for a new snapshot. `false`: one is being worked on. One that waits is superseded.
+    pub(crate) fn reserve(&self, range: RangeId) -> bool {
+        !matches!(self.0.lock().insert(range, Slot::Busy), Some(Slot::Busy))
     }
 
     /// The snapshot is taken up, or wiped.
@@ -124,24 +120,28 @@ pub(crate) fn expire(ctx: &Arc<Context>) {
         now.saturating_duration_since(incoming.at) >= patience
     };
     for range in ctx.arrivals.waiting() {
-        if let Some(incoming) = ctx.arrivals.take(range, dead) {
+        if ctx.arrivals.take(range, dead).is_some() {
             let me = ctx.clone();
-            ctx.tasks.spawn(async move { give_up(&me, range, incoming.descriptor.span) });
+            ctx.tasks.spawn(async move { give_up(&me, range) });
         }
     }
 }
 
 /// Wipes what has come of a snapshot that nobody waits for any more.
-fn give_up(ctx: &Context, range: RangeId, span: Span) {
-    let mut batch = Batch::new();
-    wipe(&mut batch, range, &Mark { spans: vec![span] });
-    batch.delete(Space::Meta, layout::incoming_key(range));
-    match on_disk(|| ctx.apply_removal(&batch)) {
-        Ok(()) => drop(ctx.map.write().remove(range)),
-        // The mark stays, and with it the reservation, until the next snapshot or start.
-        Err(error) => tracing::error!(%range, %error, "an abandoned snapshot could not be wiped"),
+fn give_up(ctx: &Context, range: RangeId) {
+    if let Err(error) = vacate(ctx, range) {
+        tracing::error!(%range, error, "an abandoned snapshot could not be wiped");
     }
     ctx.arrivals.forget(range);
+}
+
+/// Wipes all that `range` has here, and then lets go of its span. After an error the span stays reserved, until the next snapshot or start.
+fn vacate(ctx: &Context, range: RangeId) -> Result<(), String> {
+    let mut batch = Batch::new();
+    wipe(&mut batch, range, ctx.map.read().span_of(range));
+    on_disk(|| ctx.apply_removal(&batch)).map_err(|error| error.to_string())?;
+    ctx.map.write().remove(range);
+    Ok(())
 }
 
 /// The receiving side of [`crate::transport::Service::Snapshot`].
@@ -176,17 +176,14 @@ impl SnapshotReceiver {
         let (done, ready) = oneshot::channel();
         let begins = Internal::SnapshotBegins { range, replica: to, term, descriptor: Box::new(descriptor.clone()), done };
         ctx.worker(range).internal.send(begins).map_err(|_| "the store is stopping")?;
-        let Ok(Some(Room { old, replaced, outlived })) = ready.await else {
+        let Ok(Some(Room { replaced, outlived })) = ready.await else {
             return Err(format!("{range}: {to} does not take a snapshot of term {term}"));
         };
         if replaced {
             ctx.events.replica_removed(range);
         }
-        let made = match self.replace_outlived(range, &descriptor.span, &old, outlived).await {
-            Ok(()) => self.clear(range, old.into_iter().chain([descriptor.span.clone()]).collect()),
-            Err(why) => Err(why),
-        };
-        if let Err(why) = made {
+        let made = self.replace_outlived(range, &descriptor.span, outlived).await;
+        if let Err(why) = made.and_then(|()| self.clear(range, &descriptor.span)) {
             ctx.arrivals.forget(range);
             return Err(why);
         }
@@ -197,22 +194,24 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    /// Makes room in these spans, and marks that they hold no valid state of `range` until its snapshot is complete.
-    fn clear(&self, range: RangeId, spans: Vec<Span>) -> Result<(), String> {
-        let (mark, mut batch) = (Mark { spans }, Batch::new());
-        wipe(&mut batch, range, &mark);
-        batch.put(Space::Meta, layout::incoming_key(range), to_bytes(&mark));
-        on_disk(|| self.0.apply_removal(&batch)).map_err(|error| error.to_string())
+    /// Wipes what `range` holds, and marks that `span` has no valid state until the snapshot is complete. The range holds `span` alone from then on.
+    fn clear(&self, range: RangeId, span: &Span) -> Result<(), String> {
+        let (ctx, mut batch) = (&self.0, Batch::new());
+        wipe(&mut batch, range, ctx.map.read().span_of(range));
+        batch.put(Space::Meta, layout::incoming_key(range), to_bytes(&Mark { spans: vec![span.clone()] }));
+        on_disk(|| ctx.apply_removal(&batch)).map_err(|error| error.to_string())?;
+        ctx.map.write().reserve(range, span.clone());
+        Ok(())
     }
 
     /// Removes the replicas of ranges that `range` has taken in. What it had itself goes first: as long as that is there it may be brought up to date by its log, and then needs
     /// those rows.
-    async fn replace_outlived(&self, range: RangeId, span: &Span, old: &[Span], outlived: Vec<RangeId>) -> Result<(), String> {
+    async fn replace_outlived(&self, range: RangeId, span: &Span, outlived: Vec<RangeId>) -> Result<(), String> {
         let ctx = &self.0;
         if outlived.is_empty() {
             return Ok(());
         }
-        self.clear(range, old.to_vec())?;
+        vacate(ctx, range)?;
         for other in outlived {
             let (done, gone) = oneshot::channel();
             ctx.worker(other).internal.send(Internal::Outlived { range: other, done }).map_err(|_| "the store is stopping")?;
@@ -266,8 +265,8 @@ impl SnapshotReceiver {
     }
 
     fn abort(&self, from: NodeId, range: RangeId, to: ReplicaId) {
-        if let Some(incoming) = self.0.arrivals.take(range, |i| i.from == from && i.replica == to) {
-            give_up(&self.0, range, incoming.descriptor.span);
+        if self.0.arrivals.take(range, |i| i.from == from && i.replica == to).is_some() {
+            give_up(&self.0, range);
         }
     }
 
@@ -285,7 +284,7 @@ impl SnapshotReceiver {
         let incoming = *incoming.ok_or_else(|| format!("{range}: this end is not expected"))?;
         if let Err(why) = self.complete(&incoming, crc, &applied).await {
             tracing::error!(%range, %from, why, "a snapshot is discarded");
-            give_up(ctx, range, incoming.descriptor.span);
+            give_up(ctx, range);
             return Err(why);
         }
         tracing::debug!(node = %ctx.node, %range, %from, ?applied, "a snapshot is in place");

@@ -158,6 +158,25 @@ impl ReplicaMap {
         self.by_start.insert(span.start, (span.end, range));
     }
 
+    /// Makes the span of a range reach at least as far as `span`. A range keeps its first key for as long as it lives.
+    pub(crate) fn widen(&mut self, range: RangeId, span: Span) {
+        if self.span_of(range).is_none_or(|held| !held.covers(&span)) {
+            self.reserve(range, span);
+        }
+    }
+
+    /// The keys that are a range's here, by its replica or by a reservation. It may wipe these and no others.
+    pub(crate) fn span_of(&self, range: RangeId) -> Option<Span> {
+        let start = self.starts.get(&range)?;
+        let (end, _) = self.by_start.get(start).filter(|(_, id)| *id == range)?;
+        Some(Span { start: start.clone(), end: end.clone() })
+    }
+
+    /// Forgets the replica of a range, whose span stays reserved; answers whether there was one.
+    pub(crate) fn withdraw(&mut self, range: RangeId) -> bool {
+        self.by_id.remove(&range).is_some()
+    }
+
     fn unreserve(&mut self, range: RangeId) {
         if let Some(start) = self.starts.remove(&range)
             && self.by_start.get(&start).is_some_and(|(_, id)| *id == range)

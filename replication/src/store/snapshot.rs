@@ -32,6 +32,7 @@ use tokio::time::Instant;
 use super::codec::{from_bytes, to_bytes};
 use super::context::Context;
 use super::layout;
+use super::loss::replicas_in;
 use super::replica::{Replica, SnapshotOrder};
 use super::worker::{Internal, WorkerSender};
 use crate::api::{NodeId, RangeDescriptor, RangeId, ReplicaId};
@@ -179,34 +180,54 @@ impl Replica {
     }
 }
 
-/// Adds the removal of everything a replica of `range` had to `batch`.
-pub(crate) fn wipe(batch: &mut Batch, range: RangeId, mark: &Mark) {
-    for span in &mark.spans {
-        let (start, end) = mvcc::engine_span(span);
+/// Adds to `batch` the removal of all that a replica of `range` has: the rows in `spans`, its records, and the mark of a snapshot.
+pub(crate) fn wipe(batch: &mut Batch, range: RangeId, spans: impl IntoIterator<Item = Span>) {
+    for span in spans {
+        let (start, end) = mvcc::engine_span(&span);
         for space in [Space::Data, Space::Lock] {
             batch.delete_range(space, start.clone(), end.clone());
         }
     }
     let (start, end) = layout::replica_meta_bounds(range);
     batch.delete_range(Space::Meta, start, end);
+    batch.delete(Space::Meta, layout::incoming_key(range));
 }
 
-/// At start: wipes what snapshots that never ended left behind.
+/// At start: wipes what snapshots that never ended left behind. The rows of a complete replica stay, whatever a mark says: one that an older release wrote
+/// may name the keys of a neighbour.
 pub(crate) fn clean_up(engine: &dyn meridian_storage::Engine) -> Result<(), StorageError> {
-    let mut batch = Batch::new();
-    {
-        let (lower, upper) = layout::kind_bounds(3);
-        let mut cursor = engine.cursor(Space::Meta, &lower, &upper)?;
-        cursor.seek_to_first();
-        while cursor.valid() {
-            let mark: Mark = from_bytes(cursor.value(), "snapshot mark")?;
-            if let Some(range) = layout::range_of(cursor.key()) {
-                wipe(&mut batch, range, &mark);
-                batch.delete(Space::Meta, layout::incoming_key(range));
-            }
-            cursor.next();
-        }
-        cursor.status()?;
+    let marks = read_marks(engine)?;
+    if marks.is_empty() {
+        return Ok(());
     }
-    if batch.is_empty() { Ok(()) } else { engine.apply(&batch) }
+    let complete = replicas_in(engine)?;
+    let mut batch = Batch::new();
+    for (range, mark) in marks {
+        let others = complete.iter().map(|(_, descriptor)| descriptor).filter(|descriptor| descriptor.id != range);
+        wipe(&mut batch, range, others.fold(mark.spans, |spans, other| without(spans, &other.span)));
+    }
+    engine.apply(&batch)
+}
+
+fn read_marks(reader: &dyn Reader) -> Result<Vec<(RangeId, Mark)>, StorageError> {
+    let (lower, upper) = layout::kind_bounds(3);
+    let mut cursor = reader.cursor(Space::Meta, &lower, &upper)?;
+    let mut marks = Vec::new();
+    cursor.seek_to_first();
+    while cursor.valid() {
+        let mark: Mark = from_bytes(cursor.value(), "snapshot mark")?;
+        marks.extend(layout::range_of(cursor.key()).map(|range| (range, mark)));
+        cursor.next();
+    }
+    cursor.status()?;
+    Ok(marks)
+}
+
+/// The parts of `spans` that lie outside of `kept`.
+fn without(spans: Vec<Span>, kept: &Span) -> Vec<Span> {
+    let around = |span: Span| {
+        let before = Span { start: span.start.clone(), end: span.end.clone().min(kept.start.clone()) };
+        [before, Span { start: span.start.max(kept.end.clone()), end: span.end }]
+    };
+    spans.into_iter().flat_map(around).filter(|part| !part.is_empty()).collect()
 }

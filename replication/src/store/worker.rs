@@ -15,9 +15,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use meridian_clock::company;
+use meridian_storage::Key;
 use meridian_storage::engine::{Batch, Space, StorageError};
-use meridian_storage::mvcc;
-use meridian_storage::{Key, Span};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::MissedTickBehavior;
@@ -150,10 +149,8 @@ pub(crate) enum Internal {
     },
 }
 
-/// Room was made for a snapshot.
+/// Room was made for a snapshot. The range still holds the span of what was there: a replica, or a snapshot that did not come to its end.
 pub(crate) struct Room {
-    /// The spans of what was there: a replica, and a snapshot that did not come to its end.
-    pub old: Vec<Span>,
     /// A replica was there.
     pub replaced: bool,
     /// Replicas of ranges that this one has taken in: they have to go before its span is its own.
@@ -461,7 +458,6 @@ impl Worker {
             Some(present) if matches!(present.stage, Some(Stage::Waits { .. })) && !present.is_older_than(&descriptor) => return None,
             _ => {}
         }
-        let span = descriptor.span.clone();
         match layout::read_tombstone(&*self.ctx.engine, range) {
             Ok(least) if replica >= least => {}
             _ => return None,
@@ -471,7 +467,7 @@ impl Worker {
         if !self.held.is_empty() {
             return None;
         }
-        let (old, replaced, outlived) = {
+        let (replaced, outlived) = {
             let mut map = self.ctx.map.write();
             let known = map.get(range);
             let waits_for_flush =
@@ -480,20 +476,20 @@ impl Worker {
                 return None;
             }
             let outlived = outlived(&map, &descriptor).ok()?;
-            let known = known.map(|handle| handle.descriptor().span.clone());
-            let superseded = self.ctx.arrivals.reserve(range)?;
-            map.remove(range);
-            if outlived.is_empty() {
-                map.reserve(range, span);
+            if !self.ctx.arrivals.reserve(range) {
+                return None;
             }
-            let replaced = known.is_some();
-            (known.into_iter().chain(superseded).collect(), replaced, outlived)
+            let replaced = map.withdraw(range);
+            if outlived.is_empty() {
+                map.widen(range, descriptor.span);
+            }
+            (replaced, outlived)
         };
         if let Some(mut present) = self.replicas.remove(&range) {
             present.stop();
         }
         self.awake.remove(&range);
-        Some(Room { old, replaced, outlived })
+        Some(Room { replaced, outlived })
     }
 
     fn on_snapshot(&mut self, range: RangeId, id: ReplicaId) {
@@ -605,18 +601,9 @@ impl Worker {
         tracing::info!(node = %self.ctx.node, %range, replica = %replica.id, "replica removed");
         replica.stop();
         let mut batch = Batch::new();
-        let (start, end) = layout::replica_meta_bounds(range);
-        batch.delete_range(Space::Meta, start, end);
-        batch.put(Space::Meta, layout::tombstone_key(range), codec::to_bytes(&least));
         // What is not this range's any more in the map has become a part of another one (M5 of `merge`).
-        let owned =
-            replica.handle.as_ref().is_some_and(|handle| self.ctx.map.read().get(range).is_some_and(|known| Arc::ptr_eq(known, handle)));
-        if let Some(span) = replica.span().filter(|_| owned) {
-            let (start, end) = mvcc::engine_span(span);
-            for space in [Space::Data, Space::Lock] {
-                batch.delete_range(space, start.clone(), end.clone());
-            }
-        }
+        snapshot::wipe(&mut batch, range, self.ctx.map.read().span_of(range));
+        batch.put(Space::Meta, layout::tombstone_key(range), codec::to_bytes(&least));
         // A removal that fails (full disk) is undone by nobody: the replica stays stopped until it is tried again.
         if let Err(error) = self.ctx.apply_removal(&batch) {
             tracing::error!(%range, %error, "removing a replica failed; it is tried again");

@@ -167,5 +167,10 @@ pub fn regressions() -> Vec<Regression> {
         overrides: Overrides { wishes: true, ahead: true, ..Overrides::default() },
         showed: "a follower that kept up was wiped for a snapshot that never came, and its leader took its requests for another one for old answers",
     });
+    all.push(Regression {
+        seed: 9625,
+        overrides: Overrides { wishes: true, ahead: true, ..Overrides::default() },
+        showed: "the mark of an unfinished snapshot named the span from before a split, and the next start wiped the rows of the right half with it",
+    });
     all
 }

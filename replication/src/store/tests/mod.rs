@@ -4,6 +4,7 @@
 
 mod groups;
 mod single;
+mod snapshots;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
