@@ -41,6 +41,7 @@ const SCHEMA: &str = "create table t (id int primary key, v int, w int); create 
     create table order_line (ol_w_id int, ol_d_id int, ol_o_id int, ol_number int, ol_i_id int, ol_amount int, primary key (ol_w_id, ol_d_id, ol_o_id, ol_number)); \
     create table item (i_id int primary key, i_price int); \
     create table stock (s_w_id int, s_i_id int, s_quantity int, primary key (s_w_id, s_i_id)); \
+    create table cut (id int primary key, v int); insert into cut select n, n from generate_series(1, 80) n; \
     insert into t select n, n, n from generate_series(1, 500) n; \
     insert into warehouse values (1, 1, 0); insert into district select 1, n, 1, 0, 100 from generate_series(1, 10) n; \
     insert into customer select 1, n % 10 + 1, n, 'BAR', 'A', 0 from generate_series(1, 100) n; \
@@ -50,10 +51,13 @@ const SCHEMA: &str = "create table t (id int primary key, v int, w int); create 
     insert into item select n, n from generate_series(1, 100) n; insert into stock select 1, n, 50 from generate_series(1, 100) n";
 
 /// Name and text. `{n}` is another number each time.
-const STATEMENTS: [(&str, &str); 13] = [
+const STATEMENTS: [(&str, &str); 16] = [
     ("`SELECT` by key", "select v from t where id = 7"),
     ("`SELECT` by an index", "select v from t where w = 7"),
     ("`SELECT` of a join by key", "select * from child c join t on t.id = c.parent where c.id = 1"),
+    ("`SELECT` of five keys, with a filter", "select v from t where id in (1, 3, 5, 7, 9) and w > 0"),
+    ("`SELECT` of all rows in eight ranges", "select * from cut"),
+    ("`sum` over eight ranges", "select sum(v) from cut"),
     ("`INSERT` of a row", "insert into t values ({n}, 1, 1)"),
     ("the same with a number of a sequence", "insert into numbered (v) values (1)"),
     ("the same with a foreign key", "insert into child values ({n}, 7)"),
@@ -125,6 +129,7 @@ impl Counting {
         gateways.cluster.set_apply_delay(None);
         let mut client = gateways.client(0).await;
         client.all(SCHEMA).await;
+        client.all("alter table cut split at values (10), (20), (30), (40), (50), (60), (70)").await;
         client.prepare("by_key", "select v from t where id = 7").await.expect("prepares");
         Counting { gateways, client, next: 1000 }
     }

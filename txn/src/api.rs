@@ -684,6 +684,17 @@ pub trait KvTxn: Send {
         let _ = pieces;
         vec![span.clone()]
     }
+    /// Whether other nodes serve some of a span, and would answer a scan without a lock all by themselves. Then each request is a trip, and those of one
+    /// [`KvTxn::scan_many`] share it.
+    fn is_elsewhere(&self, span: &Span) -> bool {
+        let _ = span;
+        false
+    }
+    /// A span cut at the borders of its ranges, in order, into `most` parts at most: the last one has what is left.
+    async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>, KvError> {
+        let _ = most;
+        Ok(vec![span])
+    }
     /// Buffers a write; without a value the key is deleted. Nothing is sent before the commit.
     fn write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError>;
     /// Buffers a value.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::Rng;
-use meridian_storage::Key;
+use meridian_storage::{Key, Span};
 use meridian_txn::api::{Expect, Get, Got, Kv, KvError, KvTxn, LockWait, Page, Scan};
 use rustc_hash::FxHashMap;
 
@@ -227,6 +227,12 @@ impl ExecContext<'_> {
             self.cancel.enter().await;
         }
         Ok(pages)
+    }
+
+    /// `KvTxn::scan_ranges`, given up on cancellation.
+    pub async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>> {
+        let outcome = self.cancel.run(self.txn.scan_ranges(span, most)).await?;
+        self.outcome(outcome)
     }
 
     /// The first rows of each scan, as many as its limit says. A page may end before them, among rows that are dead.

@@ -542,6 +542,16 @@ impl KvTxn for Txn {
         self.pieces_of(span, pieces)
     }
 
+    fn is_elsewhere(&self, span: &Span) -> bool {
+        self.is_led_elsewhere(span)
+    }
+
+    async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>, KvError> {
+        self.check_open()?;
+        let outcome = self.ranges_of(span, most).await;
+        self.settle(outcome)
+    }
+
     fn write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError> {
         self.buffer_write(key, value, expect)
     }

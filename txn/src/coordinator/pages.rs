@@ -1,10 +1,11 @@
 //! The first pages of many scans at once.
 //!
-//! Two callers have different needs:
+//! Three callers have different needs:
 //!
 //! * A lookup join asks for a few rows each of hundreds of spans. Those of one range travel in one request, instead of a round each.
 //! * An aggregation over a large table asks for a few long parts of one span ([`Txn::parts_of`]). Each part is a task of its own, so that as many cores
 //!   read as there are parts.
+//! * A scan of ranges that other nodes lead asks for a part of each ([`Txn::ranges_of`]). All of them read at the same time, and share one trip.
 //!
 //! Each page is taken into the read set like a page of a single scan. Some scans do not fit in here: those with locks, with own writes in between, of the
 //! past, and of ranges that have moved meanwhile. They are read one by one.
@@ -18,7 +19,7 @@ use super::Txn;
 use super::fetch::{PAGE_BYTES, range_scan};
 use super::ways::{Ways, send_read};
 use crate::api::{KvError, Page, Scan};
-use crate::leaseholder::covered;
+use crate::leaseholder::{covered, span_of};
 use crate::request::{RangeScan, Request, Response, ScanReply};
 use crate::router::{Route, SendError, unexpected};
 use meridian_clock::{Timestamp, heavy, stop};
@@ -69,6 +70,33 @@ impl Txn {
         found
     }
 
+    /// See `KvTxn::is_elsewhere`.
+    pub(super) fn is_led_elsewhere(&self, span: &Span) -> bool {
+        let mut from = span.start.clone();
+        while from < span.end {
+            match self.gateway.router.leaseholders().serving(&from).map(|state| span_of(&state).end) {
+                Some(end) if end > from => from = end,
+                _ => return self.is_plain(span),
+            }
+        }
+        false
+    }
+
+    /// See `KvTxn::scan_ranges`.
+    pub(super) async fn ranges_of(&mut self, mut left: Span, most: usize) -> Result<Vec<Span>, KvError> {
+        let mut parts = Vec::new();
+        while parts.len() + 1 < most {
+            let Route { span: Span { end, .. }, looked_up, .. } = self.gateway.router.route(&left.start).await?;
+            self.waited(looked_up);
+            if end <= left.start || end >= left.end {
+                break;
+            }
+            parts.push(Span { start: std::mem::replace(&mut left.start, end.clone()), end });
+        }
+        parts.push(left);
+        Ok(parts)
+    }
+
     /// Whether a scan of `span` without a lock gives just what the leaseholders answer.
     fn is_plain(&self, span: &Span) -> bool {
         self.options.as_of.is_none() && self.forced_lock().is_none() && !self.buffer.overlaps(span, false)
@@ -80,8 +108,8 @@ impl Txn {
     }
 
     pub(super) async fn fetch_pages(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>, KvError> {
-        let plain = scans.len() > 1 && scans.iter().all(|s| s.lock.is_none() && self.is_plain(&s.span));
-        let found = match (plain, scans.iter().all(|s| s.program.is_some() && self.is_here(&s.span))) {
+        let together = scans.len() > 1 && scans.iter().all(|s| s.lock.is_none());
+        let found = match (together, scans.iter().all(|s| s.program.is_some() && self.is_here(&s.span))) {
             (false, _) => Vec::new(),
             (true, true) => self.in_parallel(&scans).await?,
             (true, false) => self.in_batches(&scans).await?,
@@ -134,7 +162,7 @@ impl Txn {
         let mut groups: Vec<(Route, Vec<(usize, RangeScan)>)> = Vec::new();
         for (n, scan) in scans.iter().enumerate() {
             let mut whole = self.whole(scan);
-            if whole.is_none() {
+            if whole.is_none() && self.is_plain(&scan.span) {
                 // The route has not been used yet. It is looked up here, so that its range can be asked together with the others.
                 let looked_up = self.gateway.router.route(&scan.span.start).await?.looked_up;
                 self.waited(looked_up);
@@ -147,6 +175,8 @@ impl Txn {
                 None => groups.push((route, vec![(n, request)])),
             }
         }
+        // What travels leaves first: a request to this node is evaluated as soon as it is sent.
+        groups.sort_by_key(|(route, _)| route.is_local());
         while !groups.is_empty() {
             let (router, header, ways) = (self.gateway.router.clone(), self.header(), Ways::default());
             groups.iter().for_each(|(route, _)| self.count(route));
@@ -181,8 +211,11 @@ impl Txn {
         Ok(pages)
     }
 
-    /// What to ask for a scan, and where, if one known range has all of it.
+    /// What to ask for a scan, and where, if it is plain and one known range has all of it.
     fn whole(&self, scan: &Scan) -> Option<(Route, RangeScan)> {
+        if !self.is_plain(&scan.span) {
+            return None;
+        }
         let route = self.gateway.router.route_now(&scan.span.start)?;
         let bytes = if scan.limit_bytes == 0 { PAGE_BYTES } else { scan.limit_bytes };
         let request = RangeScan { recorded: self.records_reads() || self.insists, ..range_scan(scan, &scan.span, None, false, 0, bytes) };

@@ -8,6 +8,8 @@
 //! A page is requested only when the consumer wants more rows. A covering read or a read of the primary index takes its locks itself. A read of a
 //! secondary index locks the primary row. Since a lock reads the newest version, filter and bounds are checked again on it.
 //!
+//! Where all rows are wanted and other nodes lead them, their ranges are read at the same time ([`spread`]).
+//!
 //! An inverted index gives the keys of rows ([`terms`]). These rows are then read, locked and checked as points of the primary index.
 
 pub mod bound;
@@ -15,6 +17,7 @@ pub mod layout;
 mod leap;
 mod pieces;
 pub mod ranges;
+mod spread;
 mod terms;
 mod values;
 
@@ -222,14 +225,21 @@ impl ScanOperator {
         let in_parts = lock.is_none() && left.is_none() && crosses_regions(scan);
         // A consumer that wants only a few rows must not cause others to be read.
         let all = scan.aggregate.is_some() || !scan.reverse && scan.ranges.is_empty() && cx.pace.wanted == u64::MAX;
+        let direction = if scan.reverse { Direction::Reverse } else { Direction::Forward };
+        let to_the_end = (scan.aggregate.is_some() || cx.pace.wanted == u64::MAX) && lock.is_none() && left.is_none();
+        let is_spread =
+            to_the_end && matches!(part, Part::Whole) && elsewhere.is_empty() && spread::is_worth_it(&stretches, program.is_some(), cx);
+        if is_spread {
+            stretches = Box::pin(spread::by_range(stretches, direction, cx)).await?;
+        }
         let pieces = match &stretches[..] {
+            [_, _, ..] if is_spread && program.is_some() => Some(Pieces::of_ranges(&stretches)),
             [Stretch::Span(span)] if all && program.is_some() && lock.is_none() && left.is_none() && rows >= PIECES_FROM_ROWS => {
                 Pieces::new(span, rows, scan.aggregate.is_some(), cx)
             }
             _ => None,
         };
-        let direction = if scan.reverse { Direction::Reverse } else { Direction::Forward };
-        // A program goes to each stretch by itself. A consumer that wants only a few rows must not cause others to be read.
+        // On this node a program goes to each stretch by itself. A consumer that wants only a few rows must not cause others to be read.
         let together = if program.is_none() && lock.is_none() && left.is_none() { SPANS_TOGETHER } else { 1 };
         Ok(Box::new(Started {
             access,
@@ -406,10 +416,6 @@ impl Started {
     }
 
     fn scan_of(&self, stretch: Stretch) -> meridian_txn::api::Scan {
-        let span = match stretch {
-            Stretch::Span(span) => span,
-            Stretch::Point(key) => Span::point(key),
-        };
         // A limit counts rows that pass; where the filter runs here, pages are only kept small.
         let limit_rows = match self.left {
             Some(left) if !self.filter_here => left,
@@ -422,7 +428,7 @@ impl Started {
             (most, rows) => rows.min(most),
         };
         meridian_txn::api::Scan {
-            span,
+            span: stretch.into_span(),
             direction: self.direction,
             columns: if self.program.is_some() { Columns::All } else { self.access.reader.dependency() },
             limit_rows,

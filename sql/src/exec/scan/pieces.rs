@@ -11,6 +11,8 @@ use std::collections::VecDeque;
 use meridian_storage::key::Span;
 use meridian_txn::api::{Page, Scan};
 
+use super::ranges::Stretch;
+use super::spread::PARTS_AT_ONCE;
 use crate::error::Result;
 use crate::exec::columns::Batch;
 use crate::exec::context::ExecContext;
@@ -22,6 +24,9 @@ const PIECE_ROWS: u64 = 1 << 18;
 const GROUPED_ROWS: u64 = 1 << 20;
 /// Memory of rows that wait, from which on only the front is read.
 const WAITING_BYTES: usize = 64 << 20;
+/// What the pages of one round hold together, about, and what one of them does at most.
+const ROUND_BYTES: u64 = 8 << 20;
+const PAGE_BYTES: u64 = 1 << 20;
 
 enum Piece {
     Left(Span),
@@ -61,6 +66,11 @@ impl Pieces {
         (queue.len() > 1).then_some(Pieces { tasks, queue })
     }
 
+    /// Stretches of which other nodes lead some, each within one range.
+    pub fn of_ranges(stretches: &[Stretch]) -> Pieces {
+        Pieces { tasks: PARTS_AT_ONCE, queue: stretches.iter().map(|stretch| Piece::Left(stretch.clone().into_span())).collect() }
+    }
+
     /// Whether all is read and gone.
     pub fn is_over(&self) -> bool {
         self.queue.is_empty()
@@ -94,6 +104,8 @@ impl Pieces {
                 scans.push(Scan { span: span.clone(), ..like.clone() });
             }
         }
+        let limit_bytes = (ROUND_BYTES / scans.len().max(1) as u64).min(PAGE_BYTES);
+        scans.iter_mut().for_each(|scan| scan.limit_bytes = limit_bytes);
         let pages = cx.scan_many(scans).await?;
         // From behind, so that places stay what they are.
         for (at, Page { rows, resume, handed }) in places.into_iter().zip(pages).rev() {

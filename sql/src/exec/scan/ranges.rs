@@ -23,6 +23,14 @@ pub enum Stretch {
 }
 
 impl Stretch {
+    /// Its keys.
+    pub fn into_span(self) -> Span {
+        match self {
+            Stretch::Span(span) => span,
+            Stretch::Point(key) => Span::point(key),
+        }
+    }
+
     /// Whether the key lies inside.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self {
