@@ -12,6 +12,8 @@ use tokio_postgres::Client;
 
 /// Reads of each kind.
 const READS: u64 = 30;
+/// To the node that had the range, to range addressing, and to the new one; once more if the look at addressing is slow.
+const TRIPS_TO_FIND: u32 = 5;
 
 struct Counters {
     followers: u64,
@@ -163,6 +165,39 @@ async fn a_gateway_finds_a_replica_that_has_come_to_its_region() -> Result<()> {
                 ensure!(Instant::now() < limit, "with {replicas}, reads at node {node} do not go where they should");
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
+        }
+    }
+    Ok(())
+}
+
+/// The node that had the only replica cannot say where the range has gone.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_gateway_finds_a_range_that_has_left_all_its_nodes() -> Result<()> {
+    let scratch = Scratch::new("gone")?;
+    let flags = ["--regions", "us-east,eu-west", "--nodes-per-region", "2", "--no-latency", "--dead-after", "600"];
+    let cluster = LocalCluster::up(&scratch.path().join("c"), port(850), &flags)?;
+    let client = connect(&cluster.url(1)).await.map_err(anyhow::Error::msg)?;
+    client.batch_execute("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)").await?;
+    let mut from: Vec<String> = Vec::new();
+    for region in ["us-east", "eu-west"] {
+        client.batch_execute(&format!("ALTER TABLE t CONFIGURE ZONE USING num_replicas = 1, constraints = '[+region={region}]'")).await?;
+        let limit = Instant::now() + Duration::from_secs(90);
+        // The range stands on one node, a new one, for as long as its last holder needs to forget it.
+        let (mut on, mut since) = (String::new(), Instant::now());
+        while on.contains(',') || from.contains(&on) || since.elapsed() < Duration::from_secs(6) {
+            ensure!(Instant::now() < limit, "the table does not move to {region}");
+            let now: String = client.query_one("SHOW RANGES FROM TABLE t", &[]).await?.get("replicas");
+            if now != on {
+                (on, since) = (now, Instant::now());
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        from.push(on);
+        for node in 2..=4 {
+            let reader = connect(&cluster.url(node)).await.map_err(anyhow::Error::msg)?;
+            let plan = reader.query("EXPLAIN ANALYZE SELECT id FROM t WHERE id = 1", &[]).await?;
+            let trips = plan.iter().find_map(|line| line.get::<_, &str>(0).strip_prefix("Round Trips: ")?.split(',').next()?.parse().ok());
+            ensure!(trips.unwrap_or(0) <= TRIPS_TO_FIND, "node {node} took {trips:?} trips to the table in {region}");
         }
     }
     Ok(())

@@ -14,8 +14,6 @@ const P50_MS: f64 = 10.0;
 const P90_MS: f64 = 30.0;
 /// Nodes in a region: as many as outlive a zone.
 const EACH: usize = 3;
-/// Keying and think times, as a part of the specification's: two processors carry nine nodes and this load.
-const WAIT: &str = "0.2";
 
 /// How long, and what the database outlives.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +22,8 @@ pub struct Options {
     pub survives: Survives,
     /// Seconds that are measured.
     pub seconds: u64,
+    /// Keying and think times, as a part of the specification's.
+    pub wait: f64,
 }
 
 /// The gateways: the first node of each region.
@@ -67,7 +67,8 @@ pub async fn run(directory: &Path, base_port: u16, options: Options) -> Result<(
     load(&regions, options.survives).await?;
     let figures = directory.join(format!("orders-{}.json", options.survives.word()));
     let (seconds, json) = (format!("{}s", options.seconds), figures.to_string_lossy().into_owned());
-    let run = ["run", "--by-region", "--warehouses", "3", "--wait", WAIT, "--ramp", "20s", "--duration", &seconds, "--json", &json];
+    let wait = options.wait.to_string();
+    let run = ["run", "--by-region", "--warehouses", "3", "--wait", &wait, "--ramp", "30s", "--duration", &seconds, "--json", &json];
     let status = tpcc(&run, &gateways(&regions)).status()?;
     let mut verdict = Verdict::default();
     verdict.check("the run has faults", status.success());

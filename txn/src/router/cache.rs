@@ -67,6 +67,16 @@ impl RangeCache {
         }
     }
 
+    /// Learns the descriptor of the range that holds `key`, and who probably leads it, if an older one is cached. Answers whether that was so.
+    pub fn renew(&mut self, key: &[u8], descriptor: &RangeDescriptor, likely: Option<NodeId>) -> bool {
+        let is_news = descriptor.span.contains(key) && self.get(key).is_some_and(|old| old.descriptor.generation < descriptor.generation);
+        if is_news {
+            self.insert(descriptor);
+            self.suppose(descriptor.id, likely);
+        }
+        is_news
+    }
+
     /// Notes which node probably leads a range, until an answer confirms or corrects it.
     pub fn suppose(&mut self, range: RangeId, likely: Option<NodeId>) {
         if let Some(cached) = self.of_range(range).filter(|cached| cached.tries == 0) {

@@ -43,7 +43,7 @@ impl Router {
     }
 
     /// The descriptor of the range of `key` as range addressing had it some seconds ago, from a replica of that here or in this region.
-    async fn addressed_nearby(&self, key: &[u8]) -> Option<(RangeDescriptor, Trips)> {
+    pub(super) async fn addressed_nearby(&self, key: &[u8]) -> Option<(RangeDescriptor, Trips)> {
         let span = addressing_from(key);
         // Where it is led it is as good as new.
         let route = self.addressing_route(&span).filter(|route| !route.is_local())?;

@@ -9,6 +9,7 @@
 //!   send(route)  local: a call on the caller's own task, nothing serialized
 //!                remote: one RPC; through another replica if the leaseholder cannot be reached from here (`links`)
 //!                "not here" / "not these keys": the cache learns the right descriptor, the caller groups its keys again and retries
+//!                "I do not know who leads": the range is looked up again (`renew`)
 //!                "an intent whose record I cannot reach": this node settles it, tells the leaseholder, and the caller retries
 //! ```
 //! Callers must be able to send a request again: every request may be repeated (see `request`).
@@ -20,6 +21,7 @@ mod links;
 mod meta;
 mod moved;
 mod near;
+mod renew;
 mod serve;
 mod settle;
 
@@ -30,7 +32,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use meridian_clock::{Clock, Entropy, Rng, TaskGroup, Timestamp};
-use meridian_replication::api::{Directory, NodeId, NodeInfo, RangeDescriptor, RangeHost, RangeId, RangeReplica};
+use meridian_replication::api::{Directory, NodeId, NodeInfo, NotLeaseholder, RangeDescriptor, RangeHost, RangeId, RangeReplica};
 use meridian_replication::transport::{Transport, TransportError};
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{ActiveVersion, Key, Span};
@@ -168,8 +170,8 @@ pub struct Router {
     nearby: Mutex<Option<(Instant, Timestamp)>>,
     /// When leaseholders of ranges that close ahead were last told of readers here.
     told: Reminder,
-    /// When this node last looked for a replica in its region, of ranges that seem to have none.
-    sought: Reminder,
+    /// When ranges were last looked up again.
+    renewed: Reminder,
     lost: Lost,
     version: ActiveVersion,
     links: Arc<Links>,
@@ -211,7 +213,7 @@ impl Router {
             remote_requests: AtomicU64::new(0),
             nearby: Mutex::default(),
             told: Reminder::default(),
-            sought: Reminder::default(),
+            renewed: Reminder::default(),
             lost: Lost::default(),
             rng: Mutex::new(entropy.fork("router").rng()),
         })
@@ -370,6 +372,7 @@ impl Router {
                     }
                     Err(error) => {
                         self.cache.lock().next_target(route.range);
+                        self.renew_behind(route);
                         return Err(error);
                     }
                 }
@@ -381,15 +384,10 @@ impl Router {
         };
         Err(match refusal {
             Refusal::NotLeaseholder(e) => {
-                let mut cache = self.cache.lock();
-                // The answer names this node as the leader. Then its own replica knows best what the range is by now. If that replica does not have the key,
-                // the descriptor that led here is outdated.
-                if (route.is_local() || e.leader == Some(self.node))
-                    && let Some(replica) = self.host.replica(route.range)
-                {
-                    cache.insert(&replica.descriptor());
+                self.redirected(route, &e);
+                if e.leader.is_none() && e.range == route.range && !route.is_local() {
+                    Box::pin(self.renew_nearby(route)).await;
                 }
-                cache.redirect(e.range, e.leader);
                 SendError::Stale
             }
             Refusal::Mismatch(descriptors) => {
@@ -408,6 +406,19 @@ impl Router {
                 SendError::Stale
             }
         })
+    }
+
+    /// Learns from a node that does not lead the range.
+    fn redirected(&self, route: &Route, refusal: &NotLeaseholder) {
+        let mut cache = self.cache.lock();
+        // The answer names this node as the leader. Then its own replica knows best what the range is by now. If that replica does not have the key,
+        // the descriptor that led here is outdated.
+        if (route.is_local() || refusal.leader == Some(self.node))
+            && let Some(replica) = self.host.replica(route.range)
+        {
+            cache.insert(&replica.descriptor());
+        }
+        cache.redirect(refusal.range, refusal.leader);
     }
 
     /// The node to send a request for the leaseholder `leader` to: that one, or, if it cannot be reached from here, another voter of the range, to pass it on.

@@ -22,8 +22,6 @@ use crate::request::{Batch, Envelope, Header, PointGet, Reads, Request, Response
 
 /// How often a leaseholder is told of readers at a replica here: well within the time for which it goes on closing ahead.
 const TELL_EVERY: Duration = Duration::from_secs(10);
-/// How often a gateway that reads from afar asks whether a replica has come to its region.
-const SEEK_EVERY: Duration = Duration::from_secs(3);
 /// A read of a time that lies this far back needs nobody to close timestamps for it.
 const PRESENT: Duration = Duration::from_secs(1);
 /// For so many ranges this is remembered; beyond that the list starts afresh.
@@ -34,16 +32,25 @@ const RANGES_MAX: usize = 10_000;
 pub(super) struct Reminder(Mutex<FxHashMap<RangeId, Instant>>);
 
 impl Reminder {
-    /// Whether it is time to do it again. The first question starts the clock.
-    fn is_due(&self, range: RangeId, every: Duration) -> bool {
+    /// Whether it is time to do it: for the first time, or again.
+    pub(super) fn is_due(&self, range: RangeId, every: Duration) -> bool {
+        self.ask(range, every).unwrap_or(true)
+    }
+
+    /// The same, but the first question only starts the clock.
+    fn is_due_again(&self, range: RangeId, every: Duration) -> bool {
+        self.ask(range, every).unwrap_or(false)
+    }
+
+    /// `None`: this is the first question.
+    fn ask(&self, range: RangeId, every: Duration) -> Option<bool> {
         let mut done = self.0.lock();
         if done.len() >= RANGES_MAX {
             done.clear();
         }
-        let last = done.entry(range).or_insert_with(Instant::now);
-        let due = last.elapsed() >= every;
-        if due {
-            *last = Instant::now();
+        let due = done.get(&range).map(|last| last.elapsed() >= every);
+        if due != Some(false) {
+            done.insert(range, Instant::now());
         }
         due
     }
@@ -184,7 +191,8 @@ impl Router {
             None => None,
         };
         if response.is_none() {
-            self.seek_replicas(route);
+            // As long as the leaseholder stays and answers, nobody tells this node that a replica has come.
+            self.renew_behind(route);
         }
         response
     }
@@ -194,18 +202,6 @@ impl Router {
         let body = postcard::to_stdvec(&Envelope::Nearby(batch)).ok()?;
         let answer = self.unless_lost(route.range, near, self.links.call(near, body.into(), CALL_TIMEOUT)).await.ok()?;
         postcard::from_bytes::<Option<Response>>(&answer).ok()?
-    }
-
-    /// Looks the range up again, behind the caller's back. As long as its leaseholder stays and answers, nobody else tells this node that replicas have
-    /// come or gone.
-    fn seek_replicas(&self, route: &Route) {
-        let Some(me) = self.registry.router().filter(|_| self.sought.is_due(route.range, SEEK_EVERY)) else { return };
-        let key = route.span.start.clone();
-        self.tasks.spawn(async move {
-            if let Ok(Some(descriptor)) = me.lookup(&key).await {
-                me.cache.lock().insert(&descriptor);
-            }
-        });
     }
 
     /// Whether points that were read still hold at `at`, if a replica on this node can say so. Answers the newest version compared.
@@ -234,7 +230,7 @@ impl Router {
     /// Notes that a replica here has answered a read at `at` for its leaseholder. The leaseholder is told now and then, since otherwise it would stop closing
     /// ahead.
     pub(super) fn note_read(&self, replica: &Arc<dyn RangeReplica>, key: &Key, at: Timestamp) {
-        if at.plus(PRESENT) < self.clock.now().earliest || !self.told.is_due(replica.range_id(), TELL_EVERY) {
+        if at.plus(PRESENT) < self.clock.now().earliest || !self.told.is_due_again(replica.range_id(), TELL_EVERY) {
             return;
         }
         let Some(me) = self.registry.router() else { return };
