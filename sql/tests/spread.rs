@@ -91,3 +91,29 @@ fn a_row_that_comes_into_any_range_of_a_sum_is_a_conflict() {
         }
     });
 }
+
+/// Each write holds its latch while it is replicated, and there is always one.
+#[test]
+fn reads_of_many_rows_end_beside_writers_that_never_pause() {
+    simulated(async {
+        let gateways = Gateways::start(2).await;
+        gateways.cluster.set_apply_delay(Some(Duration::from_millis(75)));
+        let mut reader = gateways.client(0).await;
+        reader.all("create table t (id int primary key, v int); insert into t select n, 0 from generate_series(1, 20) n").await;
+        reader.all("create table noted (rows bigint)").await;
+        for id in 1..=20 {
+            let mut writer = gateways.client(id % 3).await;
+            tokio::spawn(async move { while writer.run(&format!("update t set v = v + 1 where id = {id}")).await.is_ok() {} });
+            tokio::time::sleep(Duration::from_millis(7)).await;
+        }
+        for (statements, rows) in [
+            (&["select count(*) from t"][..], "20"),
+            (&["select count(*) from (select * from t limit 15) some_rows"], "15"),
+            (&["select count(id) from t", "insert into t values (21, 0)"], "20"),
+            (&["select count(*) from t where id in (1, 3, 5, 7, 9, 11, 13, 15, 17, 19)", "insert into noted values (1)"], "10"),
+        ] {
+            let answer = tokio::time::timeout(Duration::from_secs(5), reader.block(statements, Duration::ZERO)).await;
+            assert_eq!(answer.expect(statements[0]).expect(statements[0]), [[rows]]);
+        }
+    });
+}

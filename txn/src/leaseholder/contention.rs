@@ -125,6 +125,10 @@ impl Leaseholders {
                 let _ = woken.await;
                 Ok(())
             }
+            Blocked::Writers(writers) => {
+                self.wait_for_turn(state, *writers, since).await;
+                Ok(())
+            }
             Blocked::Lease => {
                 if since.elapsed() > LEASE_WAIT {
                     return Err(KvError::Unavailable(format!("{}: the lease does not reach the present", state.id)).into());

@@ -3,7 +3,8 @@
 //! A set of latches is taken all at once or not at all, so latches alone never deadlock. Writers latch single keys. Readers latch spans, and only when a
 //! span must not change for longer than one look; for plain reads the timestamp cache is enough (C2).
 //!
-//! A request that finds a conflict waits for the very set that it met, and tries again. Waiters are woken in the order of their arrival.
+//! A request that finds a conflict waits for the very set that it met, and tries again. Waiters are woken in the order of their arrival. One that needs whole spans
+//! may have later writers wait for it (`turn`).
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -132,14 +133,19 @@ impl Latches {
         large().or_else(of_span).or_else(reader)
     }
 
-    /// Takes all of `spec` as set `id`, or answers whom to wait for.
-    pub fn acquire(&mut self, id: LatchId, spec: LatchSpec) -> Result<(), LatchId> {
+    /// Takes all of `spec` as set `id`, or leaves it as it is and answers whom to wait for.
+    pub fn acquire(&mut self, id: LatchId, spec: &mut LatchSpec) -> Result<(), LatchId> {
         debug_assert!(!spec.together || spec.writes.is_sorted());
-        if let Some(other) = self.conflict(&spec) {
+        if let Some(other) = self.conflict(spec) {
             return Err(other);
         }
-        self.insert(id, spec);
+        self.insert(id, std::mem::take(spec));
         Ok(())
+    }
+
+    /// Latches `reads` against writers that come later, whoever writes there now.
+    pub fn claim(&mut self, id: LatchId, reads: Vec<Span>) {
+        self.insert(id, LatchSpec { reads, ..LatchSpec::default() });
     }
 
     fn insert(&mut self, id: LatchId, spec: LatchSpec) {
@@ -242,26 +248,26 @@ mod tests {
     #[test]
     fn writers_exclude_writers_and_readers_and_readers_share() {
         let mut latches = Latches::default();
-        assert_eq!(latches.acquire(1, spec(&["b"], &[])), Ok(()));
-        assert_eq!(latches.acquire(2, spec(&["a", "b"], &[])), Err(1));
-        assert_eq!(latches.acquire(3, spec(&["a"], &[("b", "c")])), Err(1));
-        assert_eq!(latches.acquire(4, spec(&[], &[("c", "z")])), Ok(()));
-        assert_eq!(latches.acquire(5, spec(&[], &[("d", "e")])), Ok(()));
-        assert_eq!(latches.acquire(6, spec(&["d"], &[])), Err(4));
+        assert_eq!(latches.acquire(1, &mut spec(&["b"], &[])), Ok(()));
+        assert_eq!(latches.acquire(2, &mut spec(&["a", "b"], &[])), Err(1));
+        assert_eq!(latches.acquire(3, &mut spec(&["a"], &[("b", "c")])), Err(1));
+        assert_eq!(latches.acquire(4, &mut spec(&[], &[("c", "z")])), Ok(()));
+        assert_eq!(latches.acquire(5, &mut spec(&[], &[("d", "e")])), Ok(()));
+        assert_eq!(latches.acquire(6, &mut spec(&["d"], &[])), Err(4));
         let mut woken = latches.wait(1);
         assert!(woken.try_recv().is_err());
         latches.release(1);
         assert!(woken.try_recv().is_ok());
-        assert_eq!(latches.acquire(2, spec(&["a", "b"], &[])), Ok(()));
+        assert_eq!(latches.acquire(2, &mut spec(&["a", "b"], &[])), Ok(()));
         latches.release(4);
         latches.release(5);
         let bulk = |a: &'static str, b: &'static str| LatchSpec { write_span: Some(Span::new(a, b)), ..LatchSpec::default() };
-        assert_eq!(latches.acquire(7, bulk("a", "c")), Err(2));
-        assert_eq!(latches.acquire(7, bulk("c", "f")), Ok(()));
-        assert_eq!(latches.acquire(8, spec(&["d"], &[])), Err(7));
-        assert_eq!(latches.acquire(8, spec(&[], &[("e", "z")])), Err(7));
-        assert_eq!(latches.acquire(8, bulk("e", "g")), Err(7));
-        assert_eq!(latches.acquire(8, spec(&["f"], &[("f", "z")])), Ok(()));
+        assert_eq!(latches.acquire(7, &mut bulk("a", "c")), Err(2));
+        assert_eq!(latches.acquire(7, &mut bulk("c", "f")), Ok(()));
+        assert_eq!(latches.acquire(8, &mut spec(&["d"], &[])), Err(7));
+        assert_eq!(latches.acquire(8, &mut spec(&[], &[("e", "z")])), Err(7));
+        assert_eq!(latches.acquire(8, &mut bulk("e", "g")), Err(7));
+        assert_eq!(latches.acquire(8, &mut spec(&["f"], &[("f", "z")])), Ok(()));
         assert_eq!(latches.copy_for(&Span::new("d", "e")).writer_of(b"d"), Some(7));
         latches.release(7);
         assert_eq!(latches.writer_of(b"d"), None);
@@ -314,7 +320,7 @@ mod tests {
             let mut latches = Latches::default();
             let mut held: Vec<(LatchId, Asked)> = Vec::new();
             for (id, (asked, frees)) in (1..).zip(steps) {
-                match latches.acquire(id, spec_of(&asked)) {
+                match latches.acquire(id, &mut spec_of(&asked)) {
                     Ok(()) => {
                         prop_assert!(!held.iter().any(|(_, other)| conflict(&asked, other)));
                         held.push((id, asked));

@@ -52,6 +52,7 @@ mod tending;
 mod tests;
 mod touched;
 mod tscache;
+mod turn;
 mod write;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -503,7 +504,7 @@ impl Leaseholders {
         state: &Arc<RangeState>,
         evaluate: &mut (dyn FnMut() -> Result<Outcome, Blocked> + Send),
     ) -> Result<(), Refusal> {
-        let mut stay = Stay::default();
+        let (since, mut stay) = (Instant::now(), Stay::default());
         loop {
             match stop::ignored(&mut *evaluate) {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
@@ -513,6 +514,7 @@ impl Leaseholders {
                 Err(Blocked::Latch(woken)) => {
                     let _ = woken.await;
                 }
+                Err(Blocked::Writers(writers)) => self.wait_for_turn(state, *writers, since).await,
                 Err(_) => tokio::time::sleep(Duration::from_millis(2)).await,
             }
         }

@@ -32,6 +32,7 @@ use super::locks::{LockTable, Queued};
 use super::recent::RecentWrites;
 use super::settled::Settled;
 use super::tscache::TimestampCache;
+use super::turn::{Writers, writers_in};
 use crate::api::{KvError, LockWait};
 use crate::request::{Refusal, storage_error};
 
@@ -40,6 +41,8 @@ use crate::request::{Refusal, storage_error};
 pub enum Blocked {
     /// Another request is being evaluated or applied there.
     Latch(oneshot::Receiver<()>),
+    /// Others write in spans that the request needs as a whole.
+    Writers(Box<Writers>),
     /// Somebody holds the row.
     Lock { key: Key, queued: Queued, wait: LockWait },
     /// A foreign intent. `push_to`: a reader would be content if it moved above this.
@@ -236,16 +239,28 @@ impl RangeState {
     }
 
     /// Takes latches, all or none.
-    pub fn latch(self: &Arc<Self>, inner: &mut Inner, id: LatchId, spec: LatchSpec) -> Result<LatchGuard, Blocked> {
+    pub fn latch(self: &Arc<Self>, inner: &mut Inner, id: LatchId, mut spec: LatchSpec) -> Result<LatchGuard, Blocked> {
         self.stir(inner);
         debug_assert!(spec.changes.is_empty() || spec.writes.is_empty());
         let (keys, span) = if spec.changes.is_empty() { (&spec.writes, spec.write_span.as_ref()) } else { (&spec.changes, None) };
         inner.cache.forget(keys, span);
         inner.counters.doubt(keys, span);
-        match inner.latches.acquire(id, spec) {
-            Ok(()) => Ok(LatchGuard { state: self.clone(), id, flight: None }),
-            Err(other) => Err(Blocked::Latch(inner.latches.wait(other))),
-        }
+        let Err(other) = inner.latches.acquire(id, &mut spec) else { return Ok(LatchGuard { state: self.clone(), id, flight: None }) };
+        let writers = writers_in(&mut inner.latches, spec.reads.iter().chain(&spec.write_span).cloned());
+        Err(writers.unwrap_or_else(|| Blocked::Latch(inner.latches.wait(other))))
+    }
+
+    /// Keeps later writers out of `spans`. See `turn`.
+    pub fn claim(self: &Arc<Self>, id: LatchId, spans: Vec<Span>) -> LatchGuard {
+        self.lock().latches.claim(id, spans);
+        LatchGuard { state: self.clone(), id, flight: None }
+    }
+
+    /// The end of some writer in `spans`. `None`: there is none, or the range is not served any more.
+    pub fn next_writer(&self, spans: &[Span]) -> Option<oneshot::Receiver<()>> {
+        let mut inner = self.lock();
+        let writer = spans.iter().find_map(|span| inner.latches.writer_in(span)).filter(|_| !inner.ended)?;
+        Some(inner.latches.wait(writer))
     }
 
     /// Stops serving: all who wait here are sent away.

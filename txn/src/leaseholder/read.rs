@@ -18,6 +18,7 @@ use super::locks::Acquired;
 use super::range::{Blocked, Inner, RangeState};
 use super::scan::scan_reply;
 use super::stretch::{Portion, Source, Verdict, run};
+use super::turn::writers_in;
 use super::{Leaseholders, SCANS_BYTES};
 use crate::api::{Columns, KvError, LockWait, Locking, Program, RetryCause};
 use crate::digest;
@@ -404,17 +405,18 @@ impl Leaseholders {
         state.lease_at(at)?;
         {
             let mut inner = state.lock();
+            let mut written = false;
             for point in &reads.points {
                 state.admit(&inner, &point.key)?;
-                if let Some(id) = inner.latches.writer_of(&point.key) {
-                    return Err(Blocked::Latch(inner.latches.wait(id)));
-                }
+                written |= inner.latches.writer_of(&point.key).is_some();
             }
+            // Points are looked at as spans only if one of them is in the way: that is dearer.
+            let points = reads.points.iter().filter(|_| written).map(|point| Span::point(point.key.clone()));
             for read in &reads.spans {
                 state.admit_span(&inner, &read.span)?;
-                if let Some(id) = inner.latches.writer_in(&read.span) {
-                    return Err(Blocked::Latch(inner.latches.wait(id)));
-                }
+            }
+            if let Some(writers) = writers_in(&mut inner.latches, points.chain(reads.spans.iter().map(|read| read.span.clone()))) {
+                return Err(writers);
             }
             raise(&mut inner, reads, at, header.attempt);
         }

@@ -13,6 +13,7 @@ use super::latches::LatchSpec;
 use super::range::{Blocked, Inner, RangeState};
 use super::read::take_lock;
 use super::stretch::{Portion, Source, Stretch, Verdict, after, before, covered, from, run};
+use super::turn::writers_in;
 use crate::api::{KvError, LockWait, Locking, RetryCause};
 use crate::digest::Hasher;
 use crate::request::{Header, LockedRow, RangeScan, ScanReply};
@@ -49,9 +50,7 @@ impl Leaseholders {
             let latch = if bounded {
                 Some(state.latch(&mut inner, self.next_id(), LatchSpec { reads: vec![scan.span.clone()], ..LatchSpec::default() })?)
             } else {
-                if let Some(id) = inner.latches.writer_in(&scan.span) {
-                    return Err(Blocked::Latch(inner.latches.wait(id)));
-                }
+                // `scan_runs` has seen that nobody writes here.
                 inner.tscache.raise_span(&scan.span, at, header.attempt);
                 None
             };
@@ -159,8 +158,8 @@ impl Leaseholders {
 
     /// The rows of a short scan, if all are in memory; its past is closed then (C2). `Err`: from where on they might be.
     fn scan_runs(&self, inner: &mut Inner, header: &Header, scan: &RangeScan) -> Result<Result<Kept, Option<Key>>, Blocked> {
-        if let Some(id) = inner.latches.writer_in(&scan.span) {
-            return Err(Blocked::Latch(inner.latches.wait(id)));
+        if let Some(writers) = writers_in(&mut inner.latches, std::iter::once(&scan.span).cloned()) {
+            return Err(writers);
         }
         Ok(match inner.cache.runs.scan(&scan.span, header.read_ts) {
             // It will not stop early, so it reads all that is closed.

@@ -583,7 +583,7 @@ mod tests {
                         let span = Span { start: key(n), end: key(n + 10) };
                         let spec = LatchSpec { writes: if stretch { Vec::new() } else { vec![key(n)] }, write_span: stretch.then_some(span), ..LatchSpec::default() };
                         runs.forget(&spec.writes, spec.write_span.as_ref());
-                        if latches.acquire(now, spec).is_ok() {
+                        if latches.acquire(now, &mut { spec }).is_ok() {
                             held.push((now, keys));
                         }
                     }
