@@ -269,3 +269,50 @@ fn an_index_has_what_its_rows_have() {
         }
     });
 }
+
+/// Changes that work on all rows end beside writers that never pause. No row is lost, and the writers need no table lock afterwards.
+#[test]
+fn steady_writers_do_not_starve_a_schema_change() {
+    let changes = [
+        "alter table t alter column v type numeric",
+        "alter table t add column made uuid default gen_random_uuid()",
+        "alter table t add check (id <> 0)",
+        "alter table t drop constraint t_pkey, add primary key (v, id)",
+    ];
+    simulated(async move {
+        for (seed, change) in changes.into_iter().enumerate() {
+            let gateways = Gateways::start(seed as u64).await;
+            let mut admin = gateways.client(1).await;
+            admin.all("create table t (id bigint primary key, v bigint not null)").await;
+            admin.all("insert into t select -n, 1 from generate_series(1, 2500) n").await;
+            let over = Arc::new(AtomicBool::new(false));
+            let mut writers = vec![];
+            for writer in 0..6_i64 {
+                let (mut client, over) = (gateways.client(writer as usize % 3).await, over.clone());
+                writers.push(tokio::spawn(async move {
+                    let mut rows = 0;
+                    while !over.load(Ordering::SeqCst) {
+                        rows += 1;
+                        client.all(&format!("insert into t (id, v) values ({}, 1)", writer * 1_000_000 + rows)).await;
+                    }
+                    rows
+                }));
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            tokio::time::timeout(Duration::from_secs(5), admin.all(change)).await.expect(change);
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            over.store(true, Ordering::SeqCst);
+            let mut written = 0;
+            for writer in writers {
+                written += writer.await.unwrap();
+            }
+            assert_eq!(admin.run("select count(*) from t where id > 0").await.unwrap(), [[written.to_string()]], "{change}");
+            for (before, locks) in [("begin", "0"), ("begin; lock table t; commit; begin", "1")] {
+                admin.all(&format!("{before}; delete from t where id = 1")).await;
+                let held = admin.run("select count(*) from pg_locks where locktype = 'relation'").await.unwrap();
+                assert_eq!(held, [[locks]], "{change}");
+                admin.all("rollback").await;
+            }
+        }
+    });
+}

@@ -3,7 +3,7 @@
 //! Transactions of this system need no table locks, and taking one with every write would cost a useless trip to a leaseholder. So a table has locks only
 //! once somebody has locked it in such a mode. The first LOCK TABLE marks the table (`RelationMore::lockable`) in a transaction of its own. A writer
 //! whose plan is older than the mark relies on the unmarked table, and so cannot commit. A writer whose plan is newer takes the locks first. Plain reads
-//! take no lock and run beside every mode.
+//! take no lock and run beside every mode. Only a transaction that holds the strongest lock takes the mark away.
 //!
 //! Two keys that nobody writes stand for a table, below an index that no table has:
 //!
@@ -19,10 +19,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_storage::Key;
 use meridian_storage::key::TABLE_PREFIX;
-use meridian_txn::api::{KvError, KvTxn, LockStrength, LockWait, TxnOptions};
+use meridian_txn::api::{Columns, Get, KvError, KvTxn, LockStrength, LockWait, Locking, TxnOptions};
 use rustc_hash::FxHashSet;
 
 use super::descriptor::{Oid, ReferentialAction, RelationDescriptor, RelationKind};
@@ -36,6 +37,8 @@ use crate::error::{Result, SqlError, SqlState};
 
 /// Runs of a transaction of ours before a conflict is shown.
 const MARK_RETRIES: u32 = 20;
+/// For so long writers may stand in line behind one who waits to take a mark away.
+const UNMARK_WAIT: Duration = Duration::from_secs(2);
 
 /// A lock to be taken.
 pub type Lock = (Key, LockStrength);
@@ -220,23 +223,37 @@ fn is_written_with(catalog: &CatalogSnapshot, child: Oid, parent: Oid) -> bool {
     })
 }
 
-/// The locks that a transaction takes after changing the definitions of tables. `known`: the catalog that still has the tables that it has dropped.
-pub fn needed_to_alter(catalog: &CatalogSnapshot, known: &CatalogSnapshot) -> Vec<Lock> {
-    let changed = catalog.stored.own.iter().filter_map(|one| match one {
+/// The relations that the transaction of this catalog has made, changed or dropped.
+pub fn altered(catalog: &CatalogSnapshot) -> impl Iterator<Item = Oid> + '_ {
+    catalog.stored.own.iter().filter_map(|one| match one {
         Use::Object(Kind::Relation, oid) => Some(*oid),
         _ => None,
-    });
-    let lockable = changed.filter(|oid| is_lockable(catalog, *oid) || (catalog.relations.get(oid).is_none() && is_lockable(known, *oid)));
+    })
+}
+
+/// The locks that a transaction takes after changing the definitions of tables. `known`: the catalog that still has the tables that it has dropped.
+pub fn needed_to_alter(catalog: &CatalogSnapshot, known: &CatalogSnapshot) -> Vec<Lock> {
+    let lockable =
+        altered(catalog).filter(|oid| is_lockable(catalog, *oid) || (catalog.relations.get(oid).is_none() && is_lockable(known, *oid)));
     lockable.flat_map(|table| Mode::AccessExclusive.locks(table)).collect()
 }
 
 impl CatalogStore {
     /// Makes every later writer of these tables take their locks. Tables that no other transaction can see yet are left out.
     pub async fn make_lockable(&self, tables: &[Oid]) -> Result<()> {
+        self.set_lockable(tables, true).await
+    }
+
+    /// Spares later writers the locks again, once nobody holds one. Fails if that takes long.
+    pub async fn make_unlockable(&self, tables: &[Oid]) -> Result<()> {
+        self.set_lockable(tables, false).await
+    }
+
+    async fn set_lockable(&self, tables: &[Oid], lockable: bool) -> Result<()> {
         let mut tries = 0;
         loop {
             let mut txn = self.kv.begin(TxnOptions::default());
-            let outcome = self.mark_lockable(txn.as_mut(), tables).await;
+            let outcome = self.mark(txn.as_mut(), tables, lockable).await;
             txn.rollback().await;
             match outcome {
                 Err(error) if tries < MARK_RETRIES && matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. })) => {
@@ -247,14 +264,19 @@ impl CatalogStore {
         }
     }
 
-    async fn mark_lockable(&self, txn: &mut dyn KvTxn, tables: &[Oid]) -> Result<()> {
+    async fn mark(&self, txn: &mut dyn KvTxn, tables: &[Oid], lockable: bool) -> Result<()> {
+        if !lockable {
+            let wait = LockWait::Block(Some(UNMARK_WAIT));
+            let get = |(key, strength): Lock| Get { key, columns: Columns::Existence, lock: Some(Locking { strength, wait }) };
+            txn.get(tables.iter().flat_map(|table| Mode::AccessExclusive.locks(*table)).map(get).collect()).await?;
+        }
         let catalog = self.snapshot(txn).await?;
         let mut changes = CatalogChanges::new(&catalog);
         for table in tables {
-            if let Some(relation) = catalog.relations.get(table).filter(|relation| !relation.more.lockable) {
+            if let Some(relation) = catalog.relations.get(table).filter(|relation| relation.more.lockable != lockable) {
                 let mut relation = relation.as_ref().clone();
                 partition::unlead(&mut relation);
-                relation.more.lockable = true;
+                relation.more.lockable = lockable;
                 changes.put_relation(relation);
             }
         }

@@ -17,6 +17,7 @@ use super::analyze::SessionAnalyzer;
 use super::api::ResultSink;
 use super::database::SqlCounters;
 use super::extras::standing;
+use super::overtaken::Tries;
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use crate::catalog::descriptor::{Oid, RelationKind, SequenceDescriptor};
@@ -76,29 +77,32 @@ impl Session {
             self.change_modes(&strictly)?;
         }
         sink.mark();
-        let mut tries = 0;
+        let mut tries = Tries::default();
+        let outcome = self.ddl_until_done(ddl, whole, &mut tries).await;
+        self.let_writers_in(tries).await;
+        let (tag, notices) = outcome?;
+        self.send_notices(notices, sink).await?;
+        sink.complete(&tag).await
+    }
+
+    /// A schema change that is a `whole` transaction runs again after a conflict.
+    async fn ddl_until_done(&mut self, ddl: &Ddl, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
         loop {
-            // After two tries that others have overtaken, the statement makes the others wait.
-            let outcome = self.ddl_once(ddl, whole, !whole || tries > 1).await;
-            match outcome {
-                Ok((tag, notices)) => {
-                    self.send_notices(notices, sink).await?;
-                    return sink.complete(&tag).await;
-                }
-                Err(error) => {
-                    tries += 1;
-                    let again = whole && matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }));
-                    if !again || tries > MAX_DDL_RETRIES || self.txn.is_none() {
-                        return Err(self.explain_commit_error(error));
-                    }
-                    self.db.counters.retried(&error);
-                    if let Some(txn) = &mut self.txn {
-                        txn.begin_anew();
-                        txn.changes = None;
-                    }
-                    self.see_temporary();
-                }
+            let error = match self.ddl_once(ddl, whole, tries).await {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            tries.failed += 1;
+            let again = whole && matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }));
+            if !again || tries.failed > MAX_DDL_RETRIES || self.txn.is_none() {
+                return Err(self.explain_commit_error(error));
             }
+            self.db.counters.retried(&error);
+            if let Some(txn) = &mut self.txn {
+                txn.begin_anew();
+                txn.changes = None;
+            }
+            self.see_temporary();
         }
     }
 
@@ -117,7 +121,10 @@ impl Session {
         if current || !owned { Ok(()) } else { self.clear_database(name, force).await }
     }
 
-    async fn ddl_once(&mut self, ddl: &Ddl, whole: bool, locks: bool) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+    async fn ddl_once(&mut self, ddl: &Ddl, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+        // After two tries that others have overtaken, the statement locks the rows that it indexes.
+        let locks = !whole || tries.failed > 1;
+        self.keep_writers_out(tries).await?;
         let (mut tag, mut notices, mut rows) = (String::new(), vec![], 0);
         let steps = in_steps(ddl);
         let steps: Vec<&Ddl> = steps.iter().flatten().chain(steps.is_none().then_some(ddl)).collect();
@@ -136,6 +143,7 @@ impl Session {
                 }
                 return Ok((tag, notices));
             }
+            self.note_tables(&changed.jobs, tries).await?;
             let last = changed.jobs.iter().rposition(Job::reads_rows);
             let ends = whole && n + 1 == steps.len() && !self.has_temporary();
             for (at, job) in changed.jobs.into_iter().enumerate() {

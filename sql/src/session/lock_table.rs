@@ -21,14 +21,35 @@ impl Session {
             let relation = self.relation(name).await?;
             tables.extend(table_locks::meant(&*self.catalog().await?, &relation)?);
         }
-        if mode.is_strong() {
-            self.make_lockable(&tables).await?;
+        self.lock_in_order(&tables, mode, nowait).await
+    }
+
+    /// Locks tables that have rows of their own, in this order.
+    pub(super) async fn lock_in_order(&mut self, tables: &[Oid], mode: Mode, nowait: bool) -> Result<()> {
+        loop {
+            if mode.is_strong() {
+                self.make_lockable(tables).await?;
+            }
+            for table in tables {
+                let locks = table_locks::needed(&*self.catalog().await?, &[Wanted::new(*table, mode)]);
+                self.take_table_locks(&locks, nowait).await?;
+            }
+            if !mode.is_strong() {
+                return Ok(());
+            }
+            self.see_present().await?;
+            // Whoever had the lock before may have taken the mark away (`overtaken`).
+            if self.unmarked(tables).await?.is_empty() {
+                return Ok(());
+            }
         }
-        for table in tables {
-            let locks = table_locks::needed(&*self.catalog().await?, &[Wanted::new(table, mode)]);
-            self.take_table_locks(&locks, nowait).await?;
-        }
-        if mode.is_strong() { self.see_present().await } else { Ok(()) }
+    }
+
+    /// Those of `tables` that others may write without a lock. What only this session has nobody else writes.
+    async fn unmarked(&mut self, tables: &[Oid]) -> Result<Vec<Oid>> {
+        let (catalog, known) = (self.catalog().await?, self.db.catalog.latest());
+        let is_unmarked = |table: &Oid| !table_locks::is_lockable(&catalog, *table) && known.relations.get(table).is_some();
+        Ok(tables.iter().copied().filter(is_unmarked).collect())
     }
 
     /// What COPY needs to write a table.
@@ -95,13 +116,11 @@ impl Session {
 
     /// Sees to it that all who write these tables take their locks, this transaction among them.
     async fn make_lockable(&mut self, tables: &[Oid]) -> Result<()> {
-        let (catalog, known) = (self.catalog().await?, self.db.catalog.latest());
-        // What only this session has nobody else writes.
-        let new = |table: &Oid| !table_locks::is_lockable(&catalog, *table) && known.relations.get(table).is_some();
-        let tables: Vec<Oid> = tables.iter().copied().filter(new).collect();
+        let tables = self.unmarked(tables).await?;
         if tables.is_empty() {
             return Ok(());
         }
+        let (catalog, known) = (self.catalog().await?, self.db.catalog.latest());
         if tables.iter().any(|table| table_locks::is_altered(&catalog, &known, *table)) {
             return Err(SqlError::unsupported("the first LOCK TABLE of a table in a transaction that has changed its definition")
                 .hint("Lock the table before it is changed."));

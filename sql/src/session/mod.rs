@@ -54,6 +54,7 @@ mod granted;
 mod hot_ranges;
 mod lock_table;
 pub mod login;
+mod overtaken;
 mod peek;
 pub mod peers;
 mod plan_cache;
