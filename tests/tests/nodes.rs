@@ -90,12 +90,14 @@ async fn nodes_are_taken_out_and_drained() -> Result<()> {
 
     let (listed, said) = meridian(&["node", "list", "--host", &host])?;
     ensure!(listed && said.lines().count() == 4 && said.matches(" live ").count() == 3, "{said}");
+    let hot = client.query("SHOW HOT RANGES", &[]).await?;
     stop.send_replace(true);
     let acknowledged = counting.await?.context("the client saw an error")?;
     let counted: i64 = client.query_one("SELECT n FROM counts", &[]).await?.get(0);
     ensure!(counted == acknowledged && counted > 0, "{acknowledged} were acknowledged, {counted} are there");
-    let hot = client.query("SHOW HOT RANGES", &[]).await?;
-    ensure!(hot.iter().any(|row| row.get::<_, String>("table_name").contains("counts")), "{hot:?}");
+    let hot = hot.iter().find(|row| row.get::<_, String>("table_name").contains("counts")).context("the table is not hot")?;
+    let statement: Option<String> = hot.get("statement");
+    ensure!(statement.as_deref() == Some("UPDATE counts SET n = n + $1 WHERE id = $2"), "{statement:?}");
     Ok(())
 }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use meridian_storage::Span;
 use meridian_storage::key::TABLE_PREFIX;
+use meridian_storage::{Key, Span};
 use meridian_txn::api::Shape;
 
 use super::Session;
@@ -30,6 +30,7 @@ pub(super) fn fields() -> Arc<[Field]> {
         field("load", DataType::TEXT),
         field("key", DataType::TEXT),
         field("hint", DataType::TEXT),
+        field("statement", DataType::TEXT),
     ])
 }
 
@@ -42,10 +43,12 @@ impl Session {
         }
         let catalog = self.catalog().await?;
         let hot = self.db.kv.hot_ranges().await;
+        let seen = self.statements_seen().await;
         sink.begin(&fields()).await?;
         for (node, range) in &hot {
             let place = Place::of(&catalog, &range.span, range.shape.as_ref());
             let (load, hint) = in_words(range.shape.as_ref());
+            let busiest = key_of(range.shape.as_ref()).map_or_else(|| range.span.clone(), |key| Span::point(key.clone()));
             let maybe = |value: Option<String>| value.map_or(Datum::Null, text);
             let row = [
                 Datum::Int8(range.range.0 as i64),
@@ -56,6 +59,7 @@ impl Session {
                 maybe(load.map(str::to_owned)),
                 maybe(place.key),
                 maybe(hint.map(str::to_owned)),
+                maybe(seen.about(&tables_in(&catalog, &busiest)).map(str::to_owned)),
             ];
             sink.rows(&row, self.io()).await?;
         }
@@ -99,22 +103,32 @@ struct Place {
 
 impl Place {
     fn of(catalog: &CatalogSnapshot, span: &Span, shape: Option<&Shape>) -> Place {
-        let key = match shape {
-            Some(Shape::OneRow(key) | Shape::Ascending(key) | Shape::Halves(key)) => Some(key),
-            _ => None,
-        };
-        match key.and_then(|key| describe_key(catalog, key)) {
+        match key_of(shape).and_then(|key| describe_key(catalog, key)) {
             Some(found) => Place { table: found.holder.name.clone(), index: Some(found.index.to_owned()), key: Some(found.text) },
-            None => Place { table: tables_in(catalog, span), index: None, key: None },
+            None => Place { table: name_of(catalog, span), index: None, key: None },
         }
     }
 }
 
-/// The tables with rows in a span, by name.
-fn tables_in(catalog: &CatalogSnapshot, span: &Span) -> String {
+/// The key that a load is about.
+fn key_of(shape: Option<&Shape>) -> Option<&Key> {
+    match shape? {
+        Shape::OneRow(key) | Shape::Ascending(key) | Shape::Halves(key) => Some(key),
+        Shape::Whole => None,
+    }
+}
+
+/// The tables with rows in a span: the name of the database and that of the table.
+fn tables_in<'c>(catalog: &'c CatalogSnapshot, span: &Span) -> Vec<(&'c str, &'c str)> {
     let inside = |storage: u32| Span::prefix(keys::table_prefix(storage)).overlaps(span);
     let tables = catalog.relations.values().filter(|relation| relation.table().is_some_and(|table| inside(table.storage_id)));
-    let mut names: Vec<&str> = tables.map(|relation| relation.name.as_str()).collect();
+    let database = |oid| catalog.databases.get(oid).map_or("", |database| database.name.as_str());
+    tables.map(|relation| (database(&relation.database), relation.name.as_str())).collect()
+}
+
+/// What a span holds, in a few words.
+fn name_of(catalog: &CatalogSnapshot, span: &Span) -> String {
+    let mut names: Vec<&str> = tables_in(catalog, span).into_iter().map(|(_, name)| name).collect();
     names.sort_unstable();
     match names.len() {
         0 if span.start[..] < [TABLE_PREFIX][..] => "the cluster's own records".into(),
@@ -126,8 +140,6 @@ fn tables_in(catalog: &CatalogSnapshot, span: &Span) -> String {
 
 #[cfg(test)]
 mod tests {
-    use meridian_storage::Key;
-
     use super::*;
 
     #[test]

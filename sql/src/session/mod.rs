@@ -52,6 +52,7 @@ mod filled_in;
 mod functions;
 mod granted;
 mod hot_ranges;
+mod hot_statements;
 mod lock_table;
 pub mod login;
 mod overtaken;
