@@ -8,6 +8,7 @@ use meridian_txn::api::Shape;
 
 use super::Session;
 use super::api::{Field, ResultSink};
+use super::hot_statements::Seen;
 use super::show::{field, text};
 use crate::catalog::keys;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -43,7 +44,7 @@ impl Session {
         }
         let catalog = self.catalog().await?;
         let hot = self.db.kv.hot_ranges().await;
-        let seen = self.statements_seen().await;
+        let seen = Seen::now(&self.db.roster, self.pid).await;
         sink.begin(&fields()).await?;
         for (node, range) in &hot {
             let place = Place::of(&catalog, &range.span, range.shape.as_ref());

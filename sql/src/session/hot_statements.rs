@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Session;
+use super::peers::Roster;
 use crate::grammar::shape::Shape;
 use crate::system_catalog::extras::Activity;
 
@@ -20,19 +20,17 @@ const RECENT_MICROS: i64 = 5_000_000;
 #[derive(Debug, Default)]
 pub(super) struct Seen(BTreeMap<(String, String), usize>);
 
-impl Session {
-    /// What the sessions of all nodes are doing, or have just done.
-    pub(super) async fn statements_seen(&self) -> Seen {
+impl Seen {
+    /// What the sessions of all nodes are doing, or have just done, as the process `asking` sees them.
+    pub(super) async fn now(roster: &Roster, asking: i32) -> Seen {
         let mut seen = Seen::default();
         for _ in 0..LOOKS {
-            seen.note(self.db.roster.everywhere(self.pid).await);
+            seen.note(roster.everywhere(asking).await);
             tokio::time::sleep(BETWEEN_LOOKS).await;
         }
         seen
     }
-}
 
-impl Seen {
     fn note(&mut self, sessions: Vec<Activity>) {
         // The newest one is the statement that asks.
         let since = sessions.iter().filter_map(|session| session.query_start).max().map(|newest| newest.saturating_sub(RECENT_MICROS));
