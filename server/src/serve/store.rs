@@ -56,7 +56,7 @@ pub struct StoreFlags {
     #[arg(long, default_value_t = 512)]
     pub range_max_mib: u64,
     /// Neighbouring ranges that are small, and have been asked for little for this long, become one; 0: none do.
-    #[arg(long, value_parser = flags::duration, default_value = "0")]
+    #[arg(long, value_parser = flags::duration, default_value = "10m")]
     pub range_merge_after: Duration,
 }
 
