@@ -193,12 +193,15 @@ async fn a_gateway_finds_a_range_that_has_left_all_its_nodes() -> Result<()> {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         from.push(on);
+        let mut most: u32 = 0;
         for node in 2..=4 {
             let reader = connect(&cluster.url(node)).await.map_err(anyhow::Error::msg)?;
             let plan = reader.query("EXPLAIN ANALYZE SELECT id FROM t WHERE id = 1", &[]).await?;
             let trips = plan.iter().find_map(|line| line.get::<_, &str>(0).strip_prefix("Round Trips: ")?.split(',').next()?.parse().ok());
-            ensure!(trips.unwrap_or(0) <= TRIPS_TO_FIND, "node {node} took {trips:?} trips to the table in {region}");
+            // The node that has the range names no trips.
+            most = most.max(trips.unwrap_or(0));
         }
+        ensure!((1..=TRIPS_TO_FIND).contains(&most), "a gateway took {most} trips to the table in {region}");
     }
     Ok(())
 }
