@@ -112,7 +112,7 @@ mod switches {
     use super::Control;
 
     thread_local! {
-        static OFF: Cell<u32> = const { Cell::new(0) };
+        static OFF: Cell<u64> = const { Cell::new(0) };
     }
 
     /// Whether a mechanism is switched off on this thread.

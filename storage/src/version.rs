@@ -38,8 +38,10 @@ impl Version {
     pub const OLDEST: Version = Version(6);
     /// The first in which nodes negotiate.
     pub const NEGOTIATED: Version = Version(7);
+    /// The first in which gateways hold leases and table locks.
+    pub const GATEWAY_LEASES: Version = Version(8);
     /// The newest that this release reads and writes.
-    pub const NEWEST: Version = Version::NEGOTIATED;
+    pub const NEWEST: Version = Version::GATEWAY_LEASES;
 
     /// The newest that this process reads and writes: [`Version::NEWEST`], save that a debug build can be told to be an older release, for tests of upgrades.
     pub fn newest() -> Version {

@@ -249,7 +249,7 @@ mod tests {
         seal(dir.path(), id).unwrap();
         assert_eq!((version(dir.path()).unwrap(), open_or_create(dir.path()).unwrap()), (Version::NEWEST, (id, State::Ready)));
         let raised = fs::read_to_string(&file).unwrap();
-        assert!(raised.contains("\nformat 3\n") && raised.contains("\nversion 7\n"), "{raised}");
+        assert!(raised.contains("\nformat 3\n") && raised.contains(&format!("\nversion {}\n", Version::NEWEST)), "{raised}");
         let newer = Identity { id, state: State::Ready, version: Version(Version::NEWEST.0 + 1) };
         fs::write(&file, render(&newer)).unwrap();
         assert!(matches!(open_or_create(dir.path()), Err(StorageError::Format(m)) if m.contains("newer version")));
