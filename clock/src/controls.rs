@@ -131,7 +131,7 @@ mod switches {
     /// Switches everything on again as it was when dropped. Bound to its thread.
     #[derive(Debug)]
     pub struct SwitchedOff {
-        before: u32,
+        before: u64,
         _thread: PhantomData<*const ()>,
     }
 
