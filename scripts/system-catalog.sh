@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Writes sql/src/system_catalog/data/ from a running PostgreSQL 15: what of its catalog is the same in every database. Everything is taken; which rows are
+# Writes sql/executor/src/system_catalog/data/ from a running PostgreSQL 15: what of its catalog is the same in every database. Everything is taken; which rows are
 # shown is decided when they are read, by the types, functions and operators that Meridian has (system_catalog/fixed.rs).
 # Usage: scripts/system-catalog.sh "host=127.0.0.1 port=5432 user=root dbname=postgres"   (the superuser is to be named root)
 set -euo pipefail
 cd "$(dirname "$0")/.."
-out=sql/src/system_catalog/data
+out=sql/executor/src/system_catalog/data
 
 # Fields are separated by tabs, NULL is \N: COPY's text format, read by system_catalog/fixed.rs.
 psql "$1" -qAtX -v ON_ERROR_STOP=1 <<SQL
 -- oid schema name kind type-oid columns: name:type[!], with ! for NOT NULL; domains are their base types.
-\o $out/relations.txt
+\o sql/catalog/src/catalog/system_relations.txt
 SELECT c.oid, n.nspname, c.relname, c.relkind, c.reltype, string_agg(
     attname || ':' || CASE WHEN t.typtype = 'd' THEN t.typbasetype ELSE t.oid END || CASE WHEN attnotnull THEN '!' ELSE '' END, ' ' ORDER BY attnum)
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute a ON attrelid = c.oid AND attnum > 0 JOIN pg_type t ON t.oid = atttypid

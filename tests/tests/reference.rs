@@ -54,7 +54,7 @@ fn what_the_sql_page_claims_holds() -> Result<()> {
             }
         }
     }
-    ensure!(wrong.is_empty(), "sql/src/manual/statements.txt says otherwise:\n{}", wrong.join("\n"));
+    ensure!(wrong.is_empty(), "sql/session/src/manual/statements.txt says otherwise:\n{}", wrong.join("\n"));
     Ok(())
 }
 

@@ -1,0 +1,562 @@
+//! The catalog in KV, and its cache.
+//!
+//! ```text
+//!   CATALOG ‖ 'v'                       → version, raised by every transaction that changes the catalog
+//!   CATALOG ‖ 'l'                       → what changed with the last versions (`log`)
+//!   CATALOG ‖ 'd' ‖ kind ‖ be32 oid     → descriptor
+//!   CATALOG ‖ 'n' ‖ kind ‖ be32 where ‖ name   → the object of this name in a schema, in a database, or (0) in the cluster
+//!   CATALOG ‖ 'o'                       → next free OID (taken in blocks, outside transactions)
+//!   CATALOG ‖ 'k'                       → a secret for logins (`login_secret`)
+//!   CATALOG ‖ 's' ‖ be32 oid            → rows of a table, as ANALYZE counted them
+//!   CATALOG ‖ 't' ‖ be32 oid            → what ANALYZE found out about its columns
+//!   CATALOG ‖ 'c' ‖ be32 oid            → how much was written to it since
+//!   CATALOG ‖ 'a'                       → of which tables ANALYZE found something out last
+//!   CATALOG ‖ 'e' ‖ …                   → rows of temporary tables (`temporary`)
+//!   CATALOG ‖ 'g' ‖ be32 storage id [‖ be32 index id]   → rows nobody refers to any more, to be deleted (`garbage`)
+//! ```
+//! **Forms.** A descriptor is written in a form that every node of the cluster keeps: what a release adds is refused until the cluster's active version is there
+//! ([`Descriptor::to_stored`]).
+//!
+//! **Following.** A transaction looks at the version at its own snapshot, which costs nothing where the leaseholder is on this node. If it is another than the gateway
+//! has, the gateway reads what changed since, once for all sessions.
+//!
+//! **Consistency.** What a transaction has acted on of the catalog, and only that, must be so where it commits ([`super::uses`], `KvTxn::rely_on`): a transaction that
+//! commits at `c` is therefore known to have used the schema of `c` for all that it named, whatever DDL ran beside it. The argument is in
+//! `docs/decisions/0008-catalog.md`.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+use meridian_storage::grown::{self, TooEarly, Writer};
+use meridian_storage::{Key, Span, Version};
+use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, Kv, KvError, KvTxn, LockWait, TxnOptions};
+use parking_lot::{Mutex, RwLock};
+use serde::{Deserialize, Serialize};
+
+use super::additions;
+pub use super::changes::CatalogChanges;
+use super::descriptor::*;
+use super::follow::Cache;
+use super::garbage::Garbage;
+use super::keys::{CATALOG_STORAGE, table_prefix};
+use super::log::ChangeLog;
+use super::objects::{Described, Kind};
+use super::predefined;
+use super::snapshot::CatalogSnapshot;
+pub use super::statistics::TableStatistics;
+use super::temporary::Home;
+use super::types::TypeDescriptor;
+use crate::catalog::constraint::constraints;
+use crate::error::{Result, SqlError, SqlState};
+use crate::privileges::{AclItem, Grants, PUBLIC, Privileges};
+use crate::types::DataType;
+
+/// OIDs taken from the counter at once.
+const OID_BLOCK: u32 = 256;
+/// Tries of an internal transaction before its error is shown.
+const INTERNAL_RETRIES: usize = 20;
+
+/// One stored descriptor.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Descriptor {
+    /// A database.
+    Database(DatabaseDescriptor),
+    /// A schema.
+    Schema(SchemaDescriptor),
+    /// A relation.
+    Relation(Box<RelationDescriptor>),
+    /// A role.
+    Role(RoleDescriptor),
+    /// A comment on something that has no place for it.
+    Comment(CommentDescriptor),
+    /// A type that a user has made.
+    Type(Box<TypeDescriptor>),
+}
+
+impl Descriptor {
+    /// What it describes.
+    pub(super) fn object(&self) -> (Kind, Oid) {
+        match self {
+            Descriptor::Database(d) => (Kind::Database, d.id),
+            Descriptor::Schema(d) => (Kind::Schema, d.id),
+            Descriptor::Relation(d) => (Kind::Relation, d.id),
+            Descriptor::Role(d) => (Kind::Role, d.id),
+            Descriptor::Comment(d) => (Kind::Comment, d.object),
+            Descriptor::Type(d) => (Kind::Type, d.ty.0),
+        }
+    }
+
+    pub(super) fn key(&self) -> Key {
+        let (kind, oid) = self.object();
+        descriptor_key(kind, oid)
+    }
+
+    /// The role that must be there for as long as the object is.
+    pub(super) fn owner(&self) -> Option<Oid> {
+        match self {
+            Descriptor::Database(d) => Some(d.owner),
+            Descriptor::Schema(d) => Some(d.owner),
+            Descriptor::Relation(d) => Some(d.owner),
+            Descriptor::Type(d) => Some(d.owner),
+            Descriptor::Role(_) | Descriptor::Comment(_) => None,
+        }
+    }
+
+    /// The version since which this kind exists.
+    fn since(&self) -> Version {
+        match self {
+            Descriptor::Comment(_) | Descriptor::Type(_) => Version::NEGOTIATED,
+            _ => Version::OLDEST,
+        }
+    }
+
+    /// The bytes that are stored, in a cluster at version `active`: the descriptor, and behind it what later releases know ([`additions`]).
+    pub(super) fn to_stored(&self, active: Version) -> Result<Bytes> {
+        let too_early = |early: TooEarly| SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, early.to_string());
+        if self.since() > active {
+            return Err(too_early(TooEarly { active, needed: self.since() }));
+        }
+        let mut writer = Writer::new(self, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
+        additions::write(self, &mut writer).map_err(too_early)?;
+        Ok(writer.finish().into())
+    }
+
+    fn from_stored(bytes: &[u8]) -> Result<Self> {
+        let damaged = |what: String| SqlError::new(SqlState::DATA_CORRUPTED, format!("stored descriptor does not decode: {what}"));
+        let (mut descriptor, mut fields) = grown::read::<Descriptor>(bytes).map_err(|e| damaged(e.to_string()))?;
+        additions::read(&mut descriptor, &mut fields).map_err(|e| damaged(e.to_string()))?;
+        // Writing it back without a field would lose that; no member of the cluster writes one that others do not know.
+        if fields.all_taken() { Ok(descriptor) } else { Err(damaged("it has fields of a newer release".into())) }
+    }
+}
+
+pub(super) fn catalog_key(tail: &[u8]) -> Key {
+    let mut key = table_prefix(CATALOG_STORAGE);
+    key.extend_from_slice(tail);
+    key.into()
+}
+
+/// Where an object's descriptor is.
+pub(super) fn descriptor_key(kind: Kind, oid: Oid) -> Key {
+    let mut tail = vec![b'd', kind.letter()];
+    tail.extend_from_slice(&oid.to_be_bytes());
+    catalog_key(&tail)
+}
+
+/// The object whose descriptor is there, if it is the key of one.
+pub fn described_there(key: &[u8]) -> Option<(Kind, Oid)> {
+    let tail = key.strip_prefix(&table_prefix(CATALOG_STORAGE)[..])?.strip_prefix(b"d")?;
+    let (letter, oid) = tail.split_first()?;
+    let kind = Kind::DESCRIBED.into_iter().find(|kind| kind.letter() == *letter)?;
+    Some((kind, u32::from_be_bytes(oid.try_into().ok()?)))
+}
+
+/// Where it stands which object has a name.
+pub(super) fn name_key(kind: Kind, within: Oid, name: &str) -> Key {
+    let mut tail = vec![b'n', kind.letter()];
+    tail.extend_from_slice(&within.to_be_bytes());
+    tail.extend_from_slice(name.as_bytes());
+    catalog_key(&tail)
+}
+
+/// The knowledge that the catalog is at this version, so that nothing in it has changed.
+pub(super) fn known_version(version: u64) -> Known {
+    // A number always encodes.
+    let value = encode(&version).unwrap_or_default();
+    Known { key: VERSION_KEY.clone(), value: Some(Fingerprint::of(Some(&value))) }
+}
+
+/// Where the descriptors of relations are. Used to read a store on which no node runs.
+pub fn relation_span() -> Span {
+    Span::prefix(catalog_key(b"dr"))
+}
+
+/// Name and storage id of the table that this stored descriptor describes, if it is one.
+pub fn stored_table(bytes: &[u8]) -> Option<(String, Oid)> {
+    match Descriptor::from_stored(bytes).ok()? {
+        Descriptor::Relation(relation) => match relation.kind {
+            RelationKind::Table(table) => Some((relation.name, table.storage_id)),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Looked at by every transaction.
+pub(super) static VERSION_KEY: LazyLock<Key> = LazyLock::new(|| catalog_key(b"v"));
+/// The [`ChangeLog`] beside it.
+pub(super) static LOG_KEY: LazyLock<Key> = LazyLock::new(|| catalog_key(b"l"));
+/// Where the notes of rows to be deleted stand.
+pub(super) fn garbage_prefix() -> Key {
+    catalog_key(b"g")
+}
+
+pub(super) fn garbage_key(garbage: Garbage) -> Key {
+    let mut tail = vec![b'g'];
+    tail.extend(garbage.note());
+    catalog_key(&tail)
+}
+
+pub(super) fn decode<'a, T: Deserialize<'a>>(what: &str, bytes: &'a [u8]) -> Result<T> {
+    postcard::from_bytes(bytes).map_err(|e| SqlError::new(SqlState::DATA_CORRUPTED, format!("stored {what} does not decode: {e}")))
+}
+
+pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes> {
+    postcard::to_stdvec(value).map(Bytes::from).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))
+}
+
+/// The catalog of one gateway. Shared by all its sessions.
+#[derive(Debug)]
+pub struct CatalogStore {
+    pub(super) kv: Arc<dyn Kv>,
+    pub(super) cache: RwLock<Cache>,
+    /// Held while the changes of the catalog are read, so that one session reads them for all.
+    pub(super) following: tokio::sync::Mutex<()>,
+    /// `[next, end)` of the OID block in hand.
+    oids: Mutex<(Oid, Oid)>,
+    /// Where temporary tables of this gateway have their rows from.
+    pub(super) home: Home,
+    /// The version had to be asked for elsewhere when it was last looked at.
+    pub(super) elsewhere: AtomicBool,
+}
+
+impl CatalogStore {
+    /// A catalog over `kv`; nothing is read until it is used.
+    pub fn new(kv: Arc<dyn Kv>) -> Self {
+        let home = Home::new(&*kv);
+        let (cache, following, elsewhere) = Default::default();
+        CatalogStore { kv, cache, following, oids: Mutex::new((0, 0)), home, elsewhere }
+    }
+
+    /// Whether this gateway has to ask another node for the catalog's version.
+    pub fn is_elsewhere(&self) -> bool {
+        self.elsewhere.load(Ordering::Relaxed)
+    }
+
+    /// The store below.
+    pub fn kv(&self) -> &Arc<dyn Kv> {
+        &self.kv
+    }
+
+    /// Writes the objects that every cluster begins with, if they are not there. Safe to run on every node at every start.
+    pub async fn bootstrap(&self) -> Result<()> {
+        let version = self.kv.version().get();
+        let names_kept = version >= Version::NEGOTIATED;
+        self.internal(|txn| {
+            Box::pin(async move {
+                if read(txn, VERSION_KEY.clone()).await?.is_some() {
+                    return Ok(());
+                }
+                for descriptor in initial_descriptors(names_kept) {
+                    txn.put(descriptor.key(), descriptor.to_stored(version)?, Expect::AsRead)?;
+                }
+                txn.put(catalog_key(b"o"), encode(&FIRST_USER_OID)?, Expect::AsRead)?;
+                txn.put(VERSION_KEY.clone(), encode(&1_u64)?, Expect::AsRead)?;
+                txn.put(LOG_KEY.clone(), encode(&ChangeLog::empty(names_kept))?, Expect::AsRead)?;
+                Ok(())
+            })
+        })
+        .await
+    }
+
+    /// A fresh OID. Never given out twice; gaps are normal.
+    pub async fn allocate_oid(&self) -> Result<Oid> {
+        loop {
+            {
+                let mut block = self.oids.lock();
+                if block.0 < block.1 {
+                    block.0 += 1;
+                    return Ok(block.0 - 1);
+                }
+            }
+            let start: Oid = self
+                .internal(|txn| {
+                    Box::pin(async move {
+                        let next: Oid = match read(txn, catalog_key(b"o")).await? {
+                            Some(bytes) => decode("OID counter", &bytes)?,
+                            None => FIRST_USER_OID,
+                        };
+                        txn.put(catalog_key(b"o"), encode(&(next + OID_BLOCK))?, Expect::AsRead)?;
+                        Ok(next)
+                    })
+                })
+                .await?;
+            *self.oids.lock() = (start, start + OID_BLOCK);
+        }
+    }
+
+    /// Sets a role's password verifier.
+    pub async fn set_verifier(&self, user: &str, verifier: String) -> Result<()> {
+        let mut tries = 0;
+        loop {
+            let mut txn = self.kv.begin(TxnOptions::default());
+            let outcome = self.set_verifier_in(txn.as_mut(), user, verifier.clone()).await;
+            txn.rollback().await;
+            match outcome {
+                Err(error) if tries < INTERNAL_RETRIES && matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. })) => {
+                    tries += 1;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    async fn set_verifier_in(&self, txn: &mut dyn KvTxn, user: &str, verifier: String) -> Result<()> {
+        let catalog = self.snapshot(txn).await?;
+        let Some(role) = catalog.role_named(user) else {
+            return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("role \"{user}\" does not exist")));
+        };
+        let mut changes = CatalogChanges::new(&catalog);
+        changes.put(Descriptor::Role(RoleDescriptor { verifier: Some(verifier), ..role.as_ref().clone() }));
+        let at = txn.read_timestamp();
+        txn.rely_on(&changes.take_relied(), catalog.stored.whole(), at);
+        changes.flush(txn).await?;
+        let sealed = changes.seal(txn, LockWait::Block(None)).await?;
+        txn.commit().await?;
+        sealed.into_iter().for_each(|committed| self.adopt(committed));
+        Ok(())
+    }
+
+    /// Runs a transaction of our own, again while it meets retryable errors.
+    pub async fn internal<T, F>(&self, mut work: F) -> Result<T>
+    where
+        F: for<'a> FnMut(&'a mut dyn KvTxn) -> futures::future::BoxFuture<'a, Result<T>> + Send,
+        T: Send,
+    {
+        let mut txn = self.kv.begin(TxnOptions::default());
+        let mut tries = 0;
+        loop {
+            let outcome = match work(txn.as_mut()).await {
+                Ok(value) => txn.commit().await.map(|_| value).map_err(SqlError::from),
+                Err(error) => Err(error),
+            };
+            match outcome {
+                Ok(value) => return Ok(value),
+                Err(error) => {
+                    tries += 1;
+                    let again = matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }));
+                    if !again || tries > INTERNAL_RETRIES {
+                        txn.rollback().await;
+                        return Err(error);
+                    }
+                    txn.restart();
+                }
+            }
+        }
+    }
+}
+
+pub(super) async fn read(txn: &mut dyn KvTxn, key: Key) -> Result<Option<Bytes>> {
+    match txn.get(vec![Get { key, columns: Columns::All, lock: None }]).await?.pop() {
+        Some(Got::Value(value)) => Ok(value),
+        _ => Err(SqlError::internal("a read without a lock was skipped")),
+    }
+}
+
+/// What there is at first. `rights`: every node knows privileges, so that these objects begin with PostgreSQL's defaults.
+fn initial_descriptors(rights: bool) -> Vec<Descriptor> {
+    let database = |id, name: &str| {
+        let more = DatabaseMore { grants: if rights { Grants::Standard } else { Grants::Everybody }, ..DatabaseMore::default() };
+        Descriptor::Database(DatabaseDescriptor { id, name: name.into(), owner: ROOT_ROLE_OID, comment: None, more })
+    };
+    let schema = |id, database, name: &str, comment: &str| {
+        let (owner, more) = if rights { public_schema() } else { (ROOT_ROLE_OID, SchemaMore::default()) };
+        Descriptor::Schema(SchemaDescriptor { id, database, name: name.into(), owner, comment: Some(comment.into()), more })
+    };
+    vec![
+        database(DEFAULT_DATABASE_OID, "defaultdb"),
+        database(POSTGRES_DATABASE_OID, "postgres"),
+        schema(PUBLIC_SCHEMA_OID, DEFAULT_DATABASE_OID, "public", "standard public schema"),
+        schema(PUBLIC_SCHEMA_OID + 1, POSTGRES_DATABASE_OID, "public", "standard public schema"),
+        Descriptor::Role(RoleDescriptor {
+            id: ROOT_ROLE_OID,
+            name: "root".into(),
+            superuser: true,
+            create_db: true,
+            create_role: true,
+            login: true,
+            verifier: None,
+            connection_limit: -1,
+            more: RoleMore::default(),
+        }),
+    ]
+}
+
+/// Owner and privileges of a new `public`: whoever owns the database creates there, and everybody looks.
+pub fn public_schema() -> (Oid, SchemaMore) {
+    let owner = predefined::DATABASE_OWNER;
+    let item = |grantee, held| AclItem { grantee, grantor: owner, held, grantable: Privileges::NONE };
+    let items = vec![item(owner, Privileges::USAGE | Privileges::CREATE), item(PUBLIC, Privileges::USAGE)];
+    (owner, SchemaMore { grants: Grants::Listed(items) })
+}
+
+impl CatalogSnapshot {
+    /// Adds or replaces a descriptor, keeping the name index true.
+    pub fn insert(&mut self, descriptor: Descriptor) {
+        match descriptor {
+            Descriptor::Database(d) => drop(self.databases.insert(d.id, Arc::new(d))),
+            Descriptor::Schema(d) => drop(self.schemas.insert(d.id, Arc::new(d))),
+            Descriptor::Role(d) => drop(self.roles.insert(d.id, Arc::new(d))),
+            Descriptor::Comment(d) => drop(self.comments.insert(d.object, Arc::new(d))),
+            Descriptor::Type(d) => self.insert_type(*d),
+            Descriptor::Relation(d) => {
+                self.remove_relation(d.id);
+                relation_names(&d).for_each(|name| self.by_name.insert((d.schema, name.to_owned()), d.id));
+                for index in index_oids(&d) {
+                    self.index_owners.insert(index, d.id);
+                }
+                self.relations.insert(d.id, Arc::new(*d));
+            }
+        }
+    }
+
+    /// The same of stored bytes, which are remembered by their fingerprint.
+    pub(super) fn insert_stored(&mut self, bytes: &Bytes) -> Result<()> {
+        let descriptor = Descriptor::from_stored(bytes)?;
+        self.stored.fingerprints.insert(descriptor.object(), Fingerprint::of(Some(bytes)));
+        self.insert(descriptor);
+        Ok(())
+    }
+
+    /// Removes an object, its names and its fingerprint.
+    pub(super) fn remove(&mut self, kind: Kind, oid: Oid) {
+        self.stored.fingerprints.remove(&(kind, oid));
+        match kind {
+            Kind::Database => drop(self.databases.remove(&oid)),
+            Kind::Schema => drop(self.schemas.remove(&oid)),
+            Kind::Role => drop(self.roles.remove(&oid)),
+            Kind::Comment => drop(self.comments.remove(&oid)),
+            Kind::Type => self.remove_type(DataType(oid)),
+            Kind::Relation => self.remove_relation(oid),
+            Kind::Statistics => {
+                self.stored.analyzed.remove(&oid);
+                self.row_counts.remove(oid);
+                self.column_statistics.remove(oid);
+                self.details.remove(oid);
+            }
+        }
+    }
+
+    /// The names that an object has, and where.
+    pub(super) fn names_of(&self, kind: Kind, oid: Oid) -> BTreeSet<(Oid, String)> {
+        fn one<T: Described>(object: Option<&Arc<T>>) -> BTreeSet<(Oid, String)> {
+            object.and_then(|o| o.named()).map(|(within, name)| (within, name.to_owned())).into_iter().collect()
+        }
+        match kind {
+            Kind::Database => one(self.databases.get(&oid)),
+            Kind::Schema => one(self.schemas.get(&oid)),
+            Kind::Role => one(self.roles.get(&oid)),
+            Kind::Relation => {
+                let relation = self.relations.get(&oid);
+                relation.into_iter().flat_map(|r| relation_names(r).map(|name| (r.schema, name.to_owned()))).collect()
+            }
+            Kind::Type => {
+                self.types.get(&oid).map(|ty| ty.names().map(|(name, _)| (ty.schema, name.to_owned())).collect()).unwrap_or_default()
+            }
+            Kind::Comment | Kind::Statistics => BTreeSet::new(),
+        }
+    }
+
+    /// Whether the object of a comment is there.
+    pub(super) fn has_commented(&self, comment: &CommentDescriptor) -> bool {
+        let table = |id: &Oid| self.relations.get(id).and_then(|r| r.table());
+        match &comment.on {
+            Commented::Index(of) => self.relations.get(of).is_some_and(|r| index_oids(r).any(|oid| oid == comment.object)),
+            // Those of a partition go with it.
+            Commented::Constraint(of) => match table(of) {
+                Some(table) => constraints(table).any(|c| c.oid() == comment.object),
+                None => self.relations.contains_key(of),
+            },
+            Commented::Role => self.roles.contains_key(&comment.object),
+        }
+    }
+
+    /// Removes a relation and its names.
+    pub fn remove_relation(&mut self, oid: Oid) {
+        if let Some(relation) = self.relations.remove(&oid) {
+            relation_names(&relation).for_each(|name| self.by_name.remove(relation.schema, name, oid));
+            for index in index_oids(&relation) {
+                if self.index_owners.get(&index) == Some(&oid) {
+                    self.index_owners.remove(&index);
+                }
+            }
+        }
+    }
+}
+
+/// A relation's indexes: OID and name. Those of a partition are known to its own relation.
+fn indexes(relation: &RelationDescriptor) -> impl Iterator<Item = (Oid, &str)> {
+    let of_table = relation.table().into_iter().flat_map(|table| table.all_indexes()).filter(|index| index.more.only.is_none());
+    let of_partition = relation.more.partition.iter().flat_map(|of| of.indexes.values());
+    of_table.map(|index| (index.oid, index.name.as_str())).chain(of_partition.map(|index| (index.oid, index.name.as_str())))
+}
+
+fn index_oids(relation: &RelationDescriptor) -> impl Iterator<Item = Oid> + '_ {
+    indexes(relation).map(|(oid, _)| oid)
+}
+
+/// Its own name, and those of its indexes.
+fn relation_names(relation: &RelationDescriptor) -> impl Iterator<Item = &str> {
+    std::iter::once(relation.name.as_str()).chain(indexes(relation).map(|(_, name)| name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::types::TypeKind;
+
+    #[test]
+    fn the_release_before_reads_the_catalog() {
+        crate::forms::Shapes::new()
+            .with::<Descriptor>()
+            .with::<RelationKind>()
+            .with::<Identity>()
+            .with::<IndexState>()
+            .with::<ConstraintKind>()
+            .with::<ReferentialAction>()
+            .with::<Commented>()
+            .with::<TypeKind>()
+            .with::<Grants>()
+            .with::<crate::catalog::snapshot::ColumnStatistics>()
+            .check(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/catalog/forms.txt"));
+    }
+
+    fn schema() -> SchemaDescriptor {
+        SchemaDescriptor { id: 16_400, database: 5, name: "s".into(), owner: 10, comment: None, more: Default::default() }
+    }
+
+    /// The stored catalog of binaries that know no versions, to the byte: what they wrote is read, and what is written until the cluster rises they read.
+    #[test]
+    fn descriptors_of_the_oldest_version_keep_their_bytes() {
+        let stored = Descriptor::Schema(schema()).to_stored(Version::OLDEST).unwrap();
+        assert_eq!(&stored[..], b"\x01\x90\x80\x01\x05\x01s\x0a\x00");
+        assert_eq!(Descriptor::from_stored(&stored).unwrap(), Descriptor::Schema(schema()));
+    }
+
+    #[test]
+    fn what_older_nodes_cannot_keep_waits_for_the_rise() {
+        let comment = Descriptor::Comment(CommentDescriptor { object: 10, on: Commented::Role, text: "the first".into() });
+        let early = comment.to_stored(Version::OLDEST).unwrap_err();
+        assert!(early.code == SqlState::FEATURE_NOT_SUPPORTED && early.message.contains("finish the upgrade"), "{early:?}");
+        assert_eq!(Descriptor::from_stored(&comment.to_stored(Version::NEGOTIATED).unwrap()).unwrap(), comment);
+    }
+
+    /// The next release gives schemas a default collation, in a field behind the descriptor.
+    #[test]
+    fn a_field_more_is_one_that_every_node_keeps_or_none() {
+        let next = Version(Version::NEWEST.0 + 1);
+        let write = |active: Version, collation: Option<&str>| {
+            let mut writer = Writer::new(&Descriptor::Schema(schema()), active).unwrap();
+            writer.field(next, 2, &collation.map(str::to_owned)).map(|()| writer.finish())
+        };
+        assert!(write(Version::NEWEST, Some("C")).is_err(), "not while this release is in the cluster");
+        let unused = write(Version::NEWEST, None).unwrap();
+        assert_eq!(Descriptor::from_stored(&unused).unwrap(), Descriptor::Schema(schema()));
+        let used = write(next, Some("C")).unwrap();
+        assert!(Descriptor::from_stored(&used).is_err(), "this release would write it back without the field");
+        let (_, mut fields) = grown::read::<Descriptor>(&used).unwrap();
+        assert_eq!(fields.take::<Option<String>>(2).unwrap().as_deref(), Some("C"));
+    }
+}

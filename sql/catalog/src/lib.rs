@@ -1,0 +1,19 @@
+//! The SQL catalog: descriptors, their storage and cache, and access control.
+//!
+//! ```text
+//!   catalog        descriptors, the catalog in KV and its cache
+//!   deparse        stored expressions as PostgreSQL prints them
+//!   rights         who may do what: access control lists, roles in roles, row security
+//! ```
+
+pub mod catalog;
+pub mod deparse;
+#[cfg(test)]
+#[path = "../../../storage/src/forms.rs"]
+mod forms;
+pub mod rights;
+
+// Modules of lower crates, so that `crate::` paths reach them.
+use meridian_sql_functions::functions;
+use meridian_sql_syntax::{front, grammar};
+use meridian_sql_types::{error, privileges, types, value};

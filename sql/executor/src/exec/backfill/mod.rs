@@ -1,0 +1,353 @@
+//! Filling a new index.
+//!
+//! ```text
+//!   all rows, in the order in which they lie ──▶ their entries ──▶ sorted ──▶ written in the order of the index, many a step
+//! ```
+//! [`fill`] does that online, beside those who change rows. Writers already maintain the index, readers do not use it yet, and nothing is locked.
+//! `meridian_txn`'s `leaseholder::fill` explains why the two cannot disagree: an entry is written only if nobody has touched its key since the snapshot
+//! in which its row was read. In a unique index, the key may have been touched for the sake of another row. The rows of such entries are read once more,
+//! some at a time, in transactions that lock them ([`backfill_chunk`]). All rows go this way while the cluster has nodes that cannot fill.
+//!
+//! [`fill_inside`] fills an index in the transaction that makes it. Nobody else maintains that index, so the rows must be the same when the transaction
+//! commits: they are locked, or validated.
+
+pub mod sorted;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use meridian_storage::mvcc::Direction;
+use meridian_storage::{Key, Span};
+use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
+use rustc_hash::FxHashSet;
+
+use self::sorted::{EntrySorter, SortedEntries};
+use super::context::{ExecContext, kv_error, table_of};
+use super::dml::describe::key_text;
+use super::dml::writer::{Entry, TableWriter, UniqueKeys};
+use super::eval::eval_bool;
+use super::scan::ScanOperator;
+use super::scan::layout::{EntryReader, IndexLayout, index_of};
+use super::{Operator, cancel, fk};
+use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescriptor};
+use crate::catalog::partition::{holder, index_name};
+use crate::catalog::snapshot::RelationErrorExt;
+use crate::error::{Result, SqlError, SqlState};
+use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
+use crate::types::Datum;
+
+/// Rows of one chunk.
+const CHUNK_ROWS: u64 = 2000;
+/// The same for an inverted index, where a row has many entries.
+const CHUNK_ROWS_OF_TERMS: u64 = 200;
+/// Bytes of entries that are written in one step, and how many steps are under way at a time.
+const PORTION_BYTES: usize = 512 << 10;
+const PORTIONS: usize = 3;
+
+/// Rows that are indexed under locks, in one transaction.
+#[derive(Clone, Debug)]
+pub enum Chunk {
+    /// The first of those that lie here.
+    Stretch(Span),
+    /// These.
+    Rows(Vec<Key>),
+}
+
+/// Where all rows of a table are.
+pub fn table_span(table: &RelationDescriptor) -> Result<Span> {
+    let descriptor = table_of(table)?;
+    Ok(Span::prefix(IndexLayout::new(descriptor, &descriptor.primary)?.prefix))
+}
+
+/// An index that is being filled.
+struct Filling<'t> {
+    table: &'t TableDescriptor,
+    index: &'t IndexDescriptor,
+    writer: TableWriter,
+    /// Its place among the layouts.
+    at: usize,
+    /// From entries to the primary key.
+    row: EntryReader,
+}
+
+impl<'t> Filling<'t> {
+    fn new(relation: &'t Arc<RelationDescriptor>, index: u32) -> Result<Self> {
+        let table = table_of(relation)?;
+        let (index, writer) = (index_of(table, index)?, TableWriter::new(relation)?);
+        let at = writer.layouts.iter().position(|l| l.id == index.id).ok_or_else(|| SqlError::internal("the new index is gone"))?;
+        let primary: Vec<u32> = table.primary.keys.iter().map(|k| k.column).collect();
+        let row = writer.layouts[at].reader(table, &primary)?;
+        Ok(Filling { table, index, writer, at, row })
+    }
+
+    fn layout(&self) -> &IndexLayout {
+        &self.writer.layouts[self.at]
+    }
+
+    /// The entries of all rows. `checks`: the table's bound expressions, the predicate of a partial index and expressions in keys among them.
+    async fn entries(&self, checks: &RowChecks, lock: Option<LockStrength>, cx: &mut ExecContext<'_>) -> Result<SortedEntries> {
+        let layout = self.layout();
+        let predicate = checks.predicates.iter().find(|(id, _)| *id == layout.id).map(|(_, predicate)| predicate);
+        let computed = self.table.columns.iter().any(|c| c.more.index_expression && layout.holds(c.id));
+        // Expressions may be of any columns.
+        let all = computed || predicate.is_some();
+        let wanted: Vec<usize> = (0..self.table.columns.len()).filter(|at| all || layout.holds(self.table.columns[*at].id)).collect();
+        let columns = wanted.iter().map(|at| self.table.columns[*at].id).collect();
+        let plan = rows_of(&self.writer.relation, columns, lock)?;
+        let Node::Scan(scan) = &plan.node else { return Err(SqlError::internal("no scan")) };
+        let (mut operator, mut sorter) = (ScanOperator::new(scan), EntrySorter::new(layout.prefix.len(), cx));
+        let mut row = vec![Datum::Null; self.table.columns.len()];
+        while let Some(batch) = operator.next(&plan, cx).await? {
+            for read in batch.rows() {
+                wanted.iter().zip(read).for_each(|(at, datum)| row[*at] = datum.clone());
+                let row = if computed { self.writer.with_expressions(&row, checks, cx)? } else { Cow::Borrowed(&row[..]) };
+                if let Some(predicate) = predicate
+                    && !eval_bool(predicate, &row, &mut cx.eval())?
+                {
+                    continue;
+                }
+                if layout.terms.is_empty() {
+                    sorter.push(|out| {
+                        layout.put_key(&row, out)?;
+                        let key_end = out.len();
+                        layout.put_value(&row, out);
+                        Ok(key_end)
+                    })?;
+                    continue;
+                }
+                // Terms of long texts take their time.
+                cancel::check()?;
+                for key in layout.term_keys(&row)? {
+                    sorter.push(|out| {
+                        out.extend_from_slice(&key);
+                        Ok(out.len())
+                    })?;
+                }
+            }
+        }
+        sorter.finish()
+    }
+
+    /// The next entries, as many as are written in one step; none at the end. `last`: the key before them. `23505` if two rows share a unique key.
+    fn portion(&self, entries: &mut SortedEntries, last: &mut Key, cx: &ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
+        let (mut portion, mut bytes) = (Vec::new(), 0);
+        while bytes < PORTION_BYTES
+            && let Some((key, value)) = entries.next()?
+        {
+            if key == *last && !self.layout().unique {
+                continue;
+            }
+            if key == *last {
+                let columns: Vec<u32> = self.index.keys.iter().map(|k| k.column).collect();
+                let mut values = Vec::with_capacity(columns.len());
+                self.layout().reader(self.table, &columns)?.read(&key, &value, &mut values)?;
+                return Err(self.duplicated(&values, cx));
+            }
+            bytes += key.len() + value.len();
+            *last = key.clone();
+            portion.push((key, value));
+        }
+        Ok(portion)
+    }
+
+    fn duplicated(&self, values: &[Datum], cx: &ExecContext<'_>) -> SqlError {
+        let text = key_text(self.table, self.index, values);
+        let holder = holder(&cx.catalog, &self.writer.relation, values.first());
+        let name = index_name(holder, self.index);
+        SqlError::new(SqlState::UNIQUE_VIOLATION, format!("could not create unique index \"{name}\""))
+            .detail(format!("Key {text} is duplicated."))
+            .of_relation(&cx.catalog, holder)
+            .constraint(name)
+    }
+
+    /// The key of the row that an entry is of.
+    fn row_of(&self, (key, value): &(Key, Bytes)) -> Result<Key> {
+        let mut values = Vec::with_capacity(self.row.width);
+        self.row.read(key, value, &mut values)?;
+        self.writer.layouts[0].key_of_values(&values)
+    }
+}
+
+/// A scan of some columns of all rows of a table.
+fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>, lock: Option<LockStrength>) -> Result<Plan> {
+    let table = table_of(relation)?;
+    let column = |id: &u32| {
+        let column = table.column(*id)?;
+        Some(OutputColumn { name: column.name.clone(), ty: column.ty, typmod: column.typmod, origin: None })
+    };
+    let output = columns.iter().filter_map(column).collect();
+    let scan = Scan {
+        table: relation.clone(),
+        index: table.primary.id,
+        ranges: within_partitions(relation, Vec::new()),
+        reverse: false,
+        columns,
+        fetch_primary: false,
+        filter: None,
+        limit: None,
+        aggregate: None,
+        lock: lock.map(|strength| RowLock { strength, wait: LockWait::Block(None) }),
+        partitions: None,
+        search: None,
+        extent: Extent::Whole,
+        derived: Derived::default(),
+    };
+    Ok(Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: 0.0, cost: 0.0 })
+}
+
+/// Writes the entries of all rows into an index that everybody maintains and nobody reads yet. The caller's transaction only reads: its snapshot must be from after the moment
+/// since which that is so. Answers the rows whose entries somebody else has to do with: they are to be looked at anew.
+pub async fn fill(table: &Arc<RelationDescriptor>, index: u32, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Vec<Key>> {
+    cx.cancel.enter().await;
+    let (filling, since, kv) = (Filling::new(table, index)?, cx.txn.read_timestamp(), cx.kv.clone());
+    let mut entries = filling.entries(checks, None, cx).await?;
+    let (mut last, mut anew) = (Key::new(), Vec::new());
+    loop {
+        cx.cancel.go_on().await?;
+        let mut portions = Vec::with_capacity(PORTIONS);
+        for _ in 0..PORTIONS {
+            portions.push(filling.portion(&mut entries, &mut last, cx)?);
+        }
+        let mut writing = Vec::with_capacity(PORTIONS);
+        for portion in &portions {
+            writing.push(kv.fill(since, portion));
+        }
+        let left_out = cx.cancel.run(try_join_all(writing)).await?.map_err(kv_error)?;
+        // The key of any other index has that of its row in it.
+        if filling.layout().unique {
+            for (portion, places) in portions.iter().zip(left_out) {
+                for place in places {
+                    anew.push(filling.row_of(&portion[place])?);
+                }
+            }
+        }
+        if portions.last().is_none_or(Vec::is_empty) {
+            break;
+        }
+    }
+    // What was written after the snapshot was there to be found, if it can still be read.
+    cx.get(vec![Get { key: table_span(table)?.start, columns: Columns::Existence, lock: None }]).await?;
+    Ok(anew)
+}
+
+/// Writes the entries of all rows into an index that only the caller's transaction knows. `lock`: the rows are locked, so that others wait; else the transaction fails if any has
+/// changed when it commits. `keep`: it may read the index itself.
+pub async fn fill_inside(
+    table: &Arc<RelationDescriptor>,
+    index: u32,
+    checks: &RowChecks,
+    lock: bool,
+    keep: bool,
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let filling = Filling::new(table, index)?;
+    let mut entries = filling.entries(checks, lock.then_some(LockStrength::Share), cx).await?;
+    let (span, mut last) = (Span::prefix(filling.layout().prefix.clone()), Key::new());
+    let mut portion = filling.portion(&mut entries, &mut last, cx)?;
+    let mut next = filling.portion(&mut entries, &mut last, cx)?;
+    // Few entries are written with the rest of the transaction.
+    let lays = !next.is_empty() && cx.txn.can_lay(&span);
+    while !portion.is_empty() {
+        cx.cancel.go_on().await?;
+        if lays {
+            cx.cancel.run(cx.txn.lay(&span, portion, keep)).await?.map_err(kv_error)?;
+        } else {
+            for (key, value) in portion {
+                cx.put(key, value, Expect::AsRead)?;
+            }
+        }
+        portion = std::mem::replace(&mut next, filling.portion(&mut entries, &mut last, cx)?);
+    }
+    if lays {
+        cx.cancel.run(cx.txn.settle_laid()).await?.map_err(kv_error)?;
+    }
+    Ok(())
+}
+
+/// Reads the first rows of a stretch, and says what is left.
+async fn first_rows(
+    writer: &TableWriter,
+    span: Span,
+    limit_rows: u64,
+    lock: Locking,
+    cx: &mut ExecContext<'_>,
+) -> Result<(Vec<Vec<Datum>>, Option<Span>)> {
+    let (direction, columns, lock) = (Direction::Forward, Columns::All, Some(lock));
+    let page = cx.scan(meridian_txn::api::Scan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock }).await?;
+    let mut rows = page.rows.iter().map(|(key, value)| writer.decode(key, value)).collect::<Result<Vec<_>>>()?;
+    if let Some(partitioned) = &writer.relation.more.partitioned {
+        // Rows of partitions that are gone wait for the garbage job.
+        let there: FxHashSet<i32> = partitioned.leaves().into_iter().map(|(number, _)| number).collect();
+        rows.retain(|row| matches!(row.first(), Some(Datum::Int4(number)) if there.contains(number)));
+    }
+    Ok((rows, page.resume))
+}
+
+/// Writes the entries of some rows that a new index does not have yet; answers the stretch that is left, `None` at the end. `23505` if two rows share a unique key.
+///
+/// Rows are locked (`SHARE`): one changed or deleted at the same time would otherwise leave an entry behind that nobody removes.
+pub async fn backfill_chunk(
+    table: &Arc<RelationDescriptor>,
+    index: u32,
+    checks: &RowChecks,
+    chunk: Chunk,
+    cx: &mut ExecContext<'_>,
+) -> Result<Option<Span>> {
+    let filling = Filling::new(table, index)?;
+    let writer = &filling.writer;
+    let lock = Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) };
+    let (rows, rest) = match chunk {
+        Chunk::Stretch(span) => {
+            let limit = if filling.layout().terms.is_empty() { CHUNK_ROWS } else { CHUNK_ROWS_OF_TERMS };
+            first_rows(writer, span, limit, lock, cx).await?
+        }
+        Chunk::Rows(keys) => {
+            let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: Some(lock) }).collect();
+            let mut rows = Vec::with_capacity(keys.len());
+            for (key, got) in keys.iter().zip(cx.get(gets).await?) {
+                if let Got::Value(Some(value)) = got {
+                    rows.push(writer.decode(key, &value)?);
+                }
+            }
+            (rows, None)
+        }
+    };
+    let mut entries: Vec<(Vec<Datum>, Vec<Entry>)> = Vec::with_capacity(rows.len());
+    let predicate = checks.predicates.iter().find(|(id, _)| *id == filling.index.id).map(|(_, predicate)| predicate);
+    for row in &rows {
+        let row = writer.with_expressions(row, checks, cx)?;
+        if let Some(predicate) = predicate
+            && !eval_bool(predicate, &row, &mut cx.eval())?
+        {
+            continue;
+        }
+        let mut of_row = Vec::with_capacity(1);
+        writer.put_entries(filling.at, &row, true, &mut of_row)?;
+        entries.push((row.into_owned(), of_row));
+        // Terms of long texts take their time.
+        cx.cancel.go_on().await?;
+    }
+    let mut known = UniqueKeys::default();
+    let unique = entries.iter().flat_map(|(_, of_row)| of_row).filter(|e| e.unique).map(|e| e.key.clone()).collect();
+    writer.learn(unique, &mut known, cx).await?;
+    for (row, of_row) in entries {
+        for entry in of_row {
+            if entry.unique {
+                match known.get(&entry.key) {
+                    // Written already by the writer of the row: the value names the primary key, so equal values mean the same row.
+                    Some(Some(value)) if *value == entry.value => continue,
+                    Some(Some(_)) => {
+                        let columns: Vec<u32> = filling.index.keys.iter().map(|k| k.column).collect();
+                        return Err(filling.duplicated(&fk::values_of(filling.table, &columns, &row), cx));
+                    }
+                    _ => {}
+                }
+                known.insert(entry.key.clone(), Some(entry.value.clone()));
+            }
+            cx.put(entry.key, entry.value, Expect::AsRead)?;
+        }
+    }
+    Ok(rest)
+}

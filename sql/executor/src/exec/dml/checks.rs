@@ -1,0 +1,151 @@
+//! What a new version of a row must pass: generated columns are computed, then NOT NULL and CHECK looked at.
+//!
+//! Errors of a partitioned table name the partition that the row is in.
+
+use crate::catalog::descriptor::{ColumnDescriptor, MARKER, Partitioned, RelationDescriptor};
+use crate::catalog::partition::{NOT_NULL, holder};
+use crate::catalog::snapshot::RelationErrorExt;
+use crate::deparse::column_text;
+use crate::error::{Result, SqlError, SqlState};
+use crate::exec::context::{ExecContext, table_of};
+use crate::exec::eval::eval;
+use crate::exec::subquery::eval_suspending;
+use crate::exec::value;
+use crate::exec::walk::suspends;
+use crate::plan::node::RowChecks;
+use crate::types::Datum;
+
+/// Bytes of a value shown in a DETAIL, as PostgreSQL cuts them.
+const FIELD_BYTES_MAX: usize = 64;
+
+/// Computes generated columns of `row` and checks NOT NULL and CHECK constraints.
+pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    let table = table_of(relation)?;
+    for (ordinal, expr) in &checks.generated {
+        let value = eval(expr, row, &mut cx.eval())?;
+        row[*ordinal] = value;
+    }
+    if let Some(partitioned) = &relation.more.partitioned {
+        must_have_partition(relation, partitioned, row, cx)?;
+    }
+    for (column, datum) in table.columns.iter().zip(row.iter()) {
+        if column.not_null && matches!(datum, Datum::Null) {
+            return Err(is_null(relation, &column.name, row, cx));
+        }
+    }
+    for (name, expr) in &checks.checks {
+        if let Some(view) = name.strip_prefix(MARKER) {
+            // Those that ask queries follow in `check_views`.
+            if !suspends(expr) && !matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(true)) {
+                return Err(is_outside(view, relation, row, cx));
+            }
+            continue;
+        }
+        // NULL passes.
+        if matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(false)) {
+            // A NOT NULL constraint that only one partition has.
+            if let Some(column) = name.strip_prefix(NOT_NULL) {
+                return Err(is_null(relation, column, row, cx));
+            }
+            let holder = holder(&cx.catalog, relation, row.first());
+            return Err(SqlError::new(
+                SqlState::CHECK_VIOLATION,
+                format!("new row for relation \"{}\" violates check constraint \"{name}\"", holder.name),
+            )
+            .detail(failing_row(relation, row, cx))
+            .of_relation(&cx.catalog, holder)
+            .constraint(name));
+        }
+    }
+    if relation.more.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
+}
+
+/// Whether views have conditions that ask queries.
+pub fn ask_queries(checks: &RowChecks) -> bool {
+    checks.checks.iter().any(|(name, expr)| name.starts_with(MARKER) && suspends(expr))
+}
+
+/// WITH CHECK OPTION of views whose conditions ask queries.
+pub async fn check_views(relation: &RelationDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    for (name, expr) in &checks.checks {
+        if let Some(view) = name.strip_prefix(MARKER)
+            && suspends(expr)
+            && !matches!(eval_suspending(expr, row, cx).await?, Datum::Bool(true))
+        {
+            return Err(is_outside(view, relation, row, cx));
+        }
+    }
+    Ok(())
+}
+
+/// `44000`
+fn is_outside(view: &str, relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> SqlError {
+    let error = SqlError::new(SqlState::of("44000"), format!("new row violates check option for view \"{view}\""));
+    error.detail(failing_row(relation, row, cx))
+}
+
+/// `23502`
+fn is_null(relation: &RelationDescriptor, column: &str, row: &[Datum], cx: &ExecContext<'_>) -> SqlError {
+    let holder = holder(&cx.catalog, relation, row.first());
+    let message = format!("null value in column \"{column}\" of relation \"{}\" violates not-null constraint", holder.name);
+    SqlError::new(SqlState::NOT_NULL_VIOLATION, message)
+        .detail(failing_row(relation, row, cx))
+        .of_relation(&cx.catalog, holder)
+        .column(column)
+}
+
+/// `23514` for a row that no partition takes. The first column is the partition's number, or says at which level there is none.
+fn must_have_partition(relation: &RelationDescriptor, partitioned: &Partitioned, row: &[Datum], cx: &ExecContext<'_>) -> Result<()> {
+    let within = &relation.more.within;
+    let number = match row.first() {
+        Some(Datum::Int4(number)) if *number < 0 => *number,
+        _ => return Ok(()),
+    };
+    if !within.is_empty() && !within.contains(&number) {
+        return must_be_within(relation, row, cx);
+    }
+    let levels = partitioned.levels();
+    let Some((level, division)) = levels.get(number.unsigned_abs() as usize - 1) else { return Ok(()) };
+    let table = table_of(relation)?;
+    let owner = cx.catalog.relations.get(&level.unwrap_or(relation.id));
+    let key = table.columns.iter().zip(row).filter(|(column, _)| division.key.contains(&column.id));
+    let place = |(column, _): &(&ColumnDescriptor, &Datum)| division.key.iter().position(|id| *id == column.id);
+    let mut key: Vec<_> = key.collect();
+    key.sort_by_key(place);
+    let names: Vec<String> = key.iter().map(|(column, _)| column_text(table, column)).collect();
+    let values: Vec<String> = key.iter().map(|(column, value)| value::to_text(value, column.ty, &cx.session)).collect();
+    let message = format!("no partition of relation \"{}\" found for row", owner.map_or(&relation.name, |owner| &owner.name));
+    let detail = format!("Partition key of the failing row contains ({}) = ({}).", names.join(", "), values.join(", "));
+    let error = SqlError::new(SqlState::CHECK_VIOLATION, message).detail(detail);
+    Err(if let Some(owner) = owner { error.of_relation(&cx.catalog, owner) } else { error })
+}
+
+/// `23514` for a row that was written to a partition by name and is in another.
+fn must_be_within(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> Result<()> {
+    let within = &relation.more.within;
+    if within.is_empty() || matches!(row.first(), Some(Datum::Int4(number)) if within.contains(number)) {
+        return Ok(());
+    }
+    let message = format!("new row for relation \"{}\" violates partition constraint", relation.name);
+    Err(SqlError::new(SqlState::CHECK_VIOLATION, message).detail(failing_row(relation, row, cx)).of_relation(&cx.catalog, relation))
+}
+
+/// `Failing row contains (…).`
+fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> String {
+    let columns = relation.table().map_or(&[] as &[_], |t| &t.columns);
+    let fields: Vec<String> = columns
+        .iter()
+        .zip(row)
+        .filter(|(c, _)| !c.hidden)
+        .map(|(c, d)| {
+            let mut text = value::to_text(d, c.ty, &cx.session);
+            if text.len() > FIELD_BYTES_MAX {
+                let cut = (0..=FIELD_BYTES_MAX).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+                text.truncate(cut);
+                text.push_str("...");
+            }
+            text
+        })
+        .collect();
+    format!("Failing row contains ({}).", fields.join(", "))
+}

@@ -1,0 +1,447 @@
+//! Foreign keys.
+//!
+//! While a statement runs, its writes only leave notes: child rows whose parent must exist, parent keys that vanished. At the end of the
+//! statement the notes are worked off: actions (CASCADE, SET NULL, SET DEFAULT) first, round after round until they leave no more parent keys, then
+//! the checks. So rows of one statement may refer to each other in any order, as in PostgreSQL.
+//!
+//! * A child's check is a batched locking read (`KEY SHARE`) of the parent's unique key: it sees everything written so far and keeps the parent
+//!   there until commit ([`parents`]).
+//! * A parent's check or action first asks which keys anybody refers to ([`children`]): mostly that is nobody.
+//! * Unique constraints that can be put off are checked along with them ([`unique`]), and exclusion constraints ([`exclude`]).
+//! * Unique keys of rows that name their region hold over all regions ([`regional`]).
+//! * Deferred checks go to [`DeferredChecks`] and are made by the session before it commits, or on SET CONSTRAINTS … IMMEDIATE.
+
+mod actions;
+mod children;
+pub mod exclude;
+mod parents;
+pub mod regional;
+mod unique;
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
+
+use exclude::Excluding;
+use parents::Parents;
+pub use parents::check_early;
+pub use unique::UniqueKey;
+
+use super::context::{ExecContext, table_of};
+use super::dml::describe::columns_text;
+use super::eval::eval;
+use super::value;
+use crate::catalog::descriptor::{ForeignKeyDescriptor, Oid, ReferentialAction, RelationDescriptor, TableDescriptor};
+use crate::catalog::partition::{holder, reference_name};
+use crate::catalog::snapshot::RelationErrorExt;
+use crate::error::{Result, SqlError, SqlState};
+use crate::types::Datum;
+
+/// Rounds of actions in one statement: a cycle of cascades ends here.
+const ROUNDS_MAX: usize = 1000;
+/// Keys checked in one batch.
+const BATCH_KEYS: usize = 1024;
+
+/// A foreign key together with the table that has it.
+#[derive(Clone, Debug)]
+pub struct ForeignKey {
+    /// The child.
+    pub child: Arc<RelationDescriptor>,
+    /// Place in the child's list.
+    pub index: usize,
+}
+
+impl ForeignKey {
+    /// The descriptor.
+    pub fn descriptor(&self) -> Result<&ForeignKeyDescriptor> {
+        table_of(&self.child)?.foreign_keys.get(self.index).ok_or_else(|| SqlError::internal("a foreign key is gone"))
+    }
+
+    fn timing(&self) -> Option<Timing> {
+        let key = self.descriptor().ok()?;
+        Some(Timing { oid: key.oid, deferrable: key.deferrable, initially_deferred: key.initially_deferred })
+    }
+}
+
+/// A check still to be made.
+#[derive(Clone, Debug)]
+pub enum Check {
+    /// The parent of a child row with these foreign key values must exist.
+    ParentExists { key: ForeignKey, values: Vec<Datum> },
+    /// No child may refer to these parent key values, unless a parent has them (again).
+    NoChildren { key: ForeignKey, values: Vec<Datum> },
+    /// No two rows may have these values in the columns of a unique constraint that can be put off.
+    Unique { key: UniqueKey, values: Vec<Datum> },
+    /// No row in another region may have these values in the columns of a unique index.
+    Elsewhere { key: UniqueKey, values: Vec<Datum> },
+    /// No other row may exclude this one, of which there are the columns that the constraint needs.
+    Exclude { by: Excluding, row: Vec<Datum> },
+}
+
+/// A constraint as SET CONSTRAINTS knows it.
+struct Timing {
+    oid: Oid,
+    deferrable: bool,
+    initially_deferred: bool,
+}
+
+impl Check {
+    fn timing(&self) -> Option<Timing> {
+        match self {
+            Check::ParentExists { key, .. } | Check::NoChildren { key, .. } => key.timing(),
+            Check::Unique { key, .. } | Check::Elsewhere { key, .. } => key.timing(),
+            Check::Exclude { by, .. } => by.timing(),
+        }
+    }
+}
+
+/// A parent row that was deleted or got another key.
+#[derive(Clone, Debug)]
+struct ParentChange {
+    parent: Arc<RelationDescriptor>,
+    old: Vec<Datum>,
+    new: Option<Vec<Datum>>,
+}
+
+/// Notes of the statement that is running.
+#[derive(Debug, Default)]
+pub struct StatementChecks {
+    checks: Vec<Check>,
+    parents: Parents,
+    changes: Vec<ParentChange>,
+    known: regional::Known,
+}
+
+/// Checks put off to the end of the transaction, and what SET CONSTRAINTS said.
+/// A savepoint keeps a copy: what is taken back may have made checks that are to be made again.
+#[derive(Clone, Debug, Default)]
+pub struct DeferredChecks {
+    checks: imbl::Vector<Check>,
+    /// SET CONSTRAINTS ALL.
+    all: Option<bool>,
+    /// SET CONSTRAINTS name, by constraint OID.
+    named: FxHashMap<Oid, bool>,
+}
+
+impl DeferredChecks {
+    /// SET CONSTRAINTS ALL DEFERRED (`true`) or IMMEDIATE. The caller runs the checks after IMMEDIATE.
+    pub fn set_all(&mut self, deferred: bool) {
+        self.all = Some(deferred);
+        self.named.clear();
+    }
+    /// SET CONSTRAINTS … for one constraint.
+    pub fn set(&mut self, constraint: Oid, deferred: bool) {
+        self.named.insert(constraint, deferred);
+    }
+    fn is_deferred(&self, check: &Check) -> bool {
+        self.puts_off(check.timing())
+    }
+    fn puts_off(&self, timing: Option<Timing>) -> bool {
+        timing.is_some_and(|of| of.deferrable && self.named.get(&of.oid).copied().or(self.all).unwrap_or(of.initially_deferred))
+    }
+    /// Whether anything is put off.
+    pub fn is_empty(&self) -> bool {
+        self.checks.is_empty()
+    }
+    /// Forgets the checks, and keeps what SET CONSTRAINTS has said.
+    pub fn forget_checks(&mut self) {
+        self.checks.clear();
+    }
+    /// Forgets everything: the transaction is over.
+    pub fn clear(&mut self) {
+        *self = DeferredChecks::default();
+    }
+}
+
+/// Makes all deferred checks (`only_immediate`: those of constraints that are no longer deferred). Called before commit and by SET CONSTRAINTS … IMMEDIATE.
+pub async fn run_deferred(only_immediate: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+    if cx.deferred.is_empty() {
+        return Ok(());
+    }
+    let checks = std::mem::take(&mut cx.deferred.checks);
+    let (now, later): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| !only_immediate || !cx.deferred.is_deferred(check));
+    cx.deferred.checks = later.into();
+    cx.txn.begin_statement();
+    // A child that vanished in the meantime needs no parent: what is checked is the state now.
+    let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(make_checks(now, Parents::default(), true, cx));
+    checks.await
+}
+
+/// Notes a new row.
+pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    let table = table_of(relation)?;
+    for index in 0..table.foreign_keys.len() {
+        note_child(relation, table, index, row, cx)?;
+    }
+    unique::note(relation, table, None, row, cx);
+    regional::note(relation, table, None, row, cx)?;
+    note_excluding(relation, table, None, row, cx);
+    Ok(())
+}
+
+fn note_excluding(
+    relation: &Arc<RelationDescriptor>,
+    table: &TableDescriptor,
+    old: Option<&[Datum]>,
+    new: &[Datum],
+    cx: &mut ExecContext<'_>,
+) {
+    let notes = exclude::notes(relation, table, old, new);
+    cx.state.checks.checks.extend(notes.into_iter().map(|(by, row)| Check::Exclude { by, row }));
+}
+
+fn note_child(
+    relation: &Arc<RelationDescriptor>,
+    table: &TableDescriptor,
+    index: usize,
+    row: &[Datum],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let key = &table.foreign_keys[index];
+    let value = |id: &u32| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null);
+    let values: SmallVec<[Datum; 2]> = key.columns.iter().map(value).collect();
+    let nulls = values.iter().filter(|v| matches!(v, Datum::Null)).count();
+    if nulls > 0 {
+        if key.match_full && nulls < values.len() {
+            let holder = holder(&cx.catalog, relation, row.first());
+            return Err(violates(holder, key)
+                .detail("MATCH FULL does not allow mixing of null and nonnull key values.")
+                .of_relation(&cx.catalog, holder));
+        }
+        return Ok(());
+    }
+    cx.state.checks.parents.add(relation, index, &values);
+    Ok(())
+}
+
+/// Notes a changed row.
+pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    let table = table_of(relation)?;
+    for (index, key) in table.foreign_keys.iter().enumerate() {
+        if !value::equal_rows(&values_of(table, &key.columns, old), &values_of(table, &key.columns, new)) {
+            note_child(relation, table, index, new, cx)?;
+        }
+    }
+    unique::note(relation, table, Some(old), new, cx);
+    regional::note(relation, table, Some(old), new, cx)?;
+    note_excluding(relation, table, Some(old), new, cx);
+    if !table.referenced_by.is_empty() {
+        let moved = referencing(relation, cx)?.iter().any(|key| {
+            key.descriptor().is_ok_and(|d| {
+                !value::identical_rows(&values_of(table, &d.referenced_columns, old), &values_of(table, &d.referenced_columns, new))
+            })
+        });
+        if moved {
+            let change = ParentChange { parent: relation.clone(), old: keys_of(table, old), new: Some(keys_of(table, new)) };
+            cx.state.checks.changes.push(change);
+        }
+    }
+    Ok(())
+}
+
+/// Of a parent that changes only keys are asked about, and a statement may have millions of them.
+fn keys_of(table: &TableDescriptor, row: &[Datum]) -> Vec<Datum> {
+    let is_key = |id: u32| table.all_indexes().any(|index| index.keys.iter().any(|key| key.column == id));
+    table.columns.iter().zip(row).map(|(c, value)| if is_key(c.id) { value.clone() } else { Datum::Null }).collect()
+}
+
+/// Notes a deleted row.
+pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    let table = table_of(relation)?;
+    if !table.referenced_by.is_empty() {
+        cx.state.checks.changes.push(ParentChange { parent: relation.clone(), old: keys_of(table, old), new: None });
+    }
+    Ok(())
+}
+
+/// The foreign keys that refer to a table.
+pub fn referencing(parent: &RelationDescriptor, cx: &ExecContext<'_>) -> Result<Vec<ForeignKey>> {
+    let mut keys = Vec::new();
+    let mut children: Vec<Oid> = table_of(parent)?.referenced_by.clone();
+    children.sort_unstable();
+    children.dedup();
+    for oid in children {
+        let Some(child) = cx.catalog.relations.get(&oid) else { continue };
+        for (index, key) in table_of(child)?.foreign_keys.iter().enumerate() {
+            if key.referenced_table == parent.id {
+                keys.push(ForeignKey { child: child.clone(), index });
+            }
+        }
+    }
+    Ok(keys)
+}
+
+/// The columns of a row, by id.
+pub fn values_of(table: &TableDescriptor, columns: &[u32], row: &[Datum]) -> Vec<Datum> {
+    columns
+        .iter()
+        .map(|id| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null))
+        .collect()
+}
+
+/// Works off the notes of a statement.
+pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
+    let notes = &cx.state.checks;
+    if notes.changes.is_empty() && notes.checks.is_empty() && notes.parents.is_empty() {
+        return Ok(());
+    }
+    let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(finish_checks(cx));
+    checks.await
+}
+
+async fn finish_checks(cx: &mut ExecContext<'_>) -> Result<()> {
+    for _ in 0..ROUNDS_MAX {
+        let changes = std::mem::take(&mut cx.state.checks.changes);
+        if changes.is_empty() {
+            break;
+        }
+        // The children are read by plain reads, which must see what the statement wrote.
+        cx.txn.begin_statement();
+        let affected = cx.state.affected;
+        actions::run(changes, cx).await?;
+        cx.state.affected = affected;
+    }
+    if !cx.state.checks.changes.is_empty() {
+        return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("foreign key actions did not end within {ROUNDS_MAX} rounds")));
+    }
+    let StatementChecks { checks, mut parents, known, .. } = std::mem::take(&mut cx.state.checks);
+    cx.state.checks.known = known;
+    let put_off = parents.put_off(cx);
+    cx.deferred.checks.extend(put_off.into_iter().map(|(key, values)| Check::ParentExists { key, values }));
+    let (deferred, now): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| cx.deferred.is_deferred(check));
+    cx.deferred.checks.extend(deferred);
+    if now.iter().any(|c| matches!(c, Check::NoChildren { .. })) {
+        cx.txn.begin_statement();
+    }
+    make_checks(now, parents, false, cx).await
+}
+
+/// Makes checks. `deferred`: child rows may have gone since the check was noted, so a missing parent is an error only if a child still refers to it.
+///
+/// The future says itself that it can move between threads: the compiler does not find out for that of a whole session, which has this in it.
+fn make_checks<'a>(
+    checks: Vec<Check>,
+    parents: Parents,
+    deferred: bool,
+    cx: &'a mut ExecContext<'_>,
+) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>> {
+    Box::pin(make_all_checks(checks, parents, deferred, cx))
+}
+
+async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+    let mut orphans: Vec<(ForeignKey, Vec<Vec<Datum>>)> = Vec::new();
+    let mut unique: Vec<(UniqueKey, Vec<Datum>)> = Vec::new();
+    let mut regional: Vec<(UniqueKey, Vec<Datum>)> = Vec::new();
+    let mut excluding: Vec<(Excluding, Vec<Vec<Datum>>)> = Vec::new();
+    for check in checks {
+        match check {
+            Check::ParentExists { key, values } => parents.add(&key.child, key.index, &values),
+            Check::NoChildren { key, values } => match orphans.iter_mut().find(|(k, _)| k.child.id == key.child.id && k.index == key.index)
+            {
+                Some((_, all)) => all.push(values),
+                None => orphans.push((key, vec![values])),
+            },
+            Check::Unique { key, values } => unique.push((key, values)),
+            Check::Elsewhere { key, values } => regional.push((key, values)),
+            Check::Exclude { by, row } => match excluding.iter_mut().find(|(other, _)| other.is(&by)) {
+                Some((_, rows)) => rows.push(row),
+                None => excluding.push((by, vec![row])),
+            },
+        }
+    }
+    for unique in unique.chunks(BATCH_KEYS) {
+        unique::check(unique, cx).await?;
+    }
+    regional::check(&regional, cx).await?;
+    for (by, rows) in excluding {
+        for rows in rows.chunks(BATCH_KEYS) {
+            exclude::check(&by, rows, cx).await?;
+        }
+    }
+    parents.check(deferred, cx).await?;
+    for (key, values) in orphans {
+        let child_values = actions::to_child_types(&key, &values, cx)?;
+        let referred = children::referred(&key, &child_values, cx).await?;
+        for some in referred.chunks(BATCH_KEYS) {
+            // The key may be there again, from another row.
+            let some: Vec<Vec<Datum>> = some.iter().map(|at| child_values[*at].clone()).collect();
+            if let Some(gone) = parents::missing_parents(&key, &some, cx).await?.first() {
+                return Err(still_referenced(&key, &some[*gone], cx).await?);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn violates(child: &RelationDescriptor, key: &ForeignKeyDescriptor) -> SqlError {
+    SqlError::new(
+        SqlState::FOREIGN_KEY_VIOLATION,
+        format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", child.name, key.name),
+    )
+    .constraint(&key.name)
+}
+
+/// The number of the partition that a child row with these values is in, for the error that it gets.
+async fn number_of_child(key: &ForeignKey, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Datum>> {
+    if key.child.more.partitioned.is_none() {
+        return Ok(None);
+    }
+    // The row is one that the statement wrote.
+    cx.txn.begin_statement();
+    let rows = children::rows(key, &[values.to_vec()], None, cx).await?;
+    Ok(rows.into_iter().next().and_then(|row| row.into_iter().next()))
+}
+
+/// `23503` of the child's side. `number`: that of the child's partition, if it has any.
+pub fn not_present(key: &ForeignKey, values: &[Datum], number: Option<&Datum>, cx: &ExecContext<'_>) -> Result<SqlError> {
+    let descriptor = key.descriptor()?;
+    let parent = cx.relation(descriptor.referenced_table)?;
+    let text = columns_text(table_of(&key.child)?, &descriptor.columns, values);
+    let detail = format!("Key {text} is not present in table \"{}\".", parent.name);
+    let child = holder(&cx.catalog, &key.child, number);
+    Ok(violates(child, descriptor).detail(detail).of_relation(&cx.catalog, child))
+}
+
+/// `23503` of the parent's side. `values`: what a child refers to. It is told as the child has it.
+async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<SqlError> {
+    let descriptor = key.descriptor()?;
+    let child = children::rows(key, &[values.to_vec()], None, cx).await?.into_iter().next();
+    let values = child.map_or(Ok(values.to_vec()), |row| Ok::<_, SqlError>(values_of(table_of(&key.child)?, &descriptor.columns, &row)))?;
+    let parent = cx.relation(descriptor.referenced_table)?;
+    let text = columns_text(table_of(&parent)?, &descriptor.referenced_columns, &values);
+    let number = number_of_parent(key, &parent, &values, cx)?;
+    let holder = holder(&cx.catalog, &parent, number.as_ref());
+    let name = if holder.id == parent.id { descriptor.name.clone() } else { reference_name(&parent, holder.id, &key.child, descriptor) };
+    Ok(SqlError::new(
+        SqlState::FOREIGN_KEY_VIOLATION,
+        format!("update or delete on table \"{}\" violates foreign key constraint \"{name}\" on table \"{}\"", holder.name, key.child.name),
+    )
+    .detail(format!("Key {text} is still referenced from table \"{}\".", key.child.name))
+    .of_relation(&cx.catalog, &key.child)
+    .constraint(name))
+}
+
+/// The number of the partition that the parent of a child row is in: its key has all columns that decide about it.
+fn number_of_parent(key: &ForeignKey, parent: &RelationDescriptor, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Datum>> {
+    if parent.more.partitioned.is_none() {
+        return Ok(None);
+    }
+    let (descriptor, table, child) = (key.descriptor()?, table_of(parent)?, table_of(&key.child)?);
+    let mut row = vec![Datum::Null; table.columns.len()];
+    for ((referenced, own), value) in descriptor.referenced_columns.iter().zip(&descriptor.columns).zip(values) {
+        if let Some(at) = table.columns.iter().position(|c| c.id == *referenced) {
+            let to = table.columns[at].ty;
+            let from = child.column(*own).map_or(to, |c| c.ty);
+            row[at] = value::cast(value.clone(), from, to, -1, false, &mut cx.eval().functions)?;
+        }
+    }
+    let checks = cx.expressions.row_checks(parent)?;
+    checks.generated.first().map(|(_, number)| eval(number, &row, &mut cx.eval())).transpose()
+}
+
+/// Whether an action needs no rows to be changed.
+pub(super) fn is_check(action: ReferentialAction) -> bool {
+    matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict)
+}

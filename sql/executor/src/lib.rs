@@ -1,0 +1,21 @@
+//! The SQL executor, statistics collection and the system tables.
+//!
+//! ```text
+//!   exec           plan → batches of rows: operators, DML, scan programs
+//!   statistics     what ANALYZE finds out
+//!   system_catalog pg_catalog and information_schema as virtual tables over the catalog
+//! ```
+
+pub mod exec;
+#[cfg(test)]
+#[path = "../../../storage/src/forms.rs"]
+mod forms;
+pub mod statistics;
+pub mod system_catalog;
+
+// Modules of lower crates, so that `crate::` paths reach them.
+use meridian_sql_catalog::{catalog, deparse, rights};
+use meridian_sql_functions::functions;
+use meridian_sql_planner::plan;
+use meridian_sql_syntax::{front, grammar};
+use meridian_sql_types::{cancel, error, types, value};

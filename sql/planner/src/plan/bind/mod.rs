@@ -1,0 +1,314 @@
+//! AST → logical tree.
+//!
+//! ```text
+//!   types      type names
+//!   coerce     literals, parameters and casts: every coercion becomes explicit here
+//!   scope      what names mean: relations in FROM, columns, CTEs, outer queries
+//!   from       FROM: tables, views, subqueries, joins; table_function, records: functions there
+//!   query      WITH, set operations, VALUES, ORDER BY, LIMIT, locking; search: SEARCH and CYCLE
+//!   select     one SELECT: windows, DISTINCT, the select list; output names are in `names`
+//!   group      GROUP BY, grouping sets
+//!   locking    FOR UPDATE and its kin
+//!   expr       expressions
+//!   access     arrays, rows, subscripts, fields
+//!   call       function calls: scalar, aggregate, window, set-returning; arguments: named and variadic ones; json_rows: rows that become JSON; hypothetical: ranks
+//!   special    constructs with syntax of their own: EXTRACT, TRIM, IN, ANY, LIKE, rows, …
+//!   own        domains, composite values and their fields, constructors of ranges
+//!   target     columns of a table as assignment targets; checks, defaults, generated columns; part: assignments within a column
+//!   view_target   views as targets of INSERT, UPDATE and DELETE
+//!   partition  a partition's rows by its name
+//!   insert, modify, merge   INSERT; UPDATE and DELETE; MERGE
+//!   rights     what the statement asks for; row security
+//!   variables  what a procedural block around the statement declares
+//!   stored     expressions and queries that the catalog stores as text
+//! ```
+//! A [`Binder`] serves one statement. Scopes form a stack, innermost last; a column found in an outer one is just its number.
+
+mod access;
+mod arguments;
+mod call;
+mod coerce;
+mod expr;
+mod from;
+mod group;
+mod heirs;
+mod hypothetical;
+mod insert;
+mod json_rows;
+mod locking;
+mod merge;
+mod missing;
+mod modify;
+mod names;
+mod once;
+mod own;
+mod part;
+mod partition;
+mod populate;
+mod query;
+mod records;
+mod recursion;
+mod rewrite;
+mod rights;
+mod row_subquery;
+mod scope;
+mod search;
+mod select;
+mod special;
+pub mod stored;
+mod table_function;
+mod target;
+pub use crate::catalog::types::syntax as types;
+mod variables;
+mod view_target;
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use sqlparser::ast;
+use sqlparser::tokenizer::Span;
+
+use super::logical::*;
+use super::{Command, PlanContext};
+use crate::catalog::collation::is_ordered_by_icu;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::table_locks::Wanted;
+use crate::catalog::types::references::TypedLiteral;
+use crate::error::{Result, SqlError, SqlState};
+use crate::front::Source;
+use crate::front::variables::Variables;
+use crate::plan::asked::{Asked, Asking};
+use crate::types::DataType;
+
+pub use names::name_of;
+pub use rights::reader_of;
+pub(crate) use scope::{CteEntry, Scope};
+pub use view_target::shown_through;
+
+/// Expression nesting above which a statement is refused: what the recursive walks over bound trees can take on any thread.
+const MAX_EXPR_DEPTH: usize = 1200;
+/// Views within views.
+pub const MAX_VIEW_DEPTH: usize = 64;
+/// Columns in one select list (PostgreSQL's limit).
+const MAX_COLUMNS: usize = 1664;
+
+/// A bound statement: the tree and its output, in order.
+pub struct Bound {
+    /// The tree.
+    pub rel: Rel,
+    /// Visible output columns: number and name.
+    pub output: Vec<(ColId, String)>,
+    /// What it is.
+    pub command: Command,
+    /// Rows go to the client.
+    pub returns_rows: bool,
+}
+
+/// What is left of a binder when the statement is bound.
+pub struct Finished {
+    /// Columns by number.
+    pub cols: Vec<ColInfo>,
+    /// Subqueries of expressions.
+    pub subqueries: Vec<Subquery>,
+    /// Relations that were named, sorted.
+    pub relations: Vec<Oid>,
+    /// See `Prepared`.
+    pub cacheable: bool,
+    /// Data is written or locked.
+    pub writes: bool,
+    /// How tables are locked by writing them or locking rows.
+    pub locked: Vec<Wanted>,
+    /// Warnings.
+    pub notices: Vec<SqlError>,
+    /// What the role must be allowed to do.
+    pub asked: Asked,
+    /// Some of its texts are not ordered by their bytes (`plan::collation`).
+    pub collated: bool,
+}
+
+/// Where a `*` stands, and the columns it means: table and name.
+pub(super) type Star = (sqlparser::tokenizer::Location, Vec<(Option<String>, String)>);
+
+/// Binds one statement.
+pub struct Binder<'a> {
+    pub(super) cx: &'a PlanContext<'a>,
+    pub(super) source: Source,
+    pub(super) cols: Vec<ColInfo>,
+    pub(super) params: &'a mut Vec<Option<DataType>>,
+    pub(super) scopes: Vec<Scope>,
+    pub(super) ctes: Vec<CteEntry>,
+    pub(super) cte_count: usize,
+    pub(super) subqueries: Vec<Subquery>,
+    pub(super) spans: FxHashMap<ColId, (Span, String)>,
+    pub(super) relations: Vec<Oid>,
+    pub(super) cacheable: bool,
+    pub(super) writes: bool,
+    pub(super) locked: Vec<Wanted>,
+    pub(super) notices: Vec<SqlError>,
+    pub(super) view_depth: usize,
+    pub(super) expr_depth: usize,
+    /// Locking clauses of the query whose FROM is being bound.
+    pub(super) from_locks: Vec<locking::LockingClause>,
+    /// Those that the next query to be bound takes over from the one around it.
+    pub(super) pushed_locks: Vec<locking::LockingClause>,
+    /// Fields of columns that hold records of a function's output columns.
+    pub(super) records: FxHashMap<ColId, Vec<(&'static str, DataType)>>,
+    /// Relations that an outer join may leave without a row, by their first column: a column that is never NULL in a row, if there is one.
+    pub(super) missing: FxHashMap<ColId, Option<ColId>>,
+    /// The call of array_agg that is bound next makes JSON of whole rows.
+    pub(super) collects_json: bool,
+    /// The OID of the table that each row is in, by the first column of a table that others inherit from.
+    pub(super) oids_of_heirs: FxHashMap<ColId, ColId>,
+    /// A column that `*` leaves out and that can be named all the same, by the first column that its table shows.
+    pub(super) unlisted: FxHashMap<ColId, scope::ScopeCol>,
+    /// The table that UPDATE or DELETE has found last.
+    pub(super) changed: Option<Arc<RelationDescriptor>>,
+    /// The heir that is changed in the place of its parent.
+    pub(super) heir: Option<Arc<RelationDescriptor>>,
+    /// Columns that joins have merged, and what they are made of.
+    pub(super) merged: FxHashMap<ColId, crate::plan::expr::Expr>,
+    /// Columns that a view computes from those of the table that is written through it.
+    pub(super) computed: FxHashMap<ColId, crate::plan::expr::Expr>,
+    /// Literals that were read as values of users' types: for what is stored.
+    pub(super) typed_literals: Vec<TypedLiteral>,
+    /// What each `*` stood for, each unqualified name and each NATURAL, by where it is: for queries that are stored. `None`: nobody asks.
+    pub(super) stars: Option<Vec<Star>>,
+    /// Where relations are named, for the same.
+    pub(super) named_at: Vec<sqlparser::tokenizer::Location>,
+    /// What the statement asks for.
+    pub(super) asked: Asking,
+    /// Tables whose policies are being bound.
+    pub(super) guarding: Vec<Oid>,
+    /// What the procedural block declares that the statement stands in.
+    pub(super) variables: Option<Arc<Variables>>,
+    /// COLLATE stands somewhere as a call.
+    pub(super) collated: bool,
+}
+
+impl<'a> Binder<'a> {
+    /// A binder for one statement of `source`.
+    pub fn new(cx: &'a PlanContext<'a>, source: &Source, params: &'a mut Vec<Option<DataType>>) -> Self {
+        Binder {
+            cx,
+            source: source.clone(),
+            cols: Vec::new(),
+            params,
+            scopes: Vec::new(),
+            ctes: Vec::new(),
+            cte_count: 0,
+            subqueries: Vec::new(),
+            spans: FxHashMap::default(),
+            relations: Vec::new(),
+            cacheable: true,
+            writes: false,
+            locked: Vec::new(),
+            notices: Vec::new(),
+            view_depth: 0,
+            expr_depth: 0,
+            from_locks: Vec::new(),
+            pushed_locks: Vec::new(),
+            records: FxHashMap::default(),
+            missing: FxHashMap::default(),
+            collects_json: false,
+            oids_of_heirs: FxHashMap::default(),
+            unlisted: FxHashMap::default(),
+            changed: None,
+            heir: None,
+            merged: FxHashMap::default(),
+            computed: FxHashMap::default(),
+            typed_literals: Vec::new(),
+            stars: None,
+            named_at: Vec::new(),
+            asked: Asking::default(),
+            guarding: Vec::new(),
+            variables: None,
+            collated: false,
+        }
+    }
+
+    /// The same for a statement that may name these variables.
+    pub fn with_variables(self, variables: Option<Arc<Variables>>) -> Self {
+        Binder { variables, ..self }
+    }
+
+    /// Binds a query or DML statement.
+    pub fn statement(&mut self, statement: &ast::Statement) -> Result<Bound> {
+        match statement {
+            ast::Statement::Query(query) => {
+                let (rel, output, command) = self.top_query(query)?;
+                let returns_rows = command == Command::Select || !output.is_empty();
+                Ok(Bound { rel, output, command, returns_rows })
+            }
+            ast::Statement::Insert(insert) => self.dml(Command::Insert, |b| b.insert(insert)),
+            ast::Statement::Update(update) => self.dml(Command::Update, |b| b.update(update)),
+            ast::Statement::Delete(delete) => self.dml(Command::Delete, |b| b.delete(delete)),
+            ast::Statement::Merge(merge) => self.dml(Command::Merge, |b| b.merge(merge)),
+            _ => Err(SqlError::unsupported("this statement")),
+        }
+    }
+
+    fn dml(&mut self, command: Command, bind: impl FnOnce(&mut Self) -> Result<(Rel, Vec<(ColId, String)>)>) -> Result<Bound> {
+        let (rel, output) = bind(self)?;
+        Ok(Bound { rel, returns_rows: !output.is_empty(), output, command })
+    }
+
+    /// Ends binding: parameters that nothing gave a type to are an error.
+    pub fn finish(mut self) -> Result<Finished> {
+        for (n, ty) in self.params.iter().enumerate() {
+            if ty.is_none_or(|t| t == DataType::UNKNOWN) {
+                return Err(SqlError::new(
+                    SqlState::INDETERMINATE_DATATYPE,
+                    format!("could not determine data type of parameter ${}", n + 1),
+                ));
+            }
+        }
+        self.relations.sort_unstable();
+        self.relations.dedup();
+        let collated = self.is_collated();
+        let asked = self.asked.finish(&self.cols);
+        Ok(Finished {
+            cols: self.cols,
+            subqueries: self.subqueries,
+            relations: self.relations,
+            cacheable: self.cacheable,
+            writes: self.writes,
+            locked: self.locked,
+            notices: self.notices,
+            asked,
+            collated,
+        })
+    }
+
+    /// Whether texts occur that are not ordered by their bytes.
+    pub(super) fn is_collated(&self) -> bool {
+        let catalog = self.cx.catalog;
+        let is_ordered = |id: &Oid| catalog.relations.get(id).is_some_and(|relation| is_ordered_by_icu(catalog, relation));
+        self.collated || self.relations.iter().any(is_ordered)
+    }
+
+    pub(super) fn column(&mut self, name: impl Into<String>, ty: DataType, typmod: i32) -> ColId {
+        self.cols.push(ColInfo { name: name.into(), ty, typmod, origin: None, not_null: false });
+        self.cols.len() - 1
+    }
+
+    pub(super) fn column_expr(&self, id: ColId) -> crate::plan::expr::Expr {
+        match self.computed.get(&id) {
+            Some(value) => value.clone(),
+            None => crate::plan::expr::Expr::Column { ordinal: id, ty: self.cols[id].ty },
+        }
+    }
+
+    /// An error with the position of a piece of syntax.
+    pub(super) fn at(&self, span: Span, error: SqlError) -> SqlError {
+        // A view's text is not the client's: positions in it would mislead.
+        if self.view_depth > 0 { error } else { self.source.at(error, span) }
+    }
+
+    pub(super) fn fail<T>(&self, span: Span, code: SqlState, message: impl Into<String>) -> Result<T> {
+        Err(self.at(span, SqlError::new(code, message)))
+    }
+
+    pub(super) fn unsupported<T>(&self, span: Span, feature: impl std::fmt::Display) -> Result<T> {
+        Err(self.at(span, SqlError::unsupported(feature)))
+    }
+}

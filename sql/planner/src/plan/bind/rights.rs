@@ -1,0 +1,389 @@
+//! What a statement asks for, and the policies of the tables that it is about.
+//!
+//! Rows that a role may not see are left out right above the table, behind a barrier ([`Rel::guarded`]). Rows that it may not write are refused on their way to the table: a
+//! condition stands above what gives them, with a call that fails behind it.
+
+use sqlparser::tokenizer::Span;
+
+use super::Binder;
+use super::scope::{RelEntry, RelKind, Scope, ScopeCol};
+use super::view_target::Target;
+use crate::catalog::descriptor::*;
+use crate::error::{Result, SqlError, SqlState};
+use crate::functions::Volatility;
+use crate::plan::asked::PlaceId;
+use crate::plan::expr::{Expr, FunctionRef};
+use crate::plan::logical::*;
+use crate::plan::node::{MergeAction, MergeClause};
+use crate::rights::{Policy, PolicyCommand, Privileges, Rights, policy};
+use crate::types::{DataType, Datum};
+
+impl<'a> Binder<'a> {
+    /// The rights in whose name the statement reads at present; `None`: nobody asks.
+    pub(super) fn rights(&self) -> Option<Rights<'a>> {
+        let runs = self.cx.role?;
+        Some(Rights::new(self.cx.catalog, self.cx.database, self.asked.name().unwrap_or(runs)))
+    }
+
+    /// Whether names without a schema are looked for in one.
+    pub(super) fn looks_in(&self, schema: Oid) -> bool {
+        // Stored text says the schema.
+        self.view_depth > 0 || self.rights().is_none_or(|rights| !rights.on_schema(schema, Privileges::USAGE).is_empty())
+    }
+
+    /// `42501` if the role may not look into a schema that the statement names.
+    pub(super) fn must_use(&self, schema: &str) -> Result<()> {
+        let Some(rights) = self.rights().filter(|_| self.view_depth == 0) else { return Ok(()) };
+        self.cx.catalog.schema_named(self.cx.database, schema).map_or(Ok(()), |schema| rights.use_schema(schema))
+    }
+
+    /// A relation is read whose columns are those made since `first`.
+    pub(super) fn reads(&mut self, relation: Oid, first: ColId) {
+        let place = self.asked.relation(relation, Privileges::SELECT);
+        self.asked.columns(place, first..self.cols.len());
+    }
+
+    /// Columns under the numbers `row` are those of a place.
+    pub(super) fn are_columns_of(&mut self, place: PlaceId, row: &[ColId]) {
+        if let (Some(first), Some(last)) = (row.iter().min(), row.iter().max()) {
+            self.asked.columns(place, *first..last + 1);
+        }
+    }
+
+    /// Notes what a statement writes to, and the views on the way.
+    pub(super) fn writes_to(&mut self, mut target: Target) -> Target {
+        target.place = self.asked.relation(target.named().id, Privileges::NONE);
+        let mut by = self.asked.name();
+        for (at, (view, numbers)) in target.views().into_iter().enumerate() {
+            if at == 0 {
+                self.asked.number(target.place, numbers);
+            } else {
+                self.asked.below(target.place, view.id, by, Some(numbers));
+            }
+            by = reader_of(&view);
+        }
+        if target.is_view() {
+            self.asked.below(target.place, target.last().id, by, None);
+        }
+        target.by = by;
+        target
+    }
+
+    /// The rows of a relation without those that policies for these commands hide. `row`: its columns.
+    pub(super) fn visible_rows(
+        &mut self,
+        rel: Rel,
+        relation: &RelationDescriptor,
+        row: &[ScopeCol],
+        commands: &[PolicyCommand],
+    ) -> Result<Rel> {
+        if !self.is_secured(relation)? {
+            return Ok(rel);
+        }
+        self.asked.is_secured();
+        let mut preds = Vec::new();
+        for command in commands {
+            let (permissive, restrictive) = self.policies(relation, *command);
+            preds.push(self.any_of(relation, &permissive, row, |policy| policy.using.as_ref())?);
+            for policy in &restrictive {
+                if let Some(text) = &policy.using {
+                    preds.push(self.policy_condition(relation, policy, text, row)?);
+                }
+            }
+        }
+        Ok(Rel::Filter { input: Box::new(rel), preds }.guarded())
+    }
+
+    /// Whether policies count for whoever's name it is read in.
+    pub(super) fn is_secured(&self, relation: &RelationDescriptor) -> Result<bool> {
+        // A query that is only to be stored looks at no rows.
+        if !relation.more.row_security.enabled || self.stars.is_some() {
+            return Ok(false);
+        }
+        let on = self.cx.session.settings.get("row_security").is_none_or(|value| value != "off");
+        self.rights().map_or(Ok(false), |rights| policy::is_secured(relation, &rights, on))
+    }
+
+    fn policies(&self, relation: &RelationDescriptor, command: PolicyCommand) -> (Vec<Policy>, Vec<Policy>) {
+        let Some(rights) = self.rights() else { return (vec![], vec![]) };
+        let (permissive, restrictive) = policy::concerning(relation, &rights, command);
+        (permissive.into_iter().cloned().collect(), restrictive.into_iter().cloned().collect())
+    }
+
+    /// The condition that at least one of several policies allows a row. Without policies, no row is allowed.
+    fn any_of(
+        &mut self,
+        relation: &RelationDescriptor,
+        policies: &[Policy],
+        row: &[ScopeCol],
+        text: impl Fn(&Policy) -> Option<&String>,
+    ) -> Result<Expr> {
+        let mut allowed = Vec::with_capacity(policies.len());
+        for policy in policies {
+            // One that says nothing of this allows nothing.
+            if let Some(text) = text(policy) {
+                allowed.push(self.policy_condition(relation, policy, text, row)?);
+            }
+        }
+        Ok(match allowed.len() {
+            0 => truth(false),
+            1 => allowed.remove(0),
+            _ => Expr::Or(allowed),
+        })
+    }
+
+    /// A policy's condition over a row.
+    fn policy_condition(&mut self, relation: &RelationDescriptor, policy: &Policy, text: &str, row: &[ScopeCol]) -> Result<Expr> {
+        if self.guarding.contains(&relation.id) {
+            let message = format!("infinite recursion detected in policy for relation \"{}\"", relation.name);
+            return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
+        }
+        let (source, parsed) = crate::front::parse_expression(text)?;
+        let scopes = std::mem::take(&mut self.scopes);
+        let ctes = std::mem::take(&mut self.ctes);
+        let outer = std::mem::replace(&mut self.source, source);
+        self.view_depth += 1;
+        self.guarding.push(relation.id);
+        let schema = self.cx.catalog.schemas.get(&relation.schema).map(|schema| schema.name.clone());
+        let mut cols = row.to_vec();
+        for col in cols.iter_mut().filter(|_| !policy.called.is_empty()) {
+            let column = relation.table().and_then(|table| table.column_named(&col.name));
+            if let Some(old) = column.and_then(|column| policy.called.get(&column.id)) {
+                col.name.clone_from(old);
+            }
+        }
+        let entry = RelEntry {
+            name: policy.table.clone(),
+            schema,
+            oid: Some(relation.id),
+            cols: cols.clone(),
+            scalar: false,
+            table: None,
+            kind: RelKind::Relation,
+        };
+        self.scopes.push(Scope {
+            entries: vec![entry],
+            star: cols,
+            no_aggregates: Some("policy expressions"),
+            no_windows: Some("policy expressions"),
+            no_sets: Some("policy expressions"),
+            ..Scope::default()
+        });
+        let mark = self.asked.mark();
+        let bound = self.expr(&parsed).and_then(|e| self.boolean(e, "POLICY", Span::empty()));
+        // The role need not be allowed to read what its policies look at.
+        for column in row {
+            self.asked.forget(mark, Some(column.id..column.id + 1));
+        }
+        self.guarding.pop();
+        self.view_depth -= 1;
+        (self.scopes, self.ctes, self.source) = (scopes, ctes, outer);
+        bound
+    }
+
+    /// Above the rows that are to be written: those that policies do not allow are refused. `shown`: the statement also reads the table, so that it must be able to see what it
+    /// has written.
+    pub(super) fn allowed_rows(
+        &mut self,
+        rel: Rel,
+        relation: &RelationDescriptor,
+        row: &[ScopeCol],
+        command: PolicyCommand,
+        shown: bool,
+    ) -> Result<Rel> {
+        let preds = self.refusals(relation, row, command, shown)?;
+        Ok(if preds.is_empty() { rel } else { Rel::Filter { input: Box::new(rel), preds } })
+    }
+
+    /// A row that is to be written, with its generated columns as they will be.
+    fn as_written(&mut self, relation: &RelationDescriptor, row: &[ScopeCol]) -> Result<Vec<ScopeCol>> {
+        let generated = |table: &TableDescriptor| table.columns.iter().any(|c| !c.hidden && c.generated.is_some());
+        let Some(table) = relation.table().filter(|table| generated(table)) else { return Ok(row.to_vec()) };
+        let is_generated = |col: &ScopeCol| table.column_named(&col.name).is_some_and(|c| c.generated.is_some());
+        let mut all: Vec<ScopeCol> = row.iter().filter(|col| !is_generated(col)).cloned().collect();
+        let entry = RelEntry {
+            name: relation.name.clone(),
+            schema: None,
+            oid: Some(relation.id),
+            cols: all.clone(),
+            scalar: false,
+            table: None,
+            kind: RelKind::Relation,
+        };
+        for column in table.columns.iter().filter(|c| !c.hidden) {
+            let Some(text) = &column.generated else { continue };
+            let (value, span) = self.stored(text, Some(entry.clone()))?;
+            let value = self.assign(value, &column.name, column.ty, column.typmod, span)?;
+            let id = self.column(column.name.clone(), column.ty, column.typmod);
+            self.computed.insert(id, value);
+            all.push(ScopeCol { name: column.name.clone(), id });
+        }
+        Ok(all)
+    }
+
+    /// Conditions that hold for every row that may be written, and fail for any other.
+    fn refusals(&mut self, relation: &RelationDescriptor, row: &[ScopeCol], command: PolicyCommand, shown: bool) -> Result<Vec<Expr>> {
+        let mut preds = Vec::new();
+        if !self.is_secured(relation)? {
+            return Ok(preds);
+        }
+        let row = &self.as_written(relation, row)?;
+        let mut must = |this: &mut Self, command, text: fn(&Policy) -> Option<&String>| -> Result<()> {
+            let (permissive, restrictive) = this.policies(relation, command);
+            let allowed = this.any_of(relation, &permissive, row, text)?;
+            preds.push(or_refuse(allowed, relation, None, Met::New));
+            for policy in &restrictive {
+                if let Some(text) = text(policy) {
+                    let allowed = this.policy_condition(relation, policy, text, row)?;
+                    preds.push(or_refuse(allowed, relation, Some(&policy.name), Met::New));
+                }
+            }
+            Ok(())
+        };
+        must(self, command, Policy::new_row)?;
+        if shown {
+            must(self, PolicyCommand::Select, |policy| policy.using.as_ref())?;
+        }
+        Ok(preds)
+    }
+
+    /// Conditions that hold for a row that a command may change, and fail for any other.
+    fn changeable(&mut self, relation: &RelationDescriptor, row: &[ScopeCol], command: PolicyCommand, met: Met) -> Result<Vec<Expr>> {
+        let (permissive, restrictive) = self.policies(relation, command);
+        let allowed = self.any_of(relation, &permissive, row, |policy| policy.using.as_ref())?;
+        let mut all = vec![or_refuse(allowed, relation, None, met)];
+        for policy in &restrictive {
+            if let Some(text) = &policy.using {
+                let allowed = self.policy_condition(relation, policy, text, row)?;
+                all.push(or_refuse(allowed, relation, Some(&policy.name), met));
+            }
+        }
+        Ok(all)
+    }
+
+    /// A row as it will be: what is assigned stands in the place of its column.
+    fn row_after(&mut self, relation: &RelationDescriptor, row: &[ColId], values: &[(u32, Expr)]) -> Vec<ScopeCol> {
+        let mut row = row.to_vec();
+        for (column, value) in values {
+            let at = relation.table().and_then(|table| table.columns.iter().position(|c| c.id == *column));
+            if let Some(place) = at.and_then(|at| row.get_mut(at)) {
+                let id = self.column("new", value.ty(), -1);
+                self.computed.insert(id, value.clone());
+                *place = id;
+            }
+        }
+        row_of(relation, &row)
+    }
+
+    /// A clause's own condition, and behind it what policies demand of the row. `mark`: the subqueries of those begin there.
+    fn secured(&self, condition: Option<Expr>, policies: Vec<Expr>, values: &[(u32, Expr)], mark: usize) -> Result<Option<Expr>> {
+        let others = |e: &Expr| {
+            any(e, &|e| match e {
+                Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => {
+                    function.0.volatility == Volatility::Volatile && *function != FunctionRef(&policy::REFUSE)
+                }
+                _ => false,
+            })
+        };
+        let within = self.subqueries.get(mark..).unwrap_or_default();
+        if values.iter().any(|(_, value)| volatile(value)) && (policies.iter().any(others) || within.iter().any(|s| has(&s.rel, &others))) {
+            let what = "a value that differs each time, where row security policies look at it,";
+            return Err(SqlError::unsupported(what).hint("Compute it in the statement's source."));
+        }
+        // What is NULL decides like FALSE, before anything is refused.
+        let holds = |e| Expr::IsBool { input: Box::new(e), value: Some(true), negated: false };
+        Ok(Some(Expr::And(condition.map(holds).into_iter().chain(policies).collect())))
+    }
+
+    /// What ON CONFLICT DO UPDATE must satisfy, beside its own condition: the row in the way must be one that may be changed, and become one that may be written.
+    pub(super) fn conflict_condition(
+        &mut self,
+        relation: &RelationDescriptor,
+        existing: &[ColId],
+        assignments: &[(u32, Expr)],
+        condition: Option<Expr>,
+    ) -> Result<Option<Expr>> {
+        if !self.is_secured(relation)? {
+            return Ok(condition);
+        }
+        let mark = self.subqueries.len();
+        let row = row_of(relation, existing);
+        let mut policies = self.changeable(relation, &row, PolicyCommand::Update, Met::InTheWay)?;
+        policies.extend(self.changeable(relation, &row, PolicyCommand::Select, Met::InTheWay)?);
+        let after = self.row_after(relation, existing, assignments);
+        policies.extend(self.refusals(relation, &after, PolicyCommand::Update, true)?);
+        self.secured(condition, policies, assignments, mark)
+    }
+
+    /// The same of a clause of MERGE. `target`: the columns of the row that it is about.
+    pub(super) fn merge_condition(&mut self, relation: &RelationDescriptor, target: &[ColId], clause: &mut MergeClause) -> Result<()> {
+        if matches!(clause.action, MergeAction::Nothing) || !self.is_secured(relation)? {
+            return Ok(());
+        }
+        let mark = self.subqueries.len();
+        let row = row_of(relation, target);
+        let (policies, values) = match &clause.action {
+            MergeAction::Nothing => return Ok(()),
+            MergeAction::Delete => (self.changeable(relation, &row, PolicyCommand::Delete, Met::Merging)?, &[][..]),
+            MergeAction::Update(values) => {
+                let mut policies = self.changeable(relation, &row, PolicyCommand::Update, Met::Merging)?;
+                let after = self.row_after(relation, target, values);
+                policies.extend(self.refusals(relation, &after, PolicyCommand::Update, true)?);
+                (policies, &values[..])
+            }
+            MergeAction::Insert(values) => {
+                let after = self.row_after(relation, target, values);
+                (self.refusals(relation, &after, PolicyCommand::Insert, false)?, &values[..])
+            }
+        };
+        clause.predicate = self.secured(clause.predicate.clone(), policies, values, mark)?;
+        Ok(())
+    }
+}
+
+/// Whether an expression of a tree is like this.
+fn has(rel: &Rel, wanted: &dyn Fn(&Expr) -> bool) -> bool {
+    let mut found = false;
+    rel.exprs(&mut |e| found = found || wanted(e));
+    rel.inputs(&mut |input| found = found || has(input, wanted));
+    found
+}
+
+/// How a statement came upon a row that a policy refuses.
+#[derive(Clone, Copy)]
+enum Met {
+    /// It makes the row.
+    New,
+    /// ON CONFLICT: the row is there already.
+    InTheWay,
+    /// MERGE has joined it.
+    Merging,
+}
+
+/// The role with whose rights a view's query is read: the view's owner, or, for a `security_invoker`, the role that runs the statement (`None`).
+pub fn reader_of(view: &RelationDescriptor) -> Option<Oid> {
+    (!has_option(view, "security_invoker")).then_some(view.owner)
+}
+
+/// Whether a view has a boolean option.
+pub(super) fn has_option(view: &RelationDescriptor, option: &str) -> bool {
+    view.more.options.iter().any(|(name, value)| name == option && matches!(value.as_str(), "true" | "on" | "yes" | "1"))
+}
+
+/// A row of a table, whose columns have these numbers.
+pub(super) fn row_of(relation: &RelationDescriptor, columns: &[ColId]) -> Vec<ScopeCol> {
+    let known = relation.table().map_or(&[][..], |table| &table.columns);
+    known.iter().zip(columns).filter(|(c, _)| !c.hidden).map(|(c, id)| ScopeCol { name: c.name.clone(), id: *id }).collect()
+}
+
+fn truth(value: bool) -> Expr {
+    Expr::Const { value: Datum::Bool(value), ty: DataType::BOOL }
+}
+
+/// `allowed OR refuse(…)`: NULL is refused like FALSE.
+fn or_refuse(allowed: Expr, relation: &RelationDescriptor, policy: Option<&str>, met: Met) -> Expr {
+    let text = |value: Datum| Expr::Const { value, ty: DataType::TEXT };
+    let (there, merging) = (truth(!matches!(met, Met::New)), truth(matches!(met, Met::Merging)));
+    let args = vec![text(Datum::text(&relation.name)), text(policy.map_or(Datum::Null, Datum::text)), there, merging];
+    Expr::Or(vec![allowed, Expr::Call { function: FunctionRef(&policy::REFUSE), args, ty: DataType::BOOL }])
+}

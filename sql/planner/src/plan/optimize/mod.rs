@@ -1,0 +1,95 @@
+//! Logical tree → physical plan.
+//!
+//! ```text
+//!   fold        constants
+//!   inline      CTEs put where they are read
+//!   pushdown    semi joins from subqueries, conditions moved down
+//!   barrier     conditions that may be looked at before those of row security
+//!   access      which index of a table, and which stretch of it
+//!   values      subqueries whose value a scan asks for
+//!   scalar      subqueries that give one value for each row, as joins
+//!   early       ORDER BY … LIMIT below joins; each: the first rows for each row of another table
+//!   either      OR by several indexes
+//!   leap        indexes whose leading columns have few values
+//!   terms       what an inverted index is asked
+//!   prune       which partitions of a table; regions: where rows are looked for that name their region
+//!   order       join order; classes: equalities that follow from others
+//!   join        join method
+//!   semi        semi joins that begin at their other side
+//!   unique      where there is one row at most
+//!   lower       nodes one by one: columns pruned, numbers turned into ordinals, sorts left out where an index gives the order
+//!   modify      INSERT, UPDATE, DELETE, row locks
+//!   estimate    rows
+//!   selectivity which share of them passes a condition
+//!   cost        figures
+//! ```
+
+mod access;
+mod barrier;
+mod classes;
+mod cost;
+mod each;
+mod early;
+mod either;
+mod estimate;
+pub mod fold;
+mod group;
+mod inline;
+mod join;
+mod leap;
+mod lower;
+mod modify;
+mod order;
+mod prune;
+mod pushdown;
+mod regions;
+mod scalar;
+mod selectivity;
+mod semi;
+mod terms;
+mod unique;
+mod values;
+
+pub use pushdown::comparison;
+
+use super::bind::{Bound, Finished};
+use super::logical::*;
+use super::node::{OutputColumn, Plan};
+use super::{PlanContext, expr::Expr};
+use crate::cancel;
+use crate::error::Result;
+
+/// Makes a bound statement a plan whose columns are its output.
+///
+/// # Errors
+/// What cannot be planned; what [`cancel::check`] says, for huge statements take their time.
+pub fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
+    // Rewrites have no errors of their own, and change nothing but the tree that they were given: they may be left by unwinding.
+    cancel::catch(|| rewrite_and_lower(bound, finished, cx))?
+}
+
+fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
+    let Finished { mut cols, mut subqueries, .. } = finished;
+    let rel = pushdown::Rewriter { cx, cols: &mut cols, subqueries: &mut subqueries }.rewrite(bound.rel);
+    let ids: Vec<ColId> = bound.output.iter().map(|o| o.0).collect();
+    let mut lowerer = lower::Lowerer::new(cx, cols, subqueries);
+    let need: ColSet = ids.iter().copied().collect();
+    let phys = lowerer.lower(&rel, &need, &[], None)?;
+    let mut plan = if bound.returns_rows { lowerer.exactly(phys, &ids) } else { phys.plan };
+    if bound.returns_rows {
+        plan.columns = bound
+            .output
+            .iter()
+            .map(|(id, name)| {
+                let info = &lowerer.cols[*id];
+                OutputColumn { name: name.clone(), ty: info.ty, typmod: info.typmod, origin: info.origin }
+            })
+            .collect();
+    }
+    Ok(plan)
+}
+
+/// Whether a plan is nothing but a column picked from its input.
+pub(super) fn is_identity(exprs: &[Expr]) -> bool {
+    exprs.iter().enumerate().all(|(n, e)| matches!(e, Expr::Column { ordinal, .. } if *ordinal == n))
+}

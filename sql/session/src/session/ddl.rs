@@ -1,0 +1,572 @@
+//! Schema changes of a session: the catalog part by `ddl`, then the work on rows, all in one transaction.
+//!
+//! CREATE INDEX outside a block is the exception: it runs online, in three steps of their own transactions. First the index appears as
+//! write-only, so that every writer maintains it; then the entries of the rows that were there are written beside the writers, which blocks
+//! nobody (`exec::backfill`); then readers may use it. A failure on the way removes the index.
+//!
+//! What a statement outside a block reads must hold at its commit, whatever level the session prefers: a constraint is for the rows of others, too.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use meridian_storage::{Key, Span, Version};
+use meridian_txn::api::{CountState, Expect, Isolation, KvError};
+
+use super::Session;
+use super::analyze::SessionAnalyzer;
+use super::api::ResultSink;
+use super::database::SqlCounters;
+use super::extras::standing;
+use super::overtaken::Tries;
+use super::run::Commit;
+use super::transaction::BeginOptions;
+use crate::catalog::descriptor::{Oid, RelationKind, SequenceDescriptor};
+use crate::catalog::keys;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::snapshot::RelationErrorExt;
+use crate::catalog::store::CatalogChanges;
+use crate::catalog::uses::{self, Recorder};
+use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_stand_at, pass};
+use crate::error::{Result, SqlError, SqlState};
+use crate::exec::MemoryBudget;
+use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
+use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
+use crate::rights::Rights;
+use crate::rights::check::refused;
+use crate::types::{DataType, Datum};
+
+/// Runs of a schema change inside the server before a serialization failure is shown.
+const MAX_DDL_RETRIES: u32 = 30;
+/// Rows that are indexed in one transaction, where others have to do with their entries.
+const ROWS_ANEW: usize = 200;
+
+/// How the work on rows is done.
+#[derive(Clone, Copy)]
+struct Manner {
+    /// Rows are locked, so that transactions that change them wait. Otherwise the statement runs again if any row has changed.
+    locks: bool,
+    /// The transaction will not read what is written.
+    unread: bool,
+}
+
+impl Session {
+    /// Runs a schema change and answers for it.
+    pub(super) async fn ddl(&mut self, ddl: &Ddl, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+        let prepared = self.with_prepared_query(ddl).await?;
+        let ddl = prepared.as_ref().unwrap_or(ddl);
+        if let Ddl::SplitAt { relation, index, change, rows } = ddl {
+            if !self.is_superuser() {
+                return Err(refused("must be superuser to split ranges"));
+            }
+            return self.split_at(relation, index.as_ref(), *change, rows, sink).await;
+        }
+        let whole = alone && !self.txn.as_ref().is_some_and(|t| t.explicit || t.answered > 0);
+        if matches!(ddl, Ddl::CreateDatabase { .. } | Ddl::DropDatabase { .. }) && !whole {
+            let word = if matches!(ddl, Ddl::CreateDatabase { .. }) { "CREATE DATABASE" } else { "DROP DATABASE" };
+            let message = format!("{word} cannot run inside a transaction block");
+            return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, message));
+        }
+        if self.transaction().read_only {
+            let message = format!("cannot execute {} in a read-only transaction", command_tag(ddl));
+            return Err(SqlError::new(SqlState::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        let with_value = self.with_value(ddl)?;
+        let ddl = with_value.as_ref().unwrap_or(ddl);
+        self.clear_for(ddl).await?;
+        if whole && self.transaction().isolation != Isolation::Serializable {
+            let strictly = BeginOptions { level: Some("serializable"), ..BeginOptions::default() };
+            self.change_modes(&strictly)?;
+        }
+        sink.mark();
+        let mut tries = Tries::default();
+        let outcome = self.ddl_until_done(ddl, whole, &mut tries).await;
+        self.let_writers_in(tries).await;
+        let (tag, notices) = outcome?;
+        self.send_notices(notices, sink).await?;
+        sink.complete(&tag).await
+    }
+
+    /// A schema change that is a `whole` transaction runs again after a conflict.
+    async fn ddl_until_done(&mut self, ddl: &Ddl, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+        loop {
+            let error = match self.ddl_once(ddl, whole, tries).await {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            tries.failed += 1;
+            let again = whole && matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }));
+            if !again || tries.failed > MAX_DDL_RETRIES || self.txn.is_none() {
+                return Err(self.explain_commit_error(error));
+            }
+            self.db.counters.retried(&error);
+            if let Some(txn) = &mut self.txn {
+                txn.begin_anew();
+                txn.changes = None;
+            }
+            self.see_temporary();
+        }
+    }
+
+    /// Databases are dropped and renamed when nobody else is in them.
+    async fn clear_for(&mut self, ddl: &Ddl) -> Result<()> {
+        let (name, force) = match ddl {
+            Ddl::DropDatabase { name, force, .. } => (name, *force),
+            Ddl::AlterDatabase { name, action: NameAction::Rename(_) } => (name, false),
+            _ => return Ok(()),
+        };
+        let catalog = self.catalog().await?;
+        let current = catalog.databases.get(&self.database).is_some_and(|d| d.name == *name);
+        // A role that may not drop the database ends nobody's session: the statement itself refuses it.
+        let rights = Rights::new(&catalog, self.database, self.env.role);
+        let owned = catalog.database_named(name).is_none_or(|database| rights.has(database.owner));
+        if current || !owned { Ok(()) } else { self.clear_database(name, force).await }
+    }
+
+    async fn ddl_once(&mut self, ddl: &Ddl, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+        // After two tries that others have overtaken, the statement locks the rows that it indexes.
+        let locks = !whole || tries.failed > 1;
+        self.keep_writers_out(tries).await?;
+        let (mut tag, mut notices, mut rows) = (String::new(), vec![], 0);
+        let steps = in_steps(ddl);
+        let steps: Vec<&Ddl> = steps.iter().flatten().chain(steps.is_none().then_some(ddl)).collect();
+        for (n, step) in steps.iter().enumerate() {
+            let changed = self.change_catalog(Change::Statement(step)).await?;
+            tag = changed.tag;
+            notices.extend(changed.notices);
+            if whole && matches!(ddl, Ddl::CreateIndex(_)) {
+                // Every writer must maintain the index before the first row is indexed.
+                self.commit_kv().await?;
+                self.finish_transaction(true);
+                for job in changed.jobs {
+                    if let Job::Backfill { table, index } = job {
+                        self.fill_online(table, index).await?;
+                    }
+                }
+                return Ok((tag, notices));
+            }
+            self.note_tables(&changed.jobs, tries).await?;
+            let last = changed.jobs.iter().rposition(Job::reads_rows);
+            let ends = whole && n + 1 == steps.len() && !self.has_temporary();
+            for (at, job) in changed.jobs.into_iter().enumerate() {
+                rows += self.job(job, Manner { locks, unread: ends && last.is_none_or(|last| at >= last) }).await?;
+            }
+            if changed.skipped {
+                break;
+            }
+        }
+        self.lock_altered().await?;
+        if whole {
+            self.commit_kv().await?;
+            SqlCounters::add(&self.db.counters.commits);
+            self.finish_transaction(true);
+        }
+        let tag = if tag == "SELECT" { format!("SELECT {rows}") } else { tag };
+        Ok((tag, notices))
+    }
+
+    /// Changes the catalog, and writes what was changed into the open transaction.
+    pub(super) async fn change_catalog(&mut self, change: Change<'_>) -> Result<Changed> {
+        let catalog = self.catalog().await?;
+        // Types of users are found by what the session sees.
+        self.lookup(&catalog);
+        let now = self.transaction().start_micros;
+        let analyzer = SessionAnalyzer::new(self.database, self.env.view.clone()).at(now);
+        let rights = Rights::new(&catalog, self.database, self.env.role);
+        // Schemas that the role may not use are not there for it.
+        let usable = |name: &&String| catalog.schema_named(self.database, name).is_none_or(|schema| rights.use_schema(schema).is_ok());
+        let search_path: Vec<String> = self.env.view.search_path.iter().filter(usable).cloned().collect();
+        let db = self.db.clone();
+        let (database, role) = (self.database, self.env.role);
+        let session_role = self.env.settings.identity().session().id;
+        let txn = self.transaction();
+        let mut changes = txn.changes.clone().unwrap_or_else(|| CatalogChanges::new(&catalog));
+        let mut run = DdlRun {
+            changes: &mut changes,
+            store: &db.catalog,
+            analyzer: &analyzer,
+            database,
+            search_path: &search_path,
+            role,
+            session_role,
+            notices: vec![],
+            jobs: vec![],
+            skipped: false,
+            only: false,
+            orphans: vec![],
+        };
+        let looked = Recorder::default();
+        let work: futures::future::BoxFuture<'_, Result<String>> = Box::pin(run.carry_out(change));
+        let tag = looked.during(work).await?;
+        let (notices, jobs, skipped) = (run.notices, run.jobs, run.skipped);
+        changes.prepare_ranges(&*db.kv, txn.kv.as_mut()).await?;
+        let snapshot = changes.flush(txn.kv.as_mut()).await?;
+        for known in [snapshot.known(&looked.take()), changes.take_relied()] {
+            txn.kv.rely_on(&known, snapshot.stored.whole(), txn.catalog_at);
+        }
+        (txn.catalog, txn.changes) = (Some(snapshot), Some(changes));
+        self.see_temporary();
+        Ok(Changed { tag, notices, jobs, skipped })
+    }
+
+    /// One piece of work on rows, inside the open transaction; answers how many rows a statement of ours wrote.
+    async fn job(&mut self, job: Job, manner: Manner) -> Result<u64> {
+        match job {
+            Job::Backfill { table, index } => {
+                self.fill_inside(table, index, manner).await?;
+                self.unique_over_regions(table, index).await?;
+                self.change_catalog(Change::Publish { table, index }).await?;
+            }
+            Job::CheckExclusion { table, index } => {
+                let catalog = self.catalog().await?;
+                let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
+                self.transaction().kv.begin_statement();
+                let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+                let spill = self.db.spill.anew();
+                let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+                let rows: BoxFuture<'_, Result<()>> = Box::pin(crate::exec::fk::exclude::validate(&relation, index, &mut cx));
+                rows.await?;
+            }
+            Job::MustBeEmpty { query, error } => self.must_be_empty(&query, *error).await?,
+            Job::Run(sql) => return self.write_rows(&sql, None, manner).await,
+            Job::RunAs { sql, role } => return self.write_rows(&sql, Some(role), manner).await,
+            Job::Rewrite { sql, table, scratch, role } => {
+                let catalog = self.catalog().await?;
+                let before = self.env.settings.clone();
+                if let Some(owner) = role.and_then(|role| catalog.role(role)) {
+                    // Functions and policies see the owner, and what they set ends with the statement.
+                    self.env.settings.act_as(super::settings::Identity::new(owner.id, &owner.name), &catalog);
+                    self.env.refresh();
+                }
+                let outcome = self.write_rows(&sql, role, manner).await;
+                if role.is_some() {
+                    self.env.settings = before;
+                    self.env.refresh();
+                }
+                let catalog = self.catalog().await?;
+                return outcome.map_err(|error| of_the_original(error, &catalog, table, scratch));
+            }
+            Job::Adopt { table, scratch } => _ = self.change_catalog(Change::Adopt { table, scratch }).await?,
+            Job::BecomePartition { table, parent } => _ = self.change_catalog(Change::BecomePartition { table, parent }).await?,
+            Job::LeaveTable { partition, copy } => _ = self.change_catalog(Change::LeaveTable { partition, copy }).await?,
+            Job::Regions(statement) => _ = self.change_catalog(Change::Statement(&Ddl::Regions(statement))).await?,
+            Job::ResetSequence { sequence, last } => {
+                let catalog = self.catalog().await?;
+                let Some(descriptor) = sequence_in(&catalog, sequence) else { return Ok(0) };
+                let state = CountState { last: last.unwrap_or(descriptor.start), called: false };
+                self.env.sequences.forget(sequence);
+                self.transaction().kv.put(keys::sequence_key(sequence), state.encode(), Expect::AsRead)?;
+            }
+            Job::KeepSequence { sequence, start } => self.keep_sequence(sequence, start).await?,
+        }
+        Ok(0)
+    }
+
+    /// The first row that a query of ours gives. It says nothing of a limit: a plan for one row would be a bad one for all, which are looked through where there is none.
+    async fn first_row(&mut self, query: &str) -> Result<Option<Vec<Datum>>> {
+        let mut running = self.begin_internal(query, None).await?;
+        // What is looked at must hold at the commit, whatever the level of the block.
+        self.transaction().kv.insist(true);
+        while let Some(batch) = self.next_batch(&mut running, Arc::from([]), Commit::Later).await? {
+            if let Some(row) = batch.rows().next() {
+                return Ok(Some(row.to_vec()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Runs a writing statement of ours; answers how many rows it wrote.
+    async fn write_rows(&mut self, sql: &str, role: Option<Oid>, manner: Manner) -> Result<u64> {
+        let mut running = self.begin_internal(sql, role).await?;
+        self.transaction().kv.insist(true);
+        if manner.unread {
+            running.execution.leave_unread();
+        }
+        while self.next_batch(&mut running, Arc::from([]), Commit::Later).await?.is_some() {}
+        Ok(running.execution.affected())
+    }
+
+    async fn keep_sequence(&mut self, sequence: Oid, start: i64) -> Result<()> {
+        let (catalog, key) = (self.catalog().await?, keys::sequence_key(sequence));
+        let Some(descriptor) = sequence_in(&catalog, sequence) else { return Ok(()) };
+        let state = match self.transaction().kv.own_write(&key) {
+            Some(own) => own.map(|row| CountState::decode(&row)).transpose()?,
+            None => standing(&*self.db.kv, sequence).await?.state,
+        };
+        may_stand_at(descriptor, state.map_or(start, |state| state.last))?;
+        if state.is_none() && start != descriptor.start {
+            let state = CountState { last: start, called: false };
+            self.transaction().kv.put(key, state.encode(), Expect::AsRead)?;
+        }
+        Ok(())
+    }
+
+    /// All rows of a table, as what is left to index at the beginning.
+    async fn whole_table(&mut self, table: Oid) -> Result<Option<Span>> {
+        let catalog = self.catalog().await?;
+        let relation = catalog.relations.get(&table).ok_or_else(|| SqlError::internal("the table vanished"))?;
+        table_span(relation).map(Some)
+    }
+
+    /// Indexes all rows in the open transaction, which is the only one that knows the index.
+    async fn fill_inside(&mut self, table: Oid, index: u32, manner: Manner) -> Result<()> {
+        let catalog = self.catalog().await?;
+        let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
+        self.transaction().kv.begin_statement();
+        self.transaction().kv.insist(true);
+        let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+        let spill = self.db.spill.anew();
+        let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+        let checks = cx.expressions.row_checks(&relation)?;
+        let filled: BoxFuture<'_, Result<()>> = Box::pin(fill_inside(&relation, index, &checks, manner.locks, !manner.unread, &mut cx));
+        filled.await
+    }
+
+    /// Indexes all rows beside those who change them; answers those that have to be indexed once more.
+    async fn fill_beside(&mut self, table: Oid, index: u32) -> Result<Vec<Key>> {
+        // One snapshot of the present, whatever the session prefers: writers that come after it maintain the index.
+        let options = BeginOptions { level: Some("serializable"), read_only: Some(false), ..BeginOptions::default() };
+        let txn = self.new_transaction(false, &options);
+        self.txn = Some(txn);
+        self.transaction().kv.only_reads();
+        let catalog = self.catalog().await?;
+        let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
+        let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+        let spill = self.db.spill.anew();
+        let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+        let checks = cx.expressions.row_checks(&relation)?;
+        let filled: BoxFuture<'_, Result<Vec<Key>>> = Box::pin(fill(&relation, index, &checks, &mut cx));
+        let anew = filled.await?;
+        drop(cx);
+        self.transaction().kv.rollback().await;
+        self.finish_transaction(true);
+        Ok(anew)
+    }
+
+    /// Indexes one chunk of rows in the open transaction; answers what is left.
+    async fn fill_chunk(&mut self, table: Oid, index: u32, chunk: Chunk) -> Result<Option<Span>> {
+        let catalog = self.catalog().await?;
+        let (relation, uses) = uses::of(|| catalog.relations.get(&table).cloned());
+        let relation = relation.ok_or_else(|| SqlError::internal("the table vanished"))?;
+        self.rely_on(&catalog.known(&uses), true);
+        self.transaction().kv.begin_statement();
+        let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+        let spill = self.db.spill.anew();
+        let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+        let checks = cx.expressions.row_checks(&relation)?;
+        let rest: BoxFuture<'_, Result<Option<Span>>> = Box::pin(backfill_chunk(&relation, index, &checks, chunk, &mut cx));
+        rest.await
+    }
+
+    /// The second and third step of an online CREATE INDEX.
+    async fn fill_online(&mut self, table: Oid, index: u32) -> Result<()> {
+        let outcome = self.fill_in_chunks(table, index).await;
+        if let Err(error) = outcome {
+            self.abandon().await;
+            // Whatever stopped the statement does not stop this: half an index would stay, and be maintained for ever.
+            self.cancel.clean_up();
+            self.in_own_transaction(&Step::Remove { table, index }).await?;
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    async fn fill_in_chunks(&mut self, table: Oid, index: u32) -> Result<()> {
+        if self.db.kv.version().allows(Version::NEGOTIATED) {
+            for rows in self.fill_beside(table, index).await?.chunks(ROWS_ANEW) {
+                let chunk = Chunk::Rows(rows.to_vec());
+                self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
+            }
+        } else {
+            let mut rest = self.in_own_transaction(&Step::Begin { table }).await?;
+            while let Some(span) = rest {
+                let chunk = Chunk::Stretch(span);
+                rest = self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
+            }
+        }
+        if self.db.catalog.latest().relations.get(&table).is_some_and(|relation| relation.more.by_row().is_some()) {
+            // Writers that come now look for their key in the index, which has all keys by now.
+            self.in_own_transaction(&Step::Compare { table, index }).await?;
+        }
+        self.in_own_transaction(&Step::Publish { table, index }).await.map(|_| ())
+    }
+
+    /// Fails if a query gives a row.
+    async fn must_be_empty(&mut self, query: &str, error: JobError) -> Result<()> {
+        let Some(row) = self.first_row(query).await? else { return Ok(()) };
+        let values = row.iter().map(|d| crate::types::to_text(d, DataType::TEXT, self.io())).collect::<Vec<_>>().join(", ");
+        Err(job_error(error, &values, &*self.catalog().await?))
+    }
+
+    /// An index of rows that name their region is filled region by region. If it is unique, no two of them may have the same key.
+    async fn unique_over_regions(&mut self, table: Oid, index: u32) -> Result<()> {
+        let catalog = self.catalog().await?;
+        let Some(relation) = catalog.relations.get(&table) else { return Ok(()) };
+        let of = relation.table().and_then(|table| table.all_indexes().find(|i| i.id == index && i.unique));
+        let (Some(by_row), Some(of)) = (relation.more.by_row(), of) else { return Ok(()) };
+        if by_row.follows_from(of) {
+            return Ok(());
+        }
+        match duplicates(&self.qualified_name(&catalog, relation), relation, index) {
+            Some(Job::MustBeEmpty { query, error }) => self.must_be_empty(&query, *error).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn step(&mut self, step: &Step) -> Result<Option<Span>> {
+        match step {
+            Step::Begin { table } => self.whole_table(*table).await,
+            Step::Chunk { table, index, chunk } => self.fill_chunk(*table, *index, chunk.clone()).await,
+            Step::Compare { table, index } => self.unique_over_regions(*table, *index).await.map(|()| None),
+            Step::Publish { table, index } => self.change_catalog(Change::Publish { table: *table, index: *index }).await.map(|_| None),
+            Step::Remove { table, index } => {
+                self.change_catalog(Change::RemoveUnfilled { table: *table, index: *index }).await.map(|_| None)
+            }
+        }
+    }
+
+    /// Takes a step in a transaction of its own, again while it meets conflicts.
+    async fn in_own_transaction(&mut self, step: &Step) -> Result<Option<Span>> {
+        let mut tries = 0;
+        loop {
+            self.transaction();
+            let outcome = match self.step(step).await {
+                Ok(value) => self.commit_kv().await.map(|()| value),
+                Err(error) => Err(error),
+            };
+            match outcome {
+                Ok(value) => {
+                    self.finish_transaction(true);
+                    return Ok(value);
+                }
+                Err(error) => {
+                    tries += 1;
+                    let again = matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }));
+                    let error = self.explain_commit_error(error);
+                    self.abandon().await;
+                    if !again || tries > MAX_DDL_RETRIES {
+                        return Err(error);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// What a change of the catalog leaves to be done and said.
+pub(super) struct Changed {
+    tag: String,
+    notices: Vec<(&'static str, SqlError)>,
+    jobs: Vec<Job>,
+    /// IF EXISTS found nothing.
+    skipped: bool,
+}
+
+/// ALTER TABLE with several actions, as one statement for each, in the order in which PostgreSQL carries them out. New types of columns stay together. `None`: any
+/// other statement.
+fn in_steps(ddl: &Ddl) -> Option<Vec<Ddl>> {
+    let Ddl::AlterTable { object, if_exists, only, name, actions } = ddl else { return None };
+    if actions.len() < 2 {
+        return None;
+    }
+    let is_type = |action: &AlterAction| matches!(action, AlterAction::AlterColumn { change: ColumnChange::Type { .. }, .. });
+    let reads = |action: &AlterAction| matches!(action, AlterAction::AlterColumn { change: ColumnChange::Type { using: Some(_), .. }, .. });
+    let reads = actions.iter().any(reads);
+    let mut ordered = actions.clone();
+    ordered.sort_by_key(|action| pass(action, reads));
+    let step = |actions: &[AlterAction]| Ddl::AlterTable {
+        object: *object,
+        if_exists: *if_exists,
+        only: *only,
+        name: name.clone(),
+        actions: actions.to_vec(),
+    };
+    Some(ordered.chunk_by(|a, b| is_type(a) && is_type(b)).map(step).collect())
+}
+
+impl DdlRun<'_> {
+    async fn carry_out(&mut self, change: Change<'_>) -> Result<String> {
+        match change {
+            Change::Statement(ddl) => return Box::pin(self.execute(ddl)).await,
+            Change::Adopt { table, scratch } => {
+                self.adopt(table, scratch)?;
+                Box::pin(self.settle_partitions(table)).await?;
+            }
+            Change::BecomePartition { table, parent } => Box::pin(self.become_partition(table, parent)).await?,
+            Change::LeaveTable { partition, copy } => self.leave_table(partition, copy)?,
+            Change::Publish { table, index } => self.publish_index(table, index),
+            Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
+            Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
+        }
+        Ok(String::new())
+    }
+}
+
+/// What changes the catalog.
+pub(super) enum Change<'a> {
+    /// A statement.
+    Statement(&'a Ddl),
+    /// The end of a rewrite.
+    Adopt { table: Oid, scratch: Oid },
+    /// The end of ATTACH PARTITION.
+    BecomePartition { table: Oid, parent: Oid },
+    /// The end of DETACH PARTITION.
+    LeaveTable { partition: Oid, copy: Oid },
+    /// An index has been filled.
+    Publish { table: Oid, index: u32 },
+    /// Filling an index has failed.
+    RemoveUnfilled { table: Oid, index: u32 },
+    /// These go without a word, and what depends on them.
+    Discard(Vec<Oid>),
+}
+
+/// One transaction of an online CREATE INDEX.
+enum Step {
+    /// Find out what there is to index.
+    Begin { table: Oid },
+    /// Index some of it.
+    Chunk { table: Oid, index: u32, chunk: Chunk },
+    /// See that no two regions have the same key.
+    Compare { table: Oid, index: u32 },
+    /// Open the index to readers.
+    Publish { table: Oid, index: u32 },
+    /// Remove the index.
+    Remove { table: Oid, index: u32 },
+}
+
+/// A rewrite's error, told of the table the user knows instead of the copy.
+fn of_the_original(error: SqlError, catalog: &CatalogSnapshot, table: Oid, scratch: Oid) -> SqlError {
+    let Some(relation) = catalog.relations.get(&table) else { return error };
+    let what = match error.code {
+        SqlState::UNIQUE_VIOLATION => "unique index",
+        SqlState::EXCLUSION_VIOLATION => "exclusion constraint",
+        _ => return error,
+    };
+    let fields = error.more.unwrap_or_default();
+    let copy = fields.constraint.unwrap_or_default();
+    let index = copy.strip_suffix(&format!("_{scratch}")).unwrap_or(&copy).to_owned();
+    let detail = fields.detail.unwrap_or_default().replace("already exists.", "is duplicated.").replace("with existing key", "with key");
+    SqlError::new(error.code, format!("could not create {what} \"{index}\""))
+        .detail(detail)
+        .of_relation(catalog, relation)
+        .constraint(index)
+}
+
+fn sequence_in(catalog: &CatalogSnapshot, oid: Oid) -> Option<&SequenceDescriptor> {
+    match &catalog.relations.get(&oid)?.kind {
+        RelationKind::Sequence(sequence) => Some(sequence),
+        _ => None,
+    }
+}
+
+fn job_error(error: JobError, values: &str, catalog: &CatalogSnapshot) -> SqlError {
+    let mut out = SqlError::new(error.code, error.message);
+    if let Some(relation) = catalog.relations.get(&error.table) {
+        out = out.of_relation(catalog, relation);
+    }
+    if let Some(detail) = error.detail {
+        out = out.detail(detail.replace(VALUES, values));
+    }
+    let fields = out.more.get_or_insert_default();
+    (fields.constraint, fields.column) = (error.constraint, error.column);
+    out
+}

@@ -1,0 +1,107 @@
+//! The statement front: text → statements.
+//!
+//! ```text
+//!   lex            what tokens tell before they are parsed: depth, parameters
+//!   statement      what a statement is
+//!   tokens         a reader over tokens for the statements that are read here
+//!   leading        transaction control, settings, cursors, prepared statements, EXPLAIN, …: dispatch on the leading words
+//!   settings       SET, SHOW, transaction modes
+//!   copy           COPY
+//!   schema         schema changes
+//!   variables      what a procedural block declares, for the statements in it
+//! ```
+//! Text becomes tokens, and queries, data modification, expressions and types become trees in [`crate::grammar`].
+//!
+//! Promises: never panics, whatever the input; every syntax error is `42601` in PostgreSQL's words with a position; nesting beyond
+//! [`MAX_DEPTH`] is `54001`; unquoted identifiers are folded to lower case and all are cut to 63 bytes, with a notice.
+
+mod copy;
+mod leading;
+pub mod lex;
+mod schema;
+mod settings;
+pub mod statement;
+mod tokens;
+pub mod variables;
+
+pub use settings::quote_identifier;
+pub use statement::*;
+
+use sqlparser::tokenizer::TokenWithSpan;
+
+use crate::cancel;
+use crate::error::{Result, SqlError, SqlState};
+use crate::grammar::lexer;
+pub use crate::grammar::too_deep;
+pub use crate::grammar::{MAX_DEPTH, MAX_IDENTIFIER, MAX_TOKENS, Source};
+use crate::types::own;
+
+/// Bytes of a query string above which it is parsed apart, so that the work of others goes on meanwhile.
+const LONG_BYTES: usize = 64 << 10;
+
+/// Parses everything in a query string. An empty string, or one of comments only, gives no statement.
+pub fn parse(text: &str) -> Result<Vec<Parsed>> {
+    if text.len() <= LONG_BYTES {
+        return parse_here(text);
+    }
+    let text = text.to_owned();
+    cancel::apart(own::carried(move || parse_here(&text)))?
+}
+
+fn parse_here(text: &str) -> Result<Vec<Parsed>> {
+    let source = Source::new(text);
+    let mut out = Vec::new();
+    let mut notices = Vec::new();
+    for tokens in lexer::statements(&source, &mut notices)? {
+        let weight = lex::weight(&tokens);
+        let statement = with_stack_for(&tokens, || leading::statement(&source, &tokens))?;
+        out.push(Parsed {
+            parameters: lex::parameters(&tokens),
+            source: source.clone(),
+            range: source.byte_range(&tokens),
+            depth: weight,
+            notices: std::mem::take(&mut notices),
+            statement,
+            variables: None,
+        });
+    }
+    Ok(out)
+}
+
+/// Parses exactly one statement, as the extended protocol's Parse message carries. `None`: the empty query.
+pub fn parse_one(text: &str) -> Result<Option<Parsed>> {
+    let mut all = parse(text)?;
+    if all.len() > 1 {
+        return Err(SqlError::new(SqlState::SYNTAX_ERROR, "cannot insert multiple commands into a prepared statement"));
+    }
+    Ok(all.pop())
+}
+
+/// Parses the tokens of one statement within `source`: those that a procedural block has cut out.
+pub fn parse_tokens(source: &Source, tokens: &[TokenWithSpan]) -> Result<Parsed> {
+    with_stack_for(tokens, || leading::statement(source, tokens)).map(|statement| *Parsed::inner(source, tokens, statement))
+}
+
+/// Parses one scalar expression: a stored DEFAULT, CHECK or index predicate.
+pub fn parse_expression(text: &str) -> Result<(Source, sqlparser::ast::Expr)> {
+    let source = Source::new(text);
+    let mut notices = Vec::new();
+    let tokens = lexer::statements(&source, &mut notices)?.into_iter().next().unwrap_or_default();
+    let expr = with_stack_for(&tokens, || leading::whole_expression(&source, &tokens))?;
+    Ok((source, expr))
+}
+
+/// Parses a statement. Its tree may be as deep as it is long, and is dropped where an error ends it.
+fn with_stack_for<T>(tokens: &[TokenWithSpan], work: impl FnOnce() -> Result<T>) -> Result<T> {
+    if tokens.len() < 1000 { work() } else { stacker::grow((4 << 20) + tokens.len() * 512, work) }
+}
+
+/// Runs recursive work over a syntax tree on a stack that is large enough for its depth.
+pub fn with_stack<T>(depth: usize, work: impl FnOnce() -> T) -> T {
+    // Unoptimised sqlparser frames take up to 100 kB for each nesting level (measured); the pages are only touched when needed.
+    let bytes = (depth + 8) * (128 << 10);
+    if depth <= 4 { stacker::maybe_grow(1 << 20, 4 << 20, work) } else { stacker::maybe_grow(bytes, bytes + (1 << 20), work) }
+}
+
+#[cfg(test)]
+mod tests;
