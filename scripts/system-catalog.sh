@@ -46,8 +46,4 @@ COPY (SELECT * FROM pg_opfamily WHERE oid < 16384 ORDER BY 1) TO STDOUT;
 COPY (SELECT * FROM pg_amop WHERE oid < 16384 ORDER BY 1) TO STDOUT;
 \o $out/pg_amproc.txt
 COPY (SELECT oid, amprocfamily, amproclefttype, amprocrighttype, amprocnum, amproc::oid FROM pg_amproc WHERE oid < 16384 ORDER BY 1) TO STDOUT;
-\o $out/pg_description.txt
-COPY (SELECT objoid, classoid, objsubid, description FROM pg_description WHERE objoid < 10000 AND classoid::regclass::text IN ('pg_proc', 'pg_operator', 'pg_type',
-    'pg_am', 'pg_collation', 'pg_language') OR classoid = 'pg_namespace'::regclass AND objoid = 11 ORDER BY 2, 1, 3) TO STDOUT;
 SQL
-rm -f $out/proc_names.txt

@@ -285,17 +285,7 @@ impl Lookup {
         {
             return Some(comment.text.clone());
         }
-        if let Some(text) = user_types::comment(&self.view, oid, class, 0) {
-            return Some(text);
-        }
-        let class_oid = match class {
-            Some(name) => Some(fixed::relation_named(name)?.oid),
-            None => None,
-        };
-        let row = fixed::rows("pg_description")?.iter().find(|r| {
-            r.first().and_then(Datum::as_oid) == Some(oid) && class_oid.is_none_or(|c| r.get(1).and_then(Datum::as_oid) == Some(c))
-        })?;
-        row.get(3)?.as_str().map(str::to_owned)
+        user_types::comment(&self.view, oid, class, 0)
     }
 
     fn column_comment(&self, oid: Oid, column: i64) -> Option<String> {

@@ -97,12 +97,12 @@ fn collations(cx: &Cx<'_>) -> Vec<Row> {
     out
 }
 
+/// Comments on schemas and on objects of users. Built-in types, functions and operators have none.
 fn pg_description(cx: &Cx<'_>) -> Vec<Row> {
-    let mut out = fixed::rows("pg_description").unwrap_or(&[]).to_vec();
-    out.extend(super::extensions::comments(cx));
+    let mut out = super::extensions::comments(cx);
     out.extend(super::user_types::comments(cx));
     let (pg_class, pg_namespace) = (class("pg_class"), class("pg_namespace"));
-    for (oid, _, _, comment) in cx.view.schemas().into_iter().filter(|s| s.0 != PG_CATALOG_OID) {
+    for (oid, _, _, comment) in cx.view.schemas() {
         out.extend(comment.map(|text| row![oid, pg_namespace, 0, text]));
     }
     for relation in cx.relations() {

@@ -46,7 +46,6 @@ pub fn row(table: &str, mut row: Row) -> Option<Row> {
         "pg_operator" => is_operator(oid(&row, 0)),
         "pg_opfamily" => is_family(oid(&row, 0)),
         "pg_range" => is_type(oid(&row, 0)) && is_type(oid(&row, 1)),
-        "pg_description" => is_described(oid(&row, 1), oid(&row, 0)),
         _ => true,
     };
     if table == "pg_operator" {
@@ -56,16 +55,4 @@ pub fn row(table: &str, mut row: Row) -> Option<Row> {
         }
     }
     there.then_some(row)
-}
-
-/// Whether a built-in object with a description is there.
-fn is_described(class: Oid, object: Oid) -> bool {
-    match fixed::relation_by_oid(class).map(|r| r.name) {
-        Some("pg_proc") => fixed::procs().contains_key(&object),
-        Some("pg_operator") => is_operator(object),
-        Some("pg_type") => is_type(object),
-        Some("pg_collation") => matches!(object, 100 | 950 | 951),
-        Some("pg_language") => object == 12,
-        _ => true,
-    }
 }

@@ -26,16 +26,16 @@ const fn built_in(name: &'static str, version: &'static str, comment: &'static s
 
 /// All of them, by name.
 pub const EXTENSIONS: [BuiltInExtension; 10] = [
-    built_in("bloom", "1.0", "bloom access method - signature file based index"),
-    built_in("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
-    built_in("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
-    built_in("citext", "1.6", "data type for case-insensitive character strings"),
-    built_in("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
-    built_in("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
-    built_in("pgcrypto", "1.3", "cryptographic functions"),
-    built_in("plpgsql", "1.0", "PL/pgSQL procedural language"),
-    built_in("unaccent", "1.1", "text search dictionary that removes accents"),
-    built_in("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
+    built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
+    built_in("btree_gin", "1.3", "lets GIN indexes include scalar columns"),
+    built_in("btree_gist", "1.7", "lets GiST indexes and exclusion constraints include scalar columns"),
+    built_in("citext", "1.6", "citext: text that compares without regard to case"),
+    built_in("hstore", "1.8", "hstore: a map from text to text in one value"),
+    built_in("pg_trgm", "1.6", "fuzzy text matching by shared three-letter sequences"),
+    built_in("pgcrypto", "1.3", "digests, HMACs, password hashes and random bytes"),
+    built_in("plpgsql", "1.0", "the language of DO blocks"),
+    built_in("unaccent", "1.1", "unaccent(): strips diacritics from text"),
+    built_in("uuid-ossp", "1.1", "functions that create UUIDs"),
 ];
 
 impl DdlRun<'_> {
