@@ -9,8 +9,8 @@
 //! `std::time::Instant`, `SystemTime::now` or `rand::rng()`. The parts of `server` that no simulator runs do: certificates,
 //! secrets of connections, the time that a start took.
 
+pub mod active_clients;
 mod clock;
-pub mod company;
 pub mod controls;
 mod course;
 mod discipline;
@@ -34,3 +34,9 @@ pub use mark::Mark;
 pub use physical::{ManualClock, PhysicalClock, PhysicalReading, SimulatedClock};
 pub use task::TaskGroup;
 pub use timestamp::Timestamp;
+
+/// The former name of [`active_clients`].
+#[deprecated(note = "renamed to `active_clients`")]
+pub mod company {
+    pub use crate::active_clients::{is_single as is_alone, reset as is_unknown, set as at_work};
+}

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::placement::Wishes;
-use crate::placement::shape::{Shape, Touched};
+use crate::placement::load_pattern::{LoadPattern, Touched};
 use crate::store::HotRange;
 
 macro_rules! id {
@@ -285,8 +285,8 @@ pub trait RangeAdmin: Send + Sync + fmt::Debug {
     /// The requests since the last call ([`RangeReplica::asked_by`]), by range and gateway, for ranges that had any. Gateways too many to be told apart
     /// are node 0.
     fn take_requests(&self) -> Vec<(RangeId, Vec<(NodeId, u64)>)>;
-    /// What the load of a range is like lately ([`crate::placement::shape`]); `None`: too little is known of it.
-    fn load_shape(&self, _range: RangeId) -> Option<Shape> {
+    /// What the load of a range is like lately ([`crate::placement::load_pattern`]); `None`: too little is known of it.
+    fn load_shape(&self, _range: RangeId) -> Option<LoadPattern> {
         None
     }
     /// Adds a replica on one node, removes that of another, or both in one change, by the one way there is: a learner, its snapshot,

@@ -9,7 +9,7 @@
 //!   limits     open files: the store's, clients', peers'
 //!   wire       PostgreSQL's protocol
 //!   http       health, metrics, pages for administrators
-//!   door       who may come in, and what he has to show
+//!   auth       client authentication: rules, passwords, throttling
 //!   audit      who did
 //!   tls        certificates of the ports for clients
 //!   cert       making certificates
@@ -26,10 +26,10 @@
 
 pub mod advice;
 pub mod audit;
+pub mod auth;
 pub mod cert;
 pub mod cli;
 pub mod cluster;
-pub mod door;
 #[cfg(debug_assertions)]
 pub mod faults;
 pub mod http;
@@ -47,3 +47,9 @@ pub mod tls;
 pub mod upgrade;
 pub mod url;
 pub mod wire;
+
+/// The former name of [`auth`].
+#[deprecated(note = "renamed to `auth`")]
+pub mod door {
+    pub use super::auth::*;
+}

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 pub use meridian_replication::api::NodeInfo;
 use meridian_replication::api::{NodeId, RangeDescriptor};
-pub use meridian_replication::placement::{Shape, span_config};
+pub use meridian_replication::placement::{LoadPattern, LoadPattern as Shape, span_config};
 pub use meridian_replication::store::HotRange;
 use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{ActiveVersion, Key, Span};

@@ -19,14 +19,14 @@
 //!  11. lease    move it to a voter whose node has clearly less to do, unless the load would fetch it back
 //! ```
 //! Before that, a range is split where the tables above want different things on both sides ([`Wishes`]), and one that is asked for much more than its share is split where
-//! that halves its load ([`shape`]). When nothing is to be done, ranges that are small and quiet become one, save at [`borders`] that somebody asked for.
+//! that halves its load ([`load_pattern`]). When nothing is to be done, ranges that are small and quiet become one, save at [`borders`] that somebody asked for.
 
 pub mod allocator;
 pub mod borders;
 pub mod demand;
 mod fit;
+pub mod load_pattern;
 mod queue;
-pub mod shape;
 pub mod span_config;
 mod spare;
 #[cfg(test)]
@@ -34,7 +34,20 @@ mod tests;
 mod wishes;
 
 pub use allocator::{Action, Candidate, Policy};
+pub use load_pattern::{LoadPattern, classify_load};
 pub use queue::{PlacementStatus, QueueOptions, ReplicateQueue, SPLIT_REQUESTS};
-pub use shape::{Shape, shape};
 pub use spare::can_spare;
 pub use wishes::Wishes;
+
+/// The former name of [`LoadPattern`].
+#[deprecated(note = "renamed to `LoadPattern`")]
+pub type Shape = LoadPattern;
+
+#[doc(hidden)]
+pub use load_pattern::classify_load as shape;
+
+/// The former name of [`load_pattern`].
+#[deprecated(note = "renamed to `load_pattern`")]
+pub mod shape {
+    pub use super::load_pattern::{LoadPattern as Shape, Touched, classify_load as shape};
+}

@@ -9,7 +9,7 @@
 //! The queue also reads what tables want of their ranges, every few seconds and whenever it is told to, and tells the store.
 //!
 //! **Splits by load.** A range that is asked for more than [`QueueOptions::split_requests`] for [`QueueOptions::split_after`] is split where that halves its load
-//! ([`super::shape`]), and balance then parts the halves. Not where there is nobody to part them with, and not where one gateway asks for nearly all: its node leads the range, or
+//! ([`super::load_pattern`]), and balance then parts the halves. Not where there is nobody to part them with, and not where one gateway asks for nearly all: its node leads the range, or
 //! soon will, and transactions over two ranges cost more than those over one.
 //!
 //! **Merges.** A range that is small and has been quiet for long ([`RangeAdmin::wants_merge`]) becomes a part of the range to its left, if that is, too, and if nobody wants the border
@@ -36,7 +36,7 @@ use super::allocator::{Action, Candidate, Policy, Why, burden, fullness, next_ac
 use super::borders::border_rows;
 use super::demand::{Demand, Workload};
 use super::fit::{Misfit, Wanted};
-use super::shape::Shape;
+use super::load_pattern::LoadPattern;
 use super::span_config::span_config_rows;
 use super::wishes::Wishes;
 use crate::api::{AdminError, Locality, NodeId, RangeAdmin, RangeDescriptor, RangeId, ReplicaRole, SystemError};
@@ -375,7 +375,7 @@ impl ReplicateQueue {
             return Some(Step::Border(key));
         }
         self.is_too_hot(range.id, nodes, demand?, now).then(|| self.admin.load_shape(range.id)).flatten().and_then(|shape| match shape {
-            Shape::Halves(key) if range.span.contains(&key) && key > range.span.start => Some(Step::Halve(key)),
+            LoadPattern::Halves(key) if range.span.contains(&key) && key > range.span.start => Some(Step::Halve(key)),
             shape => {
                 tracing::info!(range = %range.id, ?shape, "a range gets far more requests than its share, and no split would halve them");
                 None

@@ -173,7 +173,7 @@ impl Replica {
         for (waiter, applied) in staged.done {
             answer(waiter, applied, self.range);
         }
-        self.tell_parted(fx);
+        self.notify_removed(fx);
         true
     }
 
@@ -289,9 +289,9 @@ impl Replica {
             self.refresh_voters();
             self.ctx.publisher.publish(descriptor.clone());
         }
-        self.members_parted(before.as_deref(), &descriptor);
+        self.note_removed_members(before.as_deref(), &descriptor);
         if self.has_left() {
-            self.part(before.as_deref(), descriptor.next_replica, fx);
+            self.handle_own_removal(before.as_deref(), descriptor.next_replica, fx);
         }
     }
 }

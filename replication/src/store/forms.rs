@@ -12,7 +12,7 @@ use super::snapshot::{Mark, SnapshotMessage};
 use crate::api::ReplicaRole;
 use crate::forms::Shapes;
 use crate::liveness::LivenessMessage;
-use crate::placement::Shape;
+use crate::placement::LoadPattern;
 
 #[test]
 fn the_release_before_reads_messages_entries_and_stored_state() {
@@ -28,7 +28,7 @@ fn the_release_before_reads_messages_entries_and_stored_state() {
         .with::<Stage>()
         .with::<MembershipChange>()
         .with::<ReplicaRole>()
-        .with::<Shape>()
+        .with::<LoadPattern>()
         .with::<StoreIdent>()
         .with::<ReplicaRecord>()
         .with::<Applied>()

@@ -1,4 +1,4 @@
-//! How much a range is asked for, and where in it: what splits by load are decided by (`placement::shape`), and what people see as hot.
+//! How much a range is asked for, and where in it: what splits by load are decided by (`placement::load_pattern`), and what people see as hot.
 //!
 //! Of a range that is asked for little nothing is noted. Of a busy one the keys of some requests are, about [`NOTED`] a second, whatever its load: each costs a copy of
 //! two keys. Which ones is left to a hash of the request's number, so that what comes in a regular order is not noted always at the same place of it.
@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::api::RangeId;
-use crate::placement::Shape;
-use crate::placement::shape::Touched;
+use crate::placement::LoadPattern;
+use crate::placement::load_pattern::Touched;
 
 /// Requests whose keys are noted in a second, about.
 const NOTED: u64 = 48;
@@ -36,7 +36,7 @@ pub struct HotRange {
     /// Requests a second lately.
     pub requests: u64,
     /// What they are like, if there are enough of them to tell.
-    pub shape: Option<Shape>,
+    pub shape: Option<LoadPattern>,
 }
 
 /// The load of one range.

@@ -10,7 +10,7 @@
 //! A replica that does not vote is one step: Raft's learner with a role of its own, so that nobody takes it for what is left of a change. It can be promoted like any learner,
 //! which spares the snapshot.
 //!
-//! A replica that was removed learns it from the leaseholder, or when it asks anybody for a vote (`parting`). It deletes its state and leaves a tombstone, so
+//! A replica that was removed learns it from the leaseholder, or when it asks anybody for a vote (`removal`). It deletes its state and leaves a tombstone, so
 //! that no message still on its way brings an old replica id back to life.
 
 use std::sync::Arc;

@@ -37,10 +37,10 @@ mod lease;
 pub mod loss;
 mod membership;
 mod merge;
-mod parting;
 mod quiet;
 mod raft_log;
 mod remembered;
+mod removal;
 mod replica;
 mod requests;
 mod runs;
@@ -84,7 +84,7 @@ use crate::api::{
 };
 use crate::consistency::{self, ChecksumReport};
 use crate::liveness::Peers;
-use crate::placement::{Shape, Wishes, shape};
+use crate::placement::{LoadPattern, Wishes, classify_load};
 use crate::transport::Transport;
 use arrivals::Arrivals;
 use context::{RangeIds, ReplicaMap};
@@ -341,7 +341,7 @@ impl RangeHost for Store {
         led.sort_by_key(|handle| (std::cmp::Reverse(handle.heat.rate()), handle.range_id()));
         let hot = |handle: Arc<ReplicaHandle>| {
             let span = handle.descriptor().span.clone();
-            HotRange { range: handle.range_id(), requests: handle.heat.rate(), shape: shape(&handle.heat.notes(), &span), span }
+            HotRange { range: handle.range_id(), requests: handle.heat.rate(), shape: classify_load(&handle.heat.notes(), &span), span }
         };
         led.into_iter().take(heat::NAMED).map(hot).collect()
     }
@@ -382,9 +382,9 @@ impl RangeAdmin for Store {
         merge::steps::join(&self.ctx, &handle).await
     }
 
-    fn load_shape(&self, range: RangeId) -> Option<Shape> {
+    fn load_shape(&self, range: RangeId) -> Option<LoadPattern> {
         let handle = self.handle(range)?;
-        shape(&handle.heat.notes(), &handle.descriptor().span)
+        classify_load(&handle.heat.notes(), &handle.descriptor().span)
     }
 
     async fn change_replicas(&self, range: RangeId, add: Option<NodeId>, remove: Option<NodeId>) -> Result<(), AdminError> {

@@ -39,9 +39,9 @@ use super::layout;
 use super::learners::{CatchUp, CatchUps};
 use super::lease::Leadership;
 use super::merge::{MERGED, Stage};
-use super::parting::Parting;
 use super::quiet::Activity;
 use super::raft_log::{Position, RaftLog};
+use super::removal::Removals;
 use super::requests::RequestWindow;
 use super::transfer::Transfer;
 use super::votes::{Binding, Bound};
@@ -152,7 +152,7 @@ pub(crate) struct Replica {
     pub(super) transfer: Option<Transfer>,
     pub(super) activity: Activity,
     pub(super) followers: CatchUps,
-    pub(super) parting: Parting,
+    pub(super) removals: Removals,
     pub(super) rng: meridian_clock::Rng,
     /// Bytes proposed since the last ready.
     gathered: usize,
@@ -222,7 +222,7 @@ impl Replica {
             transfer: None,
             activity: Activity { awake: true, ..Activity::default() },
             followers: CatchUps::default(),
-            parting: Parting::default(),
+            removals: Removals::default(),
             rng,
             gathered: 0,
             appended: false,

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use meridian_clock::company;
+use meridian_clock::active_clients;
 use meridian_storage::Key;
 use meridian_storage::engine::{Batch, Space, StorageError};
 use parking_lot::Mutex;
@@ -314,7 +314,7 @@ impl Worker {
         match message {
             WorkerMessage::Request { range, request } => {
                 // Nobody's proposals could come along with those of one client on one node.
-                let alone = company::is_alone() && self.replicas.get(&range).is_some_and(Replica::is_alone);
+                let alone = active_clients::is_single() && self.replicas.get(&range).is_some_and(Replica::is_alone);
                 self.proposed |= !alone && matches!(request, Request::Propose { .. });
                 if self.replicas.contains_key(&range) {
                     self.with(range, |replica, fx| replica.on_request(request, fx));

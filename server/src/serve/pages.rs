@@ -1,4 +1,4 @@
-//! Who may see the pages for administrators: the same passwords as for SQL, and the same patience with wrong ones.
+//! Who may see the pages for administrators: the same passwords as for SQL, and the same throttling of failures.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use meridian_sql::error::{SqlError, SqlState};
 use super::security::Security;
 use super::status::Status;
 use crate::audit::Attempt;
-use crate::door::verifier;
+use crate::auth::verifier;
 use crate::http::login::{Claim, Judge, Refusal};
 
 /// The verifier for users without a password. The comparison then takes the same time, and does not tell who has one.
@@ -49,15 +49,15 @@ impl Administrators {
             Refusal::NotNow
         })?;
         if let Some(password) = password {
-            let patience = &self.security.door.patience;
-            tokio::time::sleep(patience.wait(user, from)).await;
+            let throttle = &self.security.door.patience;
+            tokio::time::sleep(throttle.wait(user, from)).await;
             let verifier = login.as_ref().and_then(|login| login.verifier.clone()).unwrap_or_else(|| NO_VERIFIER.into());
             let accepted = tokio::task::spawn_blocking(move || verifier::accepts(&verifier, &password)).await.unwrap_or(false);
             if !accepted {
-                patience.failed(user, from);
+                throttle.failed(user, from);
                 return Err(Refusal::Wrong);
             }
-            patience.succeeded(user, from);
+            throttle.succeeded(user, from);
         }
         match login {
             Some(login) if login.may_monitor() => Ok(()),

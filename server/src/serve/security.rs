@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::PROBE_INTERVAL;
 use crate::audit::{AuditLog, Target};
-use crate::door::{Door, RuleFiles};
+use crate::auth::{LoginPolicy, RuleFiles};
 use crate::http::Metric;
 use crate::node::Node;
 use crate::tls::Keys;
@@ -54,7 +54,7 @@ pub struct SecurityFlags {
 pub(super) struct Security {
     /// `None`: the node runs with `--insecure`.
     pub keys: Option<Arc<Keys>>,
-    pub door: Arc<Door>,
+    pub door: Arc<LoginPolicy>,
     pub audit: Option<Arc<AuditLog>>,
 }
 
@@ -64,7 +64,7 @@ impl Security {
         let files = RuleFiles { rules: flags.hba_file.clone(), maps: flags.ident_file.clone() };
         Ok(Security {
             keys: flags.certs_dir.as_deref().filter(|_| !flags.insecure).map(Keys::read).transpose()?,
-            door: Door::open(files, flags.insecure).context("reading the rules for logins")?,
+            door: LoginPolicy::open(files, flags.insecure).context("reading the rules for logins")?,
             audit: flags.audit_log.clone().map(AuditLog::open).transpose()?,
         })
     }

@@ -31,7 +31,7 @@ pub async fn authenticate(io: &mut ClientIo, place: &Place, user: &str, verifier
     }
     let length = first.u32()? as i32;
     let client_first = first.bytes(usize::try_from(length).map_err(|_| violation("malformed SCRAM message"))?)?;
-    let known = verifier.and_then(crate::door::verifier::parse);
+    let known = verifier.and_then(crate::auth::verifier::parse);
     let impostor = known.is_none();
     let made_up_salt = secret.salt_of(user);
     let verifier = known.unwrap_or_else(|| ScramSecret::Verifier {

@@ -28,10 +28,10 @@ use super::io::ClientIo;
 use super::lobby::{Lobby, Place};
 use super::sessions::{Sessions, Work};
 use super::socket::Stream;
-use super::{attendant, authentication, backend, startup};
+use super::{authentication, backend, socket_watchdog, startup};
 use crate::audit::{Attempt, AuditLog};
-use crate::door::rules::Visitor;
-use crate::door::{Door, Entrance};
+use crate::auth::rules::LoginAttempt;
+use crate::auth::{LoginPolicy, RequiredAuth};
 use crate::tls::{Keys, Material};
 
 /// A client has this long to get through TLS and authentication.
@@ -54,7 +54,7 @@ pub struct WireConfig {
     /// TLS, when the node has a certificate.
     pub keys: Option<Arc<Keys>>,
     /// The rules for logging in.
-    pub door: Arc<Door>,
+    pub door: Arc<LoginPolicy>,
     /// Where logins are written down.
     pub audit: Option<Arc<AuditLog>>,
 }
@@ -121,7 +121,7 @@ impl SqlListener {
     /// Accepts until `drain` turns true.
     pub async fn run(self: Arc<Self>, listener: TcpListener, mut drain: watch::Receiver<bool>) {
         tokio::spawn(look_after_clients(Arc::downgrade(&self)));
-        attendant::start(self.sessions.at_work(), tokio::runtime::Handle::current());
+        socket_watchdog::start(self.sessions.at_work(), tokio::runtime::Handle::current());
         loop {
             tokio::select! {
                 biased;
@@ -226,7 +226,7 @@ impl SqlListener {
         // A client that leaves in the middle has not tried: psql does so to ask its user for the password.
         let left = matches!(&outcome, Err(error) if error.code == SqlState::CONNECTION_FAILURE);
         if let (Some(audit), Some(attempt), false) = (&self.config.audit, attempt, left) {
-            let told = outcome.as_ref().map(|(entrance, session, _)| (entrance.method(), session.pid()));
+            let told = outcome.as_ref().map(|(required, session, _)| (required.method(), session.pid()));
             place.serve(audit.login(&attempt, told)).await;
         }
         match outcome {
@@ -245,8 +245,14 @@ impl SqlListener {
         }
     }
 
-    async fn log_in(&self, io: &mut ClientIo, place: &Place, mut start: SessionStart, ends: Ends) -> Result<(Entrance, Session, Seat<'_>)> {
-        let entrance = self.admit(io, place, &start, ends).await?;
+    async fn log_in(
+        &self,
+        io: &mut ClientIo,
+        place: &Place,
+        mut start: SessionStart,
+        ends: Ends,
+    ) -> Result<(RequiredAuth, Session, Seat<'_>)> {
+        let required = self.admit(io, place, &start, ends).await?;
         let (taken, WireConfig { max_connections, reserved_connections, .. }) = (&self.counters.connections, &self.config);
         let too_many = || SqlError::new(SqlState::TOO_MANY_CONNECTIONS, "sorry, too many clients already");
         if taken.load(Ordering::Relaxed) >= *max_connections {
@@ -258,7 +264,7 @@ impl SqlListener {
         let reserved = if session.is_superuser() { 0 } else { *reserved_connections };
         // Only clients that may stay take a seat. Those refused in a storm must not keep an administrator out, not even for a moment.
         if let Some(seat) = Seat::take(taken, max_connections - reserved) {
-            return Ok((entrance, session, seat));
+            return Ok((required, session, seat));
         }
         session.close().await;
         if reserved == 0 {
@@ -269,20 +275,20 @@ impl SqlListener {
         Err(SqlError::new(SqlState::TOO_MANY_CONNECTIONS, message).detail(detail))
     }
 
-    /// Has a client show what the door asks of it.
-    async fn admit(&self, io: &mut ClientIo, place: &Place, start: &SessionStart, ends: Ends) -> Result<Entrance> {
+    /// Authenticates a client as the login rules require.
+    async fn admit(&self, io: &mut ClientIo, place: &Place, start: &SessionStart, ends: Ends) -> Result<RequiredAuth> {
         let door = &self.config.door;
         if !door.asks() {
-            return Ok(Entrance::Trust);
+            return Ok(RequiredAuth::Trust);
         }
         let (user, from) = (start.user.as_str(), ends.from.ip());
         let (login, secret) = place.serve(self.credentials(user)).await?;
         let nobody = BTreeSet::new();
         let roles = login.as_ref().map_or(&nobody, |login| &login.roles);
-        let visitor = Visitor { user, database: &start.database, from, to: ends.to, encrypted: io.is_tls(), roles };
+        let attempt = LoginAttempt { user, database: &start.database, from, to: ends.to, encrypted: io.is_tls(), roles };
         let certificate = self.config.keys.as_ref().and_then(|keys| keys.now().client(io.client_certificates()));
-        let entrance = door.entrance(&visitor, certificate.as_ref())?;
-        if matches!(entrance, Entrance::Password | Entrance::Md5) {
+        let required = door.required_auth(&attempt, certificate.as_ref())?;
+        if matches!(required, RequiredAuth::Password | RequiredAuth::Md5) {
             let wait = door.patience.wait(user, from);
             if !wait.is_zero() {
                 self.counters.delayed.fetch_add(1, Ordering::Relaxed);
@@ -290,7 +296,7 @@ impl SqlListener {
                 tokio::time::sleep(wait).await;
             }
             let verifier = login.as_ref().and_then(|login| login.verifier.as_deref());
-            let hash = verifier.filter(|hash| entrance == Entrance::Md5 && hash.starts_with("md5"));
+            let hash = verifier.filter(|hash| required == RequiredAuth::Md5 && hash.starts_with("md5"));
             let salt = rand::rng().random();
             let outcome = match hash {
                 Some(hash) => authentication::by_md5(io, place, user, hash, salt).await,
@@ -304,7 +310,7 @@ impl SqlListener {
             }
             outcome?;
         }
-        Ok(entrance)
+        Ok(required)
     }
 
     /// What a login is checked against. Both are looked up whether there is such a user or not, so that the time tells nothing.

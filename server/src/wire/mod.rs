@@ -5,7 +5,7 @@
 //!   lobby            clients that have not logged in: places of their own
 //!   startup          TLS, cancel requests, start-up packet
 //!   authentication   SCRAM-SHA-256
-//!   attendant        wakes somebody to look after the sockets while a thread waits for the disk
+//!   socket_watchdog  keeps sockets polled while a thread is blocked on the disk
 //!   sessions         who is connected: cancelling, and noticing that a client has gone
 //!   connection       one client's message loop: simple and extended protocol, pipelining
 //!   frontend         bodies of client messages, decoded strictly: what is malformed is `08P01`, never a panic
@@ -16,7 +16,6 @@
 //! ```
 //! Output is flushed once per Sync, Flush or simple query, and whenever the buffer exceeds [`io::FLUSH_BYTES`].
 
-pub mod attendant;
 pub mod authentication;
 pub mod backend;
 pub mod connection;
@@ -27,4 +26,11 @@ pub mod lobby;
 pub mod sessions;
 pub mod sink;
 pub mod socket;
+pub mod socket_watchdog;
 pub mod startup;
+
+/// The former name of [`socket_watchdog`].
+#[deprecated(note = "renamed to `socket_watchdog`")]
+pub mod attendant {
+    pub use super::socket_watchdog::*;
+}

@@ -13,9 +13,9 @@ use meridian_storage::engine::Engine;
 use meridian_storage::{Key, LogWriter, LogWriterMode, MemoryEngine, Span};
 use parking_lot::Mutex;
 
-use super::super::shape::Touched;
+use super::super::load_pattern::Touched;
 use super::super::span_config::{SpanConfig, span_config_key};
-use super::super::{QueueOptions, ReplicateQueue, Shape};
+use super::super::{LoadPattern, QueueOptions, ReplicateQueue};
 use super::cluster::eventually;
 use crate::api::{
     Directory, Lease, Locality, NodeId, RangeAdmin, RangeEvents, RangeHost, RangeId, RangeReplica, ReplicaRole, SystemError, SystemKv,
@@ -260,5 +260,5 @@ async fn a_range_asked_for_too_much_is_split_where_that_halves_it() {
     ask(20, false).await;
     assert!((1..=12).contains(&split()), "{} splits", split());
     let hot: Vec<_> = all.iter().flat_map(|node| node.store.hot_ranges()).filter(|hot| hot.requests > 100).collect();
-    assert!(hot.iter().any(|hot| matches!(hot.shape, Some(Shape::Halves(_)))), "{hot:?}");
+    assert!(hot.iter().any(|hot| matches!(hot.shape, Some(LoadPattern::Halves(_)))), "{hot:?}");
 }

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::door::DoorRules;
+use super::login_rules::LoginRuleSource;
 use crate::catalog::descriptor::Oid;
 use crate::error::Result;
 use crate::types::DataType;
@@ -149,7 +149,7 @@ pub trait SystemExtras: Send + Sync {
     /// Open cursors of the session that asks.
     fn cursors(&self, pid: i32) -> Vec<Cursor>;
     /// The rules for logins, if this node has any.
-    fn door(&self) -> Option<&dyn DoorRules> {
+    fn door(&self) -> Option<&dyn LoginRuleSource> {
         None
     }
     /// Transactions committed and rolled back on this gateway.

@@ -16,7 +16,7 @@
 //!   acl policies        access control lists, and what the session's role may see; row security
 //!   gathered            what ANALYZE has found out about columns
 //!   asked shown         which relations a statement asks about; which of PostgreSQL's built-in objects there are
-//!   door                the rules of the door, as the files have them
+//!   login_rules         pg_hba_file_rules, pg_ident_file_mappings
 //!   extras              what only the session layer knows
 //!   cells               rows written as plain values
 //! ```
@@ -32,7 +32,6 @@ pub(crate) mod cells;
 mod classes;
 mod constraints;
 mod definitions;
-pub mod door;
 mod extended;
 mod extension_classes;
 mod extensions;
@@ -40,6 +39,7 @@ pub mod extras;
 mod fixed;
 mod gathered;
 mod information_schema;
+pub mod login_rules;
 mod lookup;
 mod objects;
 mod operator_classes;
@@ -228,7 +228,7 @@ fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
         extended::rows,
         objects::rows,
         activity::rows,
-        door::rows,
+        login_rules::rows,
         statistics::rows,
         information_schema::rows,
     ];
@@ -253,4 +253,10 @@ impl SystemTables for SystemCatalog {
     async fn rows(&self, table: &'static str, asked: &[Asked], catalog: &Arc<CatalogSnapshot>, session: &SessionView) -> Result<Vec<Row>> {
         self.table_rows(table, asked, catalog, session).await
     }
+}
+
+/// The former name of [`login_rules`].
+#[deprecated(note = "renamed to `login_rules`")]
+pub mod door {
+    pub use super::login_rules::{LoginRuleSource as DoorRules, *};
 }

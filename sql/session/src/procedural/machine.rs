@@ -11,7 +11,7 @@ use super::code::{Code, Handlers, IntoClause, Query, Receiver, SqlId, Step, Targ
 use super::conditions::ASSERT_FAILURE;
 use super::frame::{Frame, Typed};
 use super::host::{Host, Outcome, Ran, Rows};
-use super::{told, values};
+use super::{diagnostics, values};
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{DataType, Datum};
@@ -172,7 +172,7 @@ impl Machine {
                 }
                 self.stack.push(Entry::Block { guard: guarded.then_some(self.at) });
             }
-            Step::Raise(raise) => told::raise(self, raise, host).await?,
+            Step::Raise(raise) => diagnostics::raise(self, raise, host).await?,
             Step::Assert { condition, message } => {
                 if code.options.asserts && !self.holds(*condition, host).await? {
                     let mut said = "assertion failed".to_owned();
@@ -183,7 +183,7 @@ impl Machine {
                     return Err(SqlError::new(ASSERT_FAILURE, said));
                 }
             }
-            Step::Diagnose { stacked, items } => told::diagnose(self, *stacked, items, host)?,
+            Step::Diagnose { stacked, items } => diagnostics::diagnose(self, *stacked, items, host)?,
             Step::End { commit, chain } => {
                 let around = self.around();
                 host.end_transaction(*commit, *chain, around).await?;
@@ -384,7 +384,7 @@ impl Machine {
 
     /// Goes on at the handler that catches this error; without one the error is the block's.
     async fn catch(&mut self, error: SqlError, host: &mut impl Host) -> Result<()> {
-        let error = if std::mem::take(&mut self.again) { error } else { told::with_context(error, &self.context()) };
+        let error = if std::mem::take(&mut self.again) { error } else { diagnostics::with_context(error, &self.context()) };
         if !host.survives(&error) {
             return Err(error);
         }

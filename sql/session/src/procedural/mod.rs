@@ -6,7 +6,7 @@
 //!   conditions   errors by name
 //!   frame        variables while it runs; values: how they get what they are given
 //!   machine      runs the steps: loops, blocks with handlers, errors
-//!   told         RAISE, GET DIAGNOSTICS, where errors come from
+//!   diagnostics  RAISE, GET DIAGNOSTICS, where errors come from
 //!   host         what the machine needs of whoever runs it
 //! ```
 //! A block is compiled once and holds no plans: those are its host's, by the numbers of the pieces of SQL. Variables are parameters of the plans
@@ -17,14 +17,14 @@
 
 pub mod code;
 pub mod conditions;
+mod diagnostics;
 pub mod frame;
 pub mod host;
 mod machine;
 mod parse;
-mod told;
 mod values;
 
+pub use diagnostics::with_context;
 pub use host::Host;
 pub use machine::run;
 pub use parse::{Declared, Failure, Types, compile};
-pub use told::with_context;

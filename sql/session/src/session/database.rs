@@ -22,8 +22,8 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::program::SqlPrograms;
 use crate::exec::spill::{DEFAULT_SPILL_BYTES, SpillArea};
 use crate::system_catalog::SystemCatalog;
-use crate::system_catalog::door::DoorRules;
 use crate::system_catalog::extras::{Cursor, PreparedStatement};
+use crate::system_catalog::login_rules::LoginRuleSource as DoorRules;
 
 /// Counters of one gateway's SQL layer.
 #[derive(Debug, Default)]

@@ -14,8 +14,8 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::keys::sequence_key;
 use crate::catalog::table_locks;
 use crate::error::{Result, SqlError};
-use crate::system_catalog::door::DoorRules;
 use crate::system_catalog::extras::{Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SystemExtras};
+use crate::system_catalog::login_rules::LoginRuleSource;
 
 /// The gateway's side of the system catalog.
 pub struct Extras {
@@ -23,8 +23,8 @@ pub struct Extras {
     pub kv: Arc<dyn Kv>,
     /// The sessions.
     pub roster: Arc<Roster>,
-    /// The rules of the door.
-    pub door: Arc<OnceLock<Arc<dyn DoorRules>>>,
+    /// The node's login rules.
+    pub door: Arc<OnceLock<Arc<dyn LoginRuleSource>>>,
 }
 
 #[async_trait]
@@ -109,7 +109,7 @@ impl SystemExtras for Extras {
         self.roster.sessions.lock().get(&pid).map(|entry| entry.cursors.values().cloned().collect()).unwrap_or_default()
     }
 
-    fn door(&self) -> Option<&dyn DoorRules> {
+    fn door(&self) -> Option<&dyn LoginRuleSource> {
         self.door.get().map(|door| &**door)
     }
 

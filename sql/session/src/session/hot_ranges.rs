@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_storage::key::TABLE_PREFIX;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::Shape;
+use meridian_txn::api::LoadPattern;
 
 use super::Session;
 use super::api::{Field, ResultSink};
@@ -69,25 +69,25 @@ impl Session {
 }
 
 /// What the requests to a range are like, and what would help.
-fn in_words(shape: Option<&Shape>) -> (Option<&'static str>, Option<&'static str>) {
+fn in_words(shape: Option<&LoadPattern>) -> (Option<&'static str>, Option<&'static str>) {
     match shape {
         None => (None, None),
-        Some(Shape::Halves(_)) => {
+        Some(LoadPattern::Halves(_)) => {
             (Some("many rows"), Some("The range is split by itself when its load is more than its share (--range-max-requests)."))
         }
-        Some(Shape::OneRow(_)) => (
+        Some(LoadPattern::OneRow(_)) => (
             Some("one row"),
             Some(
                 "One row cannot be spread. If it is mostly written, keep several and add them up; if it is mostly read, read it in the past (AS OF SYSTEM TIME).",
             ),
         ),
-        Some(Shape::Ascending(_)) => (
+        Some(LoadPattern::Ascending(_)) => (
             Some("ascending key"),
             Some(
                 "Each new row lies behind the last one, so that one node takes them all. Begin the key with something else, such as a tenant or a random UUID, or partition the table BY HASH.",
             ),
         ),
-        Some(Shape::Whole) => {
+        Some(LoadPattern::Whole) => {
             (Some("scans"), Some("Requests read a large part of the range: an index for their conditions lets them read less."))
         }
     }
@@ -103,7 +103,7 @@ struct Place {
 }
 
 impl Place {
-    fn of(catalog: &CatalogSnapshot, span: &Span, shape: Option<&Shape>) -> Place {
+    fn of(catalog: &CatalogSnapshot, span: &Span, shape: Option<&LoadPattern>) -> Place {
         match key_of(shape).and_then(|key| describe_key(catalog, key)) {
             Some(found) => Place { table: found.holder.name.clone(), index: Some(found.index.to_owned()), key: Some(found.text) },
             None => Place { table: name_of(catalog, span), index: None, key: None },
@@ -112,10 +112,10 @@ impl Place {
 }
 
 /// The key that a load is about.
-fn key_of(shape: Option<&Shape>) -> Option<&Key> {
+fn key_of(shape: Option<&LoadPattern>) -> Option<&Key> {
     match shape? {
-        Shape::OneRow(key) | Shape::Ascending(key) | Shape::Halves(key) => Some(key),
-        Shape::Whole => None,
+        LoadPattern::OneRow(key) | LoadPattern::Ascending(key) | LoadPattern::Halves(key) => Some(key),
+        LoadPattern::Whole => None,
     }
 }
 
@@ -147,7 +147,7 @@ mod tests {
     fn what_is_no_table_has_a_name_too() {
         let catalog = CatalogSnapshot::default();
         let place = |start: u8, end: u8| {
-            let shape = Shape::OneRow(Key::from_static(b"\x02n"));
+            let shape = LoadPattern::OneRow(Key::from_static(b"\x02n"));
             Place::of(&catalog, &Span::new(vec![start], vec![end]), Some(&shape))
         };
         assert_eq!(place(2, 3), Place { table: "the cluster's own records".into(), index: None, key: None });

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::peers::Roster;
-use crate::grammar::shape::Shape;
+use crate::grammar::template::Template;
 use crate::system_catalog::extras::Activity;
 
 /// Looks at the sessions, and the pause between two of them.
@@ -35,7 +35,7 @@ impl Seen {
         // The newest one is the statement that asks.
         let since = sessions.iter().filter_map(|session| session.query_start).max().map(|newest| newest.saturating_sub(RECENT_MICROS));
         for session in sessions.into_iter().filter(|session| session.is_active() || session.query_start >= since) {
-            let text = Shape::of(&session.query).map_or(session.query, |shape| shape.text);
+            let text = Template::of(&session.query).map_or(session.query, |template| template.text);
             *self.0.entry((session.database, text)).or_default() += 1;
         }
     }

@@ -1,4 +1,4 @@
-//! What the door has to know of a role before there is a session: what it logs in with, and which rules are about it.
+//! What authentication has to know of a role before there is a session: what it logs in with, and which rules are about it.
 
 use std::collections::BTreeSet;
 

@@ -9,7 +9,7 @@
 //!   run            one planned statement: execution, retries inside the server, the reply rule for rows
 //!   granted        the catalog taken for granted while its version is looked at
 //!   conflict       40001 and 40P01 in words
-//!   discretion     no values of rows in errors for those who may not read them
+//!   error_redaction   removes row values from errors for roles that may not read them
 //!   simple         query strings, and every statement kind's way
 //!   extended       Parse, Bind, Describe, Execute, Close, Sync
 //!   cursor         DECLARE, FETCH, MOVE, CLOSE
@@ -22,18 +22,20 @@
 //!   functions      functions that act on the session: set_config, pg_sleep, …
 //!   peers          sessions of all nodes: seen, cancelled, ended
 //!   admission    who may have a session, and what it begins with
-//!   login audit redact   what the door asks of a role; who hears of schema changes; passwords taken out of what others see
+//!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
 //!   advisory       advisory locks
 //!   upkeep         what every node does for the catalog and its tables while nobody asks it to
-//!   plan_cache     plans by text; shapes, alike: by text without its literals
+//!   plan_cache     plans by text
+//!   auto_parameterize generic_plan   one plan for texts that differ only in their literals
+//!   custom_plan    plans for particular values of parameters
 //! ```
 
 mod admission;
 mod advisory;
-mod alike;
 mod analyze;
 pub mod api;
 pub mod audit;
+mod auto_parameterize;
 mod background;
 mod block;
 mod clear_database;
@@ -41,29 +43,29 @@ mod conflict;
 mod copy;
 mod current_row;
 mod cursor;
+mod custom_plan;
 mod database;
 mod ddl;
-mod discretion;
 mod environment;
+mod error_redaction;
 mod explain;
 mod extended;
 mod extras;
 mod filled_in;
 mod functions;
+mod generic_plan;
 mod granted;
 mod hot_ranges;
 mod hot_statements;
 mod lock_table;
 pub mod login;
 mod overtaken;
-mod peek;
 pub mod peers;
 mod plan_cache;
 pub mod redact;
 mod regions;
 mod run;
 pub mod settings;
-mod shapes;
 mod show;
 mod simple;
 mod statistics;

@@ -4,7 +4,7 @@
 //! settings in [`PlanKey::environment`], and the entries of the catalog that were read ([`Planned::fits`]). So a schema change invalidates only the plans
 //! that used what it changes. The cache is bounded; the oldest entries go first.
 //!
-//! [`Shapes`] knows which texts need no parsing, because they, or a text that differs only in its literals, have been planned before: see `shapes`.
+//! [`Templates`] knows which texts need no parsing, because they, or a text that differs only in its literals, have been planned before: see `auto_parameterize`.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use meridian_txn::api::Known;
 use parking_lot::Mutex;
 
 use super::api::Field;
-use super::peek::Peeked;
+use super::custom_plan::CustomPlans;
 use crate::catalog::snapshot::{Basis, CatalogSnapshot};
 use crate::catalog::uses::Uses;
 use crate::front::Parsed;
-use crate::grammar::shape::{Literal, Shape};
+use crate::grammar::template::{Literal, Template};
 use crate::plan::Prepared;
 use crate::types::DataType;
 
@@ -28,7 +28,7 @@ use crate::types::DataType;
 const CAPACITY: usize = 2048;
 /// Texts longer than this are planned each time: generated INSERTs of a million rows must not fill the cache.
 const MAX_TEXT_BYTES: usize = 16 * 1024;
-/// Shapes that are remembered from their first coming to their second; a later one may take the place of an earlier one.
+/// Templates that are remembered from their first coming to their second; a later one may take the place of an earlier one.
 const SEEN: usize = 4096;
 
 /// What a plan is found by.
@@ -67,7 +67,7 @@ pub struct Planned {
     /// What a transaction relies on that runs it.
     pub relies_on: Arc<[Known]>,
     /// Plans for particular values of the parameters.
-    pub peeked: Peeked,
+    pub custom_plans: CustomPlans,
     /// What was looked at in the catalog.
     basis: Basis,
     /// The last catalog that was found to be no different there.
@@ -91,7 +91,7 @@ impl Planned {
             fields,
             environment,
             relies_on: catalog.known(uses),
-            peeked: Peeked::default(),
+            custom_plans: CustomPlans::default(),
             basis: catalog.basis(uses),
             fits: AtomicU64::new(catalog.version),
         }
@@ -115,7 +115,7 @@ impl Planned {
 pub struct PlanCache {
     entries: Mutex<IndexMap<PlanKey, Arc<Planned>, rustc_hash::FxBuildHasher>>,
     /// Which texts need no parsing.
-    pub shapes: Shapes,
+    pub templates: Templates,
 }
 
 impl PlanCache {
@@ -161,14 +161,14 @@ impl PlanCache {
 
 /// What is known of texts that differ only in their literals.
 #[derive(Debug)]
-pub struct Shapes {
+pub struct Templates {
     /// What was found out: [`Found::Plan`] and [`Found::Never`].
-    known: Mutex<IndexMap<ShapeKey, Found, rustc_hash::FxBuildHasher>>,
-    /// Hashes of shapes that came once, each in its place.
+    known: Mutex<IndexMap<TemplateKey, Found, rustc_hash::FxBuildHasher>>,
+    /// Hashes of templates that came once, each in its place.
     seen: Box<[AtomicU64]>,
 }
 
-/// What is known of a shape.
+/// What is known of a template.
 #[derive(Clone, Debug)]
 pub enum Found {
     /// It has not come before, as far as anybody remembers.
@@ -176,14 +176,14 @@ pub enum Found {
     /// It has, and nobody has found out more.
     Again,
     /// This statement serves all its texts.
-    Plan(Arc<ShapePlan>),
+    Plan(Arc<TemplatePlan>),
     /// Each of its texts needs a plan of its own; or the one text that it is, each time a new one.
     Never,
 }
 
-/// A planned statement with parameters where a shape has literals.
+/// A planned statement with parameters where a template has literals.
 #[derive(Debug)]
-pub struct ShapePlan {
+pub struct TemplatePlan {
     /// Its plan for values like most.
     pub planned: Arc<Planned>,
     /// The statement, for others.
@@ -193,67 +193,67 @@ pub struct ShapePlan {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct ShapeKey {
+struct TemplateKey {
     text: Box<str>,
     signs: u64,
     types: Box<[Option<DataType>]>,
     environment: Arc<str>,
 }
 
-/// The key of a shape without a copy of it.
-struct Looked<'a>(&'a Shape, &'a str);
+/// The key of a template without a copy of it.
+struct Looked<'a>(&'a Template, &'a str);
 
-fn hash_shape<H: Hasher>((text, signs): (&str, u64), types: impl Iterator<Item = Option<DataType>>, environment: &str, state: &mut H) {
+fn hash_template<H: Hasher>((text, signs): (&str, u64), types: impl Iterator<Item = Option<DataType>>, environment: &str, state: &mut H) {
     text.hash(state);
     signs.hash(state);
     types.for_each(|ty| ty.hash(state));
     environment.hash(state);
 }
 
-impl Hash for ShapeKey {
+impl Hash for TemplateKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        hash_shape((&self.text, self.signs), self.types.iter().copied(), &self.environment, state);
+        hash_template((&self.text, self.signs), self.types.iter().copied(), &self.environment, state);
     }
 }
 
 impl Hash for Looked<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        hash_shape((&self.0.text, self.0.signs), self.0.literals.iter().map(Literal::ty), self.1, state);
+        hash_template((&self.0.text, self.0.signs), self.0.literals.iter().map(Literal::ty), self.1, state);
     }
 }
 
-impl Equivalent<ShapeKey> for Looked<'_> {
-    fn equivalent(&self, key: &ShapeKey) -> bool {
-        let Looked(shape, environment) = self;
-        (&*shape.text, shape.signs) == (&*key.text, key.signs)
+impl Equivalent<TemplateKey> for Looked<'_> {
+    fn equivalent(&self, key: &TemplateKey) -> bool {
+        let Looked(template, environment) = self;
+        (&*template.text, template.signs) == (&*key.text, key.signs)
             && **environment == *key.environment
-            && shape.literals.iter().map(Literal::ty).eq(key.types.iter().copied())
+            && template.literals.iter().map(Literal::ty).eq(key.types.iter().copied())
     }
 }
 
-impl Default for Shapes {
+impl Default for Templates {
     fn default() -> Self {
-        Shapes { known: Mutex::default(), seen: (0..SEEN).map(|_| AtomicU64::new(0)).collect() }
+        Templates { known: Mutex::default(), seen: (0..SEEN).map(|_| AtomicU64::new(0)).collect() }
     }
 }
 
-impl Shapes {
-    /// What a text that comes now is known by, and what is known of it: its shape, or itself if its literals matter to its plan.
-    pub fn find(&self, text: &str, environment: &str) -> (Option<Shape>, Found) {
-        for shape in [Shape::of, Shape::whole] {
-            if let Some(shape) = shape(text) {
-                match self.look(&shape, environment) {
+impl Templates {
+    /// What a text that comes now is known by, and what is known of it: its template, or itself if its literals matter to its plan.
+    pub fn find(&self, text: &str, environment: &str) -> (Option<Template>, Found) {
+        for template in [Template::of, Template::whole] {
+            if let Some(template) = template(text) {
+                match self.look(&template, environment) {
                     Found::Never => {}
-                    known => return (Some(shape), known),
+                    known => return (Some(template), known),
                 }
             }
         }
         (None, Found::Never)
     }
 
-    /// What is known of a shape that comes now.
-    fn look(&self, shape: &Shape, environment: &str) -> Found {
-        let looked = Looked(shape, environment);
+    /// What is known of a template that comes now.
+    fn look(&self, template: &Template, environment: &str) -> Found {
+        let looked = Looked(template, environment);
         if let Some(known) = self.known.lock().get(&looked) {
             return known.clone();
         }
@@ -262,15 +262,15 @@ impl Shapes {
         if before == hash { Found::Again } else { Found::New }
     }
 
-    /// Keeps what was found out about a shape, but for plans that only one transaction can use.
-    pub fn keep(&self, shape: &Shape, environment: &Arc<str>, found: Found) {
+    /// Keeps what was found out about a template, but for plans that only one transaction can use.
+    pub fn keep(&self, template: &Template, environment: &Arc<str>, found: Found) {
         match &found {
             Found::Plan(plan) if plan.planned.basis.private => return,
             Found::Plan(_) | Found::Never => {}
             Found::New | Found::Again => return,
         }
-        let types = shape.literals.iter().map(Literal::ty).collect();
-        let key = ShapeKey { text: shape.text.as_str().into(), signs: shape.signs, types, environment: environment.clone() };
+        let types = template.literals.iter().map(Literal::ty).collect();
+        let key = TemplateKey { text: template.text.as_str().into(), signs: template.signs, types, environment: environment.clone() };
         let mut known = self.known.lock();
         if known.len() >= CAPACITY && !known.contains_key(&key) {
             known.drain(..CAPACITY / 8);

@@ -39,21 +39,21 @@ impl Session {
 
     async fn query_string(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         enter_for_bytes(sql.len(), &self.cancel).await;
-        let (shape, known) = self.db.plans.shapes.find(sql, &self.env.plan_environment);
-        let by_shape = match (&shape, &known) {
-            (Some(shape), Found::Plan(plan)) => pin!(self.run_shape(shape, plan, sink)).await?,
+        let (template, known) = self.db.plans.templates.find(sql, &self.env.plan_environment);
+        let by_template = match (&template, &known) {
+            (Some(template), Found::Plan(plan)) => pin!(self.run_template(template, plan, sink)).await?,
             _ => false,
         };
-        if !by_shape {
+        if !by_template {
             let statements = front::parse(sql)?;
             if statements.is_empty() {
                 return sink.empty().await;
             }
-            let by_shape = match (&statements[..], &shape, &known) {
-                ([one], Some(shape), Found::Again | Found::Plan(_)) => Box::pin(self.run_again(shape, one, sink)).await?,
+            let by_template = match (&statements[..], &template, &known) {
+                ([one], Some(template), Found::Again | Found::Plan(_)) => Box::pin(self.run_again(template, one, sink)).await?,
                 _ => false,
             };
-            if !by_shape {
+            if !by_template {
                 // Apart, so that the future of a text whose plan is known is not as large as that of everything that a statement may be.
                 Box::pin(self.run_statements(&statements, sink)).await?;
             }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use sqlparser::ast;
 
 use super::Source;
-pub use super::schema::shapes::*;
+pub use super::schema::nodes::*;
 use super::variables::Variables;
 use crate::error::SqlError;
 

@@ -11,7 +11,7 @@
 //!   primary      operands; parens: queries, rows, subscripts; call, special: functions; window
 //!   query        SELECT, VALUES, set operations and their tails; with: WITH; from: tables and joins
 //!   dml          INSERT, UPDATE, DELETE; merge: MERGE
-//!   shape        a text without its literals: what plans are found by
+//!   template     a text without its literals: what plans are found by
 //!   ours         what PostgreSQL says and the tree has no place for
 //! ```
 //! The parser is written by hand, top down, with one token of lookahead nearly everywhere; nothing is read twice, so its time grows with the
@@ -35,9 +35,9 @@ mod parens;
 mod parser;
 mod primary;
 mod query;
-pub mod shape;
 pub mod source;
 mod special;
+pub mod template;
 mod types;
 mod window;
 mod with;

@@ -14,9 +14,9 @@
 
 pub mod bound;
 pub mod layout;
-mod leap;
 mod pieces;
 pub mod ranges;
+mod skip_scan;
 mod spread;
 mod terms;
 mod values;
@@ -110,7 +110,7 @@ struct Started {
     pieces: Option<Pieces>,
     /// What may be left out.
     part: Part,
-    /// Entries to read before the next leap.
+    /// Entries to read before the next skip.
     step: u64,
     /// The scan with values in place of its filter's subqueries.
     with_values: Option<Arc<Scan>>,
@@ -183,7 +183,7 @@ impl ScanOperator {
         let in_points = found.is_some();
         let (mut stretches, elsewhere) = match found {
             Some(points) => (points, Vec::new()),
-            None if matches!(scan.extent, Extent::Under) => (leap::under(&access.layout, &scan.ranges, cx).await?, Vec::new()),
+            None if matches!(scan.extent, Extent::Under) => (skip_scan::under(&access.layout, &scan.ranges, cx).await?, Vec::new()),
             None => stretches_of(scan, &access.layout, cx).await?,
         };
         if scan.reverse {

@@ -3,9 +3,9 @@
 mod columns;
 mod dml;
 pub(super) mod fixture;
-mod leaps;
 mod ordered_calls;
 mod properties;
 mod reads;
 mod settling;
+mod skip_scans;
 mod windows;

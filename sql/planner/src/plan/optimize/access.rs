@@ -7,10 +7,10 @@
 use super::cost;
 use super::estimate::Estimates;
 use super::group::pushable;
-use super::leap;
 use super::prune::{Partitions, partitions};
 use super::pushdown::comparison;
 use super::selectivity::{EQUAL, ONE_SIDE, of_prefix, within};
+use super::skip_scan;
 use super::terms::{self, Found};
 use super::values::has_one_value;
 use crate::catalog::descriptor::*;
@@ -151,7 +151,7 @@ pub(super) fn best(request: &Request<'_>) -> Option<Path> {
             true => terms::path(request, table, index, &partitions, &answered),
             false => Some(path(request, table, index, &sargs, &partitions, &answered)),
         };
-        let under = leap::under(request, table, index, &sargs, &partitions, &answered);
+        let under = skip_scan::under(request, table, index, &sargs, &partitions, &answered);
         for path in path.into_iter().chain(under) {
             if best.as_ref().is_none_or(|b| path.cost < b.cost * 0.9999) {
                 best = Some(path);

@@ -275,7 +275,7 @@ impl<'a> Lowerer<'a> {
         }
     }
 
-    /// The input of DISTINCT ON, if an index leaps from each first row to the next.
+    /// The input of DISTINCT ON, if a skip scan can go from each first row to the next.
     fn first_of_each(&mut self, input: &Rel, keys: &[Expr], need: &ColSet) -> Result<Option<Phys>> {
         let Rel::Sort { input, keys: order } = input else { return Ok(None) };
         let column = |e: &Expr| if let Expr::Column { ordinal, .. } = e { Some(*ordinal) } else { None };
@@ -293,7 +293,7 @@ impl<'a> Lowerer<'a> {
         let top = self.top.take();
         let Some((path, needed)) = found else { return Err(SqlError::internal("not a table")) };
         if extra.is_empty()
-            && let Some(found) = self.by_either(t, &path, need)?
+            && let Some(found) = self.by_index_union(t, &path, need)?
         {
             return Ok(found);
         }

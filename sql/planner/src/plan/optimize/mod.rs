@@ -9,8 +9,8 @@
 //!   values      subqueries whose value a scan asks for
 //!   scalar      subqueries that give one value for each row, as joins
 //!   early       ORDER BY … LIMIT below joins; each: the first rows for each row of another table
-//!   either      OR by several indexes
-//!   leap        indexes whose leading columns have few values
+//!   index_union OR and AND over several indexes
+//!   skip_scan   indexes whose leading columns have few values
 //!   terms       what an inverted index is asked
 //!   prune       which partitions of a table; regions: where rows are looked for that name their region
 //!   order       join order; classes: equalities that follow from others
@@ -30,13 +30,12 @@ mod classes;
 mod cost;
 mod each;
 mod early;
-mod either;
 mod estimate;
 pub mod fold;
 mod group;
+mod index_union;
 mod inline;
 mod join;
-mod leap;
 mod lower;
 mod modify;
 mod order;
@@ -46,6 +45,7 @@ mod regions;
 mod scalar;
 mod selectivity;
 mod semi;
+mod skip_scan;
 mod terms;
 mod unique;
 mod values;

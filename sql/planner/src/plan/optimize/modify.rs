@@ -44,15 +44,15 @@ impl Lowerer<'_> {
                 return Ok(phys);
             }
         }
-        let by_either = match &alone {
+        let by_index_union = match &alone {
             Some(Rel::Table(t)) if t.filter.iter().any(|p| matches!(p, Expr::Or(_))) && waits(targets) => {
                 Some(self.lock_input(input, targets, need, want, limit)?).filter(|(phys, _)| joins(&phys.plan))
             }
             _ => None,
         };
         // Rows that several indexes find are locked once they are together.
-        let alone = alone.filter(|_| by_either.is_none());
-        let (mut phys, seen) = match by_either {
+        let alone = alone.filter(|_| by_index_union.is_none());
+        let (mut phys, seen) = match by_index_union {
             Some(found) => found,
             None => self.lock_input(alone.as_ref().unwrap_or(input), targets, need, want, limit)?,
         };

@@ -5,7 +5,7 @@
 //!   grant        privileges on objects
 //!   defaults     ALTER DEFAULT PRIVILEGES, and what new objects begin with
 //!   roles        CREATE, ALTER, DROP ROLE; roles in roles
-//!   leavings     what a role owns and is granted: DROP ROLE, REASSIGN OWNED, DROP OWNED
+//!   owned        what a role owns and is granted: DROP ROLE, REASSIGN OWNED, DROP OWNED
 //!   owner        ALTER … OWNER TO
 //!   setting      ALTER ROLE, DATABASE, SYSTEM … SET
 //!   policy dependents   row security; policies follow what they name
@@ -16,7 +16,7 @@ mod authorize;
 mod defaults;
 mod dependents;
 mod grant;
-mod leavings;
+mod owned;
 mod owner;
 mod password;
 mod policy;

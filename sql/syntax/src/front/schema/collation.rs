@@ -2,8 +2,8 @@
 
 use sqlparser::ast;
 
+use super::nodes::Parameter;
 use super::parts::parameters;
-use super::shapes::Parameter;
 use crate::error::Result;
 use crate::front::statement::Ddl;
 use crate::front::tokens::Reader;

@@ -1,7 +1,7 @@
 //! Schema changes.
 //!
 //! ```text
-//!   shapes       what the statements say
+//!   nodes        the syntax nodes of these statements
 //!   parts        what several of them have in common: bounded reading, `WITH (…)`, expressions among keywords
 //!   table        CREATE TABLE, CREATE TABLE AS, SELECT INTO
 //!   column       columns and constraints, for CREATE and ALTER TABLE alike
@@ -26,6 +26,7 @@ mod alter;
 mod collation;
 mod column;
 mod index;
+pub(in crate::front) mod nodes;
 mod object;
 mod partition;
 mod parts;
@@ -33,7 +34,6 @@ mod region;
 mod rights;
 mod sequence;
 mod server;
-pub(in crate::front) mod shapes;
 mod statistics;
 mod table;
 mod types;

@@ -1,4 +1,4 @@
-//! Errors show the values of rows only to those who may read them.
+//! Error redaction: removes row values from errors for roles that may not read those rows.
 
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -12,7 +12,7 @@ fn shows_rows(code: SqlState) -> bool {
 }
 
 /// An error as a role may see it: without its DETAIL if that may show rows of a table that are closed to it.
-pub(super) fn discreet(mut error: SqlError, catalog: &CatalogSnapshot, database: Oid, role: Oid) -> SqlError {
+pub(super) fn redact_row_values(mut error: SqlError, catalog: &CatalogSnapshot, database: Oid, role: Oid) -> SqlError {
     let rights = Rights::new(catalog, database, role);
     let Some(more) = error.more.as_mut().filter(|more| more.detail.is_some() && shows_rows(error.code)) else { return error };
     if rights.is_superuser() {

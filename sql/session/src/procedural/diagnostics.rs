@@ -1,4 +1,4 @@
-//! What a block says and is told: RAISE, GET DIAGNOSTICS, and where errors come from.
+//! Runs RAISE and GET DIAGNOSTICS, and adds the CONTEXT to errors of a block.
 
 use super::code::{Diagnostic, Level, Raise, RaiseOption, Target};
 use super::conditions;

@@ -1,11 +1,11 @@
-//! The shape of a statement: its text without its literals.
+//! Statement normalization: the template of a statement is its text with parameters in place of literals.
 //!
 //! ```text
 //!   UPDATE t SET a = a + -5 WHERE name = 'it''s'     →     UPDATE t SET a = a + $1 WHERE name = $2     with -5 and it's
 //! ```
 //! One pass over the bytes, so that texts which differ only in their literals are known by one key before anything is parsed. It knows the plain ways of writing a
-//! statement and leaves all others alone: comments, parameters, several statements, literals with a letter in front. What the shape says, as a statement with
-//! parameters, need not be what the text says (`ORDER BY 1`): whoever uses it has to look.
+//! statement and leaves all others alone: comments, parameters, several statements, literals with a letter in front. What the template says, as a statement with
+//! parameters, need not be what the text says (`ORDER BY 1`): the caller has to check.
 
 use std::ops::Range;
 
@@ -56,13 +56,13 @@ const WITH_MODIFIERS: &[&str] = &[
     "varying",
 ];
 
-/// Longer texts, and those with more literals, have no shape: they are seldom sent again.
+/// Longer texts, and those with more literals, have no template: they are seldom sent again.
 const TEXT_BYTES_MAX: usize = 4096;
 const LITERALS_MAX: usize = u64::BITS as usize;
 
 /// A text without its literals.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shape {
+pub struct Template {
     /// With `$1`, `$2`, … where they stood.
     pub text: String,
     /// In their order.
@@ -104,9 +104,9 @@ impl Literal {
     }
 }
 
-impl Shape {
-    /// The shape of a text that is one SELECT, INSERT, UPDATE or DELETE.
-    pub fn of(text: &str) -> Option<Shape> {
+impl Template {
+    /// The template of a text that is one SELECT, INSERT, UPDATE or DELETE.
+    pub fn of(text: &str) -> Option<Template> {
         if !begins_with(text, &["select", "insert", "update", "delete"]) {
             return None;
         }
@@ -119,7 +119,7 @@ impl Shape {
             in_type: false,
             in_list: false,
             has_places: false,
-            shape: Shape { text: String::with_capacity(text.len()), literals: vec![], signs: 0 },
+            template: Template { text: String::with_capacity(text.len()), literals: vec![], signs: 0 },
         };
         while reader.at < text.len() {
             if !reader.step()? {
@@ -127,14 +127,14 @@ impl Shape {
             }
         }
         let rest = text[reader.copied..reader.at].trim_end();
-        reader.shape.text.push_str(rest);
-        Some(reader.shape)
+        reader.template.text.push_str(rest);
+        Some(reader.template)
     }
 
     /// A text as it is, for a plan that serves no other.
-    pub fn whole(text: &str) -> Option<Shape> {
+    pub fn whole(text: &str) -> Option<Template> {
         let plannable = begins_with(text, &["select", "insert", "update", "delete", "with"]);
-        plannable.then(|| Shape { text: text.to_owned(), literals: vec![], signs: 0 })
+        plannable.then(|| Template { text: text.to_owned(), literals: vec![], signs: 0 })
     }
 }
 
@@ -147,7 +147,7 @@ fn begins_with(text: &str, words: &[&str]) -> bool {
 struct Reader<'a> {
     text: &'a str,
     at: usize,
-    /// Up to here the text is in the shape.
+    /// Up to here the text is in the template.
     copied: usize,
     /// The last byte that was no blank: it tells a sign from a subtraction.
     last: u8,
@@ -159,7 +159,7 @@ struct Reader<'a> {
     in_list: bool,
     /// Behind BY or DISTINCT, where a number may be that of a column.
     has_places: bool,
-    shape: Shape,
+    template: Template,
 }
 
 fn in_word(byte: u8) -> bool {
@@ -264,15 +264,15 @@ impl Reader<'_> {
         if !self.at_value() || is_place {
             return Some(());
         }
-        if in_word(self.byte(self.at)) || matches!(self.byte(self.at), b'.' | b'$') || self.shape.literals.len() == LITERALS_MAX {
+        if in_word(self.byte(self.at)) || matches!(self.byte(self.at), b'.' | b'$') || self.template.literals.len() == LITERALS_MAX {
             return None;
         }
-        self.shape.text.push_str(&self.text[self.copied..start]);
+        self.template.text.push_str(&self.text[self.copied..start]);
         let matters = self.has_places || self.text[self.at..].trim_start().starts_with([':', '[']);
-        self.shape.signs |= u64::from(matters && self.byte(start) == b'-') << self.shape.literals.len();
-        self.shape.literals.push(literal);
-        self.shape.text.push('$');
-        self.shape.text.push_str(&self.shape.literals.len().to_string());
+        self.template.signs |= u64::from(matters && self.byte(start) == b'-') << self.template.literals.len();
+        self.template.literals.push(literal);
+        self.template.text.push('$');
+        self.template.text.push_str(&self.template.literals.len().to_string());
         self.copied = self.at;
         Some(())
     }
@@ -287,7 +287,7 @@ mod tests {
     use crate::grammar::Source;
 
     fn shown(text: &str) -> String {
-        Shape::of(text).map_or_else(|| "none".into(), |shape| format!("{} {:?}", shape.text, shape.literals))
+        Template::of(text).map_or_else(|| "none".into(), |template| format!("{} {:?}", template.text, template.literals))
     }
 
     #[test]
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn signs_are_told_apart_where_they_matter() {
-        let signs = |text: &str| Shape::of(text).unwrap().signs;
+        let signs = |text: &str| Template::of(text).unwrap().signs;
         assert_eq!([signs("select -1, -2 ::text"), signs("select 1 order by a, -1"), signs("update t set a = -1, b = -2")], [0, 0b10, 0]);
     }
 
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_plain_has_no_shape() {
+    fn what_is_not_plain_has_no_template() {
         for text in [
             "begin",
             "select 1; select 2",
@@ -354,9 +354,9 @@ mod tests {
         }
     }
 
-    /// The tokens of a shape are those of its text, but for the literals.
+    /// The tokens of a template are those of its text, but for the literals.
     #[test]
-    fn shapes_are_read_as_texts_are() {
+    fn templates_are_read_as_texts_are() {
         let statements = [
             include_str!("../../../../tests/differential/dml.sql"),
             include_str!("../../../../tests/differential/numbers.sql"),
@@ -369,14 +369,14 @@ mod tests {
             .flat_map(|file| file.split(";\n"))
             .map(|text| text.lines().filter(|line| !line.starts_with("--")).collect::<Vec<_>>().join("\n"))
         {
-            let Some(shape) = Shape::of(&text) else { continue };
+            let Some(template) = Template::of(&text) else { continue };
             let tokens = |text: &str| {
                 lexer::tokens(&Source::new(text), &mut vec![]).map(|all| all.into_iter().map(|one| one.token).collect::<Vec<Token>>())
             };
             // What is no statement has no tokens.
             let Ok(plain) = tokens(text.trim_end().trim_end_matches(';')) else { continue };
-            let (mut plain, mut literals) = (plain.into_iter(), shape.literals.iter());
-            for token in tokens(&shape.text).unwrap() {
+            let (mut plain, mut literals) = (plain.into_iter(), template.literals.iter());
+            for token in tokens(&template.text).unwrap() {
                 let mut own = plain.next().unwrap();
                 if matches!(token, Token::Placeholder(_)) {
                     let mut sign = "";

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
 
-use meridian_sql::system_catalog::door::LoginRule;
+use meridian_sql::system_catalog::login_rules::LoginRule;
 
 use super::fields::{Field, Line, Value, lines};
 
@@ -68,7 +68,7 @@ pub struct Rule {
 
 /// A client that wants to log in, and its connection.
 #[derive(Clone, Debug)]
-pub struct Visitor<'a> {
+pub struct LoginAttempt<'a> {
     pub user: &'a str,
     pub database: &'a str,
     /// Where he is, and where he has come to.
@@ -84,9 +84,9 @@ pub fn read(text: &str, dir: &Path, insecure: bool) -> Vec<(usize, Result<Rule, 
     lines(text, dir).into_iter().map(|line| (line.number, rule(line, insecure))).collect()
 }
 
-/// The first rule that concerns the visitor.
-pub fn find<'a>(rules: &'a [Rule], visitor: &Visitor<'_>) -> Option<&'a Rule> {
-    rules.iter().find(|rule| rule.concerns(visitor))
+/// The first rule that concerns the attempt.
+pub fn find<'a>(rules: &'a [Rule], attempt: &LoginAttempt<'_>) -> Option<&'a Rule> {
+    rules.iter().find(|rule| rule.concerns(attempt))
 }
 
 fn rule(line: Line, insecure: bool) -> Result<Rule, String> {
@@ -219,32 +219,32 @@ impl Rule {
         Ok(())
     }
 
-    fn concerns(&self, visitor: &Visitor<'_>) -> bool {
+    fn concerns(&self, attempt: &LoginAttempt<'_>) -> bool {
         let connected = match self.connections.0 {
             Connections::Host | Connections::HostNoGss => true,
-            Connections::HostSsl => visitor.encrypted,
-            Connections::HostNoSsl => !visitor.encrypted,
+            Connections::HostSsl => attempt.encrypted,
+            Connections::HostNoSsl => !attempt.encrypted,
             Connections::Local | Connections::HostGss => false,
         };
-        let from = visitor.from.to_canonical();
+        let from = attempt.from.to_canonical();
         let address = match &self.address {
             None => false,
             Some(Address::All) => true,
-            Some(Address::SameHost) => from.is_loopback() || from == visitor.to.to_canonical(),
+            Some(Address::SameHost) => from.is_loopback() || from == attempt.to.to_canonical(),
             Some(Address::Range(base, mask)) => is_within(from, *base, *mask),
         };
-        connected && address && self.has_database(visitor) && has_user(&self.users, visitor.user, visitor.roles)
+        connected && address && self.has_database(attempt) && has_user(&self.users, attempt.user, attempt.roles)
     }
 
-    fn has_database(&self, visitor: &Visitor<'_>) -> bool {
+    fn has_database(&self, attempt: &LoginAttempt<'_>) -> bool {
         self.databases.iter().any(|value| match value.text.as_str() {
-            _ if value.quoted => value.text == visitor.database,
+            _ if value.quoted => value.text == attempt.database,
             "all" => true,
-            "sameuser" => visitor.database == visitor.user,
-            "samerole" | "samegroup" => visitor.roles.contains(visitor.database),
+            "sameuser" => attempt.database == attempt.user,
+            "samerole" | "samegroup" => attempt.roles.contains(attempt.database),
             // Is met by replication, which does not exist here.
             "replication" => false,
-            name => name == visitor.database,
+            name => name == attempt.database,
         })
     }
 
@@ -292,6 +292,10 @@ fn is_within(address: IpAddr, base: IpAddr, mask: IpAddr) -> bool {
     }
 }
 
+/// The former name of [`LoginAttempt`].
+#[deprecated(note = "renamed to `LoginAttempt`")]
+pub type Visitor<'a> = LoginAttempt<'a>;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -300,12 +304,12 @@ mod tests {
         read(text, Path::new("/nowhere"), false).into_iter().map(|(_, rule)| rule.unwrap()).collect()
     }
 
-    /// The line that a visitor falls under: user, database, address, whether encrypted. `app` belongs to `staff`.
+    /// The line that an attempt falls under: user, database, address, whether encrypted. `app` belongs to `staff`.
     fn met(rules: &[Rule], user: &str, database: &str, from: &str, encrypted: bool) -> Option<usize> {
         let mut roles = BTreeSet::from([user.to_owned()]);
         roles.extend((user == "app").then(|| "staff".to_owned()));
         let (from, to) = (from.parse().unwrap(), "10.0.0.1".parse().unwrap());
-        find(rules, &Visitor { user, database, from, to, encrypted, roles: &roles }).map(|rule| rule.line)
+        find(rules, &LoginAttempt { user, database, from, to, encrypted, roles: &roles }).map(|rule| rule.line)
     }
 
     #[test]

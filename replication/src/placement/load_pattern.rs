@@ -1,4 +1,4 @@
-//! Whether a split would halve the load of a range, and if not, why. It is judged by some of the range's requests.
+//! Load-based splitting: finds a key that halves the load of a range, or the reason why none does, from a sample of its requests.
 //!
 //! ```text
 //!   requests, oldest first      ··a··b··a··c··d··a··c··d··       each reaches from one key to another
@@ -14,7 +14,7 @@ use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
 
 /// Fewer requests than this tell nothing.
-const FEWEST: usize = 48;
+const SAMPLES_MIN: usize = 48;
 
 /// The keys of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Touched {
 
 /// What the load of a range is like.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Shape {
+pub enum LoadPattern {
     /// A split here halves it.
     Halves(Key),
     /// Half of it or more is about this one row.
@@ -41,8 +41,8 @@ pub enum Shape {
 }
 
 /// What the load of the range with `span` is like, by some of its requests, oldest first. `None`: they are too few.
-pub fn shape(requests: &[Touched], span: &Span) -> Option<Shape> {
-    if requests.len() < FEWEST {
+pub fn classify_load(requests: &[Touched], span: &Span) -> Option<LoadPattern> {
+    if requests.len() < SAMPLES_MIN {
         return None;
     }
     let mut rows: BTreeMap<&Key, usize> = BTreeMap::new();
@@ -50,16 +50,16 @@ pub fn shape(requests: &[Touched], span: &Span) -> Option<Shape> {
     if let Some((row, count)) = rows.iter().max_by_key(|(_, count)| **count)
         && count * 2 >= requests.len()
     {
-        return Some(Shape::OneRow((*row).clone()));
+        return Some(LoadPattern::OneRow((*row).clone()));
     }
     let (older, newer) = requests.split_at(requests.len() / 2);
     let keys: std::collections::BTreeSet<&Key> =
         requests.iter().map(|request| &request.first).filter(|key| **key > span.start && **key < span.end).collect();
     let halves = keys.into_iter().filter_map(|key| Some((cost(older, key)? + cost(newer, key)?, key))).min();
     if let Some((_, key)) = halves {
-        return Some(Shape::Halves(key.clone()));
+        return Some(LoadPattern::Halves(key.clone()));
     }
-    Some(ascending(older, newer).map_or(Shape::Whole, Shape::Ascending))
+    Some(ascending(older, newer).map_or(LoadPattern::Whole, LoadPattern::Ascending))
 }
 
 /// How far a split at `key` is from halving these requests; `None`: it is no good.
@@ -78,7 +78,7 @@ fn ascending(older: &[Touched], newer: &[Touched]) -> Option<Key> {
     before.sort_unstable();
     let most = before.get(before.len() * 9 / 10)?;
     let behind = after.iter().filter(|key| *key > most).count();
-    (after.len() >= FEWEST / 4 && behind * 10 >= after.len() * 9).then(|| after.into_iter().max())?
+    (after.len() >= SAMPLES_MIN / 4 && behind * 10 >= after.len() * 9).then(|| after.into_iter().max())?
 }
 
 #[cfg(test)]
@@ -97,37 +97,37 @@ mod tests {
     #[test]
     fn keys_asked_for_alike_are_halved() {
         let requests: Vec<Touched> = (0..200_u32).map(|n| one(n * 37 % 1000, n % 3 == 0)).collect();
-        let Some(Shape::Halves(key)) = shape(&requests, &Span::all()) else { panic!() };
+        let Some(LoadPattern::Halves(key)) = classify_load(&requests, &Span::all()) else { panic!() };
         assert!((400..600).contains(&number(&key)), "{}", number(&key));
-        assert_eq!(shape(&requests[..40], &Span::all()), None, "too few to tell");
+        assert_eq!(classify_load(&requests[..40], &Span::all()), None, "too few to tell");
     }
 
     #[test]
     fn most_of_the_load_at_one_end_is_halved_there() {
         let requests: Vec<Touched> = (0..200_u32).map(|n| one(if n % 10 == 0 { n * 1000 } else { n % 7 }, false)).collect();
-        let Some(Shape::Halves(key)) = shape(&requests, &Span::all()) else { panic!() };
+        let Some(LoadPattern::Halves(key)) = classify_load(&requests, &Span::all()) else { panic!() };
         assert!((2..6).contains(&number(&key)), "{}", number(&key));
     }
 
     #[test]
     fn one_row_cannot_be_halved() {
         let requests: Vec<Touched> = (0..200_u32).map(|n| one(if n % 5 < 3 { 7 } else { n }, true)).collect();
-        assert_eq!(shape(&requests, &Span::all()), Some(Shape::OneRow(one(7, true).first)));
+        assert_eq!(classify_load(&requests, &Span::all()), Some(LoadPattern::OneRow(one(7, true).first)));
     }
 
     #[test]
     fn what_only_ascends_is_not_split() {
         let requests: Vec<Touched> = (0..200_u32).map(|n| one(1000 + n, true)).collect();
-        assert_eq!(shape(&requests, &Span::all()), Some(Shape::Ascending(one(1199, true).first)));
+        assert_eq!(classify_load(&requests, &Span::all()), Some(LoadPattern::Ascending(one(1199, true).first)));
         // But what is read evenly meanwhile can be.
         let mixed: Vec<Touched> = (0..400_u32).map(|n| if n % 4 == 0 { one(1000 + n, true) } else { one(n * 37 % 1000, false) }).collect();
-        assert!(matches!(shape(&mixed, &Span::all()), Some(Shape::Halves(_))));
+        assert!(matches!(classify_load(&mixed, &Span::all()), Some(LoadPattern::Halves(_))));
     }
 
     #[test]
     fn scans_of_everything_are_not_halved() {
         let wide = |n: u32| Touched { last: one(1000, false).first, ..one(n % 3, false) };
         let requests: Vec<Touched> = (0..100).map(wide).collect();
-        assert_eq!(shape(&requests, &Span::all()), Some(Shape::Whole));
+        assert_eq!(classify_load(&requests, &Span::all()), Some(LoadPattern::Whole));
     }
 }

@@ -1,11 +1,11 @@
-//! Reads that leave most of an index out ([`Extent`](crate::plan::node::Extent)).
+//! Skip scans: reads that seek over most of an index ([`Extent`](crate::plan::node::Extent)).
 //!
 //! ```text
 //!   tops     a IN (1, 2, 3) ORDER BY b LIMIT 10, index (a, b): the first ten of each stretch
 //!   firsts   DISTINCT a, index (a, …): an entry, then the first one behind all that have its value
 //!   under    b = 5, index (a, b): the same to learn which values a has, then b = 5 under each
 //! ```
-//! Where there are more values than was thought, entries are read on in larger and larger pages, so that none of this takes much longer than to read everything.
+//! If there are more distinct values than estimated, the scan reads ever larger pages, so it is never much slower than a full scan.
 
 use bytes::Bytes;
 use meridian_storage::key::{Key, Span, prefix_end};

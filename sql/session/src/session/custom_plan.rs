@@ -1,9 +1,9 @@
-//! Plans for particular values of parameters.
+//! Custom plans: plans for particular values of parameters.
 //!
-//! A prepared statement has one plan for all values, made for average ones. For most statements that plan is as good as any. It is not where a column has
-//! values that are much more common than others, or where a range may be a minute or the whole table. The parameters in such places are watched. Once
-//! they have values of another order of magnitude, the statement is planned for such values, and that plan is kept beside the first. Both plans are
-//! correct for all values: the values for which a plan was made decide what it costs, never what it returns.
+//! A prepared statement has a generic plan, costed for average values. That is a poor plan where a column is skewed, or where a range may cover
+//! a minute or the whole table. Parameters in such places are watched. When their estimated row count is of another order of magnitude, the
+//! statement is planned for those values, and the custom plan is cached beside the generic one. Every plan is correct for all values: the values
+//! that it was made for decide its cost, never its result.
 
 use std::sync::{Arc, OnceLock};
 
@@ -22,18 +22,18 @@ use crate::plan::optimize::comparison;
 use crate::plan::walk;
 use crate::types::{DataType, Datum};
 
-/// Plans of one statement beside the first.
-const OTHERS_MAX: usize = 8;
+/// Custom plans of one statement.
+const CUSTOM_PLANS_MAX: usize = 8;
 /// Rows of a table from which on it matters how much of it is read.
-const MANY_ROWS: f64 = 10_000.0;
+const TABLE_ROWS_MIN: f64 = 10_000.0;
 /// A value that so many times as many rows have as an average one stands out.
-const STANDS_OUT: f64 = 10.0;
+const SKEW_FACTOR_MIN: f64 = 10.0;
 /// The class of an unknown range: a good part of the table.
-const LARGE: i8 = 2;
+const UNKNOWN_RANGE_CLASS: i8 = 2;
 
 /// A statement's plans for values of other orders of magnitude.
 #[derive(Debug, Default)]
-pub struct Peeked {
+pub struct CustomPlans {
     watched: OnceLock<Box<[Watched]>>,
     others: Mutex<Vec<(Vec<i8>, Arc<Planned>)>>,
 }
@@ -61,14 +61,14 @@ impl Watched {
         let usual = match test {
             Test::Equal(_) => {
                 let most = known.stands_out()?;
-                if most < STANDS_OUT * known.average() || most * known.rows < MANY_ROWS / STANDS_OUT {
+                if most < SKEW_FACTOR_MIN * known.average() || most * known.rows < TABLE_ROWS_MIN / SKEW_FACTOR_MIN {
                     return None;
                 }
                 magnitude(known.average() * known.rows)
             }
             Test::Between(..) => {
-                known.distribution.filter(|d| d.bounds.len() > 1 && known.rows >= MANY_ROWS)?;
-                LARGE
+                known.distribution.filter(|d| d.bounds.len() > 1 && known.rows >= TABLE_ROWS_MIN)?;
+                UNKNOWN_RANGE_CLASS
             }
         };
         Some(Watched { table, column, test, usual })
@@ -86,7 +86,7 @@ impl Watched {
                 match (lower, upper) {
                     (Some(lower), Some(upper)) if upper - lower < 0.005 => 0,
                     (Some(lower), Some(upper)) if upper - lower < 0.05 => 1,
-                    _ => LARGE,
+                    _ => UNKNOWN_RANGE_CLASS,
                 }
             }
         }
@@ -170,26 +170,26 @@ impl Session {
         if values.is_empty() || !planned.prepared.cacheable {
             return Ok(None);
         }
-        let known = planned.peeked.watched.get();
+        let known = planned.custom_plans.watched.get();
         if known.is_some_and(|watched| watched.is_empty()) {
             return Ok(None);
         }
         let catalog = self.catalog().await?;
-        let watched = planned.peeked.watched.get_or_init(|| watched(&planned.prepared.plan, &catalog));
+        let watched = planned.custom_plans.watched.get_or_init(|| watched(&planned.prepared.plan, &catalog));
         let classes: Vec<i8> = watched.iter().map(|one| one.class(&catalog, values)).collect();
         if classes.iter().zip(watched.iter()).all(|(class, one)| *class == one.usual) {
             return Ok(None);
         }
         let find = |others: &[(Vec<i8>, Arc<Planned>)]| others.iter().find(|(of, _)| *of == classes).map(|(_, other)| other.clone());
         {
-            let others = planned.peeked.others.lock();
+            let others = planned.custom_plans.others.lock();
             let found = find(&others);
-            if found.is_some() || others.len() >= OTHERS_MAX {
+            if found.is_some() || others.len() >= CUSTOM_PLANS_MAX {
                 return Ok(found);
             }
         }
         let other = Arc::new(Box::pin(self.plan_anew(&catalog, parsed, declared, Some(self.env.role), values)).await?);
-        planned.peeked.others.lock().push((classes, other.clone()));
+        planned.custom_plans.others.lock().push((classes, other.clone()));
         Ok(Some(other))
     }
 }

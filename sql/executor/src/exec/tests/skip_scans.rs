@@ -36,7 +36,7 @@ async fn found(f: &Fixture, index: u32, ranges: Vec<IndexRange>, filter: Option<
 }
 
 #[tokio::test]
-async fn each_value_is_leapt_to() {
+async fn a_skip_scan_seeks_to_each_value() {
     let f = filled().await;
     let all: BTreeSet<String> = ["0", "1", "2", "3", "4", "5", "null"].map(String::from).into();
     for (index, reverse) in [(2, false), (2, true), (4, false), (4, true)] {

@@ -1,10 +1,11 @@
-//! Ways through an index that leave most of it out, because its leading key columns have few values.
+//! Skip scans: use an index whose leading columns have few distinct values.
 //!
 //! ```text
 //!   under    WHERE b = 5, index (a, b): b = 5 under each value of a
 //!   firsts   DISTINCT a; min(b) GROUP BY a; DISTINCT ON (a) … ORDER BY a, b: the first entry under each value of a
 //! ```
-//! Each value costs a round, so both are thought of only where ANALYZE has counted the values. If it was wrong, the executor reads on instead of leaping.
+//! Each value costs one request, so both forms are considered only where ANALYZE has counted the values. If the count was too low, the executor
+//! falls back to reading sequentially.
 
 use super::access::{OrderCol, Path, Request, Sarg, covers, implied, path, sargs};
 use super::cost;
@@ -22,8 +23,8 @@ use crate::types::DataType;
 const VALUES_MAX: f64 = 100.0;
 /// Tables with fewer rows are read.
 const ROWS_MIN: f64 = 2_000.0;
-/// By so much leaping must be cheaper than reading everything.
-const CLEARLY: f64 = 1.5;
+/// A skip scan must be this many times cheaper than a full scan.
+const SKIP_SCAN_SPEEDUP_MIN: f64 = 1.5;
 
 /// The path by conditions on the keys behind the first, of which nothing is said.
 pub(super) fn under(
@@ -75,7 +76,7 @@ pub(super) fn under(
         unique: false,
         scanned,
         rows,
-        cost: total * CLEARLY,
+        cost: total * SKIP_SCAN_SPEEDUP_MIN,
         covering,
         reverse: false,
         ordered: false,
@@ -86,7 +87,7 @@ pub(super) fn under(
     })
 }
 
-/// The path that leaps from each value of `groups` to the next, and over how many key columns. `then`: the column of which the first entry has the least value (or the
+/// The path that skips from each value of `groups` to the next, and over how many key columns. `then`: the column of which the first entry has the least value (or the
 /// greatest, if `true`). `values`: how many groups there are.
 fn firsts(request: &Request<'_>, groups: &[u32], then: Option<(u32, bool)>, values: f64) -> Option<(Path, usize)> {
     let table = request.table.table.table()?;
@@ -223,7 +224,7 @@ impl Lowerer<'_> {
             values,
         );
         let (Some((path, columns)), Some((whole, _))) = (found, self.path(t, &t.filter, need, want, None)) else { return Ok(None) };
-        if path.cost * CLEARLY > whole.cost {
+        if path.cost * SKIP_SCAN_SPEEDUP_MIN > whole.cost {
             return Ok(None);
         }
         let needed: Vec<(ColId, u32)> = t.cols.iter().copied().filter(|c| need.contains(&c.0)).collect();

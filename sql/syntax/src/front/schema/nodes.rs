@@ -1,4 +1,4 @@
-//! What schema changes say. Names in all of them are folded already.
+//! Syntax nodes of schema changes. All names in them are case-folded already.
 
 use serde::{Deserialize, Serialize};
 use sqlparser::ast;

@@ -1,14 +1,14 @@
-//! Plans for texts that differ only in their literals.
+//! Auto-parameterization: one generic plan for texts that differ only in their literals.
 //!
-//! Clients of the simple protocol send a new text for each row that they want. All texts that differ only in their literals have the same [`Shape`]. When
-//! a shape comes for the second time, its text is planned once more, with parameters in place of the literals. That plan then serves all later texts of
-//! the shape without parsing them, under two conditions:
+//! Clients of the simple protocol send a new text for each row that they want. All texts that differ only in their literals have the same [`Template`]. When
+//! a template comes for the second time, its text is planned once more, with parameters in place of the literals. That plan then serves all later texts of
+//! the template without parsing them, under two conditions:
 //!
 //! 1. *It means the same.* The statement is bound as text and bound with parameters, and both trees are equal once the values are put in. So the binder
 //!    decides, and not this module, what a literal means by its position (`ORDER BY 1`, the type of `'{a}'`, what `||` is with a number).
-//! 2. *No value wants another plan*, or the values are examined at each execution (`alike`). Otherwise each text is planned for itself.
+//! 2. *No value wants another plan*, or the values are examined at each execution (`generic_plan`). Otherwise each text is planned for itself.
 //!
-//! A shape that fails one of them is remembered as such, and its texts are remembered one by one. So a program that repeats the same text, to draw a page
+//! A template that fails one of them is remembered as such, and its texts are remembered one by one. So a program that repeats the same text, to draw a page
 //! or to watch a server, still gets the plan of the last time.
 //!
 //! A later text may not fit the plan: its type may refuse a literal, or the schema may have changed. Such a text takes the ordinary way, which raises the
@@ -20,16 +20,16 @@ use std::sync::Arc;
 use meridian_clock::heavy;
 
 use super::Session;
-use super::alike::{finds_single_rows, serves_all};
 use super::api::ResultSink;
-use super::plan_cache::{Found, ShapePlan};
+use super::generic_plan::{finds_single_rows, serves_all};
+use super::plan_cache::{Found, TemplatePlan};
 use super::run::{Commit, Ran, tag};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{self, Parsed, Statement};
 use crate::functions::CatalogLookup;
-use crate::grammar::shape::{Literal, Shape};
+use crate::grammar::template::{Literal, Template};
 use crate::plan::PlanContext;
 use crate::plan::bind::Binder;
 use crate::plan::expr::Expr;
@@ -37,9 +37,9 @@ use crate::types::text_io::parse_text;
 use crate::types::{DataType, Datum, Io, NO_TYPMOD};
 
 impl Session {
-    /// Runs a text whose shape has come before, and which was parsed; a plan for all of the shape is made now, if there can be one. `false`: there is none, and nothing
+    /// Runs a text whose template has come before, and which was parsed; a plan for all of the template is made now, if there can be one. `false`: there is none, and nothing
     /// has happened.
-    pub(super) async fn run_again(&mut self, shape: &Shape, parsed: &Parsed, sink: &mut dyn ResultSink) -> Result<bool> {
+    pub(super) async fn run_again(&mut self, template: &Template, parsed: &Parsed, sink: &mut dyn ResultSink) -> Result<bool> {
         let has_plan = matches!(parsed.statement, Statement::Query { as_of: None, .. } | Statement::Dml(_));
         let plannable = has_plan && parsed.notices.is_empty() && parsed.parameters == 0;
         if !plannable || !self.is_ordinary() {
@@ -52,32 +52,32 @@ impl Session {
         if self.catalog().await?.is_own() {
             return Ok(false);
         }
-        let found = match self.plan_of_shape(shape, parsed).await {
+        let found = match self.plan_of_template(template, parsed).await {
             Ok(found) => found,
-            // The comparison was stopped, or the catalog could not be reached. So nothing was learned about the shape.
+            // The comparison was stopped, or the catalog could not be reached. So nothing was learned about the template.
             Err(error) if error.kv().is_some() || error.code == SqlState::QUERY_CANCELED => return Err(error),
             Err(_) => Found::Never,
         };
-        self.db.plans.shapes.keep(shape, &self.env.plan_environment, found.clone());
+        self.db.plans.templates.keep(template, &self.env.plan_environment, found.clone());
         match found {
-            Found::Plan(plan) => self.run_shape(shape, &plan, sink).await,
+            Found::Plan(plan) => self.run_template(template, &plan, sink).await,
             _ => Ok(false),
         }
     }
 
-    /// Runs a text by the plan of its shape. `false`: it does not fit, and nothing has happened.
-    pub(super) async fn run_shape(&mut self, shape: &Shape, plan: &ShapePlan, sink: &mut dyn ResultSink) -> Result<bool> {
+    /// Runs a text by the plan of its template. `false`: it does not fit, and nothing has happened.
+    pub(super) async fn run_template(&mut self, template: &Template, plan: &TemplatePlan, sink: &mut dyn ResultSink) -> Result<bool> {
         if !self.is_ordinary() {
             return Ok(false);
         }
-        let ShapePlan { planned, statement, types } = plan;
+        let TemplatePlan { planned, statement, types } = plan;
         self.look_anew();
         self.take_for_granted();
         let catalog = self.catalog().await?;
         if !planned.fits(&catalog) {
             return Ok(false);
         }
-        let (values, looked) = uses::of(|| self.values_of(shape, &planned.parameters, &catalog));
+        let (values, looked) = uses::of(|| self.values_of(template, &planned.parameters, &catalog));
         let Some(values) = values else { return Ok(false) };
         if !looked.is_empty() {
             // What a literal names in the catalog is part of the statement as much as what its text names.
@@ -106,8 +106,8 @@ impl Session {
     }
 
     /// The literals as values of these types; `None` if one is no such value.
-    fn values_of(&self, shape: &Shape, types: &[DataType], catalog: &Arc<CatalogSnapshot>) -> Option<Vec<Datum>> {
-        if types.len() != shape.literals.len() {
+    fn values_of(&self, template: &Template, types: &[DataType], catalog: &Arc<CatalogSnapshot>) -> Option<Vec<Datum>> {
+        if types.len() != template.literals.len() {
             return None;
         }
         let named = types.iter().any(|ty| ty.is_own() || ty.element().unwrap_or(*ty).is_reg());
@@ -119,22 +119,22 @@ impl Session {
             Literal::Int8(number) => Some(Datum::Int8(*number)),
             Literal::Numeric(text) | Literal::Untyped(text) => parse_text(*ty, NO_TYPMOD, text, io).ok(),
         };
-        shape.literals.iter().zip(types).map(value).collect()
+        template.literals.iter().zip(types).map(value).collect()
     }
 
-    /// The statement with parameters for literals, if it is one for all texts of the shape.
-    async fn plan_of_shape(&mut self, shape: &Shape, parsed: &Parsed) -> Result<Found> {
-        let Some(statement) = front::parse_one(&shape.text)? else { return Ok(Found::Never) };
-        let types: Vec<Option<DataType>> = shape.literals.iter().map(Literal::ty).collect();
+    /// The statement with parameters for literals, if it is one for all texts of the template.
+    async fn plan_of_template(&mut self, template: &Template, parsed: &Parsed) -> Result<Found> {
+        let Some(statement) = front::parse_one(&template.text)? else { return Ok(Found::Never) };
+        let types: Vec<Option<DataType>> = template.literals.iter().map(Literal::ty).collect();
         let planned = self.plan(&statement, &types, true).await?;
         if !planned.prepared.cacheable || !planned.prepared.notices.is_empty() {
             return Ok(Found::Never);
         }
-        if !shape.literals.is_empty() {
+        if !template.literals.is_empty() {
             // A text that is wrong by itself tells nothing of others.
             let Ok(plain) = self.plan(parsed, &[], false).await else { return Ok(Found::Again) };
             let catalog = self.catalog().await?;
-            let Some(values) = self.values_of(shape, &planned.parameters, &catalog) else { return Ok(Found::Again) };
+            let Some(values) = self.values_of(template, &planned.parameters, &catalog) else { return Ok(Found::Again) };
             if !self.says_the_same(parsed, (&statement, &types), (&planned.parameters, &values), &catalog) {
                 return Ok(Found::Never);
             }
@@ -144,7 +144,7 @@ impl Session {
                 return Ok(Found::Never);
             }
         }
-        Ok(Found::Plan(Arc::new(ShapePlan { planned, statement, types })))
+        Ok(Found::Plan(Arc::new(TemplatePlan { planned, statement, types })))
     }
 
     /// Whether the binder makes the same of a text as of a statement with parameters, when these are the values of its parameters.

@@ -1,10 +1,10 @@
-//! Who may come in, and what he has to show: for SQL and for the pages of the HTTP port.
+//! Client authentication, for SQL and for the HTTP port: which clients may log in, and by which method.
 //!
 //! ```text
 //!   fields     files of rules, cut into lines and fields
 //!   rules      pg_hba.conf: which method is asked of whom
 //!   maps       pg_ident.conf: which users a certificate's name may be
-//!   patience   who has failed waits before the next try
+//!   throttle   delays logins after failures
 //!   verifier   passwords against what is stored of them
 //! ```
 //! Without a file of rules a secure node takes TLS connections with a password, or with a certificate that `meridian cert create-client` has made for the user; a node with
@@ -12,8 +12,8 @@
 
 mod fields;
 mod maps;
-mod patience;
 pub mod rules;
+mod throttle;
 pub mod verifier;
 
 use std::path::{Path, PathBuf};
@@ -22,16 +22,16 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail};
 use meridian_replication::transport::certificate::{CLIENT, Certificate};
 use meridian_sql::error::{SqlError, SqlState};
-use meridian_sql::system_catalog::door::{DoorRules, LoginRule, UserMapping};
+use meridian_sql::system_catalog::login_rules::{LoginRule, LoginRuleSource, UserMapping};
 use parking_lot::RwLock;
 
 use maps::Mapping;
-pub use patience::Patience;
-use rules::{Method, Rule, Visitor, Wanted};
+use rules::{LoginAttempt, Method, Rule, Wanted};
+pub use throttle::LoginThrottle;
 
-/// What is left to do for a client that may try.
+/// The authentication that a client has to complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entrance {
+pub enum RequiredAuth {
     /// Nothing: everybody comes in.
     Trust,
     /// Nothing: the certificate says who it is.
@@ -42,14 +42,14 @@ pub enum Entrance {
     Md5,
 }
 
-impl Entrance {
+impl RequiredAuth {
     /// As PostgreSQL calls the method.
     pub fn method(self) -> &'static str {
         match self {
-            Entrance::Trust => "trust",
-            Entrance::Certificate => "cert",
-            Entrance::Password => "scram-sha-256",
-            Entrance::Md5 => "md5",
+            RequiredAuth::Trust => "trust",
+            RequiredAuth::Certificate => "cert",
+            RequiredAuth::Password => "scram-sha-256",
+            RequiredAuth::Md5 => "md5",
         }
     }
 }
@@ -69,20 +69,20 @@ struct Known {
     maps: Vec<Mapping>,
 }
 
-/// The door of a node.
+/// A node's rules for logins, and its record of failed ones.
 #[derive(Debug)]
-pub struct Door {
+pub struct LoginPolicy {
     files: RuleFiles,
     insecure: bool,
     now: RwLock<Arc<Known>>,
     /// Recent failures.
-    pub patience: Patience,
+    pub patience: LoginThrottle,
 }
 
-impl Door {
-    /// With the rules of these files. A wrong line is an error: a door with half of its rules is none.
+impl LoginPolicy {
+    /// With the rules of these files. A wrong line is an error: a partial set of rules could admit the wrong clients.
     pub fn open(files: RuleFiles, insecure: bool) -> Result<Arc<Self>> {
-        let door = Door { files, insecure, now: RwLock::default(), patience: Patience::default() };
+        let door = LoginPolicy { files, insecure, now: RwLock::default(), patience: LoginThrottle::default() };
         door.renew()?;
         Ok(Arc::new(door))
     }
@@ -108,9 +108,13 @@ impl Door {
         self.has_rules() || !self.insecure
     }
 
-    /// What is asked of a visitor. `certificate`: what he has shown, or why it is worth nothing.
-    pub fn entrance(&self, visitor: &Visitor<'_>, certificate: Option<&Result<Certificate, String>>) -> Result<Entrance, SqlError> {
-        let Visitor { user, database, from, encrypted, roles, .. } = visitor;
+    /// The authentication that a login needs. `certificate`: the client's, or why it is invalid.
+    pub fn required_auth(
+        &self,
+        attempt: &LoginAttempt<'_>,
+        certificate: Option<&Result<Certificate, String>>,
+    ) -> Result<RequiredAuth, SqlError> {
+        let LoginAttempt { user, database, from, encrypted, roles, .. } = attempt;
         let valid = certificate.and_then(|shown| shown.as_ref().ok());
         if let Some(Err(why)) = certificate {
             tracing::info!(%from, user, why, "a client's certificate is not valid");
@@ -118,9 +122,9 @@ impl Door {
         if !self.has_rules() {
             let is_users = valid.is_some_and(|valid| valid.is_for(CLIENT) && valid.common_name.as_deref() == Some(*user));
             return Ok(match (self.insecure, is_users) {
-                (true, _) => Entrance::Trust,
-                (false, true) => Entrance::Certificate,
-                (false, false) => Entrance::Password,
+                (true, _) => RequiredAuth::Trust,
+                (false, true) => RequiredAuth::Certificate,
+                (false, false) => RequiredAuth::Password,
             });
         }
         let refuse = |message: String| Err(SqlError::new(SqlState::INVALID_AUTHORIZATION, message));
@@ -129,7 +133,7 @@ impl Door {
             format!("host \"{}\", user \"{user}\", database \"{database}\", {encryption}", from.to_canonical())
         };
         let known = self.now.read().clone();
-        let Some(rule) = rules::find(&known.rules, visitor) else { return refuse(format!("no pg_hba.conf entry for {}", whom())) };
+        let Some(rule) = rules::find(&known.rules, attempt) else { return refuse(format!("no pg_hba.conf entry for {}", whom())) };
         tracing::debug!(line = rule.line, user, %from, "a rule for a client");
         if rule.method.0 == Method::Reject {
             return refuse(format!("pg_hba.conf rejects connection for {}", whom()));
@@ -147,11 +151,21 @@ impl Door {
             }
         }
         Ok(match rule.method.0 {
-            Method::Trust | Method::Reject => Entrance::Trust,
-            Method::Certificate => Entrance::Certificate,
-            Method::Password => Entrance::Password,
-            Method::Md5 => Entrance::Md5,
+            Method::Trust | Method::Reject => RequiredAuth::Trust,
+            Method::Certificate => RequiredAuth::Certificate,
+            Method::Password => RequiredAuth::Password,
+            Method::Md5 => RequiredAuth::Md5,
         })
+    }
+
+    /// The former name of [`Self::required_auth`].
+    #[deprecated(note = "renamed to `required_auth`")]
+    pub fn entrance(
+        &self,
+        attempt: &LoginAttempt<'_>,
+        certificate: Option<&Result<Certificate, String>>,
+    ) -> Result<RequiredAuth, SqlError> {
+        self.required_auth(attempt, certificate)
     }
 }
 
@@ -172,7 +186,7 @@ fn good_lines<T>(file: Option<&Path>, read: impl Fn(&str, &Path) -> Vec<(usize, 
     Ok(good)
 }
 
-impl DoorRules for Door {
+impl LoginRuleSource for LoginPolicy {
     fn rules(&self) -> Vec<LoginRule> {
         let wrong = |line, error| LoginRule { line, error: Some(error), ..LoginRule::default() };
         lines_now(self.files.rules.as_deref(), |text, dir| rules::read(text, dir, self.insecure), Rule::shown, wrong)
@@ -204,15 +218,27 @@ fn lines_now<T, Row>(
     }
 }
 
+/// The former name of [`LoginPolicy`].
+#[deprecated(note = "renamed to `LoginPolicy`")]
+pub type Door = LoginPolicy;
+
+/// The former name of [`RequiredAuth`].
+#[deprecated(note = "renamed to `RequiredAuth`")]
+pub type Entrance = RequiredAuth;
+
+/// The former name of [`LoginThrottle`].
+#[deprecated(note = "renamed to `LoginThrottle`")]
+pub type Patience = LoginThrottle;
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
 
-    fn visitor<'a>(user: &'a str, roles: &'a BTreeSet<String>, encrypted: bool) -> Visitor<'a> {
+    fn attempt<'a>(user: &'a str, roles: &'a BTreeSet<String>, encrypted: bool) -> LoginAttempt<'a> {
         let here = std::net::Ipv4Addr::LOCALHOST.into();
-        Visitor { user, database: "shop", from: here, to: here, encrypted, roles }
+        LoginAttempt { user, database: "shop", from: here, to: here, encrypted, roles }
     }
 
     fn certificate(name: &str, uri: Option<&str>) -> Result<Certificate, String> {
@@ -221,18 +247,19 @@ mod tests {
 
     #[test]
     fn without_rules_a_secure_node_asks_for_a_password_or_a_certificate_made_for_that() {
-        let (secure, insecure) = (Door::open(RuleFiles::default(), false).unwrap(), Door::open(RuleFiles::default(), true).unwrap());
+        let (secure, insecure) =
+            (LoginPolicy::open(RuleFiles::default(), false).unwrap(), LoginPolicy::open(RuleFiles::default(), true).unwrap());
         let roles = BTreeSet::new();
-        let visitor = visitor("app", &roles, true);
-        assert_eq!(insecure.entrance(&visitor, None).unwrap(), Entrance::Trust);
-        for (shown, entrance) in [
-            (None, Entrance::Password),
-            (Some(certificate("app", Some(CLIENT))), Entrance::Certificate),
-            (Some(certificate("root", Some(CLIENT))), Entrance::Password),
-            (Some(certificate("app", None)), Entrance::Password),
-            (Some(Err("expired".into())), Entrance::Password),
+        let attempt = attempt("app", &roles, true);
+        assert_eq!(insecure.required_auth(&attempt, None).unwrap(), RequiredAuth::Trust);
+        for (shown, required) in [
+            (None, RequiredAuth::Password),
+            (Some(certificate("app", Some(CLIENT))), RequiredAuth::Certificate),
+            (Some(certificate("root", Some(CLIENT))), RequiredAuth::Password),
+            (Some(certificate("app", None)), RequiredAuth::Password),
+            (Some(Err("expired".into())), RequiredAuth::Password),
         ] {
-            assert_eq!(secure.entrance(&visitor, shown.as_ref()).unwrap(), entrance, "{shown:?}");
+            assert_eq!(secure.required_auth(&attempt, shown.as_ref()).unwrap(), required, "{shown:?}");
         }
     }
 
@@ -244,16 +271,16 @@ mod tests {
         let write = |rules: &str| std::fs::write(dir.join("pg_hba.conf"), rules).unwrap();
         std::fs::write(dir.join("pg_ident.conf"), "admins alice root\n").unwrap();
         write("hostssl all root all cert map=admins\nhostssl all app all scram-sha-256 clientcert=verify-ca\nhost all eve all reject\n");
-        let door = Door::open(files, false).unwrap();
+        let door = LoginPolicy::open(files, false).unwrap();
         let roles = BTreeSet::new();
         let enter = |user: &str, shown: Option<Result<Certificate, String>>| {
-            door.entrance(&visitor(user, &roles, true), shown.as_ref()).map_err(|error| (error.code.to_string(), error.message))
+            door.required_auth(&attempt(user, &roles, true), shown.as_ref()).map_err(|error| (error.code.to_string(), error.message))
         };
-        assert_eq!(enter("root", Some(certificate("alice", None))), Ok(Entrance::Certificate));
+        assert_eq!(enter("root", Some(certificate("alice", None))), Ok(RequiredAuth::Certificate));
         let refused = |message: &str| Err(("28000".to_owned(), message.to_owned()));
         assert_eq!(enter("root", Some(certificate("bob", None))), refused("certificate authentication failed for user \"root\""));
         assert_eq!(enter("root", None), refused("connection requires a valid client certificate"));
-        assert_eq!(enter("app", Some(certificate("bob", None))), Ok(Entrance::Password));
+        assert_eq!(enter("app", Some(certificate("bob", None))), Ok(RequiredAuth::Password));
         assert_eq!(
             enter("eve", None),
             refused("pg_hba.conf rejects connection for host \"127.0.0.1\", user \"eve\", database \"shop\", SSL encryption")
@@ -264,7 +291,7 @@ mod tests {
         );
         write("host all all all reject\nhost all\n");
         assert!(door.renew().unwrap_err().to_string().contains("pg_hba.conf:2: end-of-line before role specification"));
-        assert_eq!(enter("app", Some(certificate("bob", None))), Ok(Entrance::Password), "the old rules stay in force");
+        assert_eq!(enter("app", Some(certificate("bob", None))), Ok(RequiredAuth::Password), "the old rules stay in force");
         let shown = door.rules();
         assert!(shown[0].method == Some("reject") && shown[1].error.is_some() && shown[1].line == 2, "{shown:?}");
         std::fs::remove_dir_all(&dir).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use meridian_sql::system_catalog::door::UserMapping;
+use meridian_sql::system_catalog::login_rules::UserMapping;
 use regex::Regex;
 
 use super::fields::{Line, Value, lines};

@@ -1,4 +1,4 @@
-//! The rules of the door, as the files have them at this moment: `pg_hba_file_rules`, `pg_ident_file_mappings`. For superusers only.
+//! The login rules in their files at this moment: `pg_hba_file_rules`, `pg_ident_file_mappings`. For superusers only.
 
 use super::Cx;
 use super::cells::{Row, array, row};
@@ -43,8 +43,8 @@ pub struct UserMapping {
     pub error: Option<String>,
 }
 
-/// What the session layer knows of the door.
-pub trait DoorRules: Send + Sync + std::fmt::Debug {
+/// Gives SQL the node's login rules.
+pub trait LoginRuleSource: Send + Sync + std::fmt::Debug {
     /// The file of rules, read now; no lines if the node has none.
     fn rules(&self) -> Vec<LoginRule>;
     /// The file of maps, read now.

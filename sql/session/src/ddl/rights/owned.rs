@@ -1,4 +1,4 @@
-//! What a role leaves behind: what it owns, and where it is named. DROP ROLE is refused for it, REASSIGN OWNED gives it away, DROP OWNED removes it.
+//! Objects that a role owns or has privileges on. They block DROP ROLE; REASSIGN OWNED transfers them, and DROP OWNED removes them.
 
 use std::collections::BTreeMap;
 

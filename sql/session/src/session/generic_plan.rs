@@ -1,10 +1,10 @@
-//! Whether the plan of one text serves all texts of its shape (see `shapes`).
+//! Decides whether a generic plan serves all texts of a template (see `auto_parameterize`).
 //!
 //! A plan with parameters is correct for all values. This module only decides whether it is as good as a plan that knows the values:
 //!
 //! * A row that is found by the whole key of a unique index is best found so, whatever the key is.
 //! * Any other plan must read the same as the plan of the text, in the same way. How common a value is and how long a range is are examined at each
-//!   execution (`peek`). Values that `peek` does not examine must not matter to the plan: prefixes of patterns, terms of inverted indexes, and conditions
+//!   execution (`custom_plan`). Values that `custom_plan` does not examine must not matter to the plan: prefixes of patterns, terms of inverted indexes, and conditions
 //!   that partial indexes have, too.
 
 use std::mem::{Discriminant, discriminant};
@@ -80,7 +80,7 @@ fn has_parameter(expr: &Expr) -> bool {
     walk::any(expr, &mut |e| matches!(e, Expr::Param { .. }))
 }
 
-/// Whether parameters decide over the way in which a table should be read, and nobody looks at them when the plan is run.
+/// Whether parameters decide over the way in which a table should be read, and `custom_plan` does not examine them.
 fn wants_values(node: &Plan, scan: &Scan) -> bool {
     let mut asked = false;
     walk::for_each_expr(node, &mut |expr| asked = asked || has_parameter(expr));

@@ -1,4 +1,4 @@
-//! OR and AND over columns of which each has an index of its own.
+//! Index union and intersection: OR and AND over columns that each have their own index.
 //!
 //! ```text
 //!   WHERE email = 'a' OR phone = '5'                  WHERE city = 'Rome' AND plan = 'free'
@@ -7,7 +7,7 @@
 //!     keys by the other ─────┘             │            keys by the other ─────┘                 │
 //!                                          └─▶ rows by their keys ─▶ all conditions ◀────────────┘
 //! ```
-//! It is put together from what other queries are made of: scans of indexes, UNION, joins by the primary key.
+//! The plan is built from ordinary nodes: index scans, UNION, and joins on the primary key.
 
 use super::access::Path;
 use super::cost;
@@ -22,12 +22,12 @@ use crate::types::DataType;
 
 /// Branches of an OR that are looked up one by one.
 const BRANCHES_MAX: usize = 16;
-/// By so much this must be cheaper than the best single way.
-const CLEARLY: f64 = 1.5;
+/// Several indexes must be this many times cheaper than the best single access path.
+const INDEX_UNION_SPEEDUP_MIN: f64 = 1.5;
 
 impl Lowerer<'_> {
     /// Rows of a table by several of its indexes, if one of its conditions is an OR for which that is much cheaper than `single`.
-    pub(super) fn by_either(&mut self, t: &TableRel, single: &Path, need: &ColSet) -> Result<Option<Phys>> {
+    pub(super) fn by_index_union(&mut self, t: &TableRel, single: &Path, need: &ColSet) -> Result<Option<Phys>> {
         if t.lock.is_some() || self.in_either || single.cost < 4.0 * cost::ROUND || t.filter.iter().any(has_subquery) {
             return Ok(None);
         }
@@ -35,7 +35,7 @@ impl Lowerer<'_> {
         // The table itself is read on the way.
         self.in_either = true;
         let found = match self.by_branches(t, single, &key, need) {
-            Ok(None) => self.by_both(t, single, &key, need),
+            Ok(None) => self.by_intersection(t, single, &key, need),
             other => other,
         };
         self.in_either = false;
@@ -61,12 +61,12 @@ impl Lowerer<'_> {
                     _ => all = false,
                 }
             }
-            if !all || (total + rows * (cost::FETCH + 4.0 * cost::ROW)) * CLEARLY > single.cost {
+            if !all || (total + rows * (cost::FETCH + 4.0 * cost::ROW)) * INDEX_UNION_SPEEDUP_MIN > single.cost {
                 continue;
             }
             let (keys, cols) = self.keys_of_any(t, branches, key);
             let found = self.rows_of(t, (keys, cols), key, need)?;
-            if let Some(found) = found.filter(|found| found.plan.cost * CLEARLY < single.cost) {
+            if let Some(found) = found.filter(|found| found.plan.cost * INDEX_UNION_SPEEDUP_MIN < single.cost) {
                 return Ok(Some(found));
             }
         }
@@ -74,7 +74,7 @@ impl Lowerer<'_> {
     }
 
     /// Rows that pass conditions on two columns with an index each, if either of them alone leaves many.
-    fn by_both(&mut self, t: &TableRel, single: &Path, key: &[ColId], need: &ColSet) -> Result<Option<Phys>> {
+    fn by_intersection(&mut self, t: &TableRel, single: &Path, key: &[ColId], need: &ColSet) -> Result<Option<Phys>> {
         if single.covering || single.range.is_none() || single.unique || t.filter.len() < 2 {
             return Ok(None);
         }
@@ -101,7 +101,7 @@ impl Lowerer<'_> {
         let both: Vec<Expr> = of_first.iter().chain(of_second).cloned().collect();
         let rows = self.estimates().table_rows(t.table.id) * self.estimates().all(&both);
         let total = first.cost + second.cost + (first.rows + second.rows) * 2.0 * cost::ROW + cost::ROUND + rows * cost::FETCH;
-        if total * CLEARLY > single.cost {
+        if total * INDEX_UNION_SPEEDUP_MIN > single.cost {
             return Ok(None);
         }
         let (left, cols) = self.keys_of(t, of_first.clone(), key);
@@ -109,7 +109,7 @@ impl Lowerer<'_> {
         let Some(on) = cols.iter().zip(&others).map(|(a, b)| self.equal(*a, *b)).collect::<Option<Vec<Expr>>>() else { return Ok(None) };
         let keys = Rel::Join { left: Box::new(left), right: Box::new(right), kind: JoinKind::Inner, on };
         let found = self.rows_of(t, (keys, cols), key, need)?;
-        Ok(found.filter(|found| found.plan.cost * CLEARLY < single.cost))
+        Ok(found.filter(|found| found.plan.cost * INDEX_UNION_SPEEDUP_MIN < single.cost))
     }
 
     /// The rows with these keys.
