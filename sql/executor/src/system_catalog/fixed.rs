@@ -1,5 +1,5 @@
 //! What of the system catalog is the same in every database: which system relations there are, and the rows that PostgreSQL 15 has in
-//! tables about built-in objects. `scripts/system-catalog.sh` takes the files in `data/` from PostgreSQL; [`super::shown`] says which of their rows
+//! tables about built-in objects. `scripts/generate/system-catalog.sh` takes the files in `data/` from PostgreSQL; [`super::shown`] says which of their rows
 //! are about something that Meridian has.
 
 use std::collections::{BTreeMap, BTreeSet};

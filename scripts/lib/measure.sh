@@ -1,4 +1,4 @@
-# What is measured at servers, for scripts/bench-compare and scripts/marks: source it after scripts/servers.sh, do not run it.
+# What is measured at servers, for scripts/bench-compare and scripts/marks: source it after scripts/lib/servers.sh, do not run it.
 #   psql_at PORT OPTION…                         psql that stops at an error
 #   cpu_ms NAME…                                 milliseconds of CPU that the processes of these servers have used, those that have ended included
 #   quiet NAME…                                  waits until these servers are quiet; prints the seconds it took
