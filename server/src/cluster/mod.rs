@@ -216,6 +216,7 @@ async fn up(plan: UpPlan) -> Result<()> {
         if state.nodes.iter().any(NodeEntry::running) {
             bail!("a cluster is already running in {}; end it with `meridian cluster down --dir {}`", dir.display(), dir.display());
         }
+        check_ports(&state)?;
         eprintln!("starting the stopped cluster in {}", dir.display());
         return start_all(state, false, plan.sample_data).await;
     }
@@ -239,15 +240,31 @@ async fn up(plan: UpPlan) -> Result<()> {
         clock_skew: plan.clock_skew,
         nodes: vec![],
     };
-    if state.secure {
-        make_certificates(&state.certs_dir()).context("making certificates")?;
-    }
     for _ in 0..plan.nodes_per_region {
         for region in &plan.regions {
             state.push_node(region)?;
         }
     }
+    check_ports(&state)?;
+    if state.secure {
+        make_certificates(&state.certs_dir()).context("making certificates")?;
+    }
     start_all(state, true, plan.sample_data).await
+}
+
+/// Fails if a node could not listen, so that `up` starts all nodes or none.
+fn check_ports(state: &ClusterState) -> Result<()> {
+    for node in &state.nodes {
+        for port in [node.sql_port, node.rpc_port, node.http_port] {
+            if let Err(error) = std::net::TcpListener::bind(("127.0.0.1", port)) {
+                bail!(
+                    "node {} cannot listen on port {port}: {error}. Stop the process that uses it, or give a new cluster another --base-port",
+                    node.number
+                );
+            }
+        }
+    }
+    Ok(())
 }
 
 /// An authority, one certificate for all nodes, which have the same address, and one for root.
@@ -345,4 +362,34 @@ async fn add(dir: &Path, region: String) -> Result<()> {
     wait::replicated(&state, false).await?;
     print!("{}", wait::table(&state).await);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn up_starts_no_node_if_a_port_is_taken() {
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = taken.local_addr().unwrap().port();
+        let dir = std::env::temp_dir().join(format!("meridian-port-taken-{}", std::process::id()));
+        let plan = UpPlan {
+            dir: dir.clone(),
+            base_port: port,
+            regions: vec!["us-east".into()],
+            nodes_per_region: 1,
+            latency_matrix: None,
+            no_latency: true,
+            secure: true,
+            sample_data: false,
+            dead_after: 300,
+            cache_mib: None,
+            clock_bound: None,
+            clock_skew: vec![],
+        };
+        let error = up(plan).await.unwrap_err().to_string();
+        assert!(error.starts_with(&format!("node 1 cannot listen on port {port}")), "{error}");
+        // Only an empty directory can be removed: no state and no certificates stand in the way of the next attempt.
+        std::fs::remove_dir(dir).unwrap();
+    }
 }
