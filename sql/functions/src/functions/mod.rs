@@ -56,7 +56,7 @@ pub use registry::{
 pub use resolve::{ResolvedCall, ResolvedOperator, cast_by_function_name, packed_type, resolve_function, resolve_operator};
 pub use sets::{LazyRows, ORDINALITY, lazy as lazy_rows};
 pub use strings::{quote_ident, quote_literal};
-pub use system::VERSION;
+pub use system::{VERSION, count_row_ids_on_this_thread};
 
 use crate::error::Result;
 pub use crate::types::context::{CatalogLookup, EvalContext, NoCatalog, SessionView, host_and_port};

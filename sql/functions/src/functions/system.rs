@@ -109,6 +109,17 @@ const ROWID_EPOCH_MICROS: i64 = 631_152_000_000_000;
 /// Bits of a row id that name the node.
 const ROWID_NODE_BITS: u32 = 10;
 
+thread_local! {
+    /// The last row id's microsecond, on a thread that counts by itself.
+    static LAST_ROW_ID_HERE: std::cell::Cell<Option<i64>> = const { std::cell::Cell::new(None) };
+}
+
+/// Makes this thread count row ids apart from the rest of the process. For the simulator, where all nodes of a cluster run on one
+/// thread, and other clusters on other threads must not change their row ids.
+pub fn count_row_ids_on_this_thread() {
+    LAST_ROW_ID_HERE.set(Some(LAST_ROW_ID_HERE.get().unwrap_or(0)));
+}
+
 /// `unique_rowid()`: microseconds since 2020, then the node. Ascending within a process; two processes never share a node id, and one
 /// that gives out more than a million ids a second runs ahead of its clock instead of repeating itself.
 fn unique_rowid(ctx: &EvalContext<'_>) -> Datum {
@@ -116,7 +127,13 @@ fn unique_rowid(ctx: &EvalContext<'_>) -> Datum {
     static LAST: AtomicI64 = AtomicI64::new(0);
     let now = ctx.statement_micros - ROWID_EPOCH_MICROS;
     let next = |last: i64| Some(now.max(last + 1));
-    let last = LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default();
+    let last = match LAST_ROW_ID_HERE.get() {
+        Some(last) => {
+            LAST_ROW_ID_HERE.set(next(last));
+            last
+        }
+        None => LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default(),
+    };
     let node: i64 = ctx.session.settings.get("node_id").and_then(|n| n.parse().ok()).unwrap_or(0);
     Datum::Int8((now.max(last + 1) << ROWID_NODE_BITS) | (node & ((1 << ROWID_NODE_BITS) - 1)))
 }
