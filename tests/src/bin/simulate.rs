@@ -3,7 +3,7 @@
 //! Stops at nothing: every seed runs, failures are made smaller and printed with the command that replays them, and the exit code is 1 if there was one.
 //! A campaign that is interrupted goes on with the `--first` that its last line of progress names.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use meridian_clock::controls::Control;
-use meridian_tests::sim::{Fault, Overrides, Plan, Report, run, shrink, simulated_millis, watch_panics};
+use meridian_tests::sim::{Fault, Level, Overrides, Plan, Report, run, shrink, simulated_millis, watch_panics};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
@@ -33,6 +33,7 @@ simulate --seed S [--log FILTER] [--trace]
     one seed, with its story
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
     --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead
+With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
 
 struct Options {
@@ -92,11 +93,17 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--counters" => plan.counters = true,
             "--wishes" => plan.wishes = true,
             "--ahead" => plan.ahead = true,
+            "--sql" => plan.sql = true,
+            "--scenarios" => plan.scenarios = Some(list(&value()?, |word| Some(word.to_owned()))?),
+            "--level" => plan.level = Some(Level::named(&value()?).context("--level wants rc, rr or ser")?),
             "--without" => plan.controls.extend(list(&value()?, Control::named)?),
             "--help" => return Ok(None),
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }
     }
+    let Overrides { sql, scenarios, level, counters, wishes, ahead, .. } = &options.overrides;
+    anyhow::ensure!(*sql || (scenarios.is_none() && level.is_none()), "--scenarios and --level need --sql");
+    anyhow::ensure!(!(*sql && (*counters || *wishes || *ahead)), "--counters, --wishes and --ahead are for key-value clients");
     // One seed with its story is not made smaller: it is looked at.
     options.shrink &= options.log.is_none();
     anyhow::ensure!(options.overrides.controls.is_empty() || cfg!(debug_assertions), "a release build has no control switches");
@@ -118,12 +125,16 @@ struct Totals {
     simulated: Duration,
     committed: usize,
     failed: Vec<u64>,
+    /// The seeds that found each kind of violation.
+    kinds: BTreeMap<String, BTreeSet<u64>>,
     running: BTreeSet<u64>,
 }
 
 fn main() -> anyhow::Result<ExitCode> {
     let Some(options) = options()? else {
         println!("{HELP}");
+        #[cfg(feature = "sql")]
+        println!("Scenarios: {}", meridian_tests::sim::sql::scenario_names().collect::<Vec<_>>().join(", "));
         return Ok(ExitCode::SUCCESS);
     };
     if let Some(filter) = &options.log {
@@ -150,6 +161,9 @@ fn main() -> anyhow::Result<ExitCode> {
         totals.simulated.as_secs_f64(),
         totals.simulated.as_secs_f64() / real
     );
+    for (kind, seeds) in totals.kinds.iter().filter(|_| options.overrides.sql) {
+        println!("{:>5} × {kind}; first seeds {:?}", seeds.len(), seeds.iter().take(5).collect::<Vec<_>>());
+    }
     Ok(if totals.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -174,6 +188,9 @@ fn work(options: &Options, next: &AtomicU64, stop: &AtomicBool, totals: &Mutex<T
             }
             if !report.wrong.is_empty() {
                 totals.failed.push(seed);
+            }
+            for kind in report.kinds() {
+                totals.kinds.entry(kind.to_owned()).or_default().insert(seed);
             }
         }
         if options.verbose || !report.wrong.is_empty() {

@@ -116,7 +116,10 @@ struct Stage {
 impl Stage {
     /// Sets it up, as far as ranges can be moved.
     async fn set(cluster: &Cluster, rng: &mut Rng) -> Option<Stage> {
-        let (hot, own) = (key("hot/"), key("own/"));
+        let (hot, own) = match cluster.plan.has_sql() {
+            true => (split_key(cluster, rng), split_key(cluster, rng)),
+            false => (key("hot/"), key("own/")),
+        };
         let holds = |at: &[u8]| -> Vec<NodeId> {
             holder(cluster, at).map(|(range, _)| range.replicas.iter().map(|r| r.node).collect()).unwrap_or_default()
         };
@@ -133,7 +136,7 @@ impl Stage {
     fn lies(&self, cluster: &Cluster, node: NodeId, prefix: &str) -> bool {
         let Some(process) = process_of(cluster, node) else { return false };
         let mut lies = false;
-        let outcome = mvcc::intents(&*process.engine, &span(prefix), &mut |_, intent| {
+        let outcome = mvcc::intents(&*process.engine, &rows(cluster, prefix), &mut |_, intent| {
             lies |= coordinator(intent.attempt) == self.a;
             !lies
         });
@@ -143,12 +146,17 @@ impl Stage {
     /// At which timestamp the record of the gateway's transaction says that it is staged.
     fn staged(&self, cluster: &Cluster) -> Option<Timestamp> {
         let mut at = None;
-        let outcome = mvcc::records(&*process_of(cluster, self.c)?.engine, &span("hot/"), &mut |_, attempt, record| {
+        let outcome = mvcc::records(&*process_of(cluster, self.c)?.engine, &rows(cluster, "hot/"), &mut |_, attempt, record| {
             at = at.max(staged_at(&record).filter(|_| coordinator(attempt) == self.a));
             true
         });
         outcome.ok().and(at)
     }
+}
+
+/// The rows of a relay. SQL has no relays, so there the faults are aimed at commits in any table.
+fn rows(cluster: &Cluster, prefix: &str) -> meridian_storage::Span {
+    span(if cluster.plan.has_sql() { "" } else { prefix })
 }
 
 fn process_of(cluster: &Cluster, node: NodeId) -> Option<Arc<Process>> {

@@ -38,6 +38,9 @@ pub struct Cluster {
     pub machines: Vec<Machine>,
     /// What clients saw.
     pub history: Arc<History>,
+    /// What SQL sessions saw.
+    #[cfg(feature = "sql")]
+    pub sql: super::sql::History,
     /// What they saw beside that.
     pub notes: Arc<Notes>,
     /// What the clients of each gateway are doing now.
@@ -112,6 +115,8 @@ impl Cluster {
             network,
             machines,
             history,
+            #[cfg(feature = "sql")]
+            sql: Default::default(),
             notes,
             doing,
             strikes,
@@ -234,6 +239,9 @@ impl Cluster {
 
     /// Whether the additional client of a gateway is committing what aimed faults are aimed at.
     pub fn is_relaying(&self, gateway: usize) -> bool {
+        if self.plan.has_sql() {
+            return self.is_committing(gateway);
+        }
         self.doing.lock().iter().any(|(at, doing)| *at == gateway && doing.lock().ends_with("(relay) commits"))
     }
 

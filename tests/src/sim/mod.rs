@@ -12,6 +12,7 @@
 //!   ahead      ranges that every replica can read at the present
 //!   wishes     tables that want their ranges elsewhere, again and again
 //!   merges     neighbouring ranges that become one
+//!   sql        SQL sessions instead of key-value clients, with workloads and checkers of their own
 //! ```
 //! A run: the cluster comes up as one node that grows; clients work while the nemesis breaks things; everything heals; every client
 //! must get on again; then all that was seen is checked against what is there. Everything runs on one thread in virtual time, and every choice comes from
@@ -37,6 +38,8 @@ pub mod seeds;
 mod session;
 mod shrink;
 mod signal;
+#[cfg(feature = "sql")]
+pub mod sql;
 mod wishes;
 mod workload;
 
@@ -56,7 +59,7 @@ use cluster::Cluster;
 use counters::Counters;
 use history::{Outcome, decode};
 use node::Process;
-pub use plan::{Fault, Overrides, Plan};
+pub use plan::{Damage, Fault, Level, Overrides, Plan};
 pub use report::{Report, panics, simulated_millis, watch_panics};
 use session::Session;
 pub use shrink::shrink;
@@ -75,8 +78,23 @@ const CLOSED_BY_A_LIE: Duration = Duration::from_secs(60);
 /// Tries at comparing the replicas of a range.
 const COMPARISONS: usize = 10;
 
+/// The stack of a run with SQL: as large as that of the server's threads, which unoptimised statements need.
+const SQL_STACK_BYTES: usize = 32 << 20;
+
 /// Runs a plan to its end and says what was wrong.
 pub fn run(plan: Plan, keep_trace: bool) -> Report {
+    if !plan.has_sql() {
+        return run_here(plan, keep_trace);
+    }
+    // A new thread also begins with empty thread-local caches, whatever ran before.
+    let own = plan.clone();
+    match std::thread::Builder::new().stack_size(SQL_STACK_BYTES).spawn(move || run_here(own, keep_trace)) {
+        Ok(thread) => thread.join().unwrap_or_else(|_| Report::failed(plan, "the run has panicked".into())),
+        Err(error) => Report::failed(plan, format!("no thread: {error}")),
+    }
+}
+
+fn run_here(plan: Plan, keep_trace: bool) -> Report {
     let _ = (panics(), polls::reports_of_this_thread());
     // A release build has no switches.
     #[cfg(debug_assertions)]
@@ -131,11 +149,19 @@ async fn observe(cluster: Arc<Cluster>) -> String {
         if report::has_panicked() {
             return "something has panicked".into();
         }
-        sleep(Duration::from_millis(1)).await;
+        // Leases are the subject of the key-value runs. With SQL the time is better spent on statements.
+        sleep(Duration::from_millis(if cluster.plan.has_sql() { 20 } else { 1 })).await;
     }
 }
 
 async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
+    start_nodes(cluster).await?;
+    if cluster.plan.has_sql() {
+        #[cfg(feature = "sql")]
+        return Box::pin(sql::run_phases(cluster)).await;
+        #[cfg(not(feature = "sql"))]
+        return Err("this simulator was built without the feature `sql`".into());
+    }
     come_up(cluster).await?;
     let stop = Signal::new(false);
     let mut clients = Vec::new();
@@ -202,12 +228,15 @@ async fn all_served(cluster: &Arc<Cluster>) -> Result<Vec<(Arc<RangeDescriptor>,
     cluster.served()
 }
 
-async fn come_up(cluster: &Arc<Cluster>) -> Result<(), String> {
+async fn start_nodes(cluster: &Arc<Cluster>) -> Result<(), String> {
     for index in 0..cluster.plan.nodes {
         let started = timeout(START_LIMIT, cluster.start(index)).await;
         started.map_err(|_| format!("node {index} does not start within {START_LIMIT:?}"))?;
     }
-    eventually(START_LIMIT, "every range has all its replicas", || cluster.settled()).await?;
+    eventually(START_LIMIT, "every range has all its replicas", || cluster.settled()).await
+}
+
+async fn come_up(cluster: &Arc<Cluster>) -> Result<(), String> {
     let first = cluster.process(0).ok_or("the first node is gone")?;
     let kv: Arc<dyn Kv> = first.kv.clone();
     for at in ["list/", "pair/", "register/"].into_iter().chain(cluster.plan.splits.iter().copied()) {
@@ -317,6 +346,10 @@ fn versions(cluster: &Cluster, served: &[(Arc<RangeDescriptor>, Arc<Process>)]) 
 
 /// How many attempts ended how.
 fn tally(cluster: &Cluster) -> (usize, usize, usize) {
+    #[cfg(feature = "sql")]
+    if cluster.plan.has_sql() {
+        return cluster.sql.tally();
+    }
     let (mut committed, mut unknown, mut failed) = (0, 0, 0);
     for record in cluster.history.records() {
         match record.outcome {

@@ -454,6 +454,10 @@ async fn split(cluster: &Cluster, victim: usize, rng: &mut Rng) {
 
 /// Somewhere in the middle of a workload.
 pub(super) fn split_key(cluster: &Cluster, rng: &mut Rng) -> meridian_storage::Key {
+    #[cfg(feature = "sql")]
+    if cluster.plan.has_sql() {
+        return super::sql::split_key(cluster, rng);
+    }
     let prefix = ["bank", "list", "register", "pair", "riap", "ticket"].choose(rng).unwrap_or(&"bank");
     match *prefix {
         "bank" | "list" | "register" => key(&format!("{prefix}/{:02}", rng.random_range(0..cluster.plan.keys + 1))),

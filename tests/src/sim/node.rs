@@ -56,6 +56,9 @@ pub struct Process {
     pub kv: Arc<Node>,
     /// Its disk.
     pub engine: Arc<MemoryEngine>,
+    /// SQL as it serves it, in a run with SQL.
+    #[cfg(feature = "sql")]
+    sql: Option<super::sql::Gateway>,
     tasks: TaskGroup,
     _queue: Arc<ReplicateQueue>,
 }
@@ -129,7 +132,9 @@ impl Process {
             tasks: tasks.clone(),
         };
         let kv = Node::start(&leaseholders, foundation, txn_config(plan));
-        kv.register_programs(Arc::new(AsTheyAre));
+        if !plan.has_sql() {
+            kv.register_programs(Arc::new(AsTheyAre));
+        }
         let system = System::new(kv.clone());
         tasks.spawn(offer_first_range(store.clone(), registry.clone()));
         store.set_system_kv(system.clone());
@@ -141,7 +146,28 @@ impl Process {
             (options.look, options.split_requests, options.split_after) = (wishes::LOOK, 30, Duration::from_secs(1));
         }
         let queue = ReplicateQueue::start(store.clone(), registry.clone(), identity.node, options, &entropy.fork("placement"), &tasks);
-        Ok(Process { identity, store, kv, engine, tasks, _queue: queue })
+        Ok(Process {
+            #[cfg(feature = "sql")]
+            sql: plan.has_sql().then(|| super::sql::Gateway::start(kv.clone(), &entropy, &tasks)),
+            identity,
+            store,
+            kv,
+            engine,
+            tasks,
+            _queue: queue,
+        })
+    }
+
+    /// SQL as it serves it.
+    #[cfg(feature = "sql")]
+    pub fn sql(&self) -> Result<&super::sql::Gateway, &'static str> {
+        self.sql.as_ref().ok_or("this run has no SQL")
+    }
+
+    /// Its tasks, which a crash ends.
+    #[cfg(feature = "sql")]
+    pub fn tasks(&self) -> &TaskGroup {
+        &self.tasks
     }
 
     /// Its node id.

@@ -143,6 +143,46 @@ impl Fault {
     }
 }
 
+/// The isolation level of an SQL session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Level {
+    /// `READ COMMITTED`
+    ReadCommitted,
+    /// `REPEATABLE READ`
+    RepeatableRead,
+    /// `SERIALIZABLE`
+    Serializable,
+}
+
+impl Level {
+    /// All of them.
+    pub const ALL: [Level; 3] = [Level::ReadCommitted, Level::RepeatableRead, Level::Serializable];
+
+    /// As `default_transaction_isolation` names it.
+    pub fn sql(self) -> &'static str {
+        ["read committed", "repeatable read", "serializable"][self as usize]
+    }
+
+    /// As `--level` names it.
+    pub fn short(self) -> &'static str {
+        ["rc", "rr", "ser"][self as usize]
+    }
+
+    /// The level with this short name.
+    pub fn named(name: &str) -> Option<Level> {
+        Level::ALL.into_iter().find(|level| level.short().eq_ignore_ascii_case(name))
+    }
+}
+
+/// Damage that is done below SQL before the last audit, to show that the checkers find it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Damage {
+    /// The rows of this table are deleted, and nothing else.
+    Rows(&'static str),
+    /// The entries of all secondary indexes of this table are deleted.
+    IndexEntries(&'static str),
+}
+
 /// Everything about a run that its seed decides before it begins.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -239,6 +279,14 @@ pub struct Overrides {
     pub wishes: bool,
     /// With ranges that close timestamps ahead, and clients that take what they know for granted.
     pub ahead: bool,
+    /// With SQL sessions instead of key-value clients.
+    pub sql: bool,
+    /// Which scenarios they run.
+    pub scenarios: Option<Vec<String>>,
+    /// The isolation level of all of them.
+    pub level: Option<Level>,
+    /// Damage that the last audit has to find.
+    pub damage: Option<Damage>,
     /// Mechanisms switched off.
     pub controls: Vec<Control>,
 }
@@ -288,6 +336,15 @@ impl fmt::Display for Overrides {
         }
         if self.ahead {
             write!(f, " --ahead")?;
+        }
+        if self.sql {
+            write!(f, " --sql")?;
+        }
+        if let Some(scenarios) = &self.scenarios {
+            write!(f, " --scenarios {}", list(scenarios.clone()))?;
+        }
+        if let Some(level) = self.level {
+            write!(f, " --level {}", level.short())?;
         }
         self.controls.iter().try_for_each(|control| write!(f, " --without {control:?}"))
     }
@@ -374,6 +431,11 @@ impl Plan {
     /// Whether each gateway has a client more, whose transactions the aimed faults are aimed at. Seeds without those faults go on as ever.
     pub fn relays(&self) -> bool {
         [Fault::StreamStall, Fault::HeldCommit, Fault::CrashResolving].iter().any(|fault| self.faults.contains(fault))
+    }
+
+    /// Whether the clients are SQL sessions.
+    pub fn has_sql(&self) -> bool {
+        self.overrides.sql
     }
 
     /// Whether there is one node and no other, whose timestamps need not be true time.

@@ -96,7 +96,16 @@ impl Report {
         let mut trace_hash = cluster.network.trace_hash();
         for record in cluster.history.records() {
             let line = format!("{} {:?}", checker::story(&record), record.ops);
-            trace_hash = line.bytes().fold(trace_hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3));
+            trace_hash = hashed(trace_hash, &line);
+        }
+        #[cfg(feature = "sql")]
+        let statements = cluster.sql.lines();
+        #[cfg(not(feature = "sql"))]
+        let statements: Vec<String> = Vec::new();
+        let trace_hash = statements.iter().fold(trace_hash, |hash, line| hashed(hash, line));
+        let mut trace = cluster.network.trace();
+        if !trace.is_empty() {
+            trace.extend(statements);
         }
         let (leases, merges) = {
             let observer = cluster.observer.lock();
@@ -113,9 +122,19 @@ impl Report {
             leases,
             merges,
             trace_hash,
-            trace: cluster.network.trace(),
+            trace,
         }
     }
+
+    /// The kinds of violation that the SQL checkers found, each with the script that met it; `other` for anything else that was wrong.
+    pub fn kinds(&self) -> Vec<&str> {
+        let kinds: Vec<&str> = self.wrong.iter().filter_map(|what| Some(what.strip_prefix('[')?.split_once(']')?.0)).collect();
+        if kinds.is_empty() && !self.wrong.is_empty() { vec!["other"] } else { kinds }
+    }
+}
+
+fn hashed(hash: u64, line: &str) -> u64 {
+    line.bytes().fold(hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3))
 }
 
 impl fmt::Display for Report {

@@ -1,0 +1,44 @@
+//! SQL sessions in the simulator: the slice that runs in CI. Longer campaigns: `scripts/verify simulate-sql`.
+#![cfg(feature = "sql")]
+
+use meridian_tests::sim::{Damage, Fault, Level, Overrides, Plan, Report, run, watch_panics};
+
+fn sql() -> Overrides {
+    Overrides { sql: true, ..Overrides::default() }
+}
+
+/// Two clusters at once, so that state which they share within the process shows as a difference.
+#[test]
+fn the_same_seed_gives_the_same_trace() {
+    let faults = Some(vec![Fault::Crash, Fault::Split, Fault::LeaseMove]);
+    for (seed, scenarios) in [(1, ["migrations", "snapshots"]), (2, ["constraints", "catalog"])] {
+        let scenarios = Some(scenarios.map(String::from).into());
+        let plan = Plan::with(seed, Overrides { scenarios, faults: faults.clone(), millis: Some(2000), ..sql() });
+        let (one, two) = std::thread::scope(|scope| {
+            let other = scope.spawn(|| run(plan.clone(), true));
+            (run(plan.clone(), true), other.join().unwrap())
+        });
+        let differs = one.trace.iter().zip(&two.trace).position(|(a, b)| a != b);
+        assert_eq!(differs.map(|at| (&one.trace[at], &two.trace[at])), None, "seed {seed}");
+        assert_eq!(one.trace_hash, two.trace_hash, "seed {seed}");
+        assert!(one.attempts.0 > 20, "{one}");
+    }
+}
+
+fn damaged(scenario: &str, damage: Damage) -> Report {
+    watch_panics();
+    let (scenarios, faults, level) = (Some(vec![scenario.to_owned()]), Some(Vec::new()), Some(Level::Serializable));
+    run(Plan::with(1, Overrides { scenarios, faults, level, millis: Some(1500), damage: Some(damage), ..sql() }), false)
+}
+
+#[test]
+fn planted_damage_is_found() {
+    let report = damaged("constraints", Damage::IndexEntries("item"));
+    // By counting the entries, and by a query that uses the index.
+    assert!(report.kinds().contains(&"IndexMismatch"), "{report}");
+    assert!(report.kinds().contains(&"IndexMismatch in constraints: audit of an index"), "{report}");
+    let report = damaged("foreign_keys", Damage::Rows("parent"));
+    assert!(report.kinds().contains(&"BrokenConstraint in foreign_keys: audit for orphans"), "{report}");
+    let report = damaged("derived", Damage::Rows("source"));
+    assert!(report.kinds().contains(&"LostWrite in derived: audit of writes"), "{report}");
+}
