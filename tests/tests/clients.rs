@@ -23,7 +23,7 @@ fn pg_dump_goes_there_and_back() -> Result<()> {
         .output()?;
     let steps = String::from_utf8_lossy(&told.stdout);
     ensure!(told.status.success(), "{steps}{}", String::from_utf8_lossy(&told.stderr));
-    ensure!(steps.lines().count() == 4, "the program stopped early: {steps}");
+    ensure!(steps.lines().count() == 5, "the program stopped early: {steps}");
     Ok(())
 }
 

@@ -30,6 +30,11 @@ rows() { "$bin/pg_dump" --data-only --inserts --rows-per-insert=2 -t owner -d "$
 [ -n "${BRIEF:-}" ] || step 'rows of one table as INSERT' rows
 everything() { "$bin/pg_dumpall" -d "$DATABASE_URL" -f "$work/all.sql" && grep -q '^CREATE ROLE root;' "$work/all.sql" && grep -q "^CREATE DATABASE $name " "$work/all.sql"; }
 [ -n "${BRIEF:-}" ] || step 'pg_dumpall' everything
+created() {
+  "$bin/pg_dump" --create --schema-only -d "$DATABASE_URL" | sed -n "s/^CREATE DATABASE $name /CREATE DATABASE ${name}_copy /p" >"$work/create.sql" &&
+    psql -Xq "$DATABASE_URL" -c "DROP DATABASE ${name}_copy" && load "$DATABASE_URL" "$work/create.sql" && psql -Xq "$server/${name}_copy" -c ''
+}
+step 'the CREATE DATABASE of pg_dumpall and pg_dump --create is accepted' created
 reference() {
   psql -Xq "$REFERENCE_URL" -c "DROP DATABASE IF EXISTS ${name}_reference" -c "CREATE DATABASE ${name}_reference" &&
     load "${REFERENCE_URL%/*}/${name}_reference" "$work/dump.sql" &&

@@ -110,6 +110,7 @@ impl DdlRun<'_> {
                 ("encoding", "utf8" | "utf-8" | "unicode" | "default") => {}
                 ("template", "template0" | "template1" | "default") => {}
                 ("lc_collate" | "lc_ctype" | "locale", "c" | "posix" | "c.utf-8" | "default") => {}
+                ("locale_provider", "libc" | "default") => {}
                 // Once the database is there.
                 ("primary region" | "region" | "survive" | "placement", _) => {}
                 ("connection limit" | "connection_limit", limit) => connection_limit = limit.parse().ok().filter(|limit: &i32| *limit >= 0),
