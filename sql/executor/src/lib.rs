@@ -9,6 +9,7 @@
 pub mod exec;
 #[cfg(test)]
 #[path = "../../../storage/src/forms.rs"]
+#[allow(dead_code, reason = "this crate uses only `before`")]
 mod forms;
 pub mod statistics;
 pub mod system_catalog;
