@@ -91,17 +91,19 @@ impl Client {
     }
 
     async fn work(self: Arc<Self>, process: Arc<Process>, mut rng: Rng, stop: Watcher<bool>) {
+        let mut turn = 0;
         while !stop.get() {
             let Some(mut connection) = self.connect(&process, &mut rng).await else {
                 sleep(AUDIT_EVERY).await;
                 continue;
             };
             while !stop.get() {
-                let (script, think) = self.next(&mut rng);
+                let (script, think) = self.next(turn, &mut rng);
+                turn += 1;
                 sleep(script.delay).await;
                 let usable = self.run(&mut connection, &script).await.is_some();
                 sleep(think.mul_f64(rng.random_range(0.0..2.0))).await;
-                if !usable || rng.random_bool(RECONNECT_SHARE) {
+                if !usable || script.disconnects || rng.random_bool(RECONNECT_SHARE) {
                     break;
                 }
             }
@@ -122,10 +124,10 @@ impl Client {
     }
 
     /// The next script, and the mean pause after it.
-    fn next(&self, rng: &mut Rng) -> (Script, Duration) {
+    fn next(&self, turn: usize, rng: &mut Rng) -> (Script, Duration) {
         match self.job {
             Job::Work(session) => {
-                let script = self.scenario.next(&mut Draw::new(session, rng, &self.cluster.sql));
+                let script = self.scenario.next(&mut Draw::new(session, turn, rng, &self.cluster.sql));
                 (script, THINK_MIN + self.cluster.plan.think / 2)
             }
             Job::Audit => {

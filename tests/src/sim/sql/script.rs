@@ -80,6 +80,8 @@ pub struct Script {
     pub independent: bool,
     /// The client waits for so long before it begins.
     pub delay: Duration,
+    /// The client ends its session afterwards.
+    pub disconnects: bool,
 }
 
 impl Step {
@@ -112,7 +114,16 @@ impl Script {
     /// Statements outside a block. Only the last one may claim to write.
     pub fn autocommit(label: &'static str, steps: impl IntoIterator<Item = Step>) -> Script {
         let steps = steps.into_iter().collect();
-        Script { label, steps, block: false, role: None, expected: Vec::new(), independent: false, delay: Duration::ZERO }
+        Script {
+            label,
+            steps,
+            block: false,
+            role: None,
+            expected: Vec::new(),
+            independent: false,
+            delay: Duration::ZERO,
+            disconnects: false,
+        }
     }
 
     /// Statements between `BEGIN` and `COMMIT`.
@@ -136,6 +147,10 @@ impl Script {
 
     pub fn after(self, delay: Duration) -> Script {
         Script { delay, ..self }
+    }
+
+    pub fn then_disconnect(self) -> Script {
+        Script { disconnects: true, ..self }
     }
 
     pub fn with_role(self, role: &'static str) -> Script {

@@ -26,10 +26,11 @@ impl Scenario for Advisory {
             return Script::autocommit("idle", [Step::new("SELECT 1")]).after(draw.millis(1000, 3000));
         }
         let key = draw.session;
-        let lock = || Step::new(format!("SELECT pg_advisory_lock({key})"));
-        let unlock = || Step::new(format!("SELECT 1 WHERE pg_advisory_unlock({key})")).claim(Claim::FindsRow);
-        let steps = [lock(), unlock().pause(draw.millis(8000, 13_000)), lock().pause(draw.millis(500, 3500)), unlock()];
-        Script::autocommit("lock after an idle time", steps).independent()
+        // A node renews its lease for as long as a session that has had a lock is connected.
+        let (idle, held) = if draw.turn == 0 { Default::default() } else { (draw.millis(8000, 13_000), draw.millis(500, 3500)) };
+        let lock = Step::new(format!("SELECT pg_advisory_lock({key})")).pause(held);
+        let unlock = Step::new(format!("SELECT 1 WHERE pg_advisory_unlock({key})")).claim(Claim::FindsRow);
+        Script::autocommit("lock after an idle time", [lock, unlock]).independent().after(idle).then_disconnect()
     }
 
     fn audits(&self, _last: bool) -> Vec<Script> {

@@ -26,13 +26,16 @@ struct Constraints {
 
 pub fn new(setting: Setting, rng: &mut Rng) -> Arc<dyn Scenario> {
     let layout = Layout::draw(setting, rng);
+    // A table that is REGIONAL BY ROW refuses deferrable keys and exclusion constraints.
+    let by_row = layout == Layout::RegionalByRow;
+    let deferral = pick(rng, &["", "", " DEFERRABLE", " DEFERRABLE INITIALLY DEFERRED"]);
     Arc::new(Constraints {
         layout,
-        deferral: pick(rng, &["", "", " DEFERRABLE", " DEFERRABLE INITIALLY DEFERRED"]),
+        deferral: if by_row { "" } else { deferral },
         partial_unique: rng.random_bool(0.5),
         inverted: rng.random_bool(0.5),
         covering: rng.random_bool(0.5),
-        exclusion: rng.random_bool(0.5) && !layout.is_partitioned(),
+        exclusion: rng.random_bool(0.5) && !layout.is_partitioned() && !by_row,
     })
 }
 

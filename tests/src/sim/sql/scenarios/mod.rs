@@ -79,13 +79,15 @@ pub fn draw(seed: u64, rng: &mut Rng) -> Vec<String> {
 pub struct Draw<'a> {
     /// Its number within the scenario, from 0.
     pub session: usize,
+    /// How many scripts it has run since its gateway started.
+    pub turn: usize,
     rng: &'a mut Rng,
     history: &'a History,
 }
 
 impl<'a> Draw<'a> {
-    pub fn new(session: usize, rng: &'a mut Rng, history: &'a History) -> Self {
-        Draw { session, rng, history }
+    pub fn new(session: usize, turn: usize, rng: &'a mut Rng, history: &'a History) -> Self {
+        Draw { session, turn, rng, history }
     }
 
     fn token(&mut self) -> Token {
