@@ -44,6 +44,14 @@ pub enum Control {
     LowWater,
     /// L3: a planned move hands the timestamp cache over. Off: it arrives empty.
     HandOver,
+    /// G2: writers take table locks. Off: only schema changes do.
+    TableLocks,
+    /// G3: a transaction with table locks commits only within its gateway's lease. Off: whenever it gets there.
+    GatewayLease,
+    /// G5: a change of the catalog is announced to all gateways before it commits. Off: they notice it when they renew their leases.
+    CatalogAnnouncement,
+    /// A transaction that has changed the catalog sees the changes of others. Off: its catalog stays as it was.
+    CatalogRebase,
     /// The log writer acknowledges after a sync. Off: before.
     LogSync,
     /// Nothing is written at or below a closed timestamp. Off: it is.
@@ -68,7 +76,7 @@ pub enum Control {
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 27] = [
+    pub const ALL: [Control; 31] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -86,6 +94,10 @@ impl Control {
         Control::VotePromise,
         Control::LowWater,
         Control::HandOver,
+        Control::TableLocks,
+        Control::GatewayLease,
+        Control::CatalogAnnouncement,
+        Control::CatalogRebase,
         Control::LogSync,
         Control::ClosedTimestamp,
         Control::SplitBinding,

@@ -20,7 +20,9 @@ use meridian_storage::{ActiveVersion, Key, Span};
 pub use meridian_txn_error::{KvError, ProgramError, RetryCause};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
+use tokio::sync::watch;
 
+pub use crate::coordinator::object_locks::{LockCover, LockMode, ObjectLock, ObjectLockInfo, ObjectLocks, Queueing};
 pub use crate::counter::{CountRule, CountState, Numbers};
 use crate::digest::{self, Digest};
 
@@ -401,6 +403,9 @@ pub struct RangeInfo {
     pub leaseholder: Option<NodeId>,
 }
 
+/// How long a session waits for a lock before it searches for deadlocks, unless it sets a longer time.
+pub const DEADLOCK_TIMEOUT: Duration = Duration::from_millis(40);
+
 /// Locks that one node shows.
 pub const LOCKS_SHOWN_MAX: usize = 20_000;
 
@@ -448,6 +453,30 @@ pub trait Kv: Send + Sync + fmt::Debug {
     fn session_locks(&self, session: SessionId) -> Box<dyn SessionLocks>;
     /// Locks held and waited for, of rows and of sessions, on all nodes that answer at once; at most [`LOCKS_SHOWN_MAX`] a node.
     async fn locks(&self) -> Vec<LockInfo>;
+    /// The locks on tables and other objects that a transaction of a session will hold: none yet.
+    fn object_locks(&self, session: SessionId) -> ObjectLocks {
+        let _ = session;
+        ObjectLocks::default()
+    }
+    /// The object locks held and waited for on all nodes that answer; at most [`LOCKS_SHOWN_MAX`] a node.
+    async fn list_object_locks(&self) -> Vec<ObjectLockInfo> {
+        Vec::new()
+    }
+    /// How long the session waits for a lock before it searches for deadlocks. It is to be set back to [`DEADLOCK_TIMEOUT`] when the session ends.
+    fn set_deadlock_timeout(&self, session: SessionId, timeout: Duration) {
+        let _ = (session, timeout);
+    }
+    /// Names the one key that every gateway caches under its lease. All nodes must name the same, its values must never repeat, and no other key may begin
+    /// with it. The receiver wakes when this gateway has seen a new value.
+    fn watch(&self, key: Key) -> watch::Receiver<u64> {
+        let _ = key;
+        watch::channel(0).1
+    }
+    /// The value of the watched key at `at`, if this gateway's lease covers that timestamp. Sends nothing.
+    fn watched_at(&self, at: Timestamp) -> Option<Bytes> {
+        let _ = at;
+        None
+    }
     /// This node.
     fn node(&self) -> NodeId;
     /// All nodes that are known here, and where each stands.
@@ -622,6 +651,17 @@ pub trait KvTxn: Send {
     /// Moves the snapshot of a strict transaction to the present, if all that it has read is still so; else it stays. For one that has waited
     /// for something outside of itself (an advisory lock), and would otherwise go on from before the wait.
     async fn advance(&mut self) -> Result<(), KvError>;
+    /// Moves the snapshot to the present, at any level of isolation, if all that the transaction has read is still so. Answers whether it did.
+    async fn try_advance(&mut self) -> Result<bool, KvError> {
+        Ok(false)
+    }
+    /// The last statement is over. From here on a locking read of REPEATABLE READ returns the newest version instead of failing.
+    fn end_snapshot(&mut self) {}
+    /// Binds the commit to the transaction's object locks; [`ObjectLocks::commit`] calls it.
+    fn cover(&mut self, cover: LockCover) -> Result<(), KvError> {
+        let _ = cover;
+        Ok(())
+    }
     /// Whether anything is buffered or was written.
     fn has_writes(&self) -> bool;
     /// Whether it had to begin again, since it met others.

@@ -20,10 +20,10 @@ use meridian_storage::{ActiveVersion, Key, Span};
 use rand::Rng as _;
 
 use crate::api::{
-    CountRule, Grant, HotRange, Kv, KvError, KvTxn, LockInfo, NodeInfo, ProgramEvaluator, RangeInfo, SessionId, SessionLocks, Standing,
-    TxnOptions,
+    CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, LockInfo, NodeInfo, ObjectLockInfo, ObjectLocks, ProgramEvaluator,
+    RangeInfo, SessionId, SessionLocks, Standing, TxnOptions,
 };
-use crate::coordinator::{Gateway, Locks, OwnersLease, Registry, Txn, Waits, counters, fill};
+use crate::coordinator::{Gateway, Locks, OwnersLease, Registry, Txn, Waits, counters, fill, object_locks};
 use crate::leaseholder::{CacheKind, Leaseholders};
 use crate::others::Others;
 use crate::protect::{Protection, Rules};
@@ -293,6 +293,28 @@ impl Kv for Node {
 
     async fn locks(&self) -> Vec<LockInfo> {
         self.gateway.router.locks().await
+    }
+
+    fn object_locks(&self, session: SessionId) -> ObjectLocks {
+        ObjectLocks::new(self.gateway.clone(), session)
+    }
+
+    async fn list_object_locks(&self) -> Vec<ObjectLockInfo> {
+        object_locks::list(&self.gateway.router).await
+    }
+
+    fn set_deadlock_timeout(&self, session: SessionId, timeout: Duration) {
+        // A wait is first reported after the default time.
+        self.gateway.router.registry.delay_probes(session, timeout.checked_sub(DEADLOCK_TIMEOUT).filter(|delay| !delay.is_zero()));
+    }
+
+    fn watch(&self, key: Key) -> tokio::sync::watch::Receiver<u64> {
+        self.gateway.router.object_locks.watch(key)
+    }
+
+    fn watched_at(&self, at: Timestamp) -> Option<Bytes> {
+        object_locks::start(&self.gateway);
+        self.gateway.router.object_locks.cached(at)
     }
 
     fn node(&self) -> NodeId {

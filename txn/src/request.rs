@@ -422,6 +422,8 @@ pub enum Envelope {
     Relay { to: NodeId, body: Vec<u8> },
     /// A read in the past that the replica there may answer if it can; the answer is `Option<Response>`.
     Nearby(Batch),
+    /// Between gateways, about their object locks (`coordinator::object_locks`). From `Version::GATEWAY_LEASES` on.
+    ObjectLocks(Vec<u8>),
 }
 
 /// C11: how far above the timestamp that it names a one-phase request may commit. A commit that is pushed further takes a second round. A commit whose

@@ -244,7 +244,11 @@ impl Txn {
 
     /// What the transaction relies on still holds at `at` if the one key that changes with all of it has not changed. Where that is known here, nobody needs to be asked.
     pub(super) fn renew_relied(&mut self, at: Timestamp) {
+        self.renew_lease(at);
         let Some(whole) = self.reads.relied_due(at) else { return };
+        if self.is_cached(whole, at) {
+            return self.reads.renew_relied(at);
+        }
         let router = &self.gateway.router;
         let header = Header { attempt: self.attempt, read_ts: at };
         let known = match router.leaseholders().serving(&whole.key) {
@@ -255,6 +259,7 @@ impl Txn {
         if version.value.is_some() && version.value.as_ref().map(|value| Fingerprint::of(Some(value))) == whole.value {
             self.seen = self.seen.max(version.ts);
             self.reads.renew_relied(at);
+            self.renew_before_leases(at);
         }
     }
 

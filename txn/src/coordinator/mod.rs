@@ -18,6 +18,8 @@
 //! | `registry` | the node's live attempts, and the search for deadlocks |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
+//! | `object_locks` | the gateway's lease, and locks on tables |
+//! | `snapshot_reads` | moves a snapshot whose reads the commit does not validate |
 
 mod buffer;
 mod bulk;
@@ -27,11 +29,13 @@ mod fetch;
 pub(crate) mod fill;
 mod forget;
 mod guess;
+pub(crate) mod object_locks;
 mod pages;
 mod presume;
 mod reads;
 mod registry;
 mod session_locks;
+mod snapshot_reads;
 mod ways;
 
 use std::future::Future;
@@ -52,8 +56,8 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::api::{
-    Expect, Get, Got, Isolation, Known, KvError, KvTxn, LockStrength, LockWait, Locking, Page, Savepoint, Scan, Trips, TxnOptions,
-    TxnStats, View,
+    Expect, Get, Got, Isolation, Known, KvError, KvTxn, LockCover, LockStrength, LockWait, Locking, Page, Savepoint, Scan, Trips,
+    TxnOptions, TxnStats, View,
 };
 use crate::attempt;
 use crate::node::Config;
@@ -67,6 +71,7 @@ use reads::ReadSet;
 pub(crate) use registry::{Live, Registry};
 pub use session_locks::lock_name;
 pub(crate) use session_locks::{Locks, OwnersLease};
+use snapshot_reads::SnapshotReads;
 
 /// Bytes of one key with its value at most: what one proposal and one message between nodes carry well.
 const ENTRY_BYTES_MAX: usize = 16 << 20;
@@ -162,6 +167,15 @@ pub(crate) struct Txn {
     /// A bulk load was part of this attempt, even if `bulk` has been taken to its end.
     wrote_bulk: bool,
     reads: ReadSet,
+    snapshot_reads: SnapshotReads,
+    /// [`KvTxn::end_snapshot`] has lowered the isolation level of this attempt.
+    snapshot_ended: bool,
+    /// No client waits for it.
+    background: bool,
+    /// G3: the epoch of the gateway in which the transaction must commit.
+    lease_epoch: Option<u64>,
+    /// G4, G5: the least timestamp at which it may commit.
+    lock_floor: Timestamp,
     /// [`KvTxn::presume`].
     presumed: Option<Presumed>,
     /// Something that was presumed in this attempt has turned out to be wrong.
@@ -205,6 +219,11 @@ impl Txn {
             bulk: None,
             wrote_bulk: false,
             reads: ReadSet::default(),
+            snapshot_reads: SnapshotReads::default(),
+            snapshot_ended: false,
+            background: false,
+            lease_epoch: None,
+            lock_floor: Timestamp::ZERO,
             presumed: None,
             presumed_wrongly: false,
             guesses: false,
@@ -434,6 +453,7 @@ impl KvTxn for Txn {
 
     fn look_now(&mut self) {
         if self.options.as_of.is_none() {
+            self.snapshot_reads = SnapshotReads::default();
             self.read_at(snapshot(&self.gateway.clock).max(self.seen));
             self.reads.forget_plain();
         }
@@ -468,6 +488,9 @@ impl KvTxn for Txn {
     async fn get(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError> {
         self.check_open()?;
         self.check_past()?;
+        if self.notes_snapshot_reads() {
+            gets.iter().for_each(|get| self.snapshot_reads.note(&get.key, None));
+        }
         let outcome = self.fetch_points(gets).await;
         // The wait for the answer may have been long, so the snapshot is checked again.
         self.check_snapshot()?;
@@ -478,6 +501,9 @@ impl KvTxn for Txn {
         // `get` finds the error again, and can report it.
         self.check_open().ok()?;
         let value = self.known_here(key)?;
+        if self.notes_snapshot_reads() {
+            self.snapshot_reads.note(key, None);
+        }
         self.check_snapshot().ok()?;
         Some(value)
     }
@@ -517,6 +543,7 @@ impl KvTxn for Txn {
     async fn scan(&mut self, scan: Scan) -> Result<Page, KvError> {
         self.check_open()?;
         self.check_past()?;
+        self.note_scans(std::slice::from_ref(&scan));
         let outcome = self.fetch_page(scan).await;
         self.check_snapshot()?;
         self.settle(outcome)
@@ -525,6 +552,7 @@ impl KvTxn for Txn {
     async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>, KvError> {
         self.check_open()?;
         self.check_past()?;
+        self.note_scans(&scans);
         let outcome = self.fetch_pages(scans).await;
         self.check_snapshot()?;
         self.settle(outcome)
@@ -595,6 +623,7 @@ impl KvTxn for Txn {
     async fn commit(&mut self) -> Result<Timestamp, KvError> {
         self.check_open()?;
         let _stay = self.stay_if_large().await;
+        let announcement = if self.writes_watched() { Some(Box::pin(self.announce()).await?) } else { None };
         self.state = State::Doomed;
         // Most transactions only read. Their commit gets a small future of its own.
         let outcome = if self.bulk.is_none() && self.buffer.is_empty() {
@@ -616,7 +645,25 @@ impl KvTxn for Txn {
             _ => seen,
         };
         self.gateway.wait_past(depends_on).await;
+        if let Some(announcement) = announcement {
+            object_locks::end_announcement(announcement, &outcome);
+        }
         outcome
+    }
+
+    fn cover(&mut self, cover: LockCover) -> Result<(), KvError> {
+        self.take_cover(cover)
+    }
+
+    async fn try_advance(&mut self) -> Result<bool, KvError> {
+        self.check_open()?;
+        Box::pin(self.advance_snapshot()).await
+    }
+
+    fn end_snapshot(&mut self) {
+        if self.options.isolation == Isolation::RepeatableRead {
+            (self.options.isolation, self.snapshot_ended) = (Isolation::ReadCommitted, true);
+        }
     }
 
     async fn rollback(&mut self) {
@@ -639,10 +686,14 @@ impl KvTxn for Txn {
         self.read_ts = self.options.as_of.unwrap_or(now);
         self.open = Some(self.gateway.protection.open(self.read_ts, now));
         self.restarts += 1;
+        if std::mem::take(&mut self.snapshot_ended) {
+            self.options.isolation = Isolation::RepeatableRead;
+        }
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
         self.buffer = WriteBuffer::default();
         self.wrote_bulk = false;
+        (self.snapshot_reads, self.lease_epoch, self.lock_floor) = (SnapshotReads::default(), None, Timestamp::ZERO);
         (self.reads, self.long_reads) = (ReadSet::default(), false);
         self.hint = Timestamp::ZERO;
         self.state = State::Open;

@@ -53,6 +53,8 @@ struct Relied {
     there: bool,
     digest: Digest,
     valid_at: Timestamp,
+    /// It is the row of the gateway's lease (G3), of which `whole` says nothing.
+    lease: bool,
 }
 
 /// Lists of [`Known`] that are remembered whole, so that a statement that runs again costs nothing.
@@ -92,7 +94,7 @@ impl ReadSet {
         }
         for known in known.iter() {
             let digest = known.value.map_or_else(|| digest::point(None, &Columns::All), |value| value.0);
-            let relied = Relied { there: known.value.is_some(), digest, valid_at: at };
+            let relied = Relied { there: known.value.is_some(), digest, valid_at: at, lease: false };
             self.relied.entry(known.key.clone()).or_insert(relied);
         }
         if self.lists.len() == LISTS_REMEMBERED {
@@ -101,9 +103,23 @@ impl ReadSet {
         self.lists.push(known.clone());
     }
 
+    /// Records the row of the gateway's lease. `with_catalog`: it is known to be so as far as the other relied keys are.
+    pub fn rely_on_lease(&mut self, row: &Known, with_catalog: bool) {
+        let digest = row.value.map_or_else(|| digest::point(None, &Columns::All), |value| value.0);
+        // Not zero, which stands for what is presumed.
+        let known = if with_catalog { self.relied.values().map(|r| r.valid_at).min() } else { None };
+        let valid_at = known.unwrap_or(Timestamp::ZERO.next());
+        self.relied.insert(row.key.clone(), Relied { there: row.value.is_some(), digest, valid_at, lease: true });
+    }
+
+    /// The row of the gateway's lease holds at `at`.
+    pub fn renew_lease(&mut self, at: Timestamp) {
+        self.relied.values_mut().filter(|r| r.lease).for_each(|r| r.valid_at = r.valid_at.max(at));
+    }
+
     /// The key that says whether all that is relied on still holds, if that is not known up to `at`.
     pub fn relied_due(&self, at: Timestamp) -> Option<&Known> {
-        self.whole.as_ref().filter(|_| self.relied.values().any(|r| r.valid_at < at))
+        self.whole.as_ref().filter(|_| self.relied.values().any(|r| !r.lease && r.valid_at < at))
     }
 
     /// What was said to have been so since the beginning of time was so at `at`.
@@ -113,7 +129,7 @@ impl ReadSet {
 
     /// All that is relied on holds at `at`.
     pub fn renew_relied(&mut self, at: Timestamp) {
-        self.relied.values_mut().for_each(|r| r.valid_at = r.valid_at.max(at));
+        self.relied.values_mut().filter(|r| !r.lease).for_each(|r| r.valid_at = r.valid_at.max(at));
     }
 
     /// What was read of `key` so far.

@@ -66,6 +66,8 @@ struct Entry {
     live: Arc<Live>,
     session: SessionId,
     waits: BTreeMap<Key, (Instant, Vec<AttemptId>)>,
+    /// When the first of `waits` was reported.
+    waiting_since: Option<Instant>,
 }
 
 /// Attempts by id, and those of each session.
@@ -73,6 +75,8 @@ struct Entry {
 struct Attempts {
     by_id: BTreeMap<AttemptId, Entry>,
     by_session: BTreeMap<SessionId, SmallVec<[AttemptId; 2]>>,
+    /// Sessions that wait for so long before they send probes.
+    deadlock_timeouts: BTreeMap<SessionId, Duration>,
 }
 
 impl Attempts {
@@ -143,7 +147,17 @@ impl Registry {
     pub(crate) fn goes_on(&self, attempt: AttemptId) {
         if let Some(entry) = self.attempts.lock().by_id.get_mut(&attempt) {
             entry.waits.clear();
+            entry.waiting_since = None;
         }
+    }
+
+    /// Delays the search for deadlocks that the waits of a session start, or (`None`) ends that.
+    pub(crate) fn delay_probes(&self, session: SessionId, delay: Option<Duration>) {
+        let mut attempts = self.attempts.lock();
+        match delay {
+            Some(delay) => attempts.deadlock_timeouts.insert(session, delay),
+            None => attempts.deadlock_timeouts.remove(&session),
+        };
     }
 
     /// The number of live attempts.
@@ -160,6 +174,10 @@ impl Registry {
                     let mut attempts = self.attempts.lock();
                     let Some(entry) = attempts.by_id.get_mut(&waiter) else { return };
                     entry.waits.insert(key.clone(), (Instant::now(), holders.clone()));
+                    let (since, session) = (*entry.waiting_since.get_or_insert_with(Instant::now), entry.session);
+                    if attempts.deadlock_timeouts.get(&session).is_some_and(|timeout| since.elapsed() < *timeout) {
+                        return;
+                    }
                 }
                 for holder in holders {
                     router.tell(attempt::coordinator(holder), NodeMessage::Probe { path: vec![waiter, holder], key: key.clone() });
@@ -203,7 +221,7 @@ impl Registry {
     }
 
     /// The attempts for which this one waits, and those for which other attempts of its session wait: the session keeps its locks until these waits are over.
-    fn waits_of(&self, attempt: AttemptId) -> Vec<AttemptId> {
+    pub(super) fn waits_of(&self, attempt: AttemptId) -> Vec<AttemptId> {
         let attempts = self.attempts.lock();
         let waits = attempts.one_session(attempt).flat_map(|entry| entry.waits.values());
         let mut all: Vec<AttemptId> =

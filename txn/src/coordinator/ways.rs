@@ -45,7 +45,7 @@ impl Txn {
     }
 
     pub(super) fn waited(&mut self, trips: Trips) {
-        if trips == Trips::default() {
+        if trips == Trips::default() || self.background {
             return;
         }
         self.stats.trips = self.stats.trips.and(trips);

@@ -28,7 +28,7 @@ use crate::request::{Fate, Header, Refusal};
 use crate::router::Router;
 
 /// How long a wait lasts before anybody asks questions.
-const FIRST_LOOK: Duration = Duration::from_millis(40);
+const FIRST_LOOK: Duration = crate::api::DEADLOCK_TIMEOUT;
 /// How often questions are asked after that: detection of a deadlock takes at most a few of these.
 const LOOK_EVERY: Duration = Duration::from_millis(150);
 /// How long an intent may be in the way before its record is looked at: most are resolved by then.

@@ -43,6 +43,7 @@ use tokio::time::{Instant, sleep};
 use crate::api::{KvError, Trips};
 use crate::attempt::{self, NOBODY};
 use crate::coordinator::Registry;
+use crate::coordinator::object_locks::GatewayLocks;
 use crate::leaseholder::{Leaseholders, RangeState, span_of};
 use crate::request::{Batch, Envelope, Header, NodeMessage, Refusal, Request, Response};
 use cache::RangeCache;
@@ -158,6 +159,7 @@ pub struct Router {
     pub(crate) clock: Clock,
     pub(crate) tasks: TaskGroup,
     pub(crate) registry: Arc<Registry>,
+    pub(crate) object_locks: GatewayLocks,
     leaseholders: Arc<Leaseholders>,
     host: Arc<dyn RangeHost>,
     directory: Arc<dyn Directory>,
@@ -205,6 +207,7 @@ impl Router {
             clock: parts.clock,
             tasks: parts.tasks,
             registry: parts.registry,
+            object_locks: GatewayLocks::default(),
             leaseholders: parts.leaseholders,
             host: parts.host,
             directory: parts.directory,
@@ -536,10 +539,20 @@ impl Router {
         if node == self.node {
             return self.registry.hear(message, self);
         }
-        if let Ok(body) = postcard::to_stdvec(&Envelope::Node(message)) {
-            // A message that is lost is repeated, since waiters report again and again.
+        // A message that is lost is repeated, since waiters report again and again.
+        self.tell_node(node, &Envelope::Node(message));
+    }
+
+    /// A one-way message to another node; it may be lost.
+    pub(crate) fn tell_node(&self, node: NodeId, envelope: &Envelope) {
+        if let Ok(body) = postcard::to_stdvec(envelope) {
             self.links.tell(node, body.into());
         }
+    }
+
+    /// Whether replication or the registry of nodes has stopped hearing from `node`.
+    pub(crate) fn looks_dead(&self, node: NodeId) -> bool {
+        self.host.is_lost(node) || !self.directory.nodes().iter().any(|info| info.id == node && info.live)
     }
 
     /// The header of requests that belong to no transaction.

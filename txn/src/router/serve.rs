@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::{ELECTION_PATIENCE, NEWS_CHECK, Router, SendError, near};
 use crate::api::{LockInfo, SessionId};
 use crate::attempt;
+use crate::coordinator::object_locks;
 use crate::leaseholder::RangeState;
 use crate::request::{Batch, Envelope, ONE_PHASE_REACH, Refusal, Request, Response};
 
@@ -31,6 +32,7 @@ impl Router {
                 postcard::to_stdvec(&self.read_nearby(&batch.header, &batch.request).and_then(Result::ok))
             }
             Envelope::Alive(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.is_alive(*a)).collect::<Vec<_>>()),
+            Envelope::ObjectLocks(body) => object_locks::serve(self, &body).await,
             Envelope::Locks => postcard::to_stdvec(&self.leaseholders.inventory()),
             Envelope::Sessions(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.session_of(*a)).collect::<Vec<_>>()),
             Envelope::Relay { to, body } => postcard::to_stdvec(&self.links.pass_on(to, body).await),
@@ -121,6 +123,7 @@ impl Router {
         match postcard::from_bytes::<Envelope>(body) {
             Ok(Envelope::Node(message)) => self.registry.hear(message, self),
             Ok(Envelope::Relay { to, body }) => self.links.pass_on_message(to, body),
+            Ok(Envelope::ObjectLocks(body)) => object_locks::hear(self, &body),
             Ok(_) => tracing::warn!("a KV request came as a one-way message"),
             Err(e) => tracing::warn!(error = %e, "malformed KV message"),
         }

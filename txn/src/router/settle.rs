@@ -102,7 +102,7 @@ impl Router {
     }
 
     /// A quick question to another node; `None` if it does not answer.
-    pub(super) async fn question<T: serde::de::DeserializeOwned>(&self, node: NodeId, envelope: &Envelope) -> Option<T> {
+    pub(crate) async fn question<T: serde::de::DeserializeOwned>(&self, node: NodeId, envelope: &Envelope) -> Option<T> {
         let body = postcard::to_stdvec(envelope).ok()?;
         let answer = self.links.question(node, body.into()).await?;
         postcard::from_bytes(&answer).ok()

@@ -191,6 +191,7 @@ impl Txn {
     async fn commit_writes(&mut self, commit: &Commit<'_>, progress: &mut Progress) -> Result<Timestamp, KvError> {
         let &Commit { writes, anchor, .. } = commit;
         let mut at = self.read_ts.max(self.reads.newest_locked()).max(commit.highest);
+        at = at.max(self.lock_floor);
         let mut one_phase = !commit.large && !self.is_ahead(self.hint);
         let mut on_the_way = true;
         let (mut backoff, mut pushes) = (Backoff::new(), 0);

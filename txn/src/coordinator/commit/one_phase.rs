@@ -49,10 +49,11 @@ impl Txn {
         };
         let remote_reads = !elsewhere.is_empty();
         let due = Reads {
-            points: elsewhere.points.into_iter().filter(|p| p.valid_at < at).collect(),
-            spans: elsewhere.spans.into_iter().filter(|s| s.valid_at < at).collect(),
+            points: elsewhere.points.iter().filter(|p| p.valid_at < at).cloned().collect(),
+            spans: elsewhere.spans.iter().filter(|s| s.valid_at < at).cloned().collect(),
         };
-        let request = match self.on_the_way(route, &due, surely_first) {
+        // All of them go along, not only those that are due: the other node may commit above `at`.
+        let request = match self.on_the_way(route, &elsewhere, surely_first && !due.is_empty()) {
             Some(elsewhere) => Request::CheckedOnePhase { elsewhere, at, writes: writes.to_vec(), reads: here },
             None => {
                 if !due.is_empty() {

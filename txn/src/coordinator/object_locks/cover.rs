@@ -1,0 +1,142 @@
+//! What object locks and the cached key ask of a commit (G3 to G5).
+//!
+//! G3 is a read of the gateway's own row, valid at the commit timestamp like every other read (C3). While the lease covers that timestamp the read is known
+//! to be valid and costs nothing. Otherwise the commit validates it at the row's leaseholder, so a lapsed lease costs a round trip and no abort.
+
+use meridian_clock::Timestamp;
+use meridian_clock::controls::{self, Control};
+use meridian_storage::Key;
+
+use super::acquire::Queueing;
+use super::handle::{NO_EPOCH, ObjectLocks};
+use super::lease::{is_active, wait_for_lease};
+use super::members::{LIVE, switch_key};
+use super::mode::ObjectLock;
+use crate::api::{Fingerprint, Known, KvError, KvTxn, LockWait, RetryCause, SessionId};
+use crate::coordinator::Txn;
+
+/// The conditions under which a transaction with object locks may commit.
+#[derive(Clone, Debug)]
+pub struct LockCover {
+    /// The epoch in which the locks were taken.
+    epoch: u64,
+    /// What must be so at the commit timestamp.
+    row: Known,
+    /// The commit lies above this timestamp.
+    floor: Timestamp,
+}
+
+/// The error of a transaction whose locks are lost.
+pub(super) fn lease_lost() -> KvError {
+    RetryCause::TakenForDead.at(Key::new())
+}
+
+impl LockCover {
+    /// For a transaction that takes no part in leases: it commits below the first registration of a gateway.
+    fn before_leases(watched: &Key) -> Self {
+        LockCover { epoch: NO_EPOCH, row: Known { key: switch_key(watched), value: None }, floor: Timestamp::ZERO }
+    }
+}
+
+impl ObjectLocks {
+    /// Commits `txn` under these locks. They stay until they are released.
+    ///
+    /// `unlocked`: the transaction began before the cluster's version allowed strong locks, and has done work that needs them. It cannot commit after
+    /// the switch.
+    ///
+    /// # Errors
+    /// Those of [`KvTxn::commit`], and [`KvError::Retry`] if the locks were lost.
+    pub async fn commit(&mut self, txn: &mut dyn KvTxn, unlocked: bool) -> Result<Timestamp, KvError> {
+        let Some(gateway) = self.gateway.clone().filter(|_| self.count() > 0 || unlocked) else { return txn.commit().await };
+        let Some(watched) = gateway.router.object_locks.watched.get() else { return txn.commit().await };
+        let cover = if !self.is_active() {
+            LockCover::before_leases(watched)
+        } else if unlocked {
+            return Err(lease_lost());
+        } else {
+            // A commit without writes validates nothing, so the lease itself must show that the locks were held until now.
+            if !txn.has_writes() || gateway.router.object_locks.state.lock().members.serving().is_none() {
+                Box::pin(wait_for_lease(&gateway)).await?;
+            }
+            self.cover()?
+        };
+        let row = cover.row.key.clone();
+        txn.cover(cover)?;
+        self.in_doubt = txn.has_writes();
+        let outcome = txn.commit().await;
+        self.in_doubt = matches!(outcome, Err(KvError::Ambiguous(_)));
+        outcome.map_err(|error| if matches!(&error, KvError::Retry { key, .. } if *key == row) { lease_lost() } else { error })
+    }
+
+    fn cover(&mut self) -> Result<LockCover, KvError> {
+        let gateway = self.gateway.clone().ok_or_else(lease_lost)?;
+        let mut state = gateway.router.object_locks.state.lock();
+        if !controls::off(Control::GatewayLease) {
+            self.enter(&gateway, &mut state, gateway.clock.now().latest)?;
+        }
+        let (epoch, key) = state.members.serving().ok_or_else(lease_lost)?;
+        Ok(LockCover { epoch, row: Known { key: key.clone(), value: Some(Fingerprint::of(Some(&LIVE))) }, floor: self.floor })
+    }
+}
+
+impl Txn {
+    pub(in crate::coordinator) fn take_cover(&mut self, cover: LockCover) -> Result<(), KvError> {
+        if self.lease_epoch.is_some_and(|epoch| epoch != cover.epoch) {
+            return Err(lease_lost());
+        }
+        self.lease_epoch = Some(cover.epoch);
+        self.lock_floor = self.lock_floor.max(cover.floor.next());
+        // A gateway that has read the catalog at a timestamp above the switch has heard of the cluster's version with it (U2).
+        let with_catalog = cover.epoch == NO_EPOCH && !is_active(&self.gateway.router);
+        if !controls::off(Control::GatewayLease) {
+            self.reads.rely_on_lease(&cover.row, with_catalog);
+        }
+        Ok(())
+    }
+
+    /// G3: the gateway's row is valid at `at` if its lease covers that timestamp.
+    pub(in crate::coordinator) fn renew_lease(&mut self, at: Timestamp) {
+        let Some(epoch) = self.lease_epoch.filter(|epoch| *epoch != NO_EPOCH) else { return };
+        let state = self.gateway.router.object_locks.state.lock();
+        if state.members.covers(at) && state.members.serving().is_some_and(|(serving, _)| serving == epoch) {
+            self.reads.renew_lease(at);
+        }
+    }
+
+    /// The catalog was read at `at` on this node. If the version has not risen by then, no gateway has registered.
+    pub(in crate::coordinator) fn renew_before_leases(&mut self, at: Timestamp) {
+        if self.lease_epoch == Some(NO_EPOCH) && !is_active(&self.gateway.router) {
+            self.reads.renew_lease(at);
+        }
+    }
+
+    /// Whether the gateway's cache says that `known` is so at `at`.
+    pub(in crate::coordinator) fn is_cached(&self, known: &Known, at: Timestamp) -> bool {
+        let locks = &self.gateway.router.object_locks;
+        locks.watched.get() == Some(&known.key) && locks.cached(at).is_some_and(|value| known.value == Some(Fingerprint::of(Some(&value))))
+    }
+
+    /// Whether the commit writes the watched key.
+    pub(in crate::coordinator) fn writes_watched(&self) -> bool {
+        self.gateway.router.object_locks.watched.get().is_some_and(|watched| self.buffer.writes(watched))
+    }
+
+    /// G5: announces a write of the watched key to all gateways. The announcement must be kept until the commit timestamp is past.
+    pub(in crate::coordinator) async fn announce(&mut self) -> Result<ObjectLocks, KvError> {
+        let mut announcement = ObjectLocks::new(self.gateway.clone(), SessionId::NONE);
+        if !announcement.is_active() {
+            let watched = self.gateway.router.object_locks.watched.get().cloned().unwrap_or_default();
+            self.take_cover(LockCover::before_leases(&watched))?;
+        } else if !controls::off(Control::CatalogAnnouncement) {
+            announcement.acquire(&[ObjectLock::announcement()], LockWait::Block(None), Queueing::Fair).await?;
+            self.take_cover(announcement.cover()?)?;
+            announcement.in_doubt = true;
+        }
+        Ok(announcement)
+    }
+}
+
+/// Ends an announcement after the commit that it was made for.
+pub(in crate::coordinator) fn end_announcement(mut announcement: ObjectLocks, outcome: &Result<Timestamp, KvError>) {
+    announcement.in_doubt = matches!(outcome, Err(KvError::Ambiguous(_)));
+}

@@ -1,0 +1,315 @@
+//! The background work of a gateway: joining, renewing its lease, evicting members that do not answer, and repairing its copies of strong locks (G1, G2).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::{join_all, try_join_all};
+use meridian_clock::Timestamp;
+use meridian_storage::mvcc::{AttemptId, Direction};
+use meridian_storage::{Key, Span, Version};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use super::State;
+use super::members::{EVICTED, LEASE, LIVE, Member, Stage, Standing, switch_key};
+use super::messages::{Answer, Question, ask, install};
+use crate::api::{Columns, Expect, Get, Got, Isolation, KvError, KvTxn, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use crate::attempt;
+use crate::coordinator::{Gateway, Txn};
+use crate::router::{Router, UNREACHABLE_AFTER};
+
+/// How often a gateway renews its lease.
+const RENEW_EVERY: Duration = Duration::from_millis(200);
+/// How often a gateway compares its copies of strong locks with their owners.
+const REPAIR_EVERY: Duration = Duration::from_millis(300);
+/// A member that leaves questions unanswered for so long is evicted, even if its node looks alive.
+const SILENT_MAX: Duration = Duration::from_secs(3);
+/// The pause before an unanswered question is repeated.
+const ASK_AGAIN: Duration = Duration::from_millis(50);
+
+/// Starts the background tasks, once.
+pub(crate) fn start(gateway: &Arc<Gateway>) {
+    let locks = &gateway.router.object_locks;
+    let Some(watched) = locks.watched.get() else { return };
+    if !locks.started.load(Ordering::Relaxed) && !locks.started.swap(true, Ordering::AcqRel) {
+        gateway.router.tasks.spawn(keep_lease(gateway.clone(), watched.clone()));
+        gateway.router.tasks.spawn(repair_locks(gateway.clone()));
+    }
+}
+
+/// Whether the cluster's version allows leases.
+pub(super) fn is_active(router: &Router) -> bool {
+    router.all_know(Version::GATEWAY_LEASES) && router.object_locks.watched.get().is_some()
+}
+
+/// Waits until this gateway serves under a lease that reaches the present.
+pub(super) async fn wait_for_lease(gateway: &Arc<Gateway>) -> Result<(), KvError> {
+    start(gateway);
+    let locks = &gateway.router.object_locks;
+    let (now, deadline) = (gateway.clock.now().latest, Instant::now() + UNREACHABLE_AFTER);
+    let mut renewals = locks.renewals.subscribe();
+    while !locks.state.lock().members.covers(now) {
+        locks.renew_now.notify_one();
+        if timeout_at(deadline, renewals.changed()).await.is_err() {
+            return Err(KvError::Unavailable("this gateway cannot renew its lease: the catalog's range does not answer".into()));
+        }
+        match &*renewals.borrow_and_update() {
+            None | Some(KvError::Retry { .. } | KvError::Deadlock { .. } | KvError::Ambiguous(_)) => {}
+            Some(error) => return Err(error.clone()),
+        }
+    }
+    Ok(())
+}
+
+/// A transaction that no client waits for, and whose trips are not counted.
+fn background(gateway: &Arc<Gateway>, options: TxnOptions) -> Txn {
+    let mut txn = Txn::begin(gateway.clone(), options);
+    txn.background = true;
+    txn
+}
+
+async fn keep_lease(gateway: Arc<Gateway>, watched: Key) {
+    let locks = &gateway.router.object_locks;
+    // No earlier epoch of this node renews after this timestamp.
+    let mut last_renewal = gateway.clock.now().latest;
+    loop {
+        let next = Instant::now() + RENEW_EVERY;
+        if is_active(&gateway.router) {
+            let outcome = renew(&gateway, &watched, &mut last_renewal).await;
+            if let Err(error) = &outcome {
+                tracing::debug!(%error, "the gateway's lease was not renewed");
+                sleep(ASK_AGAIN).await;
+            }
+            locks.renewals.send_replace(outcome.err());
+        }
+        tokio::select! {
+            biased;
+            () = locks.renew_now.notified() => {}
+            () = sleep_until(next) => {}
+        }
+    }
+}
+
+async fn renew(gateway: &Arc<Gateway>, watched: &Key, last_renewal: &mut Timestamp) -> Result<(), KvError> {
+    let stage = || gateway.router.object_locks.state.lock().members.stage;
+    if stage() == Stage::Unregistered {
+        register(gateway, watched).await?;
+    }
+    if stage() == Stage::Registered {
+        let before = std::mem::replace(last_renewal, read_members(gateway, watched).await?);
+        join(gateway, before).await?;
+    }
+    if stage() == Stage::Joined {
+        *last_renewal = read_members(gateway, watched).await?;
+        if stage() != Stage::Joined {
+            tracing::warn!("this gateway was evicted because it did not answer: its open transactions with table locks cannot commit");
+        }
+    }
+    Ok(())
+}
+
+/// Writes the row of a new epoch. An epoch is written once: a second write could undo its eviction.
+async fn register(gateway: &Arc<Gateway>, watched: &Key) -> Result<(), KvError> {
+    let (router, now) = (&gateway.router, gateway.clock.now().latest);
+    let own = {
+        let mut state = router.object_locks.state.lock();
+        let epoch = now.as_raw().max(state.members.own().map_or(0, |own| own.epoch + 1));
+        let own = Member { node: router.node, epoch };
+        state.members.begin_epoch(own, watched);
+        // The owners send their locks again.
+        drop_holders(router, &mut state, now, |holder, _| attempt::coordinator(holder) != router.node);
+        own
+    };
+    let mut txn = background(gateway, TxnOptions::default());
+    txn.put(switch_key(watched), Bytes::new(), Expect::AsRead)?;
+    txn.put(own.key(watched), LIVE, Expect::AsRead)?;
+    txn.commit().await?;
+    router.object_locks.state.lock().members.stage = Stage::Registered;
+    Ok(())
+}
+
+/// Reads the watched key and the rows of all members; answers the timestamp of the read.
+async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp, KvError> {
+    let mut txn = background(gateway, TxnOptions { read_only: true, ..TxnOptions::default() });
+    txn.only_reads();
+    let mut span = Span::prefix(watched.clone());
+    if gateway.router.object_locks.state.lock().table.is_announced() {
+        // The value is about to change, and reading it would push that commit.
+        span.start = switch_key(watched);
+    }
+    let (mut value, mut rows, mut rest) = (None, BTreeMap::new(), Some(span));
+    while let Some(span) = rest {
+        let (direction, columns) = (Direction::Forward, Columns::All);
+        let page = txn.scan(Scan { span, direction, columns, limit_rows: 0, limit_bytes: 0, program: None, lock: None }).await?;
+        for (key, row) in page.rows {
+            if key == watched {
+                value = Some(row);
+            } else if let Some(member) = Member::of_key(watched, &key) {
+                rows.insert(member, row == LIVE);
+            }
+        }
+        rest = page.resume;
+    }
+    // T3: statements that use the cached value do not wait for its timestamp.
+    let at = txn.commit().await?;
+    let (router, locks) = (&gateway.router, &gateway.router.object_locks);
+    let mut state = locks.state.lock();
+    for member in state.members.read(&rows, at) {
+        drop_locks_of(router, &mut state, member);
+    }
+    if value.is_some_and(|value| state.members.cache(value, at)) {
+        locks.changes.send_modify(|changes| *changes += 1);
+    }
+    Ok(at)
+}
+
+/// G2: fetches the strong locks of every other member, or waits until it is fenced.
+async fn join(gateway: &Arc<Gateway>, last_renewal: Timestamp) -> Result<(), KvError> {
+    let (router, locks) = (&gateway.router, &gateway.router.object_locks);
+    let others: Vec<Member> = locks.state.lock().members.unfenced().collect();
+    let fetch = async |member: Member| {
+        if member.node == router.node {
+            evict(gateway, member).await?;
+            locks.state.lock().members.evicted(member, last_renewal.plus(LEASE));
+        }
+        if let Some(Answer::Holders(updates)) = ask_or_fence(gateway, member, &Question::Join).await? {
+            updates.into_iter().for_each(|update| _ = install(router, update));
+        }
+        Ok::<(), KvError>(())
+    };
+    try_join_all(others.into_iter().map(fetch)).await?;
+    let mut state = locks.state.lock();
+    if state.members.stage == Stage::Registered {
+        state.table.raise_low_water(gateway.clock.now().latest);
+        state.members.stage = Stage::Joined;
+    }
+    Ok(())
+}
+
+/// Asks a member until it answers. If it does not, evicts it, waits until it is fenced, and answers `None`.
+pub(super) async fn ask_or_fence(gateway: &Arc<Gateway>, member: Member, question: &Question) -> Result<Option<Answer>, KvError> {
+    let (router, since) = (&gateway.router, Instant::now());
+    loop {
+        let standing = router.object_locks.state.lock().members.standing(member);
+        match standing {
+            Standing::Fenced => return Ok(None),
+            Standing::Evicted(fenced_at) => {
+                gateway.clock.wait_until_past(fenced_at).await;
+                fence(router, member);
+            }
+            Standing::Live(_) => match ask(router, member, question).await {
+                Some(Answer::OtherEpoch) => evict(gateway, member).await?,
+                Some(answer) => return Ok(Some(answer)),
+                None if router.looks_dead(member.node) || since.elapsed() > SILENT_MAX => evict(gateway, member).await?,
+                None => sleep(ASK_AGAIN).await,
+            },
+        }
+    }
+}
+
+/// Marks the row of a member as evicted (G1).
+async fn evict(gateway: &Arc<Gateway>, member: Member) -> Result<(), KvError> {
+    let locks = &gateway.router.object_locks;
+    let Some(key) = locks.watched.get().map(|watched| member.key(watched)) else { return Ok(()) };
+    let mut txn = background(gateway, TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() });
+    let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
+    let outcome = async {
+        let row = txn.get(vec![Get { key: key.clone(), columns: Columns::All, lock }]).await?.pop();
+        if row == Some(Got::Value(Some(LIVE))) {
+            // A gateway that was evicted itself evicts no other member: its view of the cluster is the doubtful one.
+            let own = locks.state.lock().members.own().zip(locks.watched.get()).map(|(own, watched)| own.key(watched));
+            let gets = own.into_iter().map(|key| Get { key, columns: Columns::All, lock: None }).collect();
+            if txn.get(gets).await?.pop() != Some(Got::Value(Some(LIVE))) {
+                return Err(super::cover::lease_lost());
+            }
+            tracing::info!(node = %member.node, "evicting a gateway that does not answer or has restarted");
+            txn.put(key, EVICTED, Expect::AsRead)?;
+        }
+        txn.commit().await?;
+        // The commit has waited until the newest version of the row is past.
+        Ok(if row == Some(Got::Value(None)) { Timestamp::ZERO } else { gateway.clock.now().latest.plus(LEASE) })
+    };
+    match outcome.await {
+        Ok(fenced_at) => locks.state.lock().members.evicted(member, fenced_at),
+        Err(error) if error == super::cover::lease_lost() => {
+            locks.state.lock().members.stage = Stage::Unregistered;
+            return Err(error);
+        }
+        // The caller finds the member as it was, and tries again.
+        Err(KvError::Retry { .. } | KvError::Deadlock { .. } | KvError::Ambiguous(_)) if member.node != gateway.router.node => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}
+
+fn fence(router: &Router, member: Member) {
+    let mut state = router.object_locks.state.lock();
+    if state.members.fence(member) {
+        drop_locks_of(router, &mut state, member);
+    }
+}
+
+/// A fenced member's transactions may have committed until now, under any lock (G4).
+fn drop_locks_of(router: &Router, state: &mut State, member: Member) {
+    let now = router.clock.now().latest;
+    state.table.raise_low_water(now);
+    let of_member = |holder, epoch| member.node != router.node && Member { node: attempt::coordinator(holder), epoch } == member;
+    drop_holders(router, state, now, of_member);
+}
+
+fn drop_holders(router: &Router, state: &mut State, now: Timestamp, which: impl Fn(AttemptId, u64) -> bool) {
+    let holders: Vec<AttemptId> = state.table.holders().filter(|(id, holder)| which(*id, holder.epoch)).map(|(id, _)| id).collect();
+    holders.into_iter().for_each(|holder| drop(state.table.remove(holder, now)));
+    router.object_locks.notify(&mut state.table);
+}
+
+/// Confirmations and releases are one-way messages, and a holder's gateway may die. This task repairs both, and deletes the rows of fenced members.
+async fn repair_locks(gateway: Arc<Gateway>) {
+    let mut before: BTreeMap<AttemptId, u64> = BTreeMap::new();
+    loop {
+        sleep(REPAIR_EVERY).await;
+        let mut unchanged: BTreeMap<Member, Vec<AttemptId>> = BTreeMap::new();
+        let members = {
+            let state = gateway.router.object_locks.state.lock();
+            let remote = || state.table.holders().filter(|(id, _)| attempt::coordinator(*id) != gateway.router.node);
+            for (id, holder) in remote().filter(|(id, holder)| before.get(id) == Some(&holder.sequence)) {
+                unchanged.entry(Member { node: attempt::coordinator(id), epoch: holder.epoch }).or_default().push(id);
+            }
+            before = remote().map(|(id, holder)| (id, holder.sequence)).collect();
+            state.members.all()
+        };
+        let repairs = join_all(unchanged.into_iter().map(|(member, holders)| repair(&gateway, member, holders))).await;
+        let removals = join_all(members.into_iter().map(|(member, standing)| remove_if_fenced(&gateway, member, standing))).await;
+        for error in repairs.into_iter().chain(removals).filter_map(Result::err) {
+            tracing::debug!(%error, "the locks of another gateway were not checked");
+        }
+    }
+}
+
+async fn repair(gateway: &Arc<Gateway>, member: Member, holders: Vec<AttemptId>) -> Result<(), KvError> {
+    let router = &gateway.router;
+    let updates = match ask_or_fence(gateway, member, &Question::Holders(holders.clone())).await? {
+        Some(Answer::Holders(updates)) => updates,
+        Some(_) => return Ok(()),
+        None => Vec::new(),
+    };
+    let gone = |holder, _| holders.contains(&holder) && !updates.iter().any(|update| update.holder == holder);
+    drop_holders(router, &mut router.object_locks.state.lock(), gateway.clock.now().latest, gone);
+    updates.into_iter().for_each(|update| _ = install(router, update));
+    Ok(())
+}
+
+async fn remove_if_fenced(gateway: &Arc<Gateway>, member: Member, standing: Standing) -> Result<(), KvError> {
+    match (standing, gateway.router.object_locks.watched.get()) {
+        (Standing::Evicted(fenced_at), _) if gateway.clock.now().earliest > fenced_at => fence(&gateway.router, member),
+        (Standing::Fenced, Some(watched)) => {
+            let mut txn = background(gateway, TxnOptions::default());
+            txn.delete(member.key(watched))?;
+            txn.commit().await?;
+        }
+        _ => {}
+    }
+    Ok(())
+}

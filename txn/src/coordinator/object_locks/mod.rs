@@ -1,0 +1,113 @@
+//! Gateway leases, and the locks on tables and other catalog objects that they protect (G1 to G5, `docs/decisions/0008-catalog.md`).
+//!
+//! Every gateway has a lock table. A weak lock, such as that of an `INSERT`, is taken in the session's own gateway and costs no message. A strong lock is
+//! taken in the lock tables of all gateways, so it meets every weak one. The same mechanism keeps one key, the catalog's version, cached at every
+//! gateway: a transaction that writes the key announces its commit to all gateways first, and they stop answering from the cache until it is over.
+//!
+//! ```text
+//!   watched key                          the catalog's version; a value never comes twice
+//!   watched key ‖ 0                      the cluster has switched to leases
+//!   watched key ‖ 1 ‖ node ‖ epoch       a member: live, or evicted
+//! ```
+//! One scan reads all of these, and is the renewal of a lease. Only joining and eviction write.
+//!
+//! * **(G1)** A gateway that reads its own row as live at `r` has a lease until `r + LEASE`. A read closes its past, so an eviction that commits at `c`
+//!   ends every lease of that member before `c + LEASE`. After that time the member is *fenced*.
+//! * **(G2)** A strong lock is held when every member has granted it or is fenced. A new member serves only after every other member has sent it its strong
+//!   locks or is fenced.
+//! * **(G3)** A transaction with locks commits only within the lease of the epoch in which it took them.
+//! * **(G4)** A transaction commits above the release of every conflicting lock, and keeps its own locks until its commit timestamp is past.
+//! * **(G5)** A write of the watched key commits above every timestamp for which a gateway has answered from its cache.
+//!
+//! | | |
+//! |---|---|
+//! | `mode` | lock modes and their conflicts |
+//! | `table` | the lock table: a state machine without I/O |
+//! | `members` | this gateway's lease and the other members: a state machine without I/O |
+//! | `lease` | joining, renewal, eviction |
+//! | `messages` | what gateways ask each other |
+//! | `handle` | one transaction's locks |
+//! | `acquire` | waiting for a lock at all gateways |
+//! | `cover` | G3 to G5 in the commit |
+
+mod acquire;
+mod cover;
+mod handle;
+mod lease;
+mod members;
+mod messages;
+mod mode;
+mod table;
+
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use meridian_storage::Key;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+pub use self::acquire::Queueing;
+pub use self::cover::LockCover;
+pub(super) use self::cover::end_announcement;
+pub use self::handle::ObjectLocks;
+pub(crate) use self::lease::start;
+use self::members::Members;
+pub use self::messages::ObjectLockInfo;
+pub(crate) use self::messages::{hear, list, serve};
+pub use self::mode::{LockMode, ObjectLock};
+use self::table::LockTable;
+use crate::api::KvError;
+
+/// The lease and the lock table of one gateway.
+#[derive(Debug, Default)]
+pub(crate) struct GatewayLocks {
+    watched: OnceLock<Key>,
+    /// Taken before the lock of the coordinator's registry.
+    state: Mutex<State>,
+    /// The background tasks run.
+    started: AtomicBool,
+    /// Wakes the waiters for locks.
+    lock_table_changed: Notify,
+    /// Starts the next renewal early.
+    renew_now: Notify,
+    /// The error of the last renewal, if it failed.
+    renewals: watch::Sender<Option<KvError>>,
+    /// Counts the changes of the watched key that this gateway has seen.
+    changes: watch::Sender<u64>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    table: LockTable,
+    members: Members,
+}
+
+impl GatewayLocks {
+    /// Names the key that gateways cache. The receiver wakes when this gateway has seen a new value.
+    pub(crate) fn watch(&self, key: Key) -> watch::Receiver<u64> {
+        let _ = self.watched.set(key);
+        self.changes.subscribe()
+    }
+
+    /// The value of the watched key at `at`, if the lease covers that timestamp (G5).
+    pub(crate) fn cached(&self, at: Timestamp) -> Option<Bytes> {
+        let mut state = self.state.lock();
+        let State { table, members } = &mut *state;
+        let cached = members.cached().filter(|cached| cached.since <= at)?;
+        let known = at <= cached.read_at || (members.covers(at) && table.answer_from_cache(cached.read_at, at));
+        known.then(|| cached.value.clone())
+    }
+
+    /// Wakes the tasks that a change of the lock table concerns.
+    fn notify(&self, table: &mut LockTable) {
+        let events = table.take_events();
+        if events.waiters {
+            self.lock_table_changed.notify_waiters();
+        }
+        if events.cache_outdated {
+            self.renew_now.notify_one();
+        }
+    }
+}
