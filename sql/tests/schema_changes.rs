@@ -121,34 +121,51 @@ fn a_table_in_an_earlier_schema_is_seen_by_the_next_transaction() {
     });
 }
 
-/// A transaction of every level that is pushed to a later commit goes through whatever was made beside it, and not if its own table has changed.
+/// A transaction of every level that is pushed to a later commit goes through whatever was made beside it. A change of the table that it writes waits for it.
 #[test]
-fn only_changes_of_what_it_named_concern_a_transaction() {
+fn no_schema_change_fails_an_open_writer() {
     simulated(async {
         for level in ["serializable", "repeatable read", "read committed"] {
-            for (change, succeeds) in [
-                ("create table other (id int primary key); create schema s; create role r; drop table other; analyze t", true),
-                ("alter table t add column c int default 7", false),
-                ("create index on t (v)", false),
+            for (change, waits) in [
+                ("create table other (id int primary key); create schema s; create role r; drop table other; analyze t", false),
+                ("grant select on t to public; comment on table t is 'rows'", false),
+                ("alter table t add column c int default 7", true),
+                ("create index on t (v)", true),
             ] {
                 let gateways = Gateways::start(2).await;
-                let (mut one, mut two) = (gateways.client(1).await, gateways.client(2).await);
+                let (mut one, mut two, mut reader) = (gateways.client(1).await, gateways.client(2).await, gateways.client(0).await);
                 two.all("create table t (id int primary key, v int); insert into t values (1, 1)").await;
                 one.all(&format!("begin isolation level {level}; insert into t values (2, 2)")).await;
-                for part in change.split("; ") {
-                    two.all(part).await;
-                }
+                let changing = tokio::spawn(async move { two.all(change).await });
+                tokio::time::sleep(Duration::from_secs(2)).await;
+                assert_eq!(changing.is_finished(), !waits, "{level}: {change}");
                 // Reading the row's place pushes the commit above the changes.
-                two.all("select count(*) from t").await;
-                let outcome = one.run("commit").await;
-                let code = outcome.as_ref().err().map(|e| e.code.as_str());
-                assert_eq!(code, (!succeeds).then_some(SERIALIZATION_FAILURE), "{level}: {change}");
+                reader.all("select count(*) from t").await;
+                one.all("commit").await;
+                changing.await.unwrap();
+                assert_eq!(reader.run("select id from t where v = 2").await.unwrap(), [["2"]], "{level}: {change}");
             }
         }
     });
 }
 
-/// Schema changes of two transactions meet only where they touch the same.
+/// A serializable transaction cannot commit after a change that takes away rows which it has read.
+#[test]
+fn a_serializable_reader_depends_on_the_rows_of_a_table_and_not_on_its_definition() {
+    simulated(async {
+        for (change, succeeds) in [("create index on t (v); alter table t add column c int", true), ("truncate t", false)] {
+            let gateways = Gateways::start(2).await;
+            let (mut one, mut two) = (gateways.client(1).await, gateways.client(2).await);
+            two.all("create table t (id int primary key, v int); insert into t values (1, 1); create table copy (like t)").await;
+            one.all("begin; insert into copy table t").await;
+            two.all(&format!("{change}; table copy")).await;
+            let outcome = one.run("commit").await;
+            assert_eq!(outcome.as_ref().err().map(|e| e.code.as_str()), (!succeeds).then_some(SERIALIZATION_FAILURE), "{change}");
+        }
+    });
+}
+
+/// Schema changes of two transactions meet only where they touch the same. There the second waits, and is refused as if it had come later.
 #[test]
 fn migrations_beside_each_other() {
     simulated(async {
@@ -162,19 +179,25 @@ fn migrations_beside_each_other() {
         two.all("insert into a (x, y) values ('two', 2)").await;
         let tables = "select relname from pg_class where relkind = 'r' and relnamespace >= 2200 order by oid::int8 % 1, relname";
         assert_eq!(one.run(tables).await.unwrap(), two.run(tables).await.unwrap());
-        for (first, second) in [
-            ("create table same (id int)", "create table same (id int)"),
-            ("drop table parent cascade", "create table late (p int references parent)"),
-            ("create schema t", "create schema t"),
-            ("drop schema s cascade", "create table s.late (id int)"),
-            ("create role r", "create role r"),
-            ("alter table a rename to z", "create view v as select x from a"),
+        for (first, second, refusal) in [
+            ("create table same (id int)", "create table same (id int)", "42P07"),
+            ("drop table parent cascade", "create table late (p int references parent)", "42P01"),
+            ("create schema t", "create schema t", "42P06"),
+            ("drop schema s cascade", "create table s.late (id int)", "3F000"),
+            ("create role r", "create role r", "42710"),
+            ("alter table a rename to z", "create view v as select x from a", "42P01"),
+            ("create view v as select x from z", "drop table z", "2BP01"),
+            ("create table owned (); alter table owned owner to r", "drop role r", "2BP01"),
         ] {
             one.all(&format!("begin; {first}")).await;
-            two.all(&format!("begin; {second}")).await;
-            one.all("commit").await;
-            let error = two.run("commit").await.expect_err(second);
-            assert_eq!(error.code.as_str(), SERIALIZATION_FAILURE, "{first} | {second}: {}", error.message);
+            two.all("begin").await;
+            let commit = async {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                one.all("commit").await;
+            };
+            let error = tokio::join!(two.run(second), commit).0.expect_err(second);
+            assert_eq!(error.code.as_str(), refusal, "{first} | {second}: {}", error.message);
+            two.all("rollback").await;
         }
     });
 }
@@ -270,7 +293,7 @@ fn an_index_has_what_its_rows_have() {
     });
 }
 
-/// Changes that work on all rows end beside writers that never pause. No row is lost, and the writers need no table lock afterwards.
+/// Changes that work on all rows end beside writers that never pause. No row is lost.
 #[test]
 fn steady_writers_do_not_starve_a_schema_change() {
     let changes = [
@@ -307,12 +330,6 @@ fn steady_writers_do_not_starve_a_schema_change() {
                 written += writer.await.unwrap();
             }
             assert_eq!(admin.run("select count(*) from t where id > 0").await.unwrap(), [[written.to_string()]], "{change}");
-            for (before, locks) in [("begin", "0"), ("begin; lock table t; commit; begin", "1")] {
-                admin.all(&format!("{before}; delete from t where id = 1")).await;
-                let held = admin.run("select count(*) from pg_locks where locktype = 'relation'").await.unwrap();
-                assert_eq!(held, [[locks]], "{change}");
-                admin.all("rollback").await;
-            }
         }
     });
 }

@@ -214,3 +214,33 @@ fn statements_travel_as_often_as_the_manual_says() {
         }
     });
 }
+
+/// Default placement: one node leads the catalog and the rows, and no range closes timestamps ahead.
+#[test]
+fn the_first_statement_of_a_session_takes_no_trip_for_the_catalog() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        gateways.client(0).await.all("create table t (id int primary key, v int); insert into t values (1, 1)").await;
+        for gateway in 0..3 {
+            let to_rows = u64::from(gateway != 0);
+            for (statement, expected) in [("select 1", 0), ("select v from t where id = 1", to_rows)] {
+                for extended in [false, true] {
+                    let mut client = gateways.client(gateway).await;
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                    let before = gateways.nodes[gateway].trips().1;
+                    if extended {
+                        client.prepare("", statement).await.expect("prepares");
+                        client.execute("").await.expect("runs");
+                    } else {
+                        client.all(statement).await;
+                    }
+                    assert_eq!(
+                        gateways.nodes[gateway].trips().1 - before,
+                        expected,
+                        "{statement} at gateway {gateway}, extended: {extended}"
+                    );
+                }
+            }
+        }
+    });
+}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet, Vector};
 use meridian_storage::{Key, Version};
 use meridian_txn::api::{Expect, Fingerprint, Known, Kv, KvTxn, LockStrength, LockWait, Locking};
 
@@ -36,7 +36,11 @@ pub struct CatalogChanges {
     /// Names given (to whom) and taken since the last flush.
     names: BTreeMap<(Kind, Oid, String), Option<Oid>>,
     /// What was changed was like this before.
-    relied: Vec<Known>,
+    relied: Vector<Known>,
+    /// Objects changed since the last flush.
+    touched: BTreeSet<(Kind, Oid)>,
+    /// Objects that were not there before the transaction.
+    created: OrdSet<(Kind, Oid)>,
     /// Comments on these go if the object has gone.
     perhaps_gone: BTreeSet<Oid>,
     /// What is written of each changed object; `None`: it is deleted.
@@ -58,7 +62,9 @@ impl CatalogChanges {
             deletes: vec![],
             garbage: vec![],
             names: BTreeMap::new(),
-            relied: vec![],
+            relied: Vector::new(),
+            touched: BTreeSet::new(),
+            created: OrdSet::new(),
             perhaps_gone: BTreeSet::new(),
             written: OrdMap::new(),
             temporary_rows: vec![],
@@ -70,6 +76,50 @@ impl CatalogChanges {
     /// The catalog with the changes.
     pub fn snapshot(&self) -> &CatalogSnapshot {
         &self.snapshot
+    }
+
+    /// Whether the transaction changes more than its session's temporary objects.
+    pub fn is_shared(&self) -> bool {
+        !self.written.is_empty() || !self.touched.is_empty()
+    }
+
+    /// The objects changed since the last flush.
+    pub(super) fn touched(&self) -> impl Iterator<Item = (Kind, Oid)> + '_ {
+        self.touched.iter().copied()
+    }
+
+    /// The names given since the last flush: kind, where, name.
+    pub(super) fn names_given(&self) -> impl Iterator<Item = (Kind, Oid, &str)> {
+        self.names.iter().filter(|(_, owner)| owner.is_some()).map(|((kind, within, name), _)| (*kind, *within, name.as_str()))
+    }
+
+    pub(super) fn has_touched(&self, kind: Kind, oid: Oid) -> bool {
+        self.touched.contains(&(kind, oid))
+    }
+
+    pub(super) fn has_created(&self, kind: Kind, oid: Oid) -> bool {
+        self.created.contains(&(kind, oid))
+    }
+
+    /// Puts the flushed changes on top of another version of the shared catalog. The transaction's locks keep others from changing the same objects and names.
+    pub fn rebase(&mut self, shared: &CatalogSnapshot) {
+        if shared.stored.version == self.snapshot.stored.version {
+            return;
+        }
+        let rebased = shared.with_temporary(self.snapshot.temporary());
+        let old = std::mem::replace(&mut self.snapshot, rebased);
+        uses::unnoted(|| {
+            // All that is old goes first: names change hands.
+            self.written.keys().for_each(|(kind, oid)| self.snapshot.remove(*kind, *oid));
+            for (kind, oid) in self.written.keys() {
+                match old.descriptor(*kind, *oid) {
+                    Some(descriptor) => self.snapshot.insert(descriptor),
+                    None if *kind == Kind::Relation => self.snapshot.remove(Kind::Statistics, *oid),
+                    None => {}
+                }
+            }
+        });
+        self.snapshot.stored.own = old.stored.own;
     }
 
     /// The schema for the session's temporary objects, made with the first. What is put into it stays there: see [`super::temporary`].
@@ -132,10 +182,13 @@ impl CatalogChanges {
         if !self.snapshot.stored.own.contains(&one) {
             // What is new has an OID that nobody else is given.
             if let Some(value) = self.snapshot.stored.fingerprints.remove(&(kind, oid)) {
-                self.relied.push(Known { key: descriptor_key(kind, oid), value: Some(value) });
+                self.relied.push_back(Known { key: descriptor_key(kind, oid), value: Some(value) });
+            } else {
+                self.created.insert((kind, oid));
             }
             self.snapshot.stored.own.insert(one);
         }
+        self.touched.insert((kind, oid));
         let before = then.names_of(kind, oid);
         self.perhaps_gone.extend(self.parts_of(kind, oid));
         change(&mut self.snapshot);
@@ -158,7 +211,7 @@ impl CatalogChanges {
     /// The transaction gives a name that nobody has: nobody else may have given it by the time of its commit.
     fn must_be_free(&mut self, kind: Kind, within: Oid, name: &str) {
         if !self.snapshot.stored.own.contains(&Use::NoSuchName(kind, within, name.into())) {
-            self.relied.push(Known { key: name_key(kind, within, name), value: None });
+            self.relied.push_back(Known { key: name_key(kind, within, name), value: None });
         }
     }
 
@@ -279,7 +332,7 @@ impl CatalogChanges {
 
     /// How everything was that has been changed since the last time: the transaction relies on it.
     pub fn take_relied(&mut self) -> Arc<[Known]> {
-        std::mem::take(&mut self.relied).into()
+        std::mem::take(&mut self.relied).into_iter().collect()
     }
 
     /// Has ranges made for new tables whose rows may not be everywhere. Before [`CatalogChanges::flush`].
@@ -290,6 +343,7 @@ impl CatalogChanges {
     /// Puts what changed since the last flush into the buffer of `txn`, and gives the new snapshot a version of its own.
     pub async fn flush(&mut self, txn: &mut dyn KvTxn) -> Result<Arc<CatalogSnapshot>> {
         self.drop_orphaned_comments();
+        self.touched.clear();
         for descriptor in std::mem::take(&mut self.puts) {
             let bytes = descriptor.to_stored(self.snapshot.forms.get())?;
             self.written.insert(descriptor.object(), Some(Fingerprint::of(Some(&bytes))));

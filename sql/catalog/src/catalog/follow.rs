@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use meridian_clock::heavy;
+use meridian_clock::{Timestamp, heavy};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Get, Got, KvTxn, Locking, Scan};
+use meridian_txn::api::{Columns, Get, Got, KvTxn, Locking, Scan, TxnOptions};
 
 use super::descriptor::Oid;
 use super::log::{ChangeLog, Changed};
@@ -108,15 +108,51 @@ impl CatalogStore {
 
     /// The same without waiting for anything: this node knows the version, and it is one at hand.
     pub fn current(&self, txn: &mut dyn KvTxn) -> Option<Arc<CatalogSnapshot>> {
-        txn.glance(true);
-        let known = txn.read_known(&VERSION_KEY);
-        txn.glance(false);
+        let known = self.kv.watched_at(txn.read_timestamp()).or_else(|| {
+            txn.glance(true);
+            let known = txn.read_known(&VERSION_KEY);
+            txn.glance(false);
+            known
+        });
         if self.elsewhere.load(Ordering::Relaxed) != known.is_none() {
             self.elsewhere.store(known.is_none(), Ordering::Relaxed);
         }
-        let version: u64 = decode("catalog version", &known?).ok()?;
+        self.at_hand(&known?)
+    }
+
+    fn at_hand(&self, version: &[u8]) -> Option<Arc<CatalogSnapshot>> {
+        let version: u64 = decode("catalog version", version).ok()?;
         let cache = self.cache.read();
         if cache.newest.stored.version == version { Some(cache.newest.clone()) } else { cache.find(version) }
+    }
+
+    /// The catalog at `at`, if this gateway's lease covers that timestamp and the catalog is at hand.
+    pub fn cached_at(&self, at: Timestamp) -> Option<Arc<CatalogSnapshot>> {
+        self.at_hand(&self.kv.watched_at(at)?)
+    }
+
+    /// The catalog at `at`, read in a transaction of its own.
+    pub async fn snapshot_at(&self, at: Timestamp) -> Result<Arc<CatalogSnapshot>> {
+        // A snapshot that has moved to a row of a GLOBAL table is ahead of the clock.
+        while self.kv.now() < at {
+            tokio::time::sleep(at.since(self.kv.now())).await;
+        }
+        let mut txn = self.kv.begin(TxnOptions { read_only: true, as_of: Some(at), ..TxnOptions::default() });
+        let snapshot = self.snapshot(txn.as_mut()).await?;
+        txn.commit().await?;
+        Ok(snapshot)
+    }
+
+    /// Reads each new version of the catalog as soon as this gateway learns of it, so that statements find it at hand. Runs for as long as the node does.
+    pub async fn prefetch(&self) {
+        let mut changes = self.kv.watch(VERSION_KEY.clone());
+        // The first look starts the gateway's lease.
+        self.cached_at(self.kv.now());
+        while changes.changed().await.is_ok() {
+            if let Err(error) = self.snapshot_at(self.kv.now()).await {
+                tracing::debug!(%error, "a new version of the catalog is left to the next statement");
+            }
+        }
     }
 
     /// The newest catalog that this gateway has seen, for displays that need no consistency (metrics, messages).
@@ -213,7 +249,7 @@ mod tests {
     use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
     use meridian_storage::Version;
     use meridian_storage::memory::MemoryEngine;
-    use meridian_txn::api::{Expect, Kv, LockWait, TxnOptions};
+    use meridian_txn::api::{Expect, Kv, LockWait};
     use meridian_txn::solo;
     use rand::Rng as _;
 

@@ -15,6 +15,8 @@
 //!   log            what changed last
 //!   follow         how a gateway comes by the catalog: everything once, then what changes
 //!   changes        what a transaction changes, up to its commit
+//!   compatibility  whether what a transaction has read holds under a newer catalog
+//!   object_locks   which tables and other objects a statement locks; table_locks: the same before cluster version 8
 //!   predefined     the roles that PostgreSQL brings: pg_monitor, …
 //!   statistics     what ANALYZE found out
 //!   distribution   what estimates ask of that
@@ -31,6 +33,7 @@ pub mod additions;
 pub mod advice;
 pub mod changes;
 pub mod collation;
+mod compatibility;
 pub mod constraint;
 pub mod descriptor;
 pub mod distribution;
@@ -41,6 +44,7 @@ pub mod locality;
 mod log;
 pub mod login_secret;
 pub mod names;
+pub mod object_locks;
 pub mod objects;
 pub mod operator_class;
 pub mod partition;

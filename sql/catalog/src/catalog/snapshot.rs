@@ -179,7 +179,7 @@ impl CatalogSnapshot {
         !basis.everything && !basis.private && basis.looked.iter().all(stands)
     }
 
-    fn fingerprint(&self, one: &Use) -> Option<Fingerprint> {
+    pub(super) fn fingerprint(&self, one: &Use) -> Option<Fingerprint> {
         match one {
             Use::Object(Kind::Statistics, table) => self.stored.analyzed.get(table).copied(),
             Use::Object(kind, oid) => self.stored.fingerprints.get(&(*kind, *oid)).copied(),

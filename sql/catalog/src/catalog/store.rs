@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   CATALOG ‖ 'v'                       → version, raised by every transaction that changes the catalog
+//!   CATALOG ‖ 'v' ‖ …                   → the gateways that hold leases (`meridian_txn`)
 //!   CATALOG ‖ 'l'                       → what changed with the last versions (`log`)
 //!   CATALOG ‖ 'd' ‖ kind ‖ be32 oid     → descriptor
 //!   CATALOG ‖ 'n' ‖ kind ‖ be32 where ‖ name   → the object of this name in a schema, in a database, or (0) in the cluster
@@ -17,12 +18,10 @@
 //! **Forms.** A descriptor is written in a form that every node of the cluster keeps: what a release adds is refused until the cluster's active version is there
 //! ([`Descriptor::to_stored`]).
 //!
-//! **Following.** A transaction looks at the version at its own snapshot, which costs nothing where the leaseholder is on this node. If it is another than the gateway
+//! **Following.** A transaction looks at the version at its own snapshot, which the gateway's lease answers without a message. If it is another than the gateway
 //! has, the gateway reads what changed since, once for all sessions.
 //!
-//! **Consistency.** What a transaction has acted on of the catalog, and only that, must be so where it commits ([`super::uses`], `KvTxn::rely_on`): a transaction that
-//! commits at `c` is therefore known to have used the schema of `c` for all that it named, whatever DDL ran beside it. The argument is in
-//! `docs/decisions/0008-catalog.md`.
+//! **Consistency.** Locks keep schema changes and writers apart ([`super::object_locks`]). The argument is in `docs/decisions/0008-catalog.md`.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -226,6 +225,7 @@ impl CatalogStore {
     /// A catalog over `kv`; nothing is read until it is used.
     pub fn new(kv: Arc<dyn Kv>) -> Self {
         let home = Home::new(&*kv);
+        kv.watch(VERSION_KEY.clone());
         let (cache, following, elsewhere) = Default::default();
         CatalogStore { kv, cache, following, oids: Mutex::new((0, 0)), home, elsewhere }
     }
@@ -410,6 +410,19 @@ impl CatalogSnapshot {
                 self.relations.insert(d.id, Arc::new(*d));
             }
         }
+    }
+
+    /// A copy of an object's descriptor.
+    pub(super) fn descriptor(&self, kind: Kind, oid: Oid) -> Option<Descriptor> {
+        Some(match kind {
+            Kind::Database => Descriptor::Database(self.databases.get(&oid)?.as_ref().clone()),
+            Kind::Schema => Descriptor::Schema(self.schemas.get(&oid)?.as_ref().clone()),
+            Kind::Role => Descriptor::Role(self.roles.get(&oid)?.as_ref().clone()),
+            Kind::Comment => Descriptor::Comment(self.comments.get(&oid)?.as_ref().clone()),
+            Kind::Type => Descriptor::Type(Box::new(self.types.get(&oid)?.as_ref().clone())),
+            Kind::Relation => Descriptor::Relation(Box::new(self.relations.get(&oid)?.as_ref().clone())),
+            Kind::Statistics => return None,
+        })
     }
 
     /// The same of stored bytes, which are remembered by their fingerprint.

@@ -1,6 +1,6 @@
-//! Locks on whole tables: LOCK TABLE in the modes that keep others from writing.
+//! Locks on whole tables in a cluster below version 8, whose nodes may not know [`super::object_locks`].
 //!
-//! Transactions of this system need no table locks, and taking one with every write would cost a useless trip to a leaseholder. So a table has locks only
+//! These locks are kept at a leaseholder, and taking one with every write would cost a trip. So a table has locks only
 //! once somebody has locked it in such a mode. The first LOCK TABLE marks the table (`RelationMore::lockable`) in a transaction of its own. A writer
 //! whose plan is older than the mark relies on the unmarked table, and so cannot commit. A writer whose plan is newer takes the locks first. Plain reads
 //! take no lock and run beside every mode. Only a transaction that holds the strongest lock takes the mark away.
@@ -149,7 +149,7 @@ pub fn mode_shown(key: &[u8], strength: LockStrength) -> &'static str {
 }
 
 /// The table that has the rows of a relation: a partition has none of its own.
-fn with_rows(catalog: &CatalogSnapshot, relation: Oid) -> Option<&Arc<RelationDescriptor>> {
+pub(super) fn with_rows(catalog: &CatalogSnapshot, relation: Oid) -> Option<&Arc<RelationDescriptor>> {
     let mut found = catalog.relations.get(&relation)?;
     while let Some(partition) = &found.more.partition {
         found = catalog.relations.get(&partition.parent)?;
@@ -216,7 +216,7 @@ pub fn needed(catalog: &CatalogSnapshot, wanted: &[Wanted]) -> Arc<[Lock]> {
 }
 
 /// Whether a foreign key of `child` changes its rows with those of `parent`.
-fn is_written_with(catalog: &CatalogSnapshot, child: Oid, parent: Oid) -> bool {
+pub(super) fn is_written_with(catalog: &CatalogSnapshot, child: Oid, parent: Oid) -> bool {
     let acts = |action: ReferentialAction| !matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
     catalog.relations.get(&child).and_then(|child| child.table()).is_some_and(|child| {
         child.foreign_keys.iter().any(|key| key.referenced_table == parent && (acts(key.on_delete) || acts(key.on_update)))

@@ -88,6 +88,11 @@ impl Temporary {
         self.objects.contains_key(&(kind, oid))
     }
 
+    /// Whether an object is one of these, or their schema.
+    pub(super) fn owns(&self, kind: Kind, oid: Oid) -> bool {
+        self.has(kind, oid) || (kind == Kind::Schema && self.schema.as_ref().is_some_and(|schema| schema.id == oid))
+    }
+
     /// Whether a descriptor, new or changed, belongs here.
     pub(super) fn takes(&self, descriptor: &Descriptor) -> bool {
         let Some(schema) = &self.schema else { return false };

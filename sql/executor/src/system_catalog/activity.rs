@@ -5,6 +5,7 @@ use super::cells::{Row, array, row};
 use super::extras::{Activity, SettingInfo};
 use super::fixed;
 use crate::catalog::descriptor::RelationDescriptor;
+use crate::catalog::object_locks::Lockable;
 use crate::catalog::table_locks;
 use crate::exec::dml::describe::describe_key;
 use crate::rights::policy::is_secured;
@@ -48,8 +49,12 @@ pub async fn locks(cx: &Cx<'_>) -> Vec<Row> {
         let key = found.filter(|f| read(f.relation)).map(|f| format!("{} {}", f.index, f.text));
         let (class, object, form) = (l.object.map(|o| o.0), l.object.map(|o| o.1), l.object.map(|o| o.2));
         let pid = (l.pid != 0).then_some(l.pid);
-        let whole = l.key.as_deref().and_then(table_locks::table_of).and_then(|oid| cx.view.catalog.relations.get(&oid));
-        let (relation, database) = (relation.or(whole.map(|r| r.id)), database.or(whole.map(|r| r.database)));
+        let whole = l.key.as_deref().and_then(|key| match Lockable::of(key) {
+            Some(Lockable::Object(_, relation)) => Some(relation),
+            _ => table_locks::table_of(key),
+        });
+        let (relation, database) =
+            (relation.or(whole), database.or(whole.and_then(|oid| Some(cx.view.catalog.relations.get(&oid)?.database))));
         row![l.locktype, database, relation, (), (), key, (), class, object, form, l.transaction, pid, l.mode, l.granted, false, ()]
     };
     cx.extras.locks().await.into_iter().map(lock).collect()

@@ -32,12 +32,14 @@ pub mod weight;
 
 use std::sync::Arc;
 
+use meridian_txn::api::ObjectLock;
+
 use asked::Asked;
 
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 pub use crate::catalog::system::SystemTable;
-use crate::catalog::table_locks;
+use crate::catalog::{object_locks, table_locks};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Parsed, Statement};
 use crate::functions::{CatalogLookup, SessionView};
@@ -99,8 +101,10 @@ pub struct Prepared {
     pub returns_rows: bool,
     /// Nothing is written or locked: it may run in a read-only transaction.
     pub read_only: bool,
-    /// Locks on whole tables that it takes first.
+    /// Locks on whole tables that it takes first, in a cluster below version 8.
     pub table_locks: Arc<[table_locks::Lock]>,
+    /// Locks on the tables that it writes, and on those whose rows it locks.
+    pub object_locks: Arc<[ObjectLock]>,
     /// Relations it depends on, sorted: for privileges and invalidation.
     pub relations: Vec<Oid>,
     /// Whether the plan may be used again, by another execution of the same text under the same settings.
@@ -150,6 +154,7 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
         let (cacheable, notices) = (finished.cacheable, finished.notices.clone());
         let read_only = !finished.writes;
         let table_locks = table_locks::needed(cx.catalog, &finished.locked);
+        let object_locks = object_locks::for_statement(cx.catalog, &finished.locked);
         let rights = cx.role.map(|role| Rights::new(cx.catalog, cx.database, role));
         let denied = rights.and_then(|rights| finished.asked.check(&rights).err()).map(Box::new);
         if finished.collated {
@@ -160,6 +165,18 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "the statement's plan is nested too deeply")
                 .hint("Simplify it, for instance by joining fewer subqueries at a time."));
         }
-        Ok(Prepared { plan: Arc::new(plan), command, returns_rows, read_only, table_locks, relations, cacheable, notices, denied, asked })
+        Ok(Prepared {
+            plan: Arc::new(plan),
+            command,
+            returns_rows,
+            read_only,
+            table_locks,
+            object_locks,
+            relations,
+            cacheable,
+            notices,
+            denied,
+            asked,
+        })
     })
 }

@@ -61,7 +61,8 @@ pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
             out
         }
         Some(KvError::Deadlock { detail, key }) => {
-            let words = Place::find(catalog, &key, &[]).map(|p| format!(" This one waited for {}.", p.words()));
+            let place = Place::find(catalog, &key, &[]).map(|place| place.words()).or_else(|| super::locking::describe(catalog, &key));
+            let words = place.map(|words| format!(" This one waited for {words}."));
             error
                 .detail(format!("{detail}.{}", words.unwrap_or_default()))
                 .hint("Transactions that lock the same rows in the same order do not deadlock.")

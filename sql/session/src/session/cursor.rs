@@ -124,12 +124,14 @@ impl Session {
         self.enter_past(&declare.query, false).await?;
         // With the key of its rows if they are rows of a table, and have one in this query.
         let keyed = match with_row_key(&declare.query) {
-            Some(query) => self.plan(&query, types, false).await.ok().filter(|planned| planned.prepared.denied.is_none()),
-            None => None,
+            Some(query) if self.plan(&query, types, false).await.is_ok_and(|planned| planned.prepared.denied.is_none()) => {
+                Some(self.plan_and_lock(&query, types).await?)
+            }
+            _ => None,
         };
         let planned = match keyed {
             Some(planned) => planned,
-            None => self.plan(&declare.query, types, false).await?,
+            None => self.plan_and_lock(&declare.query, types).await?,
         };
         self.may_run(&planned.prepared)?;
         let Some(fields) = &planned.fields else {

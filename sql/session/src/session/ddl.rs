@@ -1,31 +1,33 @@
 //! Schema changes of a session: the catalog part by `ddl`, then the work on rows, all in one transaction.
 //!
-//! CREATE INDEX outside a block is the exception: it runs online, in three steps of their own transactions. First the index appears as
-//! write-only, so that every writer maintains it; then the entries of the rows that were there are written beside the writers, which blocks
-//! nobody (`exec::backfill`); then readers may use it. A failure on the way removes the index.
+//! Each step changes a copy of the transaction's catalog, and then locks what it has changed and looked up (`ddl_locks`). If the catalog has changed by the
+//! time that it has the locks, the step runs again.
 //!
-//! What a statement outside a block reads must hold at its commit, whatever level the session prefers: a constraint is for the rows of others, too.
+//! CREATE INDEX outside a block runs online, in three steps of their own transactions. First the index appears as write-only, under a short lock, so that
+//! every later writer maintains it; then the entries of the existing rows are written beside the writers (`exec::backfill`); then readers may use it. A
+//! failure on the way removes the index.
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_storage::{Key, Span, Version};
-use meridian_txn::api::{CountState, Expect, Isolation, KvError};
+use meridian_txn::api::{CountState, Expect, KvError, LockMode, ObjectLocks, Queueing, SessionId};
 
 use super::Session;
 use super::analyze::SessionAnalyzer;
 use super::api::ResultSink;
 use super::database::SqlCounters;
+use super::ddl_locks::{DdlLocking, runs_query};
+use super::ddl_retry::Tries;
 use super::extras::standing;
-use super::overtaken::Tries;
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use crate::catalog::descriptor::{Oid, RelationKind, SequenceDescriptor};
-use crate::catalog::keys;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::snapshot::RelationErrorExt;
 use crate::catalog::store::CatalogChanges;
-use crate::catalog::uses::{self, Recorder};
+use crate::catalog::uses::{self, Recorder, Uses};
+use crate::catalog::{keys, object_locks};
 use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_stand_at, pass};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::MemoryBudget;
@@ -73,9 +75,17 @@ impl Session {
         let with_value = self.with_value(ddl)?;
         let ddl = with_value.as_ref().unwrap_or(ddl);
         self.clear_for(ddl).await?;
-        if whole && self.transaction().isolation != Isolation::Serializable {
-            let strictly = BeginOptions { level: Some("serializable"), ..BeginOptions::default() };
-            self.change_modes(&strictly)?;
+        if whole {
+            // With table locks, the rows that it checks or copies cannot change. Without them its reads must hold at its commit.
+            let txn = self.transaction();
+            let level = match (txn.leased, runs_query(ddl)) {
+                (true, true) => txn.level,
+                (true, false) => "read committed",
+                (false, _) => "serializable",
+            };
+            if level != txn.level {
+                self.change_modes(&BeginOptions { level: Some(level), ..BeginOptions::default() })?;
+            }
         }
         sink.mark();
         let mut tries = Tries::default();
@@ -123,8 +133,9 @@ impl Session {
     }
 
     async fn ddl_once(&mut self, ddl: &Ddl, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
-        // After two tries that others have overtaken, the statement locks the rows that it indexes.
-        let locks = !whole || tries.failed > 1;
+        // Without table locks, the statement locks the rows that it indexes after two failed tries.
+        let locks = !self.transaction().leased && (!whole || tries.failed > 1);
+        self.transaction().ddl = DdlLocking::of(ddl, whole, tries.failed);
         self.keep_writers_out(tries).await?;
         let (mut tag, mut notices, mut rows) = (String::new(), vec![], 0);
         let steps = in_steps(ddl);
@@ -134,6 +145,7 @@ impl Session {
             tag = changed.tag;
             notices.extend(changed.notices);
             if whole && matches!(ddl, Ddl::CreateIndex(_)) {
+                let _build_locks = self.lock_for_build(&changed.jobs).await?;
                 // Every writer must maintain the index before the first row is indexed.
                 self.commit_kv().await?;
                 self.finish_transaction(true);
@@ -144,7 +156,9 @@ impl Session {
                 }
                 return Ok((tag, notices));
             }
-            self.note_tables(&changed.jobs, tries).await?;
+            if !self.transaction().leased {
+                self.note_tables(&changed.jobs, tries).await?;
+            }
             let last = changed.jobs.iter().rposition(Job::reads_rows);
             let ends = whole && n + 1 == steps.len() && !self.has_temporary();
             for (at, job) in changed.jobs.into_iter().enumerate() {
@@ -164,22 +178,83 @@ impl Session {
         Ok((tag, notices))
     }
 
-    /// Changes the catalog, and writes what was changed into the open transaction.
+    /// Keeps the tables of an online index build from being dropped, truncated or altered until the value is dropped.
+    async fn lock_for_build(&mut self, jobs: &[Job]) -> Result<ObjectLocks> {
+        let tables = jobs.iter().filter_map(|job| if let Job::Backfill { table, .. } = job { Some(*table) } else { None });
+        let wanted: Vec<_> = tables.map(|table| object_locks::on_relation(table, LockMode::RowShare)).collect();
+        let mut locks = self.db.kv.object_locks(SessionId(self.pid));
+        self.cancel.run(locks.acquire(&wanted, self.lock_wait(), Queueing::Fair)).await??;
+        Ok(locks)
+    }
+
+    /// Changes the catalog under its locks, and writes what was changed into the open transaction.
     pub(super) async fn change_catalog(&mut self, change: Change<'_>) -> Result<Changed> {
-        let catalog = self.catalog().await?;
+        let (changed, mut changes, uses) = loop {
+            let catalog = self.catalog().await?;
+            let looked = Recorder::default();
+            let outcome = looked.during(self.change_copy(&catalog, change.clone())).await;
+            let uses = looked.take();
+            if self.newer_catalog().is_some_and(|present| catalog.differs_in(&present, &uses)) {
+                self.advance_or_fail().await?;
+                continue;
+            }
+            let (changed, changes) = outcome?;
+            if !self.transaction().leased || !self.lock_change(&catalog, &changes, &uses, &changed.jobs).await? {
+                break (changed, changes, uses);
+            }
+        };
+        let db = self.db.clone();
+        let txn = self.transaction();
+        changes.prepare_ranges(&*db.kv, txn.kv.as_mut()).await?;
+        let snapshot = changes.flush(txn.kv.as_mut()).await?;
+        if !txn.leased {
+            for known in [snapshot.known(&uses), changes.take_relied()] {
+                txn.kv.rely_on(&known, snapshot.stored.whole(), txn.catalog_at);
+            }
+        }
+        (txn.catalog, txn.changes) = (Some(snapshot), Some(changes));
+        if self.newer_catalog().is_some() {
+            self.look_at_present().await?;
+        }
+        self.see_temporary();
+        Ok(changed)
+    }
+
+    /// Takes the locks of a step. Answers whether the step has to run again, on a newer catalog.
+    async fn lock_change(&mut self, before: &CatalogSnapshot, changes: &CatalogChanges, uses: &Uses, jobs: &[Job]) -> Result<bool> {
+        let locking = self.transaction().ddl;
+        let locks = locking.locks(before, changes, uses, jobs);
+        if self.lock_objects(&locks, self.lock_wait(), locking.queueing).await? {
+            return Ok(true);
+        }
+        // The last holders may have added rows, or objects that depend on what this step changes.
+        let is_strong = locks.iter().any(|lock| lock.mode.is_strong());
+        let works_on_rows =
+            jobs.iter().any(|job| job.reads_rows() && !matches!(job, Job::RunAs { .. } | Job::Rewrite { role: Some(_), .. }));
+        if works_on_rows || (is_strong && self.newer_catalog().is_some()) {
+            self.see_locked_work().await?;
+        }
+        if self.newer_catalog().is_some_and(|present| before.differs_in(&present, uses)) {
+            self.advance_or_fail().await?;
+        }
+        Ok(self.catalog().await?.stored.version != before.stored.version)
+    }
+
+    /// Carries a change out on a copy of the transaction's catalog.
+    async fn change_copy(&mut self, catalog: &Arc<CatalogSnapshot>, change: Change<'_>) -> Result<(Changed, CatalogChanges)> {
         // Types of users are found by what the session sees.
-        self.lookup(&catalog);
+        uses::unnoted(|| self.lookup(catalog));
         let now = self.transaction().start_micros;
         let analyzer = SessionAnalyzer::new(self.database, self.env.view.clone()).at(now);
-        let rights = Rights::new(&catalog, self.database, self.env.role);
+        let rights = Rights::new(catalog, self.database, self.env.role);
         // Schemas that the role may not use are not there for it.
         let usable = |name: &&String| catalog.schema_named(self.database, name).is_none_or(|schema| rights.use_schema(schema).is_ok());
-        let search_path: Vec<String> = self.env.view.search_path.iter().filter(usable).cloned().collect();
+        let search_path: Vec<String> = uses::unnoted(|| self.env.view.search_path.iter().filter(usable).cloned().collect());
         let db = self.db.clone();
         let (database, role) = (self.database, self.env.role);
         let session_role = self.env.settings.identity().session().id;
         let txn = self.transaction();
-        let mut changes = txn.changes.clone().unwrap_or_else(|| CatalogChanges::new(&catalog));
+        let mut changes = txn.changes.clone().unwrap_or_else(|| CatalogChanges::new(catalog));
         let mut run = DdlRun {
             changes: &mut changes,
             store: &db.catalog,
@@ -194,18 +269,10 @@ impl Session {
             only: false,
             orphans: vec![],
         };
-        let looked = Recorder::default();
-        let work: futures::future::BoxFuture<'_, Result<String>> = Box::pin(run.carry_out(change));
-        let tag = looked.during(work).await?;
-        let (notices, jobs, skipped) = (run.notices, run.jobs, run.skipped);
-        changes.prepare_ranges(&*db.kv, txn.kv.as_mut()).await?;
-        let snapshot = changes.flush(txn.kv.as_mut()).await?;
-        for known in [snapshot.known(&looked.take()), changes.take_relied()] {
-            txn.kv.rely_on(&known, snapshot.stored.whole(), txn.catalog_at);
-        }
-        (txn.catalog, txn.changes) = (Some(snapshot), Some(changes));
-        self.see_temporary();
-        Ok(Changed { tag, notices, jobs, skipped })
+        let work: BoxFuture<'_, Result<String>> = Box::pin(run.carry_out(change));
+        let tag = work.await?;
+        let changed = Changed { tag, notices: run.notices, jobs: run.jobs, skipped: run.skipped };
+        Ok((changed, changes))
     }
 
     /// One piece of work on rows, inside the open transaction; answers how many rows a statement of ours wrote.
@@ -263,9 +330,7 @@ impl Session {
 
     /// The first row that a query of ours gives. It says nothing of a limit: a plan for one row would be a bad one for all, which are looked through where there is none.
     async fn first_row(&mut self, query: &str) -> Result<Option<Vec<Datum>>> {
-        let mut running = self.begin_internal(query, None).await?;
-        // What is looked at must hold at the commit, whatever the level of the block.
-        self.transaction().kv.insist(true);
+        let mut running = self.begin_job(query, None).await?;
         while let Some(batch) = self.next_batch(&mut running, Arc::from([]), Commit::Later).await? {
             if let Some(row) = batch.rows().next() {
                 return Ok(Some(row.to_vec()));
@@ -276,8 +341,7 @@ impl Session {
 
     /// Runs a writing statement of ours; answers how many rows it wrote.
     async fn write_rows(&mut self, sql: &str, role: Option<Oid>, manner: Manner) -> Result<u64> {
-        let mut running = self.begin_internal(sql, role).await?;
-        self.transaction().kv.insist(true);
+        let mut running = self.begin_job(sql, role).await?;
         if manner.unread {
             running.execution.leave_unread();
         }
@@ -311,8 +375,9 @@ impl Session {
     async fn fill_inside(&mut self, table: Oid, index: u32, manner: Manner) -> Result<()> {
         let catalog = self.catalog().await?;
         let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
-        self.transaction().kv.begin_statement();
-        self.transaction().kv.insist(true);
+        let txn = self.transaction();
+        txn.kv.begin_statement();
+        txn.kv.insist(!txn.leased);
         let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
         let spill = self.db.spill.anew();
         let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
@@ -347,8 +412,9 @@ impl Session {
         let catalog = self.catalog().await?;
         let (relation, uses) = uses::of(|| catalog.relations.get(&table).cloned());
         let relation = relation.ok_or_else(|| SqlError::internal("the table vanished"))?;
-        self.rely_on(&catalog.known(&uses), true);
-        self.transaction().kv.begin_statement();
+        let txn = self.transaction();
+        txn.kv.rely_on(&catalog.known(&uses), catalog.stored.whole(), txn.catalog_at);
+        txn.kv.begin_statement();
         let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
         let spill = self.db.spill.anew();
         let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
@@ -428,6 +494,10 @@ impl Session {
     async fn in_own_transaction(&mut self, step: &Step) -> Result<Option<Span>> {
         let mut tries = 0;
         loop {
+            if self.txn.is_none() && matches!(step, Step::Publish { .. } | Step::Remove { .. }) {
+                let options = BeginOptions { level: Some("read committed"), read_only: Some(false), ..BeginOptions::default() };
+                self.txn = Some(self.new_transaction(false, &options));
+            }
             self.transaction();
             let outcome = match self.step(step).await {
                 Ok(value) => self.commit_kv().await.map(|()| value),
@@ -502,6 +572,7 @@ impl DdlRun<'_> {
 }
 
 /// What changes the catalog.
+#[derive(Clone)]
 pub(super) enum Change<'a> {
     /// A statement.
     Statement(&'a Ddl),

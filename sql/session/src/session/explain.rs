@@ -44,7 +44,7 @@ impl Session {
         }
         self.enter_past(inner, !options.analyze).await?;
         let (planning, trips) = (Instant::now(), self.trips());
-        let planned = self.plan(inner, &[], false).await?;
+        let planned = if options.analyze { self.plan_and_lock(inner, &[]).await? } else { self.plan(inner, &[], false).await? };
         self.explain_planned(options, &planned, Arc::from([]), planning.elapsed(), trips, sink).await
     }
 
@@ -56,6 +56,9 @@ impl Session {
         };
         self.enter_past(parsed, !options.analyze).await?;
         let (planning, trips) = (Instant::now(), self.trips());
+        if options.analyze {
+            self.plan_and_lock(parsed, &statement.declared).await?;
+        }
         let planned = self.planned(&statement).await?;
         let values: Arc<[Datum]> = Arc::from(self.arguments(name, &planned, args).await?);
         let other = self.fitting(&planned, parsed, &statement.declared, &values).await?;

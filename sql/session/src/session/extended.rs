@@ -117,6 +117,9 @@ impl Session {
             if !ends_block {
                 self.check_usable()?;
             }
+            if plannable(parsed) || contained(parsed).is_some() {
+                self.look_anew();
+            }
             if plannable(parsed) {
                 let planned = self.planned(&statement).await?;
                 // The client was told of these types: they stay, whatever becomes of the columns.

@@ -12,7 +12,8 @@ use super::redact;
 use super::settings::{self, Kind};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::keys::sequence_key;
-use crate::catalog::table_locks;
+use crate::catalog::object_locks::{Lockable, mode_name};
+use crate::catalog::{objects, table_locks};
 use crate::error::{Result, SqlError};
 use crate::system_catalog::extras::{Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SystemExtras};
 use crate::system_catalog::login_rules::LoginRuleSource;
@@ -93,7 +94,8 @@ impl SystemExtras for Extras {
                 granted: lock.granted,
             }
         };
-        self.kv.locks().await.into_iter().map(shown).collect()
+        let (keys, objects) = tokio::join!(self.kv.locks(), self.kv.list_object_locks());
+        keys.into_iter().map(shown).chain(objects.into_iter().filter_map(object_lock)).collect()
     }
 
     fn prepared_statements(&self, pid: i32) -> Vec<PreparedStatement> {
@@ -133,4 +135,38 @@ pub async fn standing(kv: &dyn Kv, sequence: Oid) -> Result<Standing> {
         _ => None,
     };
     Ok(Standing { state, ahead: 0 })
+}
+
+/// A lock on a table or another object as `pg_locks` shows it. A lock on a definition or a name is one on an object: that, or its schema or database.
+fn object_lock(info: meridian_txn::api::ObjectLockInfo) -> Option<Lock> {
+    use objects::Kind::{Comment, Database, Relation, Role, Schema, Statistics, Type};
+    let object = match Lockable::of(&info.lock.object)? {
+        Lockable::Object(Relation, _) => None,
+        Lockable::Object(kind, oid) | Lockable::Definition(kind, oid) => Some((kind, oid)),
+        Lockable::Name(Relation | Type, schema, _) => Some((Schema, schema)),
+        Lockable::Name(Schema, database, _) => Some((Database, database)),
+        Lockable::Name(kind, ..) => Some((kind, 0)),
+        Lockable::Memberships => Some((Role, 0)),
+    };
+    let class = |kind| {
+        let table = match kind {
+            Database => "pg_database",
+            Schema => "pg_namespace",
+            Relation | Statistics => "pg_class",
+            Role => "pg_authid",
+            Comment => "pg_description",
+            Type => "pg_type",
+        };
+        crate::catalog::system::relation_named(table).map_or(0, |table| table.oid)
+    };
+    Some(Lock {
+        locktype: if object.is_some() { "object" } else { "relation" },
+        database: None,
+        key: object.is_none().then_some(info.lock.object),
+        object: object.map(|(kind, oid)| (class(kind), oid, 0)),
+        transaction: format!("{:032x}", info.holder.0),
+        pid: info.session.0,
+        mode: mode_name(info.lock.mode),
+        granted: info.granted,
+    })
 }

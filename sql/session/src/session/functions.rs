@@ -139,7 +139,10 @@ impl ExecutorFunctions for SessionFunctions {
             ("pg_blocking_pids", [Datum::Int4(pid)]) => {
                 let locks = self.db.kv.locks().await;
                 let waits = locks.iter().filter(|l| !l.granted && l.session == SessionId(*pid));
-                let mut pids: Vec<i32> = waits.flat_map(|l| &l.blocked_by).map(|s| s.0).filter(|other| other != pid).collect();
+                let mut pids: Vec<i32> = waits.flat_map(|l| &l.blocked_by).map(|s| s.0).collect();
+                let objects = self.db.kv.list_object_locks().await;
+                pids.extend(objects.iter().filter(|l| l.session == SessionId(*pid)).flat_map(|l| &l.blocked_by).map(|s| s.0));
+                pids.retain(|other| other != pid && *other != SessionId::NONE.0);
                 pids.sort_unstable();
                 pids.dedup();
                 Ok(crate::system_catalog::array(DataType::INT4, pids))

@@ -1,4 +1,4 @@
-//! The catalog of a gateway, presumed to be current while its version is being read.
+//! The catalog of a gateway, presumed to be current while its version is being read. Only in a cluster below version 8, where gateways have no leases.
 //!
 //! A gateway far from the catalog's range would wait for a trip before each transaction, only to learn that nothing has changed. So a statement begins
 //! with the newest catalog that the gateway has. The version at the statement's snapshot is requested at the same time (`KvTxn::presume`):
@@ -43,7 +43,7 @@ impl Session {
         let whole = txn.answered == 0 || txn.isolation == Isolation::ReadCommitted;
         let at = txn.kv.read_timestamp();
         let known = txn.catalog.is_some() && (txn.changes.is_some() || txn.catalog_at == at);
-        if !whole || known || txn.failed || txn.in_the_past || txn.looks || !txn.kv.presume(version) {
+        if txn.leased || !whole || known || txn.failed || txn.in_the_past || txn.looks || !txn.kv.presume(version) {
             return false;
         }
         (txn.catalog, txn.catalog_at, txn.granted) = (Some(newest), at, true);

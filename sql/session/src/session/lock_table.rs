@@ -1,10 +1,11 @@
-//! LOCK TABLE, and the same locks taken by those who write such a table. See [`table_locks`].
+//! LOCK TABLE. In a cluster below version 8 it takes the locks of [`table_locks`], and so do the writers of a table that is marked for them.
 
-use meridian_txn::api::{Columns, Get, Isolation, KvError, LockWait, Locking};
+use meridian_txn::api::{Columns, Get, Isolation, KvError, LockMode, LockWait, Locking, Queueing};
 use sqlparser::ast;
 
 use super::Session;
 use crate::catalog::descriptor::Oid;
+use crate::catalog::object_locks;
 use crate::catalog::table_locks::{self, Lock, Mode, Wanted};
 use crate::error::{Result, SqlError, SqlState};
 
@@ -16,6 +17,13 @@ impl Session {
             let message = "cannot execute LOCK TABLE in a read-only transaction";
             return Err(SqlError::new(SqlState::READ_ONLY_SQL_TRANSACTION, message));
         }
+        if self.transaction().leased {
+            let wait = if nowait { LockWait::NoWait } else { self.lock_wait() };
+            for name in names {
+                while self.lock_relation(name, mode.into(), wait).await? {}
+            }
+            return Ok(());
+        }
         let mut tables = vec![];
         for name in names {
             let relation = self.relation(name).await?;
@@ -24,11 +32,25 @@ impl Session {
         self.lock_in_order(&tables, mode, nowait).await
     }
 
+    /// Answers whether the catalog has changed meanwhile, so that the name may stand for another relation.
+    async fn lock_relation(&mut self, name: &ast::ObjectName, mode: LockMode, wait: LockWait) -> Result<bool> {
+        let relation = self.relation(name).await?;
+        let mut relations = table_locks::meant(&*self.catalog().await?, &relation)?;
+        if self.transaction().in_the_past {
+            // No schema change alters the past.
+            return Ok(false);
+        }
+        relations.extend((!relations.contains(&relation.id)).then_some(relation.id));
+        let locks: Vec<_> = relations.into_iter().map(|relation| object_locks::on_relation(relation, mode)).collect();
+        self.lock_objects(&locks, wait, Queueing::Fair).await
+    }
+
     /// Locks tables that have rows of their own, in this order.
     pub(super) async fn lock_in_order(&mut self, tables: &[Oid], mode: Mode, nowait: bool) -> Result<()> {
         loop {
             if mode.is_strong() {
                 self.make_lockable(tables).await?;
+                self.transaction().locked_marked_table = true;
             }
             for table in tables {
                 let locks = table_locks::needed(&*self.catalog().await?, &[Wanted::new(*table, mode)]);
@@ -38,7 +60,7 @@ impl Session {
                 return Ok(());
             }
             self.see_present().await?;
-            // Whoever had the lock before may have taken the mark away (`overtaken`).
+            // Whoever had the lock before may have taken the mark away (`ddl_retry`).
             if self.unmarked(tables).await?.is_empty() {
                 return Ok(());
             }
@@ -53,14 +75,17 @@ impl Session {
     }
 
     /// What COPY needs to write a table.
-    pub(super) async fn lock_to_write(&mut self, table: Oid) -> Result<()> {
+    pub(super) async fn lock_marked_to_write(&mut self, table: Oid) -> Result<()> {
+        if self.transaction().leased {
+            return Ok(());
+        }
         let locks = table_locks::needed(&*self.catalog().await?, &[Wanted::new(table, Mode::RowExclusive)]);
         self.take_table_locks(&locks, false).await
     }
 
     /// After a change of definitions, waits for the transactions that have locked these tables.
     pub(super) async fn lock_altered(&mut self) -> Result<()> {
-        let own = self.txn.as_ref().filter(|txn| txn.changes.is_some()).and_then(|txn| txn.catalog.clone());
+        let own = self.txn.as_ref().filter(|txn| txn.changes.is_some() && !txn.leased).and_then(|txn| txn.catalog.clone());
         let locks = own.map(|catalog| table_locks::needed_to_alter(&catalog, &self.db.catalog.latest()));
         self.take_table_locks(&locks.unwrap_or_default(), false).await
     }

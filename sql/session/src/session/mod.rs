@@ -7,6 +7,8 @@
 //!   temporary      temporary tables at the end of a transaction
 //!   transaction    BEGIN to COMMIT: savepoints, isolation, failed blocks
 //!   run            one planned statement: execution, retries inside the server, the reply rule for rows
+//!   catalog_view   the catalog that a transaction sees, and when its snapshot moves to a newer one
+//!   locking        locks on tables; ddl_locks: those of schema changes; lock_table: LOCK TABLE
 //!   granted        the catalog taken for granted while its version is looked at
 //!   conflict       40001 and 40P01 in words
 //!   error_redaction   removes row values from errors for roles that may not read them
@@ -38,6 +40,7 @@ pub mod audit;
 mod auto_parameterize;
 mod background;
 mod block;
+mod catalog_view;
 mod clear_database;
 mod conflict;
 mod copy;
@@ -46,6 +49,8 @@ mod cursor;
 mod custom_plan;
 mod database;
 mod ddl;
+mod ddl_locks;
+mod ddl_retry;
 mod environment;
 mod error_redaction;
 mod explain;
@@ -58,8 +63,8 @@ mod granted;
 mod hot_ranges;
 mod hot_statements;
 mod lock_table;
+mod locking;
 pub mod login;
-mod overtaken;
 pub mod peers;
 mod plan_cache;
 pub mod redact;
@@ -81,6 +86,7 @@ use tokio::time::Instant;
 
 pub use database::{Database, SessionEntry, SqlCounters};
 use meridian_clock::heavy;
+use meridian_txn::api::{DEADLOCK_TIMEOUT, SessionId};
 
 use crate::cancel::{CancelToken, Reason};
 use crate::catalog::descriptor::Oid;
@@ -130,6 +136,8 @@ pub struct Session {
     cancel: CancelToken,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
+    /// `deadlock_timeout` as the key-value layer knows it.
+    deadlock_timeout: Duration,
 }
 
 /// Cancels what a session is doing, from another connection.
@@ -156,6 +164,9 @@ impl CancelHandle {
 impl Drop for Session {
     fn drop(&mut self) {
         self.db.sessions.lock().remove(&self.pid);
+        if self.deadlock_timeout != DEADLOCK_TIMEOUT {
+            self.db.kv.set_deadlock_timeout(SessionId(self.pid), DEADLOCK_TIMEOUT);
+        }
     }
 }
 
@@ -207,6 +218,7 @@ impl Session {
             portals: BTreeMap::new(),
             cancel,
             in_pipeline: false,
+            deadlock_timeout: DEADLOCK_TIMEOUT,
         })
     }
 

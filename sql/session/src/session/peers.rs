@@ -180,12 +180,13 @@ impl Roster {
         }
         all.sort_by_key(|a| a.pid);
         if all.iter().any(|a| a.is_active() && a.wait.is_none() && a.pid != asking) {
-            let waits: BTreeMap<i32, bool> =
-                self.kv.locks().await.into_iter().filter(|l| !l.granted).map(|l| (l.session.0, l.name.is_some())).collect();
+            let (keys, objects) = tokio::join!(self.kv.locks(), self.kv.list_object_locks());
+            // A session that waits for a row is shown as waiting for the end of the transaction that holds it.
+            let keys =
+                keys.iter().filter(|l| !l.granted).map(|l| (l.session.0, if l.name.is_some() { "advisory" } else { "transactionid" }));
+            let waits: BTreeMap<i32, &str> = keys.chain(objects.iter().filter(|l| !l.granted).map(|l| (l.session.0, "relation"))).collect();
             for session in all.iter_mut().filter(|a| a.is_active() && a.wait.is_none()) {
-                // A session that waits for a row is shown as waiting for the end of the transaction that holds it.
-                let event = waits.get(&session.pid).map(|named| if *named { "advisory" } else { "transactionid" });
-                session.wait = event.map(|event| ("Lock".to_owned(), event.to_owned()));
+                session.wait = waits.get(&session.pid).map(|event| ("Lock".to_owned(), (*event).to_owned()));
             }
         }
         all

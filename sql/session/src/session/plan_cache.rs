@@ -17,8 +17,10 @@ use parking_lot::Mutex;
 
 use super::api::Field;
 use super::custom_plan::CustomPlans;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::{Basis, CatalogSnapshot};
-use crate::catalog::uses::Uses;
+use crate::catalog::uses::{Use, Uses};
 use crate::front::Parsed;
 use crate::grammar::template::{Literal, Template};
 use crate::plan::Prepared;
@@ -66,6 +68,8 @@ pub struct Planned {
     pub environment: Arc<str>,
     /// What a transaction relies on that runs it.
     pub relies_on: Arc<[Known]>,
+    /// The relations that were looked up for it.
+    pub relations: Arc<[Oid]>,
     /// Plans for particular values of the parameters.
     pub custom_plans: CustomPlans,
     /// What was looked at in the catalog.
@@ -91,6 +95,7 @@ impl Planned {
             fields,
             environment,
             relies_on: catalog.known(uses),
+            relations: uses.iter().filter_map(|one| if let Use::Object(Kind::Relation, oid) = one { Some(*oid) } else { None }).collect(),
             custom_plans: CustomPlans::default(),
             basis: catalog.basis(uses),
             fits: AtomicU64::new(catalog.version),

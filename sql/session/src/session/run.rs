@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_clock::heavy;
-use meridian_txn::api::{Isolation, Known, KvError, Savepoint, View};
+use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, Savepoint, View};
 
 use super::Session;
 use super::api::{Field, Format, ResultSink};
@@ -17,7 +17,6 @@ use super::database::SqlCounters;
 use super::environment::{Environment, Names};
 use super::error_redaction::redact_row_values as discreet;
 use super::plan_cache::{PlanKey, Planned};
-use super::transaction::OpenTransaction;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::table_locks;
@@ -28,7 +27,6 @@ use crate::exec::{self, ExecContext, Execution, MemoryBudget, RowBatch, SpillAre
 use crate::front::Parsed;
 use crate::plan::weight::is_light;
 use crate::plan::{self, Command, PlanContext, Prepared};
-use crate::rights::Rights;
 use crate::types::{DataType, Datum, Io};
 
 /// Runs inside the server before a serialization failure is shown.
@@ -70,6 +68,8 @@ pub struct Running {
     relies_on: Option<Arc<[Known]>>,
     /// Locks on whole tables that it takes then.
     table_locks: Arc<[table_locks::Lock]>,
+    /// The relations that it reads, and the object locks that it needs, until the transaction has taken note of them.
+    uses: Option<(Arc<[Oid]>, Arc<[ObjectLock]>)>,
     /// What it saw last: other statements may come between two portions.
     view: Option<View>,
 }
@@ -77,6 +77,20 @@ pub struct Running {
 impl Session {
     /// Plans a query or DML statement, or finds its plan. `cache`: the text is worth remembering.
     pub(super) async fn plan(&mut self, parsed: &Parsed, declared: &[Option<DataType>], cache: bool) -> Result<Arc<Planned>> {
+        let planned = self.plan_in_snapshot(parsed, declared, cache).await;
+        let Some(present) = self.newer_catalog().filter(|_| planned.is_err()) else { return planned };
+        // It may name an object that is newer than the snapshot.
+        Box::pin(async {
+            if self.plan_anew(&present, parsed, declared, Some(self.env.role), &[]).await.is_err() {
+                return planned;
+            }
+            self.advance_or_fail().await?;
+            self.plan_in_snapshot(parsed, declared, cache).await
+        })
+        .await
+    }
+
+    async fn plan_in_snapshot(&mut self, parsed: &Parsed, declared: &[Option<DataType>], cache: bool) -> Result<Arc<Planned>> {
         let catalog = self.catalog().await?;
         if let Some(placed) = self.at_current_row(parsed)? {
             let mut planned = self.plan_anew(&catalog, &placed, declared, Some(self.env.role), &[]).await?;
@@ -154,21 +168,27 @@ impl Session {
     ) -> Result<Ran> {
         self.check_writable(&planned.prepared)?;
         if let Err(error) = self.may_run(&planned.prepared) {
+            if error.code == SqlState::SERIALIZATION_FAILURE {
+                return Box::pin(self.advance_or_fail()).await.map(|()| Ran::Outdated);
+            }
             return if Box::pin(self.confirm_catalog()).await? { Err(error) } else { Ok(Ran::Outdated) };
         }
         sink.mark();
         let mut tries = 0;
         loop {
+            if !pin!(self.begin_locked(planned)).await? {
+                return Ok(Ran::Outdated);
+            }
             let txn = self.transaction();
             let first = txn.answered == 0;
             // Only READ COMMITTED goes back to the beginning of a statement. A mark would keep its many new rows from being written while it runs.
             let mark = (!first && txn.isolation == Isolation::ReadCommitted).then(|| txn.kv.savepoint());
-            txn.kv.begin_statement();
             if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit {
                 txn.kv.only_reads();
             }
             let locks = self.env.functions.advisory.mark();
             let mut running = self.running(planned, false);
+            running.uses = None;
             if let Some(fields) = fields {
                 sink.begin(fields).await?;
             }
@@ -224,6 +244,18 @@ impl Session {
                 return Ok(Ran::Outdated);
             }
         }
+    }
+
+    /// Takes the statement's table locks, then its snapshot. `false`: the plan does not fit the catalog of that snapshot.
+    async fn begin_locked(&mut self, planned: &Planned) -> Result<bool> {
+        self.lock_for_statement(&planned.prepared.object_locks).await?;
+        let txn = self.transaction();
+        txn.kv.begin_statement();
+        if txn.leased && !planned.fits(&*self.catalog().await?) {
+            return Ok(false);
+        }
+        self.transaction().note_reads(&planned.relations);
+        Ok(true)
     }
 
     /// Whether this error calls for running the statement again, and taking back what it is part of is possible.
@@ -325,6 +357,7 @@ impl Session {
             writes: !planned.prepared.read_only,
             relies_on: Some(planned.relies_on.clone()),
             table_locks: planned.prepared.table_locks.clone(),
+            uses: Some((planned.relations.clone(), planned.prepared.object_locks.clone())),
             view: None,
         }
     }
@@ -365,9 +398,16 @@ impl Session {
         }
         if let Some(known) = running.relies_on.take() {
             self.rely_on(&known, running.writes);
-            if !running.table_locks.is_empty() {
+            if !running.table_locks.is_empty() && !self.transaction().leased {
                 Box::pin(self.take_table_locks(&running.table_locks, false)).await?;
             }
+        }
+        if let Some((relations, locks)) = running.uses.take() {
+            // The caller cannot plan again. It has usually taken the locks when it planned.
+            if self.lock_for_statement(&locks).await? {
+                return Err(super::catalog_view::snapshot_too_old());
+            }
+            self.transaction().note_reads(&relations);
         }
         if running.writes
             && commit == Commit::WithStatement
@@ -377,11 +417,11 @@ impl Session {
         }
         let (memory, spill) = (running.memory.clone(), running.spill.clone());
         let catalog = self.planned_with().await?;
-        let present = self.look_from(running.view);
+        let (present, leased) = (self.look_from(running.view), self.transaction().leased);
         let mut cx = self.lend(catalog, params, commit, memory, spill)?;
         cx.pace.wanted = wanted;
         // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
-        let looked = running.writes.then(Recorder::default);
+        let looked = (running.writes && !leased).then(Recorder::default);
         let batch = match &looked {
             Some(looked) => looked.during(running.execution.next(&mut cx)).await,
             None => running.execution.next(&mut cx).await,
@@ -477,18 +517,6 @@ impl Session {
         Box::pin(checks).await
     }
 
-    /// `42501` if the role may not run it. Who reads the past must be allowed to do so in the present too.
-    pub(super) fn may_run(&self, prepared: &Prepared) -> Result<()> {
-        prepared.allowed()?;
-        match &self.txn {
-            Some(OpenTransaction { in_the_past: true, catalog: Some(then), .. }) => {
-                let now = self.db.catalog.latest();
-                prepared.asked.check_now(&Rights::new(&now, self.database, self.env.role), then)
-            }
-            _ => Ok(()),
-        }
-    }
-
     fn check_writable(&mut self, prepared: &Prepared) -> Result<()> {
         let command = match prepared.command {
             Command::Insert => "INSERT",
@@ -527,13 +555,14 @@ impl Session {
 
     pub(super) async fn begin_internal(&mut self, sql: &str, role: Option<Oid>) -> Result<Running> {
         let parsed = crate::front::parse_one(sql)?.ok_or_else(|| SqlError::internal("an empty statement of ours"))?;
-        let catalog = self.catalog().await?;
-        let planned = self.plan_anew(&catalog, &parsed, &[], role, &[]).await?;
-        planned.prepared.allowed()?;
-        if let Some(txn) = &mut self.txn {
-            txn.kv.begin_statement();
+        loop {
+            let catalog = self.catalog().await?;
+            let planned = self.plan_anew(&catalog, &parsed, &[], role, &[]).await?;
+            planned.prepared.allowed()?;
+            if self.begin_locked(&planned).await? {
+                return Ok(self.running(&planned, false));
+            }
         }
-        Ok(self.running(&planned, false))
     }
 
     /// Names table and key of an error that the KV layer could name only by bytes.

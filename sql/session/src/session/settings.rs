@@ -156,6 +156,7 @@ pub const SETTINGS: &[Setting] = &[
         "Notices below this severity are withheld from the client.",
     ),
     r("DateStyle", "ISO, MDY", Kind::Text, "Output style of dates, and the field order assumed for ambiguous input."),
+    s("deadlock_timeout", "40ms", Kind::Millis, "How long a statement waits for a lock before it searches for a deadlock; at least 40 ms."),
     s(
         "default_statistics_target",
         "100",
@@ -321,6 +322,8 @@ pub struct Ready {
     pub statement_timeout: Option<Duration>,
     /// `lock_timeout`; `None`: off.
     pub lock_timeout: Option<Duration>,
+    /// `deadlock_timeout`.
+    pub deadlock_timeout: Duration,
     /// `idle_session_timeout`; `None`: off.
     pub idle_session_timeout: Option<Duration>,
     /// `idle_in_transaction_session_timeout`; `None`: off.
@@ -373,6 +376,7 @@ impl Ready {
         Ready {
             statement_timeout: timeout("statement_timeout"),
             lock_timeout: timeout("lock_timeout"),
+            deadlock_timeout: timeout("deadlock_timeout").unwrap_or_default(),
             idle_session_timeout: timeout("idle_session_timeout"),
             idle_in_transaction_timeout: timeout("idle_in_transaction_session_timeout"),
             work_mem_bytes: kibibytes(&get("work_mem")).map_or(64 << 20, |k| (k as usize) << 10),

@@ -336,9 +336,10 @@ impl Session {
         if !self.is_in_block() {
             return Err(SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "LOCK TABLE can only be used in transaction blocks"));
         }
-        let catalog = self.catalog().await?;
         for table in tables {
             let relation = self.relation(table).await?;
+            let catalog = self.catalog_of_rights().await?;
+            let relation = catalog.relations.get(&relation.id).cloned().unwrap_or(relation);
             let enough = match mode {
                 "access share" => Privileges::SELECT,
                 "row exclusive" => Privileges::of(&[Privileges::INSERT, Privileges::UPDATE, Privileges::DELETE, Privileges::TRUNCATE]),
@@ -411,6 +412,16 @@ impl Session {
     /// A relation by name, along the search path.
     pub(super) async fn relation(&mut self, name: &ast::ObjectName) -> Result<Arc<RelationDescriptor>> {
         let catalog = self.catalog().await?;
+        let found = self.relation_in(&catalog, name);
+        if found.is_err() && self.newer_catalog().is_some_and(|present| self.relation_in(&present, name).is_ok()) {
+            Box::pin(self.advance_or_fail()).await?;
+            let catalog = self.catalog().await?;
+            return self.relation_in(&catalog, name);
+        }
+        found
+    }
+
+    fn relation_in(&self, catalog: &CatalogSnapshot, name: &ast::ObjectName) -> Result<Arc<RelationDescriptor>> {
         let parts: Vec<String> = name.0.iter().map(|p| p.to_string().trim_matches('"').to_owned()).collect();
         let (schema, last) = match parts.as_slice() {
             [last] => (None, last),

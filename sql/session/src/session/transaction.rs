@@ -7,11 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_txn::api::{Isolation, Known, KvTxn, LockWait, Savepoint, SessionId, TxnOptions};
+use meridian_txn::api::{Isolation, Known, KvTxn, LockWait, ObjectLocks, Savepoint, SessionId, TxnOptions};
 
 use super::Session;
 use super::api::ResultSink;
+use super::catalog_view::CatalogView;
 use super::database::SqlCounters;
+use super::ddl_locks::DdlLocking;
 use super::settings::Settings;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
@@ -47,6 +49,19 @@ pub struct OpenTransaction {
     pub catalog: Option<Arc<CatalogSnapshot>>,
     /// The moment of that catalog, its own changes aside.
     pub catalog_at: Timestamp,
+    /// What it knows of the shared catalog.
+    pub view: CatalogView,
+    /// Its locks on tables and other objects.
+    pub locks: ObjectLocks,
+    /// It began when the cluster's version allowed gateway leases. Otherwise its commit validates the descriptors that it has used, and `LOCK TABLE`
+    /// takes the locks of `catalog::table_locks`.
+    pub leased: bool,
+    /// It is not `leased`, and has locked a table against writers.
+    pub locked_marked_table: bool,
+    /// When locks that conflict with its strong ones were last released.
+    pub locks_released: Timestamp,
+    /// How the schema change that runs now locks.
+    pub ddl: DdlLocking,
     /// That catalog is only presumed to be current so far ([`Session::take_for_granted`]).
     pub granted: bool,
     /// It once was the wrong one: from now on the transaction looks.
@@ -81,6 +96,8 @@ struct NamedSavepoint {
     portals: Vec<String>,
     /// How many advisory locks the transaction had taken.
     locks: usize,
+    /// How many object locks.
+    object_locks: usize,
 }
 
 /// What BEGIN may say, resolved.
@@ -99,12 +116,23 @@ pub struct BeginOptions {
 impl OpenTransaction {
     /// Begins again, as long as no statement has been answered. Savepoints stand at the new beginning, and what SET CONSTRAINTS has said holds.
     pub(super) fn begin_anew(&mut self) {
-        self.kv.restart();
-        self.catalog = None;
+        self.restart();
         self.deferred.forget_checks();
         for savepoint in &mut self.savepoints {
-            savepoint.kv = self.kv.savepoint();
+            (savepoint.kv, savepoint.object_locks) = (self.kv.savepoint(), 0);
         }
+    }
+
+    /// Begins a new attempt, without locks and with a new snapshot.
+    pub(super) fn restart(&mut self) {
+        self.kv.restart();
+        self.locks.release_to(0);
+        (self.catalog, self.view) = (None, CatalogView::default());
+        (self.leased, self.locked_marked_table) = (self.locks.is_active(), false);
+    }
+
+    pub(super) fn is_outside_savepoints(&self) -> bool {
+        self.savepoints.is_empty()
     }
 
     /// The modes of a transaction that follows this one (AND CHAIN).
@@ -186,8 +214,15 @@ impl Session {
         if self.settings_at_begin.is_none() {
             self.settings_at_begin = Some(self.env.settings.clone());
         }
+        let locks = self.db.kv.object_locks(SessionId(self.pid));
         OpenTransaction {
             kv,
+            view: CatalogView::default(),
+            leased: locks.is_active(),
+            locks,
+            locked_marked_table: false,
+            locks_released: Timestamp::ZERO,
+            ddl: DdlLocking::default(),
             explicit,
             failed: false,
             isolation,
@@ -375,6 +410,9 @@ impl Session {
         if self.txn.is_some() && self.has_temporary() {
             Box::pin(self.apply_on_commit()).await?;
         }
+        if self.txn.is_some() {
+            self.rely_on_relations().await?;
+        }
         self.env.functions.advisory.check()?;
         let cancel = self.cancel.clone();
         let wait = LockWait::Block(self.env.settings.ready().lock_timeout);
@@ -382,11 +420,23 @@ impl Session {
             // A commit is not given up half way: its outcome would be unknown.
             Some(txn) => {
                 cancel.check()?;
-                let committed = match &txn.changes {
-                    Some(changes) => Box::pin(cancel.run(changes.seal(txn.kv.as_mut(), wait))).await??,
+                let committed = match &mut txn.changes {
+                    Some(changes) => {
+                        if changes.is_shared() {
+                            txn.kv.rely_on(&changes.take_relied(), None, Timestamp::ZERO);
+                        }
+                        // The catalog's version is a counter: that other schema changes have raised it is no conflict.
+                        txn.kv.end_snapshot();
+                        Box::pin(cancel.run(changes.seal(txn.kv.as_mut(), wait))).await??
+                    }
                     None => None,
                 };
-                txn.kv.commit().await?;
+                let needs_strong_locks = txn.locked_marked_table || txn.changes.as_ref().is_some_and(CatalogChanges::is_shared);
+                if txn.read_only && !txn.kv.has_writes() {
+                    txn.kv.commit().await?;
+                } else {
+                    txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased).await?;
+                }
                 committed.into_iter().for_each(|catalog| self.db.catalog.adopt(catalog));
                 if let Some(changes) = &txn.changes {
                     (self.temporary, self.with_temporary) = (changes.snapshot().temporary().clone(), None);
@@ -460,6 +510,7 @@ impl Session {
             settings,
             portals,
             locks,
+            object_locks: txn.locks.count(),
         });
         Ok(())
     }
@@ -481,8 +532,9 @@ impl Session {
         let savepoint = &txn.savepoints[at];
         txn.kv.rollback_to(savepoint.kv)?;
         txn.changes = savepoint.changes.clone();
-        // Without changes of its own it is that of the snapshot, which may have moved since.
-        txn.catalog = savepoint.catalog.clone().filter(|_| txn.changes.is_some());
+        txn.locks.release_to(savepoint.object_locks);
+        // The snapshot may have moved since.
+        (txn.catalog, txn.catalog_at) = (savepoint.catalog.clone().filter(|_| txn.changes.is_some()), Timestamp::ZERO);
         txn.deferred = savepoint.deferred.clone();
         txn.read_only = savepoint.read_only;
         let ((settings, local), portals) = (savepoint.settings.clone(), savepoint.portals.clone());
@@ -537,39 +589,10 @@ impl Session {
         self.env.functions.advisory.rollback_to(0).await;
         if let Some(txn) = &mut self.txn {
             txn.savepoints.clear();
-            txn.kv.restart();
-            (txn.catalog, txn.changes, txn.deferred) = (None, None, DeferredChecks::default());
+            txn.restart();
+            (txn.changes, txn.deferred) = (None, DeferredChecks::default());
         }
         self.see_temporary();
-    }
-
-    /// The catalog that the next statement sees.
-    pub(super) async fn catalog(&mut self) -> Result<Arc<CatalogSnapshot>> {
-        self.transaction();
-        let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
-        // It is that of the snapshot, which moves: in READ COMMITTED with every statement, else to a row that others had changed before it was locked.
-        let at = txn.kv.read_timestamp();
-        if let Some(catalog) = &txn.catalog
-            && (txn.changes.is_some() || txn.catalog_at == at)
-        {
-            return Ok(catalog.clone());
-        }
-        let catalog = match self.db.catalog.current(txn.kv.as_mut()) {
-            Some(catalog) => catalog,
-            // Apart: it is rare, and its future is large.
-            None => Box::pin(self.cancel.run(self.db.catalog.snapshot(txn.kv.as_mut()))).await??,
-        };
-        // Temporary tables of today were not there then.
-        let catalog = if txn.in_the_past || self.temporary.schema().is_none() {
-            catalog
-        } else {
-            let at_hand = self.with_temporary.as_ref().filter(|(shared, _)| *shared == catalog.version).map(|(_, own)| own.clone());
-            let own = at_hand.unwrap_or_else(|| Arc::new(catalog.with_temporary(&self.temporary)));
-            self.with_temporary = Some((catalog.version, own.clone()));
-            own
-        };
-        (txn.catalog, txn.catalog_at) = (Some(catalog.clone()), at);
-        Ok(catalog)
     }
 
     /// After a schema change, a commit or a rollback: the schema of temporary objects is the first of the search path, if there is one.
@@ -583,19 +606,11 @@ impl Session {
         }
     }
 
-    /// A statement begins. In READ COMMITTED it sees the present, the schema included, and so does the first one of every block.
-    pub(super) fn look_anew(&mut self) {
-        let Some(txn) = self.txn.as_mut().filter(|txn| txn.changes.is_none()) else { return };
-        if txn.isolation == Isolation::ReadCommitted {
-            txn.kv.begin_statement();
-        } else if txn.explicit && txn.answered == 0 && txn.savepoints.is_empty() {
-            txn.kv.look_now();
-        }
-    }
-
-    /// The transaction has acted on what it knows of the catalog: to change rows, or, if all that it reads must hold at its commit, at all.
+    /// The transaction has acted on what it knows of the catalog: to change rows, or, if all that it reads must hold at its commit, at all. With leases, its
+    /// table locks make that unnecessary.
     pub(super) fn rely_on(&mut self, known: &Arc<[Known]>, writes: bool) {
         if let Some(txn) = &mut self.txn
+            && !txn.leased
             && (writes || txn.isolation == Isolation::Serializable)
             && !known.is_empty()
         {
@@ -631,6 +646,7 @@ impl Session {
             Some(txn) if txn.explicit && !self.cancel.is_ended() => {
                 // Cursors stay: ROLLBACK TO a savepoint goes on with those declared before it.
                 txn.failed = true;
+                txn.locks.release_to(txn.savepoints.last().map_or(0, |savepoint| savepoint.object_locks));
                 if txn.savepoints.is_empty() {
                     // Nothing can go on from here, so nobody has to wait for what it locked until its client says ROLLBACK.
                     txn.kv.rollback().await;

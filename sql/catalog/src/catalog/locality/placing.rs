@@ -219,7 +219,7 @@ pub fn is_confined(catalog: &CatalogSnapshot, table: Oid) -> bool {
     of_relation(catalog, table).values().any(|wishes| wishes.placed.iter().any(confines))
 }
 
-/// The catalog is read with every statement. Where databases have regions, each of them reads it at home, and it outlives whatever can be outlived.
+/// Where databases have regions, each of them has a replica of the catalog, and it outlives whatever can be outlived.
 fn of_catalog(catalog: &CatalogSnapshot) -> Wishes {
     let mut all: Option<Regions> = None;
     for regions in catalog.databases.values().filter_map(|database| database.more.regions.as_ref()) {
@@ -240,5 +240,7 @@ fn of_catalog(catalog: &CatalogSnapshot) -> Wishes {
     }
     let mut wishes = SpanConfig { end: catalog_end().to_vec(), ..SpanConfig::default() };
     Zone::at_home(&regions, &regions.primary, true).apply(&mut wishes);
+    // With leases a gateway needs no replica for the present, and schema changes need not wait.
+    wishes.closed_ahead = !catalog.forms.allows(meridian_storage::Version::GATEWAY_LEASES);
     Wishes::from([(table_prefix(CATALOG_STORAGE), wishes)])
 }

@@ -36,7 +36,14 @@ impl Session {
         commit: Commit,
         sink: &mut dyn ResultSink,
     ) -> Result<u64> {
-        let named = self.relation(name).await?;
+        let named = loop {
+            let named = self.relation(name).await?;
+            // A role that may insert into no column takes no lock, and is refused below.
+            let refused = self.transaction().read_only || !self.may_insert_somewhere(&named).await?;
+            if refused || !self.lock_to_write(named.id).await? {
+                break named;
+            }
+        };
         let relation = partition::with_rows(&*self.catalog().await?, &named);
         let filter = match &copy.filter {
             Some((source, expr)) => {
@@ -73,9 +80,18 @@ impl Session {
         Ok(written)
     }
 
+    async fn may_insert_somewhere(&mut self, relation: &RelationDescriptor) -> Result<bool> {
+        let catalog = self.catalog_of_rights().await?;
+        let relation = catalog.relations.get(&relation.id).map_or(relation, |present| present);
+        let rights = Rights::new(&catalog, self.database, self.env.role);
+        Ok(rights.on_relation(relation, Privileges::INSERT).has(Privileges::INSERT)
+            || rights.on_columns(relation, Privileges::INSERT, true))
+    }
+
     /// `42501` unless the role may insert into the columns; `0A000` where policies would have to look at the rows.
     async fn may_copy_into(&mut self, relation: &RelationDescriptor, columns: impl Iterator<Item = u32>) -> Result<()> {
-        let catalog = self.catalog().await?;
+        let catalog = self.catalog_of_rights().await?;
+        let relation = catalog.relations.get(&relation.id).map_or(relation, |present| present);
         let rights = Rights::new(&catalog, self.database, self.env.role);
         let all = rights.on_relation(relation, Privileges::INSERT).has(Privileges::INSERT);
         let mut columns = columns.peekable();
@@ -102,7 +118,6 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> Result<u64> {
         self.transaction().kv.begin_statement();
-        self.lock_to_write(relation.id).await?;
         let catalog = self.catalog().await?;
         let expressions = self.names(&catalog).expressions;
         let mut defaults = vec![];

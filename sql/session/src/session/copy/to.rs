@@ -35,7 +35,7 @@ impl Session {
             CopySource::Query(query) => {
                 let options = Options::new(options, Direction::Out, client)?;
                 self.enter_past(query, false).await?;
-                let planned = self.plan(query, &[], false).await?;
+                let planned = self.plan_and_lock(query, &[]).await?;
                 let Some(fields) = &planned.fields else {
                     return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause"));
                 };

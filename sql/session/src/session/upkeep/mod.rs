@@ -23,6 +23,7 @@ const RANGE_EVERY: Duration = Duration::from_secs(10);
 pub async fn run(database: Arc<Database>) {
     tokio::join!(
         garbage::run(&database.catalog),
+        database.catalog.prefetch(),
         follow_statistics(&database),
         changes::run(&database),
         give_a_range(&**database.kv()),

@@ -1,7 +1,7 @@
-//! A schema change that works on rows runs again if somebody writes them meanwhile. Beside steady writers it would never end.
+//! Retries of a schema change in a cluster below version 8, where it takes no table locks at first.
 //!
-//! So after a few tries it locks its tables as a whole, as PostgreSQL does from the start. Readers go on. A table that gets its locks for this loses them
-//! afterwards: they would cost every later writer a request, and from another region a trip.
+//! Such a change runs again if another transaction writes its rows meanwhile, and beside steady writers it would never end. So after a few tries it locks
+//! its tables. A table that gets its locks for this loses them afterwards: they would cost every later writer a request.
 
 use super::Session;
 use crate::catalog::descriptor::Oid;
@@ -42,7 +42,7 @@ impl Session {
 
     /// Has the writers of these tables wait until the transaction ends, if it has been overtaken often enough.
     pub(super) async fn keep_writers_out(&mut self, tries: &mut Tries) -> Result<()> {
-        if tries.failed < TRIES_BESIDE_WRITERS || tries.tables.is_empty() {
+        if tries.failed < TRIES_BESIDE_WRITERS || tries.tables.is_empty() || self.transaction().leased {
             return Ok(());
         }
         let catalog = self.catalog().await?;

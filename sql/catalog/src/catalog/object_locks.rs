@@ -1,0 +1,247 @@
+//! Which objects a statement locks, and in which modes. The locks themselves are those of `meridian_txn::api::ObjectLocks`.
+//!
+//! ```text
+//!   statement                            table         other locks
+//!   SELECT                               none
+//!   SELECT … FOR UPDATE                  ROW SHARE
+//!   INSERT, UPDATE, DELETE, MERGE, COPY  ROW EXCLUSIVE ROW SHARE on the tables that foreign keys make it read
+//!   a schema change                      by statement  the definitions that it changes and the names that it gives; ACCESS SHARE on all that it looked up
+//! ```
+//! A partition has its rows in the table at the top of its tree, so a lock on a partition is a lock on that table too.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use meridian_storage::Key;
+use meridian_txn::api::{LockMode, ObjectLock};
+use rustc_hash::FxHashSet;
+
+use super::changes::CatalogChanges;
+use super::descriptor::{DatabaseDescriptor, Oid};
+use super::objects::Kind;
+use super::snapshot::CatalogSnapshot;
+use super::table_locks::{Mode, Wanted, is_written_with, with_rows};
+use super::uses::{self, Use, Uses};
+
+/// The first byte of the names of these locks. No stored key begins with it.
+const PREFIX: u8 = b'O';
+
+/// What can be locked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Lockable {
+    /// An object, by those that use it and those that change what its users depend on.
+    Object(Kind, Oid),
+    /// The descriptor of an object, by the one transaction that rewrites it.
+    Definition(Kind, Oid),
+    /// A name in a schema, a database or the cluster, by the transaction that gives it.
+    Name(Kind, Oid, String),
+    /// The memberships of all roles, which must not form a cycle.
+    Memberships,
+}
+
+impl Lockable {
+    /// A lock on it.
+    pub fn lock(&self, mode: LockMode) -> ObjectLock {
+        let (class, kind, oid, name) = match self {
+            Lockable::Object(kind, oid) => (b'o', *kind, *oid, ""),
+            Lockable::Definition(kind, oid) => (b'd', *kind, *oid, ""),
+            // A table gives its name to a type.
+            Lockable::Name(Kind::Type, within, name) => (b'n', Kind::Relation, *within, name.as_str()),
+            Lockable::Name(kind, within, name) => (b'n', *kind, *within, name.as_str()),
+            Lockable::Memberships => (b'm', Kind::Role, 0, ""),
+        };
+        ObjectLock { object: Key::from([&[PREFIX, class, kind.letter()][..], &oid.to_be_bytes(), name.as_bytes()].concat()), mode }
+    }
+
+    /// What the name of a lock stands for.
+    pub fn of(object: &[u8]) -> Option<Lockable> {
+        let ([PREFIX, class, letter], rest) = object.split_first_chunk::<3>()? else { return None };
+        let (oid, name) = rest.split_first_chunk::<4>()?;
+        let (kind, oid) = (Kind::DESCRIBED.into_iter().find(|kind| kind.letter() == *letter)?, Oid::from_be_bytes(*oid));
+        Some(match class {
+            b'o' => Lockable::Object(kind, oid),
+            b'd' => Lockable::Definition(kind, oid),
+            b'n' => Lockable::Name(kind, oid, String::from_utf8_lossy(name).into_owned()),
+            _ => Lockable::Memberships,
+        })
+    }
+}
+
+impl From<Mode> for LockMode {
+    fn from(mode: Mode) -> LockMode {
+        LockMode::ALL[mode as usize]
+    }
+}
+
+/// The name of a mode in `pg_locks`.
+pub fn mode_name(mode: LockMode) -> &'static str {
+    match mode {
+        LockMode::AccessShare => "AccessShareLock",
+        LockMode::RowShare => "RowShareLock",
+        LockMode::RowExclusive => "RowExclusiveLock",
+        LockMode::ShareUpdateExclusive => "ShareUpdateExclusiveLock",
+        LockMode::Share => "ShareLock",
+        LockMode::ShareRowExclusive => "ShareRowExclusiveLock",
+        LockMode::Exclusive => "ExclusiveLock",
+        LockMode::AccessExclusive => "AccessExclusiveLock",
+    }
+}
+
+/// A lock on a relation.
+pub fn on_relation(relation: Oid, mode: LockMode) -> ObjectLock {
+    Lockable::Object(Kind::Relation, relation).lock(mode)
+}
+
+/// The locks of a statement that writes or locks rows of these tables.
+pub fn for_statement(catalog: &CatalogSnapshot, wanted: &[Wanted]) -> Arc<[ObjectLock]> {
+    let mut locks = std::collections::BTreeMap::<Oid, Mode>::new();
+    let (mut seen, mut rest) = (FxHashSet::default(), wanted.to_vec());
+    while let Some(wanted) = rest.pop() {
+        let Some(relation) = with_rows(catalog, wanted.table) else { continue };
+        if !seen.insert(Wanted { table: relation.id, ..wanted }) {
+            continue;
+        }
+        locks.entry(relation.id).and_modify(|mode| *mode = wanted.mode.max(*mode)).or_insert(wanted.mode);
+        let Some(table) = relation.table().filter(|_| wanted.mode == Mode::RowExclusive) else { continue };
+        rest.extend(table.foreign_keys.iter().map(|key| Wanted::new(key.referenced_table, Mode::RowShare)));
+        if wanted.cascades {
+            let of_child = |child: &Oid| match is_written_with(catalog, *child, relation.id) {
+                true => Wanted::changed(*child),
+                false => Wanted::new(*child, Mode::RowShare),
+            };
+            rest.extend(table.referenced_by.iter().map(of_child));
+        }
+    }
+    locks.into_iter().map(|(table, mode)| on_relation(table, mode.into())).collect()
+}
+
+/// The locks of one step of a schema change.
+pub struct ChangeLocks<'a> {
+    /// The transaction's catalog before the step.
+    before: &'a CatalogSnapshot,
+    changes: &'a CatalogChanges,
+    locks: BTreeSet<ObjectLock>,
+}
+
+impl<'a> ChangeLocks<'a> {
+    /// None yet. `changes` has the step, and is not flushed.
+    pub fn new(before: &'a CatalogSnapshot, changes: &'a CatalogChanges) -> Self {
+        ChangeLocks { before, changes, locks: BTreeSet::new() }
+    }
+
+    /// The locks, without duplicates.
+    pub fn finish(self) -> Vec<ObjectLock> {
+        self.locks.into_iter().collect()
+    }
+
+    /// Whether other transactions can see the object.
+    fn is_shared(&self, kind: Kind, oid: Oid) -> bool {
+        !self.changes.has_created(kind, oid)
+            && !self.before.temporary().owns(kind, oid)
+            && !self.changes.snapshot().temporary().owns(kind, oid)
+    }
+
+    fn object(&mut self, kind: Kind, oid: Oid, mode: LockMode) {
+        if self.is_shared(kind, oid) {
+            self.locks.insert(Lockable::Object(kind, oid).lock(mode));
+        }
+    }
+
+    /// Locks a relation, and the table that has its rows.
+    pub fn table(&mut self, relation: Oid, mode: LockMode) {
+        self.object(Kind::Relation, relation, mode);
+        if let Some(table) = uses::unnoted(|| with_rows(self.before, relation).map(|table| table.id)) {
+            self.object(Kind::Relation, table, mode);
+        }
+    }
+
+    /// Keeps the objects that the step has looked up from being dropped or renamed.
+    pub fn used(&mut self, uses: &Uses) {
+        for one in uses.iter() {
+            if let Use::Object(kind @ (Kind::Database | Kind::Schema | Kind::Relation | Kind::Role | Kind::Type), oid) = one
+                && !self.changes.has_touched(*kind, *oid)
+            {
+                self.object(*kind, *oid, LockMode::AccessShare);
+            }
+        }
+    }
+
+    /// Locks what the step has changed. `mode`: for tables, views and types that stay; `None` if the change does not concern their users.
+    pub fn changed(&mut self, mode: Option<LockMode>) {
+        for (kind, oid) in self.changes.touched() {
+            // A comment has the OID of its object, which two transactions may comment on.
+            if kind != Kind::Comment && !self.is_shared(kind, oid) {
+                continue;
+            }
+            self.locks.insert(Lockable::Definition(kind, oid).lock(LockMode::Exclusive));
+            match (kind, uses::unnoted(|| self.concerns_users(kind, oid)), mode) {
+                (Kind::Relation, true, _) => self.table(oid, LockMode::AccessExclusive),
+                (Kind::Relation, false, Some(mode)) => self.table(oid, mode),
+                (Kind::Type, _, Some(_)) | (_, true, _) => self.object(kind, oid, LockMode::AccessExclusive),
+                _ => {}
+            }
+            let memberships = |catalog: &CatalogSnapshot| uses::unnoted(|| Some(catalog.roles.get(&oid)?.more.memberships.len()));
+            if kind == Kind::Role && memberships(self.changes.snapshot()) > memberships(self.before) {
+                self.locks.insert(Lockable::Memberships.lock(LockMode::Exclusive));
+            }
+        }
+        for (kind, within, name) in self.changes.names_given() {
+            let container = if kind == Kind::Schema { Kind::Database } else { Kind::Schema };
+            if self.is_shared(container, within) {
+                self.locks.insert(Lockable::Name(kind, within, name.to_owned()).lock(LockMode::Exclusive));
+            }
+        }
+    }
+
+    /// Whether the object is dropped or renamed, or a database loses something that new tables may refer to.
+    fn concerns_users(&self, kind: Kind, oid: Oid) -> bool {
+        let (before, after) = (self.before, self.changes.snapshot());
+        match kind {
+            Kind::Relation => {
+                let name = |catalog: &'a CatalogSnapshot| catalog.relations.get(&oid).map(|relation| (relation.schema, &relation.name));
+                name(before) != name(after)
+            }
+            Kind::Database => match (before.databases.get(&oid), after.databases.get(&oid)) {
+                (Some(before), Some(after)) => before.name != after.name || is_restricted(before, after),
+                _ => true,
+            },
+            Kind::Schema | Kind::Role | Kind::Type => before.names_of(kind, oid) != after.names_of(kind, oid),
+            Kind::Comment | Kind::Statistics => false,
+        }
+    }
+}
+
+fn is_restricted(before: &DatabaseDescriptor, after: &DatabaseDescriptor) -> bool {
+    let (before, after) = (&before.more, &after.more);
+    let has_extension = |id: Oid| after.extensions.iter().any(|extension| extension.id == id);
+    (&before.regions, &before.zone) != (&after.regions, &after.zone)
+        || !before.collations.iter().all(|collation| after.collations.contains(collation))
+        || !before.extensions.iter().all(|extension| has_extension(extension.id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_lock_tells_what_it_is_on() {
+        let all = [
+            Lockable::Object(Kind::Relation, 16_400),
+            Lockable::Definition(Kind::Role, 10),
+            Lockable::Name(Kind::Schema, 5, "ä b".into()),
+            Lockable::Memberships,
+        ];
+        for lockable in all {
+            assert_eq!(Lockable::of(&lockable.lock(LockMode::Share).object), Some(lockable));
+        }
+        assert_eq!(Lockable::of(&super::super::keys::index_prefix(16_400, 1)), None);
+    }
+
+    #[test]
+    fn modes_keep_their_names() {
+        for name in ["access share", "row share", "row exclusive", "share update exclusive", "share", "share row exclusive", "exclusive"] {
+            let shown = mode_name(Mode::named(name).unwrap().into());
+            assert_eq!(shown.to_lowercase(), name.replace(' ', "") + "lock");
+        }
+    }
+}

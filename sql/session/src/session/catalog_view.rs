@@ -1,0 +1,252 @@
+//! The catalog that a transaction sees: the shared one at its snapshot, with its own changes and the session's temporary objects on top.
+//!
+//! READ COMMITTED takes a new snapshot for each statement, so it sees the newest catalog. The other levels keep schema and rows at one timestamp. Their
+//! statements also look at the *present* catalog:
+//!
+//! * Privileges are checked against it.
+//! * A statement that needs a newer object, or writes a table that has changed, moves the snapshot to the present. That succeeds if the earlier reads still
+//!   hold there, rows and relations alike. Otherwise the statement fails with `40001`.
+
+use std::sync::Arc;
+
+use meridian_clock::controls::{self, Control};
+use meridian_txn::api::{Isolation, Known, RetryCause};
+use smallvec::SmallVec;
+
+use super::Session;
+use super::transaction::OpenTransaction;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlError, SqlState};
+use crate::plan::Prepared;
+use crate::rights::Rights;
+
+/// What a transaction knows of the shared catalog.
+#[derive(Default)]
+pub struct CatalogView {
+    /// The shared catalog at the snapshot.
+    shared: Option<Arc<CatalogSnapshot>>,
+    /// The relations that its statements have read, ascending. Empty at READ COMMITTED.
+    read: SmallVec<[Oid; 16]>,
+    /// The present catalog as the transaction would see it, if the shared one has changed since the snapshot.
+    present: Option<Arc<CatalogSnapshot>>,
+    /// A statement has begun since `present` was looked up.
+    present_is_due: bool,
+}
+
+impl CatalogView {
+    /// The present catalog, if it is another than that of the snapshot.
+    pub fn present(&self) -> Option<&Arc<CatalogSnapshot>> {
+        self.present.as_ref()
+    }
+
+    /// Whether no statement has read a relation.
+    pub fn has_read_nothing(&self) -> bool {
+        self.read.is_empty()
+    }
+
+    /// The first relation whose reads do not hold under `newer`.
+    fn first_invalid(&self, newer: &CatalogSnapshot) -> Option<Oid> {
+        let shared = self.shared.as_ref().filter(|shared| shared.stored.version != newer.stored.version)?;
+        self.read.iter().copied().find(|relation| !shared.reads_hold_in(newer, *relation))
+    }
+
+    fn changed(&self, relation: Oid) -> SqlError {
+        let known = self.shared.as_ref().and_then(|shared| shared.known_relation(relation));
+        RetryCause::ReadChanged.at(known.map(|known| known.key).unwrap_or_default()).into()
+    }
+}
+
+impl OpenTransaction {
+    /// Whether it keeps one snapshot, which may be older than the present catalog.
+    fn keeps_snapshot(&self) -> bool {
+        self.isolation != Isolation::ReadCommitted && !self.in_the_past
+    }
+
+    /// A statement reads these relations.
+    pub(super) fn note_reads(&mut self, relations: &[Oid]) {
+        for relation in relations.iter().filter(|_| self.isolation != Isolation::ReadCommitted) {
+            if let Err(at) = self.view.read.binary_search(relation) {
+                self.view.read.insert(at, *relation);
+            }
+        }
+    }
+}
+
+/// The error of a statement that needs the present catalog, in a transaction whose snapshot cannot move there.
+pub(super) fn snapshot_too_old() -> SqlError {
+    SqlError::new(SqlState::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
+        .detail("The statement uses an object that was changed after the transaction's snapshot, and rows that the transaction has read were changed too.")
+        .hint("The transaction might succeed if retried.")
+}
+
+impl Session {
+    /// A statement begins. In READ COMMITTED it sees the present, the schema included, and so does the first one of every block.
+    pub(super) fn look_anew(&mut self) {
+        self.apply_deadlock_timeout();
+        let Some(txn) = &mut self.txn else { return };
+        if txn.changes.is_some() && controls::off(Control::CatalogRebase) {
+            return;
+        }
+        if txn.isolation == Isolation::ReadCommitted {
+            txn.kv.begin_statement();
+        } else if txn.explicit && txn.answered == 0 && txn.changes.is_none() && txn.is_outside_savepoints() {
+            txn.kv.look_now();
+            txn.view = CatalogView::default();
+        } else {
+            txn.view.present_is_due = txn.leased && !txn.in_the_past;
+        }
+    }
+
+    /// The catalog that the next statement sees.
+    pub(super) async fn catalog(&mut self) -> Result<Arc<CatalogSnapshot>> {
+        let txn = self.transaction();
+        // It is that of the snapshot, which moves: in READ COMMITTED with every statement, else to a row that others had changed before it was locked.
+        let frozen = txn.changes.is_some() && controls::off(Control::CatalogRebase);
+        let current = txn.catalog.clone().filter(|_| frozen || txn.catalog_at == txn.kv.read_timestamp());
+        let catalog = match current {
+            Some(catalog) => catalog,
+            None => self.follow_snapshot().await?,
+        };
+        if self.transaction().view.present_is_due {
+            self.look_at_present().await?;
+        }
+        Ok(catalog)
+    }
+
+    /// Makes the transaction's catalog that of its snapshot.
+    async fn follow_snapshot(&mut self) -> Result<Arc<CatalogSnapshot>> {
+        let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
+        let (store, at) = (&self.db.catalog, txn.kv.read_timestamp());
+        let shared = match store.current(txn.kv.as_mut()) {
+            Some(catalog) => catalog,
+            // Boxed: it is rare, and its future is large. A transaction that has written descriptors would read its own.
+            None if txn.changes.is_some() => Box::pin(self.cancel.run(store.snapshot_at(at))).await??,
+            None => Box::pin(self.cancel.run(store.snapshot(txn.kv.as_mut()))).await??,
+        };
+        if let Some(relation) = txn.view.first_invalid(&shared).filter(|_| txn.leased) {
+            return Err(txn.view.changed(relation));
+        }
+        txn.view.present.take_if(|present| present.stored.version <= shared.stored.version);
+        let catalog = match &mut txn.changes {
+            Some(changes) => {
+                changes.rebase(&shared);
+                let current = txn.catalog.take().filter(|catalog| catalog.version == changes.snapshot().version);
+                current.unwrap_or_else(|| Arc::new(changes.snapshot().clone()))
+            }
+            // Temporary tables of today were not there then.
+            None if txn.in_the_past || self.temporary.schema().is_none() => shared.clone(),
+            None => {
+                let at_hand = self.with_temporary.take().filter(|(version, _)| *version == shared.version).map(|(_, own)| own);
+                let own = at_hand.unwrap_or_else(|| Arc::new(shared.with_temporary(&self.temporary)));
+                self.with_temporary = Some((shared.version, own.clone()));
+                own
+            }
+        };
+        (txn.catalog, txn.catalog_at, txn.view.shared) = (Some(catalog.clone()), at, Some(shared));
+        Ok(catalog)
+    }
+
+    /// The shared catalog of the present, and a timestamp at which it is that.
+    async fn newest_shared(&mut self) -> Result<(Arc<CatalogSnapshot>, meridian_clock::Timestamp)> {
+        let now = self.db.kv.now();
+        match self.db.catalog.cached_at(now) {
+            Some(catalog) => Ok((catalog, now)),
+            None => Ok((Box::pin(self.cancel.run(self.db.catalog.snapshot_at(now))).await??, now)),
+        }
+    }
+
+    /// Looks up whether the catalog has changed since the snapshot.
+    pub(super) async fn look_at_present(&mut self) -> Result<()> {
+        if !self.transaction().keeps_snapshot() {
+            return Ok(());
+        }
+        let (newest, _) = self.newest_shared().await?;
+        let Some(txn) = &mut self.txn else { return Ok(()) };
+        txn.view.present_is_due = false;
+        let is_newer = txn.view.shared.as_ref().is_some_and(|shared| shared.stored.version < newest.stored.version);
+        txn.view.present = is_newer.then(|| match txn.changes.clone() {
+            Some(mut changes) => {
+                changes.rebase(&newest);
+                Arc::new(changes.snapshot().clone())
+            }
+            None if self.temporary.schema().is_some() => Arc::new(newest.with_temporary(&self.temporary)),
+            None => newest,
+        });
+        Ok(())
+    }
+
+    /// The present catalog, if the transaction's snapshot has an older one.
+    pub(super) fn newer_catalog(&self) -> Option<Arc<CatalogSnapshot>> {
+        self.txn.as_ref()?.view.present.clone()
+    }
+
+    /// The catalog that privileges are checked against.
+    pub(super) async fn catalog_of_rights(&mut self) -> Result<Arc<CatalogSnapshot>> {
+        let catalog = self.catalog().await?;
+        Ok(self.newer_catalog().unwrap_or(catalog))
+    }
+
+    /// Moves the snapshot to the present if the earlier reads hold there; answers whether it did.
+    pub(super) async fn advance(&mut self) -> Result<bool> {
+        let (newest, _) = self.newest_shared().await?;
+        let cancel = self.cancel.clone();
+        let txn = self.transaction();
+        if txn.view.first_invalid(&newest).is_some() || !cancel.run(txn.kv.try_advance()).await?? {
+            return Ok(false);
+        }
+        txn.view.present = None;
+        self.follow_snapshot().await?;
+        Ok(true)
+    }
+
+    /// The same, with `40001` if it cannot.
+    pub(super) async fn advance_or_fail(&mut self) -> Result<()> {
+        if self.advance().await? { Ok(()) } else { Err(snapshot_too_old()) }
+    }
+
+    /// `42501` if the role may not run it. A statement with an older snapshot needs the privileges of the present too.
+    pub(super) fn may_run(&self, prepared: &Prepared) -> Result<()> {
+        let rights = |catalog| Rights::new(catalog, self.database, self.env.role);
+        let Some((txn, then)) = self.txn.as_ref().and_then(|txn| Some((txn, txn.catalog.as_ref()?))) else { return prepared.allowed() };
+        if txn.in_the_past {
+            prepared.allowed()?;
+            return prepared.asked.check_now(&Rights::new(&self.db.catalog.latest(), self.database, self.env.role), then);
+        }
+        let Some(present) = &txn.view.present else { return prepared.allowed() };
+        prepared.asked.check(&rights(present))?;
+        // The present says nothing about the privileges on a relation that it no longer has.
+        if prepared.relations.iter().any(|relation| !present.relations.contains_key(relation)) {
+            prepared.allowed()?;
+        }
+        // The plan has the snapshot's policies in it, and its names were found with the snapshot's schemas.
+        let schemas = prepared.relations.iter().filter_map(|relation| then.relations.get(relation)).map(|relation| relation.schema);
+        let mut usable = schemas.filter(|schema| rights(then).use_schema(*schema).is_ok());
+        let revoked = usable.any(|schema| rights(present).use_schema(schema).is_err());
+        if revoked || prepared.asked.check_now(&rights(present), then).is_err() { Err(snapshot_too_old()) } else { Ok(()) }
+    }
+
+    /// Before the commit of a serializable transaction: the relations that it has read must not be truncated, rewritten or dropped below its commit.
+    pub(super) async fn rely_on_relations(&mut self) -> Result<()> {
+        let txn = self.transaction();
+        if !txn.leased || txn.isolation != Isolation::Serializable || txn.view.read.is_empty() {
+            return Ok(());
+        }
+        if txn.catalog_at != txn.kv.read_timestamp() {
+            self.follow_snapshot().await?;
+        }
+        let txn = self.transaction();
+        let (true, Some(shared), at) = (txn.kv.has_writes(), txn.view.shared.clone(), txn.catalog_at) else { return Ok(()) };
+        let (newest, now) = self.newest_shared().await?;
+        let txn = self.transaction();
+        // A relation that has changed in another way is relied on as it was: the commit may still get a timestamp below that change.
+        let (kept, changed): (Vec<Oid>, Vec<Oid>) = txn.view.read.iter().partition(|relation| shared.reads_hold_in(&newest, **relation));
+        for (catalog, relations, at) in [(newest, kept, now), (shared, changed, at)] {
+            let known: Arc<[Known]> = relations.into_iter().filter_map(|relation| catalog.known_relation(relation)).collect();
+            if !known.is_empty() {
+                txn.kv.rely_on(&known, catalog.stored.whole(), at);
+            }
+        }
+        Ok(())
+    }
+}

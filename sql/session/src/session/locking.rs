@@ -1,0 +1,141 @@
+//! Takes the locks on tables and other objects that statements need (`catalog::object_locks`), and brings the snapshot up to what their last holders did.
+
+use std::sync::Arc;
+
+use meridian_clock::Timestamp;
+use meridian_clock::controls::{self, Control};
+use meridian_txn::api::{Isolation, KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId};
+
+use super::Session;
+use super::catalog_view::snapshot_too_old;
+use super::plan_cache::Planned;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::object_locks::{self, Lockable};
+use crate::catalog::objects::Kind;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::table_locks::Wanted;
+use crate::error::{Result, SqlError, SqlState};
+use crate::front::Parsed;
+use crate::types::DataType;
+
+impl Session {
+    /// Waits for at most `lock_timeout`.
+    pub(super) fn lock_wait(&self) -> LockWait {
+        LockWait::Block(self.env.settings.ready().lock_timeout)
+    }
+
+    /// Tells the search for deadlocks when `deadlock_timeout` has changed.
+    pub(super) fn apply_deadlock_timeout(&mut self) {
+        let timeout = self.env.settings.ready().deadlock_timeout;
+        if std::mem::replace(&mut self.deadlock_timeout, timeout) != timeout {
+            self.db.kv.set_deadlock_timeout(SessionId(self.pid), timeout);
+        }
+    }
+
+    /// Takes the locks of a statement that writes or locks rows. Answers whether the transaction's catalog has changed with that.
+    pub(super) async fn lock_for_statement(&mut self, locks: &[ObjectLock]) -> Result<bool> {
+        if locks.is_empty() || controls::off(Control::TableLocks) {
+            return Ok(false);
+        }
+        let txn = self.transaction();
+        match txn.locks.try_acquire(locks) {
+            Some(released) if released <= txn.catalog_at => Ok(false),
+            Some(released) => Box::pin(self.catch_up(locks, released)).await,
+            None => Box::pin(self.lock_objects(locks, self.lock_wait(), Queueing::Fair)).await,
+        }
+    }
+
+    /// The same for COPY.
+    pub(super) async fn lock_to_write(&mut self, table: Oid) -> Result<bool> {
+        let locks =
+            object_locks::for_statement(&*self.catalog().await?, &[Wanted::new(table, crate::catalog::table_locks::Mode::RowExclusive)]);
+        self.lock_marked_to_write(table).await?;
+        self.lock_for_statement(&locks).await
+    }
+
+    /// Plans a statement that is going to run, and takes its table locks.
+    pub(super) async fn plan_and_lock(&mut self, parsed: &Parsed, declared: &[Option<DataType>]) -> Result<Arc<Planned>> {
+        loop {
+            let planned = self.plan(parsed, declared, false).await?;
+            if self.may_run(&planned.prepared).is_err() || !self.lock_for_statement(&planned.prepared.object_locks).await? {
+                return Ok(planned);
+            }
+        }
+    }
+
+    /// Takes locks of any mode. Answers whether the transaction's catalog has changed with that.
+    ///
+    /// # Errors
+    /// `40001` if a table to be written has changed since a snapshot that cannot move.
+    pub(super) async fn lock_objects(&mut self, locks: &[ObjectLock], wait: LockWait, queueing: Queueing) -> Result<bool> {
+        if locks.is_empty() {
+            return Ok(false);
+        }
+        let cancel = self.cancel.clone();
+        let released = match cancel.run(self.transaction().locks.acquire(locks, wait, queueing)).await? {
+            Ok(released) => released,
+            Err(KvError::LockNotAvailable { key }) => {
+                let message = format!("could not obtain lock on {}", describe(&*self.catalog().await?, &key).unwrap_or_default());
+                return Err(SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        self.catch_up(locks, released).await
+    }
+
+    /// Conflicting locks were last released at `released`. If that is after the snapshot, their holders may have changed what these locks protect.
+    async fn catch_up(&mut self, locks: &[ObjectLock], released: Timestamp) -> Result<bool> {
+        // A release is in the past, whatever another node's clock read.
+        let released = released.min(self.db.kv.now());
+        let strong = locks.iter().any(|lock| lock.mode.is_strong());
+        let txn = self.transaction();
+        if strong {
+            txn.locks_released = txn.locks_released.max(released);
+        }
+        if released <= txn.catalog_at {
+            return Ok(false);
+        }
+        let before = txn.catalog.as_ref().map(|catalog| catalog.stored.version);
+        if txn.isolation == Isolation::ReadCommitted {
+            txn.kv.begin_statement();
+        } else {
+            let catalog = self.catalog().await?;
+            self.look_at_present().await?;
+            let txn = self.transaction();
+            let changed = txn.view.present().is_some_and(|present| locks.iter().any(|lock| has_changed(&catalog, present, lock)));
+            let unused = txn.answered == 0 || (strong && txn.view.has_read_nothing());
+            if (changed || unused || txn.isolation == Isolation::Serializable) && !self.advance().await? && changed {
+                return Err(snapshot_too_old());
+            }
+        }
+        Ok(Some(self.catalog().await?.stored.version) != before)
+    }
+}
+
+/// Whether a table that is locked for more than reading has another definition in `present`, or its types may have.
+fn has_changed(catalog: &CatalogSnapshot, present: &CatalogSnapshot, lock: &ObjectLock) -> bool {
+    match Lockable::of(&lock.object) {
+        Some(Lockable::Object(Kind::Relation, oid)) if lock.mode > LockMode::AccessShare => {
+            catalog.differs(present, Kind::Relation, oid) || catalog.differs_in_types(present)
+        }
+        _ => false,
+    }
+}
+
+/// What the name of an object lock stands for, in words.
+pub(super) fn describe(catalog: &CatalogSnapshot, object: &[u8]) -> Option<String> {
+    let named = |kind, oid: Oid| match kind {
+        Kind::Relation => catalog.relations.get(&oid).map(|relation| format!("relation \"{}\"", relation.name)),
+        Kind::Schema => catalog.schemas.get(&oid).map(|schema| format!("schema \"{}\"", schema.name)),
+        Kind::Database => catalog.databases.get(&oid).map(|database| format!("database \"{}\"", database.name)),
+        Kind::Role => catalog.roles.get(&oid).map(|role| format!("role \"{}\"", role.name)),
+        Kind::Type | Kind::Comment | Kind::Statistics => None,
+    };
+    let named = |kind, oid| named(kind, oid).unwrap_or_else(|| format!("object {oid}"));
+    Some(match Lockable::of(object)? {
+        Lockable::Object(kind, oid) => named(kind, oid),
+        Lockable::Definition(kind, oid) => format!("the definition of {}", named(kind, oid)),
+        Lockable::Name(_, _, name) => format!("the name \"{name}\""),
+        Lockable::Memberships => "the memberships of roles".into(),
+    })
+}
