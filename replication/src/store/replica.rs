@@ -321,13 +321,23 @@ impl Replica {
         }
         // What is proposed in one round goes to a follower in one message, as long as that stays small; Raft itself would put a whole backlog into one.
         self.gathered += payload.len();
-        self.raw.set_batch_append(self.gathered <= GATHERED_MAX);
+        self.raw.set_batch_append(self.gathered <= GATHERED_MAX && self.can_extend_queued_appends());
         let proposed = self.pending.len() < self.ctx.config.max_proposals && self.raw.propose(Vec::new(), payload).is_ok();
         self.raw.set_batch_append(false);
         if !proposed {
             return waiter.fail(ProposeError::Overloaded(self.range));
         }
         self.wait_for_last(waiter);
+    }
+
+    /// Whether raft-rs may add new entries to the `MsgAppend`s that are already queued.
+    ///
+    /// It extends the *first* queued message for a follower, and checks that the entries are contiguous only if that message has some. An empty
+    /// message may be followed by an entry that was not batched, such as a membership change. Extending it would then skip that entry.
+    fn can_extend_queued_appends(&self) -> bool {
+        let raft = &self.raw.raft;
+        let mut empty = raft.msgs.iter().filter(|message| message.get_msg_type() == MessageType::MsgAppend && message.entries.is_empty());
+        empty.all(|message| raft.prs().get(message.to).is_none_or(|progress| progress.next_idx == message.index + 1))
     }
 
     /// `waiter` waits for the entry just appended.

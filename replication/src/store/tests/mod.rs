@@ -2,6 +2,7 @@
 //!
 //! A watcher looks at every lease of every node once a simulated millisecond and holds L1 and L2 against all that it ever saw.
 
+mod batching;
 mod groups;
 mod single;
 mod snapshots;
