@@ -19,4 +19,4 @@ pub use meridian_sql_functions::functions;
 pub use meridian_sql_planner::plan;
 pub use meridian_sql_session::{ddl, manual, procedural, session};
 pub use meridian_sql_syntax::front;
-pub use meridian_sql_types::{cancel, encoding, error, privileges, types, value};
+pub use meridian_sql_types::{cancel, encoding, error, privileges, regexp, types, value};

@@ -5,6 +5,9 @@
 
 use std::path::Path;
 
+use meridian_sql::error::SqlError;
+use meridian_sql::regexp;
+
 /// Files within files.
 const DEPTH_MAX: usize = 10;
 
@@ -21,6 +24,29 @@ impl Value {
     pub fn is_word(&self, word: &str) -> bool {
         !self.quoted && self.text == word
     }
+
+    /// The regular expression of a value that begins with a slash. Quotes do not take that meaning away: a pattern with a comma needs them.
+    pub fn pattern(&self) -> Option<&str> {
+        self.text.strip_prefix('/')
+    }
+
+    /// Refuses a regular expression that does not compile.
+    pub fn check_pattern(&self) -> Result<(), String> {
+        let Some(pattern) = self.pattern() else { return Ok(()) };
+        let compiled = regexp::compile(pattern, regexp::Options::default());
+        compiled.map(drop).map_err(|error| pattern_error(pattern, &error))
+    }
+
+    /// Whether the value is this name, or a regular expression that matches a part of it. An error: the search hit its backtracking limit.
+    pub fn matches(&self, name: &str) -> Result<bool, String> {
+        let Some(pattern) = self.pattern() else { return Ok(self.text == name) };
+        let compiled = regexp::compile(pattern, regexp::Options::default());
+        compiled.and_then(|compiled| compiled.is_match(name)).map_err(|error| pattern_error(pattern, &error))
+    }
+}
+
+fn pattern_error(pattern: &str, error: &SqlError) -> String {
+    format!("invalid regular expression \"{pattern}\": {}", error.message.trim_start_matches("invalid regular expression: "))
 }
 
 /// The values of a field.
@@ -67,7 +93,7 @@ fn fields(line: &str, dir: &Path, depth: usize) -> Result<Vec<Field>, String> {
     while !rest.is_empty() && !rest.starts_with('#') {
         let mut field = Field::new();
         loop {
-            let (value, after) = value(rest);
+            let (value, after) = value(rest)?;
             rest = after;
             match value {
                 Some(Value { text, quoted: false }) if text.len() > 1 && text.starts_with('@') => {
@@ -85,6 +111,10 @@ fn fields(line: &str, dir: &Path, depth: usize) -> Result<Vec<Field>, String> {
                 break;
             }
         }
+        // A rule with an empty field would match no client, even if it is meant to reject some.
+        if field.is_empty() {
+            return Err(format!("field {} has no values: it is a lone comma, or names an empty file", all.len() + 1));
+        }
         all.push(field);
         rest = rest.trim_start();
     }
@@ -92,7 +122,7 @@ fn fields(line: &str, dir: &Path, depth: usize) -> Result<Vec<Field>, String> {
 }
 
 /// The first value of a text that begins with one, and what follows.
-fn value(text: &str) -> (Option<Value>, &str) {
+fn value(text: &str) -> Result<(Option<Value>, &str), String> {
     let mut value = Value { text: String::new(), quoted: false };
     let (mut inside, mut was_quote) = (false, false);
     let mut end = text.len();
@@ -116,8 +146,11 @@ fn value(text: &str) -> (Option<Value>, &str) {
         }
         was_quote = false;
     }
+    if inside {
+        return Err("unterminated quoted string".into());
+    }
     let is_value = !value.text.is_empty() || value.quoted;
-    (is_value.then_some(value), &text[end..])
+    Ok((is_value.then_some(value), &text[end..]))
 }
 
 fn file(name: &str, dir: &Path, depth: usize) -> Result<Vec<Value>, String> {
@@ -129,7 +162,8 @@ fn file(name: &str, dir: &Path, depth: usize) -> Result<Vec<Value>, String> {
         .map_err(|error| format!("could not open secondary authentication file \"@{name}\" as \"{}\": {error}", path.display()))?;
     let mut values = Vec::new();
     for line in lines_within(&text, path.parent().unwrap_or(dir), depth + 1) {
-        values.extend(line.fields?.into_iter().flatten());
+        let fields = line.fields.map_err(|why| format!("{}:{}: {why}", path.display(), line.number))?;
+        values.extend(fields.into_iter().flatten());
     }
     Ok(values)
 }

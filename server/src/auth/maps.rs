@@ -7,7 +7,7 @@ use meridian_sql::system_catalog::login_rules::UserMapping;
 use regex::Regex;
 
 use super::fields::{Line, Value, lines};
-use super::rules::has_user;
+use super::rules::{check_user, has_user};
 
 /// A line: in this map, the holder of a certificate with this name may log in as this user.
 #[derive(Clone, Debug)]
@@ -41,6 +41,10 @@ fn mapping(line: Line) -> Result<Mapping, String> {
         }
     };
     let (map, name, user) = (next()?.text, next()?, next()?);
+    if let Some(extra) = fields.flatten().next() {
+        return Err(format!("unexpected \"{}\" after the user name", extra.text));
+    }
+    check_user(&user)?;
     let name = match name.text.strip_prefix('/').filter(|_| !name.quoted) {
         Some(pattern) => Name::Like(Regex::new(pattern).map_err(|error| format!("invalid regular expression \"{pattern}\": {error}"))?),
         None => Name::Exactly(name.text),
@@ -51,16 +55,15 @@ fn mapping(line: Line) -> Result<Mapping, String> {
 /// Whether the holder of a certificate with this name may log in as `user`, who is a member of `roles`.
 pub fn allow(mappings: &[Mapping], map: &str, name: &str, user: &str, roles: &BTreeSet<String>) -> bool {
     mappings.iter().filter(|mapping| mapping.map == map).any(|mapping| {
-        let meant = match &mapping.name {
-            Name::Exactly(exactly) => (exactly == name).then(|| mapping.user.clone()),
-            Name::Like(pattern) => pattern.captures(name).map(|found| match found.get(1) {
-                Some(part) if mapping.user.text.contains("\\1") => {
-                    Value { text: mapping.user.text.replacen("\\1", part.as_str(), 1), quoted: true }
-                }
-                _ => mapping.user.clone(),
+        let is_user = || has_user(std::slice::from_ref(&mapping.user), user, roles);
+        match &mapping.name {
+            Name::Exactly(exactly) => exactly == name && is_user(),
+            Name::Like(pattern) => pattern.captures(name).is_some_and(|found| match found.get(1) {
+                // Text from a certificate is compared as it is: never as a keyword, a role or a pattern.
+                Some(part) if mapping.user.text.contains("\\1") => mapping.user.text.replacen("\\1", part.as_str(), 1) == user,
+                _ => is_user(),
             }),
-        };
-        meant.is_some_and(|meant| has_user(&[meant], user, roles))
+        }
     })
 }
 
@@ -87,7 +90,7 @@ mod tests {
 
     #[test]
     fn names_in_certificates_become_users() {
-        let text = "admins alice root\nadmins bob +staff\nmail \"/x\" y\nmail /^(.*)@example\\.com$ \\1\n";
+        let text = "admins alice root\nadmins bob +staff\nmail \"/x\" y\nmail /^(.*)@example\\.com$ \\1\nadmins eve /^ro_\n";
         let mappings: Vec<_> = read(text, Path::new("/nowhere")).into_iter().map(|(_, mapping)| mapping.unwrap()).collect();
         let may = |map: &str, name: &str, user: &str| {
             let mut roles = BTreeSet::from([user.to_owned()]);
@@ -102,8 +105,10 @@ mod tests {
                 && !may("mail", "carol@other.com", "carol")
         );
         assert!(may("mail", "all@example.com", "all") && !may("mail", "all@example.com", "root"), "a name is no word of the file");
+        assert!(may("admins", "eve", "ro_shop") && !may("admins", "eve", "root"));
+        assert!(!may("mail", "/.@example.com", "root"), "a name is no pattern");
         for (line, why) in
-            [("m a", "missing entry at end of line"), ("m a,b c", "multiple values in ident field"), ("m /( c", "invalid regular")]
+            [("m a", "missing entry at end of line"), ("m a b c", "unexpected \"c\""), ("m a /(", "invalid regular"), ("m a,b c", "multiple values in ident field"), ("m /( c", "invalid regular")]
         {
             assert!(read(line, Path::new("/nowhere"))[0].1.as_ref().is_err_and(|error| error.starts_with(why)), "{line}");
         }

@@ -84,9 +84,19 @@ pub fn read(text: &str, dir: &Path, insecure: bool) -> Vec<(usize, Result<Rule, 
     lines(text, dir).into_iter().map(|line| (line.number, rule(line, insecure))).collect()
 }
 
-/// The first rule that concerns the attempt.
+/// The first rule that concerns the attempt. A rule whose pattern cannot be decided ends the search with no rule: it might have rejected the attempt.
 pub fn find<'a>(rules: &'a [Rule], attempt: &LoginAttempt<'_>) -> Option<&'a Rule> {
-    rules.iter().find(|rule| rule.concerns(attempt))
+    for rule in rules {
+        match rule.concerns(attempt) {
+            Ok(true) => return Some(rule),
+            Ok(false) => {}
+            Err(why) => {
+                tracing::warn!(line = rule.line, why, "a pattern in pg_hba.conf could not be matched: the client is refused");
+                return None;
+            }
+        }
+    }
+    None
 }
 
 fn rule(line: Line, insecure: bool) -> Result<Rule, String> {
@@ -94,6 +104,8 @@ fn rule(line: Line, insecure: bool) -> Result<Rule, String> {
     let connections = connections(&one(fields.next(), "connection type")?)?;
     let databases = fields.next().ok_or("end-of-line before database specification")?;
     let users = fields.next().ok_or("end-of-line before role specification")?;
+    databases.iter().try_for_each(Value::check_pattern)?;
+    users.iter().try_for_each(check_user)?;
     let address = match connections.0 {
         Connections::Local => None,
         _ => Some(address(&mut fields)?),
@@ -111,6 +123,14 @@ fn rule(line: Line, insecure: bool) -> Result<Rule, String> {
     }
     fields.flatten().try_for_each(|option| rule.option(&option.text))?;
     Ok(rule)
+}
+
+/// Refuses a value of a user field that cannot match any user.
+pub(super) fn check_user(value: &Value) -> Result<(), String> {
+    if value.is_word("+") {
+        return Err("\"+\" must be followed by the name of a role".into());
+    }
+    value.check_pattern()
 }
 
 fn one(field: Option<Field>, what: &str) -> Result<Value, String> {
@@ -200,6 +220,7 @@ impl Rule {
             return Err(format!("authentication option not in name=value format: {text}"));
         };
         match (name, value) {
+            ("map", "") => return Err("authentication option \"map\" needs the name of a map".into()),
             ("map", map) if self.method.0 == Method::Certificate => self.map = Some(map.to_owned()),
             ("map", _) => return Err("authentication option \"map\" is only valid for authentication methods cert".into()),
             ("clientcert", _) if self.connections.0 != Connections::HostSsl => {
@@ -219,7 +240,7 @@ impl Rule {
         Ok(())
     }
 
-    fn concerns(&self, attempt: &LoginAttempt<'_>) -> bool {
+    fn concerns(&self, attempt: &LoginAttempt<'_>) -> Result<bool, String> {
         let connected = match self.connections.0 {
             Connections::Host | Connections::HostNoGss => true,
             Connections::HostSsl => attempt.encrypted,
@@ -233,18 +254,18 @@ impl Rule {
             Some(Address::SameHost) => from.is_loopback() || from == attempt.to.to_canonical(),
             Some(Address::Range(base, mask)) => is_within(from, *base, *mask),
         };
-        connected && address && self.has_database(attempt) && has_user(&self.users, attempt.user, attempt.roles)
+        Ok(connected && address && self.has_database(attempt)? && any(&self.users, |value| is_user(value, attempt.user, attempt.roles))?)
     }
 
-    fn has_database(&self, attempt: &LoginAttempt<'_>) -> bool {
-        self.databases.iter().any(|value| match value.text.as_str() {
-            _ if value.quoted => value.text == attempt.database,
-            "all" => true,
-            "sameuser" => attempt.database == attempt.user,
-            "samerole" | "samegroup" => attempt.roles.contains(attempt.database),
+    fn has_database(&self, attempt: &LoginAttempt<'_>) -> Result<bool, String> {
+        any(&self.databases, |value| match value.text.as_str() {
+            _ if value.quoted => value.matches(attempt.database),
+            "all" => Ok(true),
+            "sameuser" => Ok(attempt.database == attempt.user),
+            "samerole" | "samegroup" => Ok(attempt.roles.contains(attempt.database)),
             // Is met by replication, which does not exist here.
-            "replication" => false,
-            name => name == attempt.database,
+            "replication" => Ok(false),
+            _ => value.matches(attempt.database),
         })
     }
 
@@ -276,18 +297,31 @@ impl Rule {
     }
 }
 
-/// Whether one of the values is about the user: his name, `all`, or `+role` for those who belong to it.
+/// Whether one of the values is about the user: the name, `all`, `/pattern`, or `+role` for its members. A pattern that cannot be decided does not count.
 pub fn has_user(users: &[Value], user: &str, roles: &BTreeSet<String>) -> bool {
-    users.iter().any(|value| match value.text.strip_prefix('+') {
-        Some(role) if !value.quoted => roles.contains(role),
-        _ => value.is_word("all") || value.text == user,
-    })
+    users.iter().any(|value| is_user(value, user, roles) == Ok(true))
+}
+
+fn is_user(value: &Value, user: &str, roles: &BTreeSet<String>) -> Result<bool, String> {
+    match value.text.strip_prefix('+') {
+        Some(role) if !value.quoted => Ok(roles.contains(role)),
+        _ => Ok(value.is_word("all") || value.matches(user)?),
+    }
+}
+
+/// `Iterator::any` with a test that can fail.
+fn any(values: &[Value], test: impl Fn(&Value) -> Result<bool, String>) -> Result<bool, String> {
+    values.iter().map(test).find(|outcome| *outcome != Ok(false)).unwrap_or(Ok(false))
 }
 
 fn is_within(address: IpAddr, base: IpAddr, mask: IpAddr) -> bool {
     match (address, base, mask) {
         (IpAddr::V4(address), IpAddr::V4(base), IpAddr::V4(mask)) => (u32::from(address) ^ u32::from(base)) & u32::from(mask) == 0,
         (IpAddr::V6(address), IpAddr::V6(base), IpAddr::V6(mask)) => (u128::from(address) ^ u128::from(base)) & u128::from(mask) == 0,
+        // A client's IPv4-mapped address has been turned into plain IPv4, and a rule may spell it the mapped way.
+        (IpAddr::V4(address), IpAddr::V6(mapped), _) if mapped.to_ipv4_mapped().is_some() => {
+            is_within(address.to_ipv6_mapped().into(), base, mask)
+        }
         _ => false,
     }
 }
@@ -335,6 +369,38 @@ mod tests {
     }
 
     #[test]
+    fn patterns_match_users_and_databases() {
+        let rules = rules(
+            r#"hostssl all /^tmp_ all reject
+               hostssl "/^db\d{2,4}$" all all reject
+               hostssl shop,/_test$ guest,/\mci\M all md5
+               hostssl all all ::ffff:10.9.0.0/112 reject
+               hostssl all all all scram-sha-256"#,
+        );
+        for (user, database, line) in [
+            ("tmp_x", "shop", 1),
+            ("not_tmp_x", "shop", 5),
+            ("TMP_x", "shop", 5),
+            ("app", "db123", 2),
+            ("app", "db1", 5),
+            ("app", "db12345", 5),
+            ("guest", "books_test", 3),
+            ("the-ci-runner", "shop", 3),
+            ("circle", "shop", 5),
+        ] {
+            assert_eq!(met(&rules, user, database, "10.1.2.3", true), Some(line), "{user} in {database}");
+        }
+        assert_eq!(met(&rules, "app", "shop", "10.9.2.3", true), Some(4));
+    }
+
+    #[test]
+    fn a_pattern_that_cannot_be_decided_admits_no_client() {
+        let rules = rules("host all /^(a*)*\\1b$ all reject\nhost all all all md5");
+        assert_eq!(met(&rules, "app", "shop", "10.1.2.3", true), Some(2));
+        assert_eq!(met(&rules, &"a".repeat(60), "shop", "10.1.2.3", true), None);
+    }
+
+    #[test]
     fn wrong_lines_say_what_is_wrong_in_postgresqls_words() {
         for (line, why) in [
             ("tcp all all all reject", "invalid connection type \"tcp\""),
@@ -349,10 +415,19 @@ mod tests {
             ("host all all all cert", "cert authentication is only supported on hostssl connections"),
             ("hostssl all all all cert map", "authentication option not in name=value format: map"),
             ("hostssl all all all cert colour=red", "unrecognized authentication option name: \"colour\""),
+            ("host all /( all reject", "invalid regular expression \"(\": parentheses () not balanced"),
+            ("host a,/x) all all reject", "invalid regular expression \"x)\": parentheses () not balanced"),
+            ("host all + all reject", "\"+\" must be followed by the name of a role"),
+            ("host all all all \"reject", "unterminated quoted string"),
+            ("host all @/dev/null all reject", "field 3 has no values: it is a lone comma, or names an empty file"),
+            ("include more.conf", "invalid connection type \"include\""),
+            ("hostssl all all all cert map=", "authentication option \"map\" needs the name of a map"),
             ("host all all all trust", "authentication method \"trust\" works only on a node with --insecure"),
         ] {
             assert_eq!(read(line, Path::new("/nowhere"), false)[0].1, Err(why.to_owned()));
         }
+        let cut_at_its_comma = &read(r"host /^db\d{2,4}$ all all reject", Path::new("/nowhere"), false)[0].1;
+        assert!(cut_at_its_comma.as_ref().is_err_and(|why| why.starts_with("invalid regular expression")), "{cut_at_its_comma:?}");
         assert!(read("host all all all trust", Path::new("/nowhere"), true)[0].1.is_ok());
     }
 }
