@@ -171,6 +171,7 @@ impl Out {
         Ok(match target {
             Target::Stderr => Out::Stderr,
             Target::File(path) => {
+                crate::permissions::restrict_file(path);
                 let file = File::options().append(true).create(true).open(path);
                 Out::File(file.with_context(|| format!("opening the audit log {}", path.display()))?)
             }

@@ -7,6 +7,7 @@
 //!   sessions   sessions of other nodes, seen and ended from here
 //!   serve      one node process: flags, ports, drain
 //!   limits     open files: the store's, clients', peers'
+//!   permissions   modes of the node's files
 //!   wire       PostgreSQL's protocol
 //!   http       health, metrics, pages for administrators
 //!   auth       client authentication: rules, passwords, throttling
@@ -38,6 +39,7 @@ pub mod init;
 pub mod limits;
 pub mod node;
 pub mod node_command;
+mod permissions;
 pub mod reference;
 pub mod serve;
 pub mod sessions;

@@ -32,6 +32,7 @@ pub struct StoreDir {
 
 /// Carries out a command. `false`: the store is damaged.
 pub fn run(command: &StoreCommand) -> Result<bool> {
+    crate::permissions::create_files_for_owner_only();
     match command {
         StoreCommand::Check(StoreDir { data_dir }) => {
             let aside = rocks::aside(data_dir)?.filter(|aside| is_unused(data_dir) && aside.exists());

@@ -100,6 +100,7 @@ pub struct ServeOptions {
 pub async fn run(options: ServeOptions) -> Result<()> {
     let flags = &options.node;
     security::check(&flags.security)?;
+    crate::permissions::create_files_for_owner_only();
     // From here on it ends nobody.
     let hangup = signal(SignalKind::hangup())?;
     let single = options.member.is_none();

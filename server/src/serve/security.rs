@@ -62,6 +62,9 @@ impl Security {
     /// As the flags want it.
     pub fn open(flags: &SecurityFlags) -> Result<Self> {
         let files = RuleFiles { rules: flags.hba_file.clone(), maps: flags.ident_file.clone() };
+        if let Some(dir) = &flags.certs_dir {
+            crate::permissions::restrict_key(&dir.join("node.key"));
+        }
         Ok(Security {
             keys: flags.certs_dir.as_deref().filter(|_| !flags.insecure).map(Keys::read).transpose()?,
             door: LoginPolicy::open(files, flags.insecure).context("reading the rules for logins")?,

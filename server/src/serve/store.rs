@@ -84,6 +84,7 @@ fn note_set_aside(engine: &RocksEngine, lies_there: bool) -> Result<()> {
 pub(super) fn open(flags: &StoreFlags, open_files: u64, has_peers: bool) -> Result<Arc<dyn Engine>> {
     let dir = &flags.data_dir;
     std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
+    crate::permissions::restrict_store(dir);
     let rocks = RocksOptions {
         block_cache_bytes: flags.cache_bytes() / 4,
         min_free_bytes: flags.min_free_mib << 20,

@@ -48,7 +48,13 @@ impl Named<'_> {
         };
         let path = self.place(real.map_err(|error| failed(&error))?)?;
         self.check_kind(&path)?;
-        File::create(path).map_err(|error| failed(&error))
+        let is_new = !path.exists();
+        let file = File::create(path).map_err(|error| failed(&error))?;
+        if is_new {
+            // As in PostgreSQL, an export is for other users to read, whatever the server's umask. Some file systems have no modes.
+            let _ = file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644));
+        }
+        Ok(file)
     }
 
     /// Refuses a name outside the directory before anything tells whether there is such a file.
