@@ -107,9 +107,13 @@ mod tests {
         assert!(may("mail", "all@example.com", "all") && !may("mail", "all@example.com", "root"), "a name is no word of the file");
         assert!(may("admins", "eve", "ro_shop") && !may("admins", "eve", "root"));
         assert!(!may("mail", "/.@example.com", "root"), "a name is no pattern");
-        for (line, why) in
-            [("m a", "missing entry at end of line"), ("m a b c", "unexpected \"c\""), ("m a /(", "invalid regular"), ("m a,b c", "multiple values in ident field"), ("m /( c", "invalid regular")]
-        {
+        for (line, why) in [
+            ("m a", "missing entry at end of line"),
+            ("m a b c", "unexpected \"c\""),
+            ("m a /(", "invalid regular"),
+            ("m a,b c", "multiple values in ident field"),
+            ("m /( c", "invalid regular"),
+        ] {
             assert!(read(line, Path::new("/nowhere"))[0].1.as_ref().is_err_and(|error| error.starts_with(why)), "{line}");
         }
     }
