@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand};
 
 use crate::cert::CertCommand;
+use crate::check::CheckOptions;
 use crate::cluster::ClusterCommand;
 use crate::import::ImportOptions;
 use crate::node_command::NodeCommand;
@@ -67,6 +68,9 @@ pub enum Command {
         #[arg(short, long)]
         execute: Vec<String>,
     },
+    /// Compares indexes with their tables and verifies constraints, while the cluster runs. Prints each finding with the SQL that repairs it, and
+    /// changes nothing. Fails if there are findings.
+    Check(CheckOptions),
     /// Loads files as people have them into tables: CSV, JSON and workbooks, whatever their spelling.
     Import(Box<ImportOptions>),
     /// Runs a standard workload against any PostgreSQL server.

@@ -19,6 +19,7 @@
 //!   node_command   `meridian node`: nodes listed, drained, taken out
 //!   cluster    a multi-region cluster of processes on this machine
 //!   shell      `meridian sql`
+//!   check      `meridian check`: indexes and constraints against their tables
 //!   import     `meridian import`: files of all kinds into tables
 //!   reference  pages made from the flags and settings
 //!   url        how root connects, as people are told
@@ -29,6 +30,7 @@ pub mod advice;
 pub mod audit;
 pub mod auth;
 pub mod cert;
+pub mod check;
 pub mod cli;
 pub mod cluster;
 #[cfg(debug_assertions)]

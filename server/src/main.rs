@@ -66,6 +66,7 @@ async fn run(command: Command) -> Result<bool> {
         Command::Node(command) => meridian::node_command::run(command).await.map(|()| true),
         Command::Cluster(command) => cluster::run(command).await.map(|()| true),
         Command::Sql { url, execute } => meridian::shell::run(url.as_deref(), &execute).await,
+        Command::Check(options) => meridian::check::run(&options).await,
         Command::Import(options) => meridian::import::run(&options).await,
         Command::Workload(command) => meridian_workload::command::run(command).await,
         Command::Store(command) => meridian::store_command::run(&command),

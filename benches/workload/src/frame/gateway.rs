@@ -34,6 +34,13 @@ impl Gateway {
         self
     }
 
+    /// The same server, with another database.
+    #[must_use]
+    pub fn in_database(mut self, name: &str) -> Self {
+        self.config.dbname(name);
+        self
+    }
+
     /// A server in this process, reached without a socket: time can be virtual then.
     #[cfg(test)]
     pub fn of_mock(mock: crate::mock::Mock) -> Self {

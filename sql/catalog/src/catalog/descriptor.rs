@@ -23,6 +23,8 @@ pub use crate::types::{FIRST_USER_OID, Oid};
 pub const MARKER: char = '\u{1}';
 /// The hidden column of a partitioned table with the number of each row's partition: the first of its columns, and of the keys of all its indexes.
 pub const PARTITION_NUMBER: u32 = 0;
+/// The system column that shows the hidden key of a table without a primary key.
+pub const ROWID_NAME: &str = "meridian_rowid";
 /// `pg_catalog`
 pub const PG_CATALOG_OID: Oid = 11;
 /// `public` of the default database.

@@ -10,6 +10,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system::{self, SystemTable};
 use crate::catalog::types::TypeDescriptor;
 use crate::error::{Result, SqlError, SqlState};
+use crate::functions::is_check_function;
 use crate::privileges::{ObjectKind, Privileges};
 
 /// What a role may do in a database.
@@ -74,6 +75,13 @@ pub fn system_items_at_first(relation: &str) -> Vec<AclItem> {
         let (held, grantable) = (Privileges::SELECT, Privileges::NONE);
         items.push(AclItem { grantee: acl::PUBLIC, grantor: ROOT_ROLE_OID, held, grantable });
     }
+    items
+}
+
+/// What is granted on a function before any GRANT or REVOKE.
+pub fn function_items_at_first(function: Oid) -> Vec<AclItem> {
+    let mut items = acl::standard(ObjectKind::Function, ROOT_ROLE_OID);
+    items.retain(|item| item.grantee != acl::PUBLIC || !is_check_function(function));
     items
 }
 
@@ -179,7 +187,7 @@ impl<'c> Rights<'c> {
         }
         let database = self.members.catalog.databases.get(&self.members.database);
         let said = database.and_then(|database| database.more.functions.get(&function));
-        said.is_none_or(|items| !self.held(items, Privileges::EXECUTE).is_empty())
+        said.map_or(!is_check_function(function), |items| !self.held(items, Privileges::EXECUTE).is_empty())
     }
 
     /// What is granted on a relation of the system.

@@ -14,6 +14,7 @@
 //!   sequence       nextval and friends
 //!   snapshot       snapshots that sessions share
 //!   backfill copy  index building and validation; bulk loading
+//!   check          compares tables with their indexes and constraints
 //! ```
 //! An [`Operator`] is pure state. The plan node that it runs is handed to each `next` together with the context, so a cached plan is never
 //! copied, and a portal can be suspended between two calls with nothing borrowed.
@@ -23,6 +24,7 @@
 
 pub mod backfill;
 pub mod batch;
+mod check;
 pub mod columns;
 pub mod context;
 pub mod copy;

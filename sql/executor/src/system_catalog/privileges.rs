@@ -5,8 +5,8 @@ use super::lookup::Lookup;
 use super::view::{Class, shown_columns};
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID, RelationDescriptor};
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::CatalogLookup;
-use crate::rights::check::kind_of;
+use crate::functions::{CatalogLookup, function_by_oid};
+use crate::rights::check::{function_items_at_first, kind_of};
 use crate::rights::{AclItem, Grants, Members, ObjectKind, PUBLIC, Privileges, Rights, acl, policy};
 use crate::types::{DataType, Datum, type_by_name};
 
@@ -226,7 +226,8 @@ fn items(lookup: &Lookup, rights: &Rights<'_>, function: &str, object: &Datum) -
     let procedure = |oid: Oid| {
         let database = catalog.databases.get(&rights.members.database);
         let items = database.and_then(|database| database.more.functions.get(&oid)).cloned();
-        items.map(|items| (items, ROOT_ROLE_OID)).or_else(|| built_in(fixed::proc_name(oid).is_some()))
+        let exists = fixed::proc_name(oid).is_some() || function_by_oid(oid).is_some();
+        items.or_else(|| exists.then(|| function_items_at_first(oid))).map(|items| (items, ROOT_ROLE_OID))
     };
     let ty = |ty: DataType| {
         let element = ty.element().filter(|_| ty.is_own()).unwrap_or(ty);

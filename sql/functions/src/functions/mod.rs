@@ -45,6 +45,7 @@ pub mod terms;
 mod text_basic;
 
 pub use coerce::select_common_type;
+pub use extension::amcheck::{MERIDIAN_CHECK_OID, is_check_function};
 use format::read_strictly;
 pub use like::{like_escape, like_prefix};
 pub use partition::{has_partition_hash, hash_remainder};

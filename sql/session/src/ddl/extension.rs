@@ -25,7 +25,8 @@ const fn built_in(name: &'static str, version: &'static str, comment: &'static s
 }
 
 /// All of them, by name.
-pub const EXTENSIONS: [BuiltInExtension; 10] = [
+pub const EXTENSIONS: [BuiltInExtension; 11] = [
+    built_in("amcheck", "1.3", "compares indexes with their tables"),
     built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
     built_in("btree_gin", "1.3", "lets GIN indexes include scalar columns"),
     built_in("btree_gist", "1.7", "lets GiST indexes and exclusion constraints include scalar columns"),

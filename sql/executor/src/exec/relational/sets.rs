@@ -8,11 +8,12 @@ use async_trait::async_trait;
 use super::basic::mismatch;
 use crate::error::{Result, SqlError};
 use crate::exec::batch::{BATCH_ROWS, RowBatch};
+use crate::exec::check::functions::TableFindings;
 use crate::exec::context::ExecContext;
 use crate::exec::memory::Reservation;
 use crate::exec::spill::RowStore;
 use crate::exec::{Operator, sequence, subquery, walk};
-use crate::functions::{FunctionBody, FunctionDef, LazyRows, ORDINALITY, lazy_rows};
+use crate::functions::{FunctionBody, FunctionDef, LazyRows, MERIDIAN_CHECK_OID, ORDINALITY, lazy_rows};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, ProjectSetExpr};
 use crate::types::Datum;
@@ -82,6 +83,8 @@ enum FunctionRows {
     Stored(Box<RowStore>),
     /// A series, and how many of its rows were given.
     Lazy(LazyRows, i64),
+    /// `meridian_check()`, and how many of its rows were given.
+    Findings(Box<TableFindings>, i64),
 }
 
 impl FunctionScan {
@@ -97,6 +100,9 @@ impl FunctionScan {
         let values = subquery::project(&exprs, suspends, &unit, cx).await?.datums;
         if let Some(series) = lazy(function.0, &values, cx)? {
             return Ok(FunctionRows::Lazy(series, 0));
+        }
+        if function.0.oid == MERIDIAN_CHECK_OID && !values.iter().any(Datum::is_null) {
+            return Ok(FunctionRows::Findings(Box::new(TableFindings::begin(&values, cx)?), 0));
         }
         let width = plan.columns.len();
         let outputs = width - usize::from(*ordinality);
@@ -129,6 +135,15 @@ impl Operator for FunctionScan {
         match &mut self.rows {
             None => Ok(None),
             Some(FunctionRows::Stored(rows)) => rows.take_next(),
+            Some(FunctionRows::Findings(findings, given)) => {
+                let Some(rows) = findings.next(cx).await? else { return Ok(None) };
+                let mut batch = RowBatch::new(plan.columns.len());
+                for row in rows {
+                    *given += 1;
+                    batch.push_owned(row.into_iter().chain(ordinality.then_some(Datum::Int8(*given))));
+                }
+                Ok(Some(batch))
+            }
             Some(FunctionRows::Lazy(series, given)) => {
                 cx.cancel.go_on().await?;
                 let mut batch = RowBatch::new(plan.columns.len());

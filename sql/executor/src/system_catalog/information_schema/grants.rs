@@ -3,6 +3,7 @@
 use super::{enabled_roles, is_table_or_view};
 use crate::catalog::descriptor::*;
 use crate::catalog::types::TypeKind;
+use crate::rights::check::function_items_at_first;
 use crate::rights::{AclItem, Grants, ObjectKind, PUBLIC, Privileges, predefined};
 use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, row, yes_no};
@@ -146,14 +147,12 @@ fn type_privileges(cx: &Cx<'_>) -> Vec<Row> {
 fn routine_privileges(cx: &Cx<'_>) -> Vec<Row> {
     let database = cx.view.database_name();
     let said = cx.view.catalog.databases.get(&cx.view.database).map(|database| &database.more.functions);
-    let standard = Grants::Standard;
-    let usual = standard.items(ObjectKind::Function, ROOT_ROLE_OID);
     let mut out = vec![];
     for proc in pg_proc() {
         let (Some(oid), Some(name)) = (proc.first().and_then(Datum::as_oid), proc.get(1).and_then(Datum::as_str)) else { continue };
-        let items = said.and_then(|said| said.get(&oid)).map_or(&*usual, |items| &items[..]);
+        let items = said.and_then(|said| said.get(&oid)).cloned().unwrap_or_else(|| function_items_at_first(oid));
         let specific = format!("{name}_{oid}");
-        for g in granted(cx, items, ROOT_ROLE_OID, Privileges::EXECUTE) {
+        for g in granted(cx, &items, ROOT_ROLE_OID, Privileges::EXECUTE) {
             let schema = "pg_catalog";
             out.push(row![g.grantor, g.grantee, database, schema, &specific, database, schema, name, g.privilege, g.grantable]);
         }

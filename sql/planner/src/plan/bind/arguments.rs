@@ -13,6 +13,11 @@ use crate::types::DataType;
 /// Parameters of functions that can be called by name, with the defaults of those that have one (PostgreSQL's `proargnames`). A function that is
 /// called by different numbers of arguments has several lines.
 const PARAMETERS: &[(&str, &str)] = &[
+    ("bt_index_check", "index"),
+    ("bt_index_check", "index heapallindexed"),
+    ("bt_index_parent_check", "index"),
+    ("bt_index_parent_check", "index heapallindexed"),
+    ("bt_index_parent_check", "index heapallindexed rootdescend"),
     ("json_array_elements", "from_json"),
     ("json_array_elements_text", "from_json"),
     ("json_each", "from_json"),
@@ -46,6 +51,7 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("make_timestamp", "year month mday hour min sec"),
     ("make_timestamptz", "year month mday hour min sec"),
     ("make_timestamptz", "year month mday hour min sec timezone"),
+    ("meridian_check", "relation progress=false"),
     ("parse_ident", "str strict=true"),
     ("pg_terminate_backend", "pid timeout=0"),
 ];

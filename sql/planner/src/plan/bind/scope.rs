@@ -6,6 +6,7 @@ use sqlparser::ast::{self, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use crate::catalog::descriptor::ROWID_NAME;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::SystemTable;
@@ -117,6 +118,15 @@ pub(crate) fn name_span(name: &ast::ObjectName) -> Span {
 
 pub(crate) fn shown(name: &ast::ObjectName) -> String {
     idents(name).iter().map(|i| i.value.as_str()).collect::<Vec<_>>().join(".")
+}
+
+/// The column that holds the hidden key of a table without a primary key.
+fn hidden_key(entry: &RelEntry) -> Option<ColId> {
+    let (relation, columns) = entry.table.as_ref()?;
+    let table = relation.table()?;
+    let [key] = table.primary.declared() else { return None };
+    table.column(key.column).filter(|column| !column.has_name())?;
+    columns.iter().find(|(_, id)| *id == key.column).map(|(column, _)| *column)
 }
 
 impl Binder<'_> {
@@ -283,7 +293,7 @@ impl Binder<'_> {
         Ok(first)
     }
 
-    fn system_column(&self, name: &str, level: usize, relation: Option<usize>, span: Span) -> Result<Option<Expr>> {
+    fn system_column(&mut self, name: &str, level: usize, relation: Option<usize>, span: Span) -> Result<Option<Expr>> {
         match name {
             "tableoid" => {
                 let entries = &self.scopes[level].entries;
@@ -295,6 +305,15 @@ impl Binder<'_> {
                     return Ok(Some(oids));
                 }
                 Ok(entry.and_then(|e| e.oid).map(|oid| Expr::Const { value: Datum::Oid(oid), ty: DataType::OID }))
+            }
+            ROWID_NAME => {
+                let entries = &self.scopes[level].entries;
+                let found: Vec<ColId> = relation.map_or(&entries[..], |n| &entries[n..=n]).iter().filter_map(hidden_key).collect();
+                match found[..] {
+                    [] => Ok(None),
+                    [id] => Ok(Some(self.reference(id, span, level))),
+                    _ => self.fail(span, SqlState::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous")),
+                }
             }
             "ctid" | "xmin" | "xmax" | "cmin" | "cmax" if self.scopes[level].entries.iter().any(|e| e.oid.is_some()) => {
                 self.unsupported(span, format!("system column {name}"))

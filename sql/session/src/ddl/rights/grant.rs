@@ -385,7 +385,7 @@ impl DdlRun<'_> {
     fn change_function(&mut self, id: Oid, said: &Said<'_>) -> Result<()> {
         let mut database = self.current_database()?;
         let kind = ObjectKind::Function;
-        let before = database.more.functions.get(&id).cloned().unwrap_or_else(|| acl::standard(kind, ROOT_ROLE_OID));
+        let before = database.more.functions.get(&id).cloned().unwrap_or_else(|| check::function_items_at_first(id));
         let name = crate::functions::function_by_oid(id).map_or("", |f| f.name);
         let called = Called { word: "function", name, column: None };
         let asked = said.privileges.unwrap_or(kind.all());
