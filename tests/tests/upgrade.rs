@@ -3,7 +3,7 @@
 //! `scripts/verify upgrade` does the second with the binary of the release before, under load. Here today's binary stands for it: a debug build does not go
 //! beyond `MERIDIAN_NEWEST_VERSION`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -32,28 +32,118 @@ fn version(http_port: u16) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix("meridian_cluster_version ")?.trim().parse().ok())
 }
 
+fn stores() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("stores")
+}
+
+/// Unpacks a store that `scripts/store-fixture` has made with the binary of `release`.
+fn unpack(release: &str, name: &str, scratch: &Scratch, sql_port: u16) -> Result<ServerOptions> {
+    let archive = stores().join(format!("{release}-{name}.tar.gz"));
+    let unpacked = Command::new("tar").arg("-xpzf").arg(&archive).arg("--no-same-owner").arg("-C").arg(scratch.path()).status()?;
+    ensure!(unpacked.success(), "unpacking {}", archive.display());
+    Ok(ServerOptions { data_dir: scratch.path().join(name), ..ServerOptions::single(scratch.path(), sql_port) })
+}
+
+/// Runs `QUESTIONS.sql`, which must answer what the release answered: `QUESTIONS.out`.
+fn answers_as_released(sql_port: u16, questions: &str, store: &str) -> Result<()> {
+    let expected = std::fs::read_to_string(stores().join(format!("{questions}.out")))?;
+    let questions = stores().join(format!("{questions}.sql"));
+    let answers = psql(sql_port, &["-f", questions.to_str().context("a path in UTF-8")?])?;
+    // psql writes errors apart: both are compared, each in its order.
+    let sorted = |text: &str| {
+        let strip = |line: &str| line.rsplit_once("ERROR: ").map_or(line.to_owned(), |(_, error)| format!("ERROR: {error}"));
+        let (errors, rows): (Vec<_>, Vec<_>) = text.lines().map(strip).partition(|line| line.starts_with("ERROR: "));
+        [rows, errors].concat().join("\n")
+    };
+    same(&sorted(&answers), &sorted(&expected), store)
+}
+
+/// `meridian check`: its exit code, its script and its progress.
+fn check(server: &Server, flags: &[&str]) -> Result<(Option<i32>, String, String)> {
+    let output = Command::new(binary()).args(["check", "--url", &server.url()]).args(flags).output()?;
+    Ok((output.status.code(), String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?))
+}
+
+fn ensure_no_findings(server: &Server) -> Result<()> {
+    let (code, script, progress) = check(server, &[])?;
+    ensure!(code == Some(0) && script.is_empty() && progress.contains("findings: 0"), "{script}{progress}");
+    Ok(())
+}
+
+/// The paths at and below `path` to which the group or other users have any access.
+fn open_to_others(path: &Path) -> Result<String> {
+    let found = Command::new("find").arg(path).args(["-ignore_readdir_race", "-perm", "/077"]).output()?;
+    ensure!(found.status.success());
+    Ok(String::from_utf8(found.stdout)?)
+}
+
+/// Each store is opened twice: at cluster version 7, as during a rolling upgrade, and with the upgrade finished.
+#[test]
+fn stores_of_f8569f15_open_whole() -> Result<()> {
+    for (name, finishes) in [("stopped", false), ("killed", false), ("stopped", true), ("killed", true)] {
+        let scratch = Scratch::new("f8569f15")?;
+        let audit = scratch.path().join("audit.json");
+        let options = unpack("f8569f15", name, &scratch, port(980))?.flag("--locality", "region=eu-west");
+        let options = options.flag("--finish-upgrade-after", if finishes { "0s" } else { "1h" });
+        let (data_dir, options) = (options.data_dir.clone(), options.flag("--audit-log", audit.to_str().context("a path in UTF-8")?));
+        let has_format_3 = || std::fs::read_to_string(data_dir.join("STORE")).is_ok_and(|identity| identity.contains("\nformat 3\n"));
+        ensure!(has_format_3() && !open_to_others(&data_dir)?.is_empty(), "this is not a store as f8569f15 leaves it");
+        let server = Server::start_ready(options)?;
+        let expected = Some(if finishes { 8 } else { 7 });
+        wait_until("the cluster version", Duration::from_secs(30), || version(server.http_port()) == expected)?;
+        ensure_no_findings(&server)?;
+        answers_as_released(port(980), "f8569f15-questions", name)?;
+        ensure_no_findings(&server)?;
+        ensure!(finishes || has_format_3(), "the released binary can no longer open the store");
+        let open = open_to_others(&data_dir)? + &open_to_others(&audit)?;
+        ensure!(open.is_empty(), "open to other users:\n{open}");
+    }
+    Ok(())
+}
+
+/// `stores/f8569f15-races` has damaged this store through SQL alone.
+#[test]
+fn the_damage_that_f8569f15_left_is_found_and_repaired() -> Result<()> {
+    let scratch = Scratch::new("damaged")?;
+    let server = Server::start_ready(unpack("f8569f15", "damaged", &scratch, port(982))?.flag("--locality", "region=eu-west"))?;
+    let shop = |statement: &str| psql(port(982), &["-c", r#"\connect "Bob's \ shop""#, "-c", statement]);
+    // The rows that the damaged index accepted have ids above 20,000.
+    let duplicates: usize = shop("SELECT count(*) FROM account WHERE id > 20000")?.trim().parse()?;
+    ensure!(duplicates > 0 && shop("SELECT bt_index_check('account_k')")?.contains("does not agree"));
+
+    let (code, script, progress) = check(&server, &[])?;
+    ensure!(code == Some(1) && progress.contains("defaultdb [2/4] public.moved"), "{progress}");
+    for (table, id) in [("moved", 11), ("unseen", 10), ("added", 10)] {
+        ensure!(script.contains(&format!("-- orphan: public.{table}, {table}_parent_fkey, row (id)=({id})")), "{script}");
+    }
+    let count = |kind: &str| script.lines().filter(|line| line.starts_with(&format!("-- {kind}: "))).count();
+    ensure!([count("orphan"), count("duplicate"), count("missing entry")] == [3, duplicates, duplicates], "{script}");
+    let (code, narrowed, _) = check(&server, &["--database", "defaultdb", "--table", "public.added", "--table", "parent"])?;
+    ensure!(code == Some(1) && narrowed.lines().count() == 3, "{narrowed}");
+    for flags in [["--database", "nowhere"], ["--table", "nothing"]] {
+        let (code, _, said) = check(&server, &flags)?;
+        ensure!(code == Some(1) && said.contains("does not exist"), "{said}");
+    }
+
+    let file = scratch.path().join("repair.sql");
+    std::fs::write(&file, script)?;
+    let said = psql(port(982), &["-f", file.to_str().context("a path in UTF-8")?])?;
+    ensure!(said.is_empty(), "{said}");
+    ensure_no_findings(&server)?;
+    ensure!(shop("SELECT count(*), count(DISTINCT k) FROM account")? == "3000|3000\n");
+    ensure!(sql(port(982), "SELECT id FROM moved UNION ALL SELECT id FROM unseen UNION ALL SELECT id FROM added")? == "20\n20\n20");
+    Ok(())
+}
+
 /// `scripts/store-fixture` has made them with the binary of commit 889f304.
 #[test]
 fn stores_of_the_release_before_open_whole() -> Result<()> {
-    let stores = Path::new(env!("CARGO_MANIFEST_DIR")).join("stores");
-    let expected = std::fs::read_to_string(stores.join("questions.out"))?;
     for (name, at) in [("stopped", 960), ("killed", 962)] {
         let scratch = Scratch::new(name)?;
-        let archive = stores.join(format!("889f304-{name}.tar.gz"));
-        let unpacked = Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(scratch.path()).status()?;
-        ensure!(unpacked.success(), "unpacking {}", archive.display());
-        let mut options = ServerOptions::single(scratch.path(), port(at));
-        options.data_dir = scratch.path().join(name);
+        let options = unpack("889f304", name, &scratch, port(at))?;
         let mut server = Server::start_ready(options.clone())?;
-        let questions = stores.join("questions.sql");
-        let answers = psql(port(at), &["-f", questions.to_str().context("a path in UTF-8")?])?;
-        // psql writes errors apart: both are compared, each in its order.
-        let sorted = |text: &str| {
-            let strip = |line: &str| line.rsplit_once("ERROR: ").map_or(line.to_owned(), |(_, error)| format!("ERROR: {error}"));
-            let (errors, rows): (Vec<_>, Vec<_>) = text.lines().map(strip).partition(|line| line.starts_with("ERROR: "));
-            [rows, errors].concat().join("\n")
-        };
-        same(&sorted(&answers), &sorted(&expected), name)?;
+        ensure_no_findings(&server)?;
+        answers_as_released(port(at), "questions", name)?;
         ensure!(may_go_back(&options.data_dir)?, "the old binary can open the store no more");
         server.terminate()?;
         ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");

@@ -1,0 +1,63 @@
+-- What must come out of the stores of f8569f15: f8569f15-questions.out.
+SELECT md5(string_agg(k::text, '|' ORDER BY id)) FROM kinds k;
+SELECT count(*), max(later), nextval('counter') >= 110 FROM keyless;
+SELECT * FROM people WHERE id IN (1, 7, 10) ORDER BY id;
+SELECT md5(string_agg(p::text, '|' ORDER BY id)) FROM people p;
+SELECT id FROM people WHERE mail = 'p5@EXAMPLE.com' OR lower(name) = 'name 6' ORDER BY id;
+SELECT count(*) FROM people WHERE tags @> '{mod0}' AND doc @> '{"odd": true}';
+SELECT id FROM people WHERE words @@ to_tsquery('english', 'run & 21');
+SELECT count(*) FROM people WHERE name LIKE '%ame 3%';
+SELECT enum_range(NULL::mood);
+SELECT tableoid::regclass::text, count(*) FROM events GROUP BY 1 ORDER BY 1;
+SELECT count(*) FROM events WHERE person = 3;
+SELECT name FROM towns ORDER BY 1;
+SELECT * FROM moods ORDER BY 1;
+SELECT * FROM rewritten ORDER BY 1;
+SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY indexname;
+SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = 'public'::regnamespace ORDER BY 1, 2;
+SELECT relname, pg_get_expr(relpartbound, oid) FROM pg_class WHERE relispartition AND relkind IN ('r', 'p') ORDER BY 1;
+SELECT relacl FROM pg_class WHERE relname = 'notes';
+SELECT policyname, roles, qual FROM pg_policies;
+SELECT extname FROM pg_extension ORDER BY 1;
+SELECT stxname, obj_description('people_lower'::regclass) FROM pg_statistic_ext;
+SELECT rolconfig FROM pg_roles WHERE rolname = 'clerk';
+-- Constraints still hold.
+INSERT INTO people (mail, badge) VALUES ('p1@example.COM', 100);
+INSERT INTO people (badge) VALUES (NULL);
+INSERT INTO people (badge, seat) VALUES (100, 1);
+INSERT INTO people (badge, done) VALUES (100, 101);
+INSERT INTO events VALUES ('2024-01-02', 1, 1);
+INSERT INTO events VALUES ('2024-01-02', 1000, 1);
+INSERT INTO events VALUES ('2024-02-02', 100, 13);
+INSERT INTO bookings VALUES (1, '[12,13)');
+UPDATE glad SET feels = 'sad' WHERE id = 2;
+-- What is there can be changed.
+INSERT INTO people (badge, feels, tags) VALUES (100, 'calm', '{changed}') RETURNING id > 40, done;
+SELECT count(*) FROM people WHERE tags @> '{changed}';
+DELETE FROM people WHERE id = 3;
+SELECT count(*) FROM events WHERE person IS NULL;
+CREATE TABLE events_mar PARTITION OF events FOR VALUES FROM ('2024-03-01') TO ('2024-04-01');
+SELECT count(*) FROM events_mar;
+REFRESH MATERIALIZED VIEW moods;
+SELECT * FROM moods ORDER BY 1;
+UPDATE locked SET n = n + 1;
+BEGIN;
+LOCK TABLE locked;
+INSERT INTO locked VALUES (3, 3);
+COMMIT;
+ALTER TABLE locked ADD COLUMN later int DEFAULT 4;
+SELECT * FROM locked ORDER BY id;
+CREATE TABLE apart.fresh (a int);
+-- Privileges and policies still bind.
+SET ROLE clerk;
+SELECT body FROM notes;
+INSERT INTO notes VALUES (3, 'reader', 'forged');
+SELECT name FROM people WHERE id = 1;
+SELECT mail FROM people;
+SELECT pg_sleep(0);
+RESET ROLE;
+SELECT has_table_privilege('clerk', 'apart.fresh', 'SELECT');
+\connect spread
+SELECT id, mail, code, crdb_region FROM accounts ORDER BY id;
+INSERT INTO accounts VALUES (3, 'a', NULL);
+DELETE FROM rates;
