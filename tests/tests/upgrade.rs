@@ -157,7 +157,7 @@ fn stores_of_the_release_before_open_whole() -> Result<()> {
             server.options_mut().flags.extend(["--finish-upgrade-after", "0s", "--certs-dir", certs].map(str::to_owned));
             server.restart()?;
             server.wait_ready(Duration::from_secs(30))?;
-            wait_until("the version rises", Duration::from_secs(30), || version(port(at + 1)) == Some(7))?;
+            wait_until("the version rises", Duration::from_secs(30), || version(port(at + 1)) == Some(8))?;
             ensure!(!may_go_back(&options.data_dir)?);
             let login = |password: &str, statement: &str| {
                 let url = format!("host=127.0.0.1 port={} user=reader dbname=defaultdb sslmode=require", port(at));
