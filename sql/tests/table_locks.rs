@@ -190,6 +190,38 @@ fn a_cycle_through_a_queue_is_no_deadlock() {
     });
 }
 
+/// The request that ends the cycle has to pass two others.
+#[test]
+fn a_cycle_through_two_places_in_a_queue_is_no_deadlock() {
+    simulated(async {
+        let (gateways, [mut a, mut b, _]) = sessions("create table t (); create table u ()").await;
+        a.all("begin; lock table t in share row exclusive mode").await;
+        b.all("begin; lock table u in access share mode").await;
+        let mut waits = vec![waiting(b, "lock table t in share mode; commit").await];
+        for gateway in [1, 2] {
+            waits.push(waiting(gateways.client(gateway).await, "begin; lock table u; commit").await);
+        }
+        timeout(Duration::from_secs(10), a.all("lock table u in share mode; commit")).await.expect("the cycle ends");
+        for wait in waits {
+            wait.succeeds().await;
+        }
+    });
+}
+
+#[test]
+fn nextval_waits_for_a_change_of_its_sequence() {
+    simulated(async {
+        for statement in ["select nextval('t_id_seq')", "insert into t default values returning id"] {
+            let (_gateways, [mut a, b, mut c]) = sessions("create table t (id serial)").await;
+            a.all("begin; alter sequence t_id_seq restart with 70").await;
+            let next = waiting(b, statement).await;
+            assert_eq!(at_once(&mut c, "select last_value from t_id_seq").await, "1");
+            a.all("commit").await;
+            assert_eq!(next.end().await.1, "70");
+        }
+    });
+}
+
 #[test]
 fn simultaneous_locks_from_all_gateways_take_turns() {
     simulated(async {

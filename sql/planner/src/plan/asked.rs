@@ -236,6 +236,11 @@ impl Asked {
 }
 
 impl Asked {
+    /// Whether the statement calls a function of this name.
+    pub fn calls(&self, name: &str) -> bool {
+        self.functions.iter().any(|oid| function_by_oid(*oid).is_some_and(|function| function.name == name))
+    }
+
     /// The same for a statement that reads the past: what the role may do now counts, and the policies that there are now.
     ///
     /// # Errors

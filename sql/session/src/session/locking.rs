@@ -1,5 +1,6 @@
 //! Takes the locks on tables and other objects that statements need (`catalog::object_locks`), and brings the snapshot up to what their last holders did.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
@@ -9,13 +10,15 @@ use meridian_txn::api::{Isolation, KvError, LockMode, LockWait, ObjectLock, Queu
 use super::Session;
 use super::catalog_view::snapshot_too_old;
 use super::plan_cache::Planned;
-use crate::catalog::descriptor::Oid;
+use crate::catalog::descriptor::{Oid, RelationKind};
 use crate::catalog::object_locks::{self, Lockable};
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::table_locks::Wanted;
+use crate::catalog::uses::{Use, Uses};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Parsed;
+use crate::plan::{Command, Prepared};
 use crate::types::DataType;
 
 impl Session {
@@ -110,6 +113,27 @@ impl Session {
         }
         Ok(Some(self.catalog().await?.stored.version) != before)
     }
+}
+
+/// Adds the locks on the sequences that a statement takes numbers from: those that it names, and those of the table that it inserts into.
+pub(super) fn add_sequences(prepared: &mut Prepared, catalog: &CatalogSnapshot, uses: &Uses) {
+    let inserts = matches!(prepared.command, Command::Insert | Command::Merge);
+    if !inserts && !prepared.asked.calls("nextval") && !prepared.asked.calls("setval") {
+        return;
+    }
+    let written = |oid: Oid| object_locks::on_relation(oid, LockMode::RowExclusive);
+    let mut locks: BTreeSet<ObjectLock> = prepared.object_locks.iter().cloned().collect();
+    for one in uses.iter() {
+        let Use::Object(Kind::Relation, oid) = one else { continue };
+        match catalog.relations.get(oid).map(|relation| &relation.kind) {
+            Some(RelationKind::Sequence(_)) => _ = locks.insert(written(*oid)),
+            Some(RelationKind::Table(table)) if inserts && prepared.object_locks.contains(&written(*oid)) => {
+                locks.extend(table.columns.iter().filter_map(|column| column.owned_sequence).map(written));
+            }
+            _ => {}
+        }
+    }
+    prepared.object_locks = locks.into_iter().collect();
 }
 
 /// Whether a table that is locked for more than reading has another definition in `present`, or its types may have.

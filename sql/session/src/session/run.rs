@@ -149,7 +149,8 @@ impl Session {
         };
         let mut types = declared.to_vec();
         let (prepared, uses) = uses::of(|| plan::prepare(parsed, &cx, &mut types));
-        let prepared = prepared?;
+        let mut prepared = prepared?;
+        super::locking::add_sequences(&mut prepared, catalog, &uses);
         let parameters = types.iter().enumerate().map(|(n, ty)| ty.ok_or_else(|| indeterminate(n))).collect::<Result<Vec<_>>>()?;
         let fields = prepared.returns_rows.then(|| fields_of(&prepared));
         let light = is_light(&prepared.plan);

@@ -266,6 +266,10 @@ impl Session {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "only queries and data modification can be prepared"));
         }
         let declared = types.iter().map(|ty| self.type_of(ty).map(|(ty, _)| Some(ty))).collect::<Result<Vec<_>>>()?;
+        if self.txn.as_ref().is_some_and(|txn| txn.explicit) {
+            // As in PostgreSQL, a block keeps the locks of what it has prepared.
+            self.plan_and_lock(inner, &declared).await?;
+        }
         let statement = self.statement_from(Some(inner.clone()), declared).await?;
         self.keep_statement(name, statement, text, true)?;
         sink.complete("PREPARE").await

@@ -2,7 +2,7 @@
 //!
 //! A request is sent to all gateways at once, so without contention it costs one round trip. Until all have granted it, it can give way:
 //!
-//! * A [`Queueing::Fair`] request *yields* when a cycle of waits may run through it: it lets the requests behind it pass, and keeps its ticket.
+//! * A [`Queueing::Fair`] request *yields* when a cycle of waits may run through it: it goes to the end of the queues.
 //! * A [`Queueing::Online`] request leaves the queues after a short time, waits for the old holders without blocking new ones, and queues again.
 //!
 //! The time between two such steps doubles, so no request starves.
@@ -161,7 +161,7 @@ impl<'a> Acquisition<'a> {
         let mut all = Vec::new();
         for (gateway, progress) in missing.into_iter().zip(answers) {
             match progress {
-                Progress::Granted(released) => drop(self.granted.insert(gateway, released)),
+                Progress::Granted(released) => _ = self.granted.insert(gateway, released),
                 Progress::Blocked(blockers) => all.extend(blockers),
             }
         }
@@ -209,7 +209,7 @@ impl<'a> Acquisition<'a> {
     }
 
     fn request_again(&mut self, passive: bool) {
-        self.request.passive = passive;
+        (self.request.passive, self.request.ticket) = (passive, self.gateway.clock.now().latest);
         self.granted.clear();
         self.locks.set_state(self.locks.count(), Vec::new(), Some(self.request.clone()));
     }
