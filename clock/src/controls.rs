@@ -64,11 +64,25 @@ pub enum Control {
     ClosedStays,
     /// M2: every replica has all of a range on its disk before the range to the left takes it in. Off: a majority has.
     MergeTogether,
+    /// R1: a commit checks that the row locks that it depends on were never lost. Off: it compares the locked rows only.
+    UnbrokenLocks,
+    /// R2: a READ COMMITTED snapshot includes the commits of the previous holders of the transaction's locks. Off: it follows the gateway's clock.
+    SnapshotAfterLock,
+    /// R3: a READ COMMITTED statement runs again if a row that it locks has moved to another key. Off: the row counts as deleted.
+    MovedRows,
+    /// R4: a READ COMMITTED statement locks only rows of its snapshot. Off: also rows that were inserted later.
+    StatementSnapshot,
+    /// R5: point reads that enforce a constraint are validated at every isolation level. Off: only scans are.
+    ConstraintPointReads,
+    /// F2: in a unique index that is being built, a writer changes only the entries of its own row. Off: whichever entry has the key.
+    IndexEntryOwner,
+    /// E1: a new row waits for the uncommitted rows that it would exclude. Off: it is compared with committed rows only.
+    ExclusionClaims,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 27] = [
+    pub const ALL: [Control; 34] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -96,6 +110,13 @@ impl Control {
         Control::CounterRow,
         Control::ClosedStays,
         Control::MergeTogether,
+        Control::UnbrokenLocks,
+        Control::SnapshotAfterLock,
+        Control::MovedRows,
+        Control::StatementSnapshot,
+        Control::ConstraintPointReads,
+        Control::IndexEntryOwner,
+        Control::ExclusionClaims,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

@@ -132,6 +132,13 @@ pub struct Lease {
     pub span_epoch: u64,
 }
 
+impl Lease {
+    /// Whether this is the first term of the range, so that no other replica can have served it before.
+    pub fn is_first(&self) -> bool {
+        self.term.0 <= crate::store::INITIAL_TERM + 1
+    }
+}
+
 /// This replica may not serve; try `leader`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{range} is not served here (leaseholder: {leader:?})")]

@@ -16,7 +16,7 @@ use meridian_replication::api::{NodeId, RangeDescriptor};
 pub use meridian_replication::placement::{LoadPattern, LoadPattern as Shape, span_config};
 pub use meridian_replication::store::HotRange;
 use meridian_storage::mvcc::{AttemptId, Direction};
-use meridian_storage::{ActiveVersion, Key, Span};
+use meridian_storage::{ActiveVersion, Key, Span, Version};
 pub use meridian_txn_error::{KvError, ProgramError, RetryCause};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -59,7 +59,14 @@ pub enum Columns {
     Existence,
     /// These column ids of the storage row format.
     Some(SmallVec<[u32; 8]>),
+    /// For validation only (R1): whether the row is there, and that no other transaction holds it against `KEY SHARE`. From [`LOCK_CHECKS`] on.
+    Referenced,
+    /// For validation only (R1): nothing of the row, but that the reader has held its lock without a break since this time. From [`LOCK_CHECKS`] on.
+    LockedSince(Timestamp),
 }
+
+/// The cluster version from which leaseholders check locks at the commit (R1), release them by span and list them.
+pub const LOCK_CHECKS: Version = Version::GATEWAY_LEASES;
 
 /// The row-lock strengths of PostgreSQL, weakest first, with its compatibility table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -347,6 +354,10 @@ pub trait SessionLocks: Send {
     async fn release(&mut self, name: &[u8], keep: Option<LockStrength>) -> Result<(), KvError>;
     /// Whether locks were lost: this node could not be heard for so long that others may have taken them.
     fn lost(&self) -> bool;
+    /// Makes `txn` commit only at a timestamp at which no other session can have taken the locks that are held now.
+    fn protect(&self, txn: &mut dyn KvTxn) {
+        let _ = txn;
+    }
 }
 
 /// A lock that is held or waited for, as `pg_locks` shows it.
@@ -502,7 +513,7 @@ pub trait KvTxn: Send {
     fn glance(&mut self, on: bool) {
         let _ = on;
     }
-    /// While `on`, what scans find, and what they do not find, must still be so where the transaction commits, at every level of isolation: for rules that hold whatever the
+    /// While `on`, what plain reads and scans find, and what they do not find, must still be so where the transaction commits, at every level of isolation: for rules that hold whatever the
     /// level. Off at the beginning of every statement.
     fn insist(&mut self, on: bool) {
         let _ = on;
@@ -545,6 +556,11 @@ pub trait KvTxn: Send {
     }
     /// Reads one page. Pages of one scan see one snapshot.
     async fn scan(&mut self, scan: Scan) -> Result<Page, KvError>;
+    /// [`KvTxn::scan`], but a locking scan at READ COMMITTED returns only rows that the snapshot has too, each in its newest version (R4). Fails
+    /// like [`KvTxn::check_not_moved`] if a row of the snapshot has moved.
+    async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page, KvError> {
+        self.scan(scan).await
+    }
     /// Reads the first page of each of many scans, in order. An implementation may read them in parallel; a lookup join asks for hundreds at once.
     async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>, KvError> {
         let mut pages = Vec::with_capacity(scans.len());
@@ -604,6 +620,58 @@ pub trait KvTxn: Send {
     /// Waits for the portions that are on their way.
     async fn settle_laid(&mut self) -> Result<(), KvError> {
         Ok(())
+    }
+    /// Records that the row which this transaction deletes at `key` continues under another key (R3).
+    fn mark_moved(&mut self, key: &Key) -> Result<(), KvError> {
+        let _ = key;
+        Ok(())
+    }
+    /// READ COMMITTED: fails with [`KvError::Retry`] if the row of one of these locked keys has moved to another key since the snapshot (R3). Sends
+    /// nothing unless a key has changed since the snapshot.
+    async fn check_not_moved(&mut self, keys: &[Key]) -> Result<(), KvError> {
+        let _ = keys;
+        Ok(())
+    }
+    /// Whether the version that was read under the lock of `key` is newer than the snapshot.
+    fn is_newer_than_snapshot(&self, key: &Key) -> bool {
+        let _ = key;
+        false
+    }
+    /// Whether a lock on `key` would be answered from a nearby replica instead of being taken ([`KvTxn::guess`]).
+    fn would_guess(&self, key: &Key) -> bool {
+        let _ = key;
+        false
+    }
+    /// How strongly the transaction has locked `key`.
+    fn lock_strength(&self, key: &Key) -> Option<LockStrength> {
+        let _ = key;
+        None
+    }
+    /// The lock that the transaction holds on `key` protects more than that row: the commit fails if it was lost, also if the row is written (R1).
+    fn require_unbroken(&mut self, key: &Key) {
+        let _ = key;
+    }
+    /// While `on`, [`KvTxn::require_unbroken`] applies to every lock that is asked for. Off at the beginning of every statement.
+    fn require_unbroken_locks(&mut self, on: bool) {
+        let _ = on;
+    }
+    /// For [`SessionLocks::protect`]: the commit must lie within this generation of the node's lease on session locks.
+    fn require_session_locks(&mut self, generation: u64) {
+        let _ = generation;
+    }
+    /// Releases the locks on `keys`. No buffered write may depend on them.
+    async fn unlock(&mut self, keys: &[Key]) {
+        let _ = keys;
+    }
+    /// Releases the locks that were taken since `savepoint`, and weakens those that were made stronger. The writes since then must not be committed.
+    async fn unlock_since(&mut self, savepoint: Savepoint) {
+        let _ = savepoint;
+    }
+    /// The keys in `span` that other transactions have locked `FOR UPDATE`; `None` if the span has too many locks to list. From then on the commit,
+    /// and later snapshots of READ COMMITTED, lie above the commits of all previous holders of locks there. Only from [`LOCK_CHECKS`] on.
+    async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>, KvError> {
+        let _ = span;
+        Ok(None)
     }
     /// Marks the present state of the write buffer.
     fn savepoint(&mut self) -> Savepoint;

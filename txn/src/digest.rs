@@ -62,7 +62,7 @@ impl Hasher {
     pub fn row(&mut self, value: &[u8], columns: &Columns) {
         match columns {
             Columns::All => self.bytes(value),
-            Columns::Existence => self.word(1),
+            Columns::Existence | Columns::Referenced | Columns::LockedSince(_) => self.word(1),
             Columns::Some(ids) => {
                 let mut ids = ids.clone();
                 ids.sort_unstable();

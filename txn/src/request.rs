@@ -141,6 +141,8 @@ pub enum Landing {
     Fresh(u32),
     /// Exactly this version, of a row that the writer has not locked: if somebody else holds it, it is refused instead of waiting. From `Version::NEGOTIATED` on.
     Unlocked(Option<VersionId>),
+    /// Exactly this version, and the writer has held the row's lock without a break since this time (R1). From `LOCK_CHECKS` on.
+    Locked(Option<VersionId>, Timestamp),
 }
 
 impl Landing {
@@ -226,6 +228,10 @@ pub enum Request {
     Fill { since: Timestamp, entries: Vec<(Key, Bytes)> },
     /// Has the attempt committed a version of `key`? If not, it never will at or below `until` (C11). From `Version::NEGOTIATED` on.
     Fence { key: Key, until: Timestamp },
+    /// Frees the locks of the attempt in `span` and its places in their queues, except for `keep`, which ascends by key. From `LOCK_CHECKS` on.
+    UnlockSpan { span: Span, keep: Vec<(Key, LockStrength)> },
+    /// Which keys in `span` have other attempts locked `FOR UPDATE`? From `LOCK_CHECKS` on.
+    LockedKeys { span: Span },
 }
 
 impl Request {
@@ -352,6 +358,8 @@ pub enum Response {
     Standing(Standing),
     /// To `Fill`: the entries are there at or below `at`, but for those at these places.
     Filled { at: Timestamp, left_out: Vec<u32> },
+    /// To `LockedKeys`. `keys`: `None` if there are too many locks. `floor`: above the commit of every previous holder of a lock in the span.
+    LockedKeys { keys: Option<Vec<Key>>, floor: Timestamp },
 }
 
 /// Why a range did not do as asked.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_clock::controls::{Control, switch_off};
 use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
 use meridian_replication::api::NodeId;
 use meridian_storage::memory::MemoryEngine;
@@ -137,4 +138,43 @@ async fn locks_of_the_dead_are_swept() {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     panic!("a dead node's lock stays");
+}
+
+/// The node's lease is not renewed while no session has locks, so a lock may be taken just before the lease ends.
+#[tokio::test(start_paused = true)]
+async fn a_lock_taken_after_a_pause_is_not_lost() {
+    for pause_ms in (8_000..14_000).step_by(500) {
+        let (_, nodes) = cluster(1);
+        assert!(locks(&nodes[0], 1).acquire(b"x", EXCLUSIVE, TRY).await.unwrap());
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        let mut later = locks(&nodes[0], 2);
+        assert!(later.acquire(b"x", EXCLUSIVE, TRY).await.unwrap());
+        for _ in 0..100 {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            assert!(!later.lost(), "after a pause of {pause_ms} ms");
+        }
+    }
+}
+
+/// A transaction begins its commit under a lock, and is cut off until another session has taken that lock.
+async fn commit_after_losing_the_lock() -> Result<(), KvError> {
+    let (host, nodes) = cluster(2);
+    let (mut a, mut b) = (locks(&nodes[1], 1), locks(&nodes[0], 2));
+    assert!(a.acquire(b"x", EXCLUSIVE, TRY).await.unwrap());
+    let mut txn = nodes[1].begin(TxnOptions::default());
+    txn.put("\x10row".into(), "a".into(), Expect::AsRead).unwrap();
+    a.protect(txn.as_mut());
+    host.set_cut(Some((NodeId(2), NodeId(1))));
+    assert!(b.acquire(b"x", EXCLUSIVE, WAIT).await.unwrap());
+    let read = Get { key: "\x10row".into(), columns: Columns::All, lock: None };
+    assert_eq!(nodes[0].begin(TxnOptions::default()).get(vec![read]).await.unwrap(), [Got::Value(None)]);
+    host.set_cut(None);
+    txn.commit().await.map(drop)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_does_not_outlast_its_session_locks() {
+    assert!(matches!(commit_after_losing_the_lock().await, Err(KvError::Retry { cause: RetryCause::LockLost, .. })));
+    let _off = switch_off(&[Control::UnbrokenLocks]);
+    assert_eq!(commit_after_losing_the_lock().await, Ok(()));
 }

@@ -74,6 +74,7 @@ pub(crate) use context::Context;
 pub use context::{CLOSED_LAG, MERGE_REQUESTS_PART, StoreConfig};
 pub use handle::{MAX_COMMAND_BYTES, ReplicaHandle};
 pub use heat::HotRange;
+pub(crate) use layout::INITIAL_TERM;
 pub use layout::StoreIdent;
 pub use remembered::time_mark;
 

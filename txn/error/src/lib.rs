@@ -86,11 +86,14 @@ pub enum RetryCause {
     /// Its locks were released while it waited for another.
     #[error("the transaction was ended while it waited for another")]
     Ended,
+    /// R1.
+    #[error("a row lock of this transaction was lost")]
+    LockLost,
 }
 
 impl RetryCause {
     /// All of them.
-    pub const ALL: [RetryCause; 8] = [
+    pub const ALL: [RetryCause; 9] = [
         RetryCause::WriteConflict,
         RetryCause::ReadChanged,
         RetryCause::ChangedBeforeLock,
@@ -99,6 +102,7 @@ impl RetryCause {
         RetryCause::PushedTooOften,
         RetryCause::TakenForDead,
         RetryCause::Ended,
+        RetryCause::LockLost,
     ];
 
     /// A word for metrics.
@@ -112,6 +116,7 @@ impl RetryCause {
             RetryCause::PushedTooOften => "pushed_too_often",
             RetryCause::TakenForDead => "taken_for_dead",
             RetryCause::Ended => "ended",
+            RetryCause::LockLost => "lock_lost",
         }
     }
 

@@ -121,6 +121,16 @@ impl WriteBuffer {
         Savepoint(self.seq)
     }
 
+    /// The sequence number of the last write or savepoint. What happens now is undone by a rollback to any savepoint up to this number.
+    pub fn position(&self) -> u64 {
+        self.seq
+    }
+
+    /// Whether anything can be rolled back.
+    pub fn has_savepoints(&self) -> bool {
+        !self.savepoints.is_empty()
+    }
+
     /// Forgets one mark.
     pub fn release(&mut self, savepoint: Savepoint) {
         self.savepoints.retain(|mark| *mark != savepoint.0);

@@ -5,6 +5,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures::future::join_all;
 use meridian_clock::Timestamp;
+use meridian_clock::controls::{self, Control};
 use meridian_clock::heavy;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -12,11 +13,12 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::Txn;
+use super::row_locks::LockCheck;
 use super::ways::{Ways, send_read, send_validation};
 use crate::api::{Columns, Fingerprint, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Page, RetryCause, Scan};
-use crate::digest::UNTOUCHED;
+use crate::digest::{self, UNTOUCHED};
 use crate::leaseholder::{covered, raw_columns, rest, span_of};
-use crate::request::{Header, PointGet, PointReply, RangeScan, Reads, Request, Response, ScanReply, SpanRead};
+use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, Request, Response, ScanReply, SpanRead};
 use crate::router::{Backoff, Route, SendError, unexpected};
 
 /// The default page.
@@ -30,6 +32,15 @@ struct Wanted {
     get: PointGet,
     /// The caller asked for the lock (and sees all own writes); else C9 did.
     explicit: bool,
+}
+
+/// Which rows a locking scan at READ COMMITTED returns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LockedRows {
+    /// All that are there now.
+    Present,
+    /// Those that the snapshot has too (R4).
+    OfSnapshot,
 }
 
 /// Rows from which on a read of a statement that computes for long is a long one itself.
@@ -60,6 +71,9 @@ impl Txn {
             if !explicit && let Some(own) = self.buffer.visible(&get.key, false) {
                 results[at] = Got::Value(own.clone());
                 continue;
+            }
+            if let Some(lock) = get.lock.or(forced) {
+                self.log_lock(&get.key, lock.strength, false);
             }
             wanted.push(Wanted { at, columns: get.columns, get: PointGet { key: get.key, lock: get.lock.or(forced) }, explicit });
         }
@@ -142,8 +156,9 @@ impl Txn {
         let router = self.gateway.router.clone();
         let Some(state) = router.leaseholders().serving(&get.key) else { return Ok(None) };
         state.asked_at(router.node, &get.key);
-        if lock.is_some() {
+        if let Some(lock) = lock {
             self.enter();
+            self.log_lock(&get.key, lock.strength, false);
             if !self.locked.iter().any(|span| span.contains(&get.key)) {
                 self.locked.push(span_of(&state));
             }
@@ -198,6 +213,10 @@ impl Txn {
                     return Err(changed_before_lock(key));
                 }
                 self.reads.plain(key, &want.columns, reply.version, reply.value.as_ref(), self.read_ts);
+            } else if self.insists && !controls::off(Control::ConstraintPointReads) {
+                let (columns, digest) = (want.columns.clone(), digest::point(reply.value.as_ref(), &want.columns));
+                let read = PointRead { key: key.clone(), version: reply.version, columns, digest, valid_at: self.read_ts };
+                self.reads.insisted.add_point(self.buffer.position(), read);
             }
             return Ok(Got::Value(reply.value));
         }
@@ -212,7 +231,11 @@ impl Txn {
             *moved_to = (*moved_to).max(at);
         }
         let columns = if self.strict() { want.columns.clone() } else { kept_still(keeps) };
-        if self.reads.locked(key, &columns, reply.version, reply.value.as_ref()).is_err() {
+        let check = if reference && !self.unbroken_locks { LockCheck::Reference } else { self.check_for(want.explicit) };
+        let lock = self.granted(keeps, reply.hint, check);
+        // KEY SHARE does not keep an insert out, so at the weaker levels it protects nothing where there is no row.
+        let protects = self.strict() || keeps > LockStrength::KeyShare || reply.value.is_some() || self.lock_on(key).is_some();
+        if protects && self.reads.locked(key, &columns, reply.version, reply.value.as_ref(), lock).is_err() {
             return Err(changed_before_lock(key));
         }
         Ok(Got::Value(match self.buffer.visible(key, want.explicit) {
@@ -236,7 +259,7 @@ impl Txn {
         }
         self.stats.validations += 1;
         self.renew_relied(ts);
-        let reads = self.reads.to_validate(ts, &|_| false, false);
+        let reads = self.reads.to_validate(ts, &|_| false, false, false);
         Box::pin(self.validate(reads, ts)).await?;
         self.read_at(ts);
         Ok(())
@@ -339,7 +362,7 @@ impl Txn {
         }
     }
 
-    pub(super) async fn fetch_page(&mut self, scan: Scan) -> Result<Page, KvError> {
+    pub(super) async fn fetch_page(&mut self, scan: Scan, rows: LockedRows) -> Result<Page, KvError> {
         self.check_lock(scan.lock.as_ref())?;
         if self.guesses
             && let Some(page) = Box::pin(self.guess_row(&scan)).await?
@@ -355,6 +378,9 @@ impl Txn {
         if lock.is_some() {
             self.enter();
         }
+        // What is validated at the commit (`insists`) is the stretch as it is now, so the caller needs all of its rows.
+        let waits = scan.lock.is_some_and(|lock| lock.wait != LockWait::SkipLocked);
+        let of_snapshot = rows == LockedRows::OfSnapshot && waits && self.options.isolation == Isolation::ReadCommitted && !self.insists;
         let overlay = self.buffer.overlaps(&scan.span, explicit);
         // The program says which rows are locked. So it runs where they are, and here over the own ones only.
         let mut there = explicit && overlay && scan.program.is_some();
@@ -366,7 +392,7 @@ impl Txn {
             let mut request = range_scan(&scan, &span, lock, overlay && !there, page.rows.len() as u64, bytes_max - bytes);
             request.snapshot = lock.is_some() && self.options.isolation == Isolation::RepeatableRead;
             request.recorded = self.records_reads() || self.insists;
-            let (part, mut reply) = match self.scan_range(request).await {
+            let (part, mut reply) = match self.scan_logged(request).await {
                 // It may have failed over a row that the transaction has changed since.
                 Err(KvError::Program(_)) if there => {
                     (there, left) = (false, Some(span));
@@ -377,7 +403,10 @@ impl Txn {
             page.handed = reply.handed.take();
             let stopped = reply.resume.is_some() || page.handed.is_some();
             let stretch = covered(&part.span, part.direction, reply.resume.as_ref());
-            let rows = self.take_page(&part, &stretch, reply, &mut moved_to)?;
+            if of_snapshot && reply.newest > self.read_ts {
+                Box::pin(self.keep_snapshot_rows(&part, &stretch, &mut reply)).await?;
+            }
+            let rows = self.take_page(&part, &stretch, reply, self.check_for(explicit), &mut moved_to)?;
             let from = page.rows.len();
             let cut = if overlay {
                 self.overlay(&scan, &stretch, rows, explicit, there, &mut page)?
@@ -403,8 +432,23 @@ impl Txn {
         Ok(page)
     }
 
+    /// [`Txn::scan_range`], with a note of where it may have taken locks.
+    async fn scan_logged(&mut self, request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
+        let logged = self.lock_log.len();
+        if request.lock.is_some() {
+            self.log_locking_scan(&request.span);
+        }
+        let (part, reply) = self.scan_range(request).await?;
+        if self.lock_log.len() > logged {
+            // Only a scan that fails or is cancelled keeps all that it asked for in the log.
+            self.lock_log.truncate(logged);
+            self.log_locking_scan(&covered(&part.span, part.direction, reply.resume.as_ref()));
+        }
+        Ok((part, reply))
+    }
+
     /// One stretch of one range. Answers what was asked in the end (the part of the span that this range has) and the reply.
-    async fn scan_range(&mut self, mut request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
+    pub(super) async fn scan_range(&mut self, mut request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
         if let Some(reply) = self.scan_here(&request) {
             return Ok((request, reply));
         }
@@ -461,6 +505,7 @@ impl Txn {
         part: &RangeScan,
         stretch: &Span,
         reply: ScanReply,
+        check: LockCheck,
         moved_to: &mut Timestamp,
     ) -> Result<Vec<(Key, Bytes)>, KvError> {
         self.seen = self.seen.max(reply.newest);
@@ -479,20 +524,20 @@ impl Txn {
                 digest: reply.digest,
                 valid_at: reply.valid_at,
             };
-            if recorded { self.reads.span(read) } else { self.reads.insisted(read) }
+            if recorded { self.reads.span(read) } else { self.reads.insisted.add_span(self.buffer.position(), read) }
         }
         if part.lock.is_some() && self.records_reads() && reply.newest > self.read_ts {
             *moved_to = (*moved_to).max(reply.newest);
         }
-        let columns = match part.lock {
-            Some(lock) if !self.strict() => kept_still(lock.strength),
-            _ => Columns::All,
-        };
+        let Some(Locking { strength, .. }) = part.lock.filter(|_| !reply.locked.is_empty()) else { return Ok(reply.rows) };
+        let columns = if self.strict() { Columns::All } else { kept_still(strength) };
+        let lock = self.granted(strength, reply.hint, check);
         for row in reply.locked {
             if row.version.0 > self.read_ts {
                 self.newer_than_snapshot(&row.key, Some(row.version.1))?;
             }
-            if self.reads.locked_row(row.key.clone(), row.version, row.digest, &columns, recorded).is_err() {
+            self.log_lock(&row.key, strength, true);
+            if self.reads.locked_row(row.key.clone(), row.version, row.digest, &columns, recorded, lock).is_err() {
                 return Err(changed_before_lock(&row.key));
             }
         }

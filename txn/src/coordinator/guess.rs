@@ -79,7 +79,7 @@ impl Txn {
     }
 
     /// Within a region a trip is not worth being wrong, and what is closed here is read here.
-    fn is_far(&self, key: &Key) -> bool {
+    pub(super) fn is_far(&self, key: &Key) -> bool {
         let router = &self.gateway.router;
         router.distance_of(key).regions > 0 && !router.is_closed_here(key, self.read_ts)
     }

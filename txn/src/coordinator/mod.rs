@@ -13,6 +13,8 @@
 //! |---|---|
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
+//! | `insisted` | reads that are validated at every isolation level |
+//! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
 //! | `presume`, `guess` | what is taken for granted while it is being looked at; rows as a nearby replica has them |
 //! | `ways` | the trips that the transaction waits for |
 //! | `registry` | the node's live attempts, and the search for deadlocks |
@@ -21,16 +23,19 @@
 
 mod buffer;
 mod bulk;
+mod changed_rows;
 mod commit;
 pub(crate) mod counters;
 mod fetch;
 pub(crate) mod fill;
 mod forget;
 mod guess;
+mod insisted;
 mod pages;
 mod presume;
 mod reads;
 mod registry;
+mod row_locks;
 mod session_locks;
 mod ways;
 
@@ -62,6 +67,7 @@ use crate::request::Header;
 use crate::router::{Route, Router};
 use buffer::WriteBuffer;
 use bulk::Bulk;
+use fetch::LockedRows;
 use presume::Presumed;
 use reads::ReadSet;
 pub(crate) use registry::{Live, Registry};
@@ -185,6 +191,16 @@ pub(crate) struct Txn {
     seen: Timestamp,
     /// The least timestamp at which a commit would not be pushed, as leaseholders said when they gave a lock.
     hint: Timestamp,
+    /// [`KvTxn::require_unbroken_locks`].
+    unbroken_locks: bool,
+    /// The lock requests since the first savepoint, each with the position of the write buffer.
+    lock_log: Vec<(u64, row_locks::Logged)>,
+    /// R2: the previous holders of this transaction's locks have committed below this.
+    previous_holders: Timestamp,
+    /// The commit must not lie below this ([`KvTxn::locked_by_others`]).
+    commit_floor: Timestamp,
+    /// [`KvTxn::require_session_locks`].
+    session_locks: Option<u64>,
     state: State,
     stats: TxnStats,
     touched: SmallVec<[RangeId; 8]>,
@@ -217,6 +233,11 @@ impl Txn {
             live: None,
             seen: Timestamp::ZERO,
             hint: Timestamp::ZERO,
+            unbroken_locks: false,
+            lock_log: Vec::new(),
+            previous_holders: Timestamp::ZERO,
+            commit_floor: Timestamp::ZERO,
+            session_locks: None,
             state: State::Open,
             stats: TxnStats::default(),
             touched: SmallVec::new(),
@@ -345,6 +366,14 @@ impl Txn {
         outcome
     }
 
+    async fn scan_page(&mut self, scan: Scan, rows: LockedRows) -> Result<Page, KvError> {
+        self.check_open()?;
+        self.check_past()?;
+        let outcome = self.fetch_page(scan, rows).await;
+        self.check_snapshot()?;
+        self.settle(outcome)
+    }
+
     /// The outcome of a step of a bulk load.
     fn bulk_step(&mut self, outcome: Result<(), KvError>) -> Result<(), KvError> {
         if outcome.is_err() {
@@ -359,7 +388,7 @@ impl Txn {
         if self.options.read_only || self.only_reads || self.options.as_of.is_some() {
             return Err(KvError::ReadOnly);
         }
-        if expect == Expect::Absent && !self.buffer.writes(&key) && self.reads.point(&key).is_some_and(|p| p.locked && p.live) {
+        if expect == Expect::Absent && !self.buffer.writes(&key) && self.reads.point(&key).is_some_and(|p| p.is_locked() && p.live) {
             return Err(KvError::KeyExists { key });
         }
         if self.buffer.bytes() > self.gateway.config.buffer_bytes_max {
@@ -387,6 +416,8 @@ impl Txn {
             self.gateway.router.registry.leave(self.attempt);
         }
         self.open = None;
+        self.lock_log.clear();
+        self.session_locks = None;
     }
 }
 
@@ -423,11 +454,12 @@ impl KvTxn for Txn {
     }
 
     fn begin_statement(&mut self) {
-        (self.glances, self.insists) = (false, false);
+        (self.glances, self.insists, self.unbroken_locks) = (false, false, false);
         self.buffer.begin_statement();
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
             // T3: what an earlier statement has seen, this one sees too.
-            self.read_at(snapshot(&self.gateway.clock).max(self.seen));
+            let previous_holders = if controls::off(Control::SnapshotAfterLock) { Timestamp::ZERO } else { self.previous_holders };
+            self.read_at(snapshot(&self.gateway.clock).max(self.seen).max(previous_holders));
             self.reads.forget_plain();
         }
     }
@@ -515,11 +547,11 @@ impl KvTxn for Txn {
     }
 
     async fn scan(&mut self, scan: Scan) -> Result<Page, KvError> {
-        self.check_open()?;
-        self.check_past()?;
-        let outcome = self.fetch_page(scan).await;
-        self.check_snapshot()?;
-        self.settle(outcome)
+        self.scan_page(scan, LockedRows::Present).await
+    }
+
+    async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page, KvError> {
+        self.scan_page(scan, LockedRows::OfSnapshot).await
     }
 
     async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>, KvError> {
@@ -572,16 +604,68 @@ impl KvTxn for Txn {
         self.bulk_step(outcome)
     }
 
+    fn mark_moved(&mut self, key: &Key) -> Result<(), KvError> {
+        self.buffer_write(changed_rows::move_marker(key), None, Expect::AsRead)
+    }
+
+    async fn check_not_moved(&mut self, keys: &[Key]) -> Result<(), KvError> {
+        self.check_open()?;
+        let outcome = self.check_locked_not_moved(keys).await;
+        self.settle(outcome)
+    }
+
+    fn is_newer_than_snapshot(&self, key: &Key) -> bool {
+        self.changed_at(key).is_some()
+    }
+
+    fn would_guess(&self, key: &Key) -> bool {
+        self.guesses && self.is_far(key)
+    }
+
+    fn lock_strength(&self, key: &Key) -> Option<LockStrength> {
+        self.lock_on(key).map(|lock| lock.strength)
+    }
+
+    fn require_unbroken(&mut self, key: &Key) {
+        self.reads.require_unbroken(key);
+    }
+
+    fn require_unbroken_locks(&mut self, on: bool) {
+        self.unbroken_locks = on;
+    }
+
+    fn require_session_locks(&mut self, generation: u64) {
+        self.session_locks = Some(generation);
+    }
+
+    async fn unlock(&mut self, keys: &[Key]) {
+        self.unlock_keys(keys).await;
+    }
+
+    async fn unlock_since(&mut self, savepoint: Savepoint) {
+        self.undo_locks(savepoint).await;
+    }
+
+    async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>, KvError> {
+        self.check_open()?;
+        let outcome = self.list_locks(span).await;
+        self.settle(outcome)
+    }
+
     fn savepoint(&mut self) -> Savepoint {
         self.buffer.savepoint()
     }
 
     fn release(&mut self, savepoint: Savepoint) {
         self.buffer.release(savepoint);
+        if !self.buffer.has_savepoints() {
+            self.lock_log.clear();
+        }
     }
 
     fn rollback_to(&mut self, savepoint: Savepoint) -> Result<(), KvError> {
         self.buffer.rollback_to(savepoint)?;
+        self.reads.insisted.rollback_to(savepoint);
         // What failed was a read, or the wait for a lock. Whatever it had read or locked by then still counts, so the transaction may go on without it.
         if self.state == State::Failed {
             self.state = State::Open;
@@ -644,7 +728,7 @@ impl KvTxn for Txn {
         self.buffer = WriteBuffer::default();
         self.wrote_bulk = false;
         (self.reads, self.long_reads) = (ReadSet::default(), false);
-        self.hint = Timestamp::ZERO;
+        (self.hint, self.commit_floor) = (Timestamp::ZERO, Timestamp::ZERO);
         self.state = State::Open;
     }
 

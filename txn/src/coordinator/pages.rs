@@ -16,7 +16,8 @@ use futures::future::join_all;
 use meridian_storage::Span;
 
 use super::Txn;
-use super::fetch::{PAGE_BYTES, range_scan};
+use super::fetch::{LockedRows, PAGE_BYTES, range_scan};
+use super::row_locks::LockCheck;
 use super::ways::{Ways, send_read};
 use crate::api::{KvError, Page, Scan};
 use crate::leaseholder::{covered, span_of};
@@ -119,7 +120,7 @@ impl Txn {
         for scan in scans {
             pages.push(match found.next().flatten() {
                 Some(page) => page,
-                None => self.fetch_page(scan).await?,
+                None => self.fetch_page(scan, LockedRows::Present).await?,
             });
         }
         Ok(pages)
@@ -228,7 +229,7 @@ impl Txn {
         let stretch = covered(&request.span, request.direction, resume.as_ref());
         // Without locks nothing moves the snapshot.
         let mut moved_to = Timestamp::ZERO;
-        let rows = self.take_page(request, &stretch, reply, &mut moved_to)?;
+        let rows = self.take_page(request, &stretch, reply, LockCheck::None, &mut moved_to)?;
         Ok(Page { rows, resume, handed })
     }
 }

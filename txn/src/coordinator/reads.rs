@@ -15,7 +15,9 @@ use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{Key, Span};
 use rustc_hash::FxHashMap;
 
-use crate::api::{Columns, Known};
+use super::insisted::Insisted;
+use super::row_locks::{LockCheck, RowLock};
+use crate::api::{Columns, Known, LockStrength};
 use crate::digest::{self, Digest, UNTOUCHED};
 use crate::request::{PointRead, Reads, SpanRead, VersionId};
 
@@ -32,8 +34,8 @@ pub struct Point {
     columns: Columns,
     digest: Digest,
     valid_at: Timestamp,
-    /// Read under a lock: its newest version, which the lock kept still.
-    pub locked: bool,
+    /// Read under this lock: its newest version, which the lock kept still.
+    pub lock: Option<RowLock>,
     /// A row was there.
     pub live: bool,
     /// A span read of this transaction covers it, so that it is validated there.
@@ -41,9 +43,34 @@ pub struct Point {
 }
 
 impl Point {
+    /// Whether it was read under a lock that the transaction still has.
+    pub fn is_locked(&self) -> bool {
+        self.lock.is_some()
+    }
+
+    /// The digest of whether a row was there.
+    fn existence(&self) -> Digest {
+        digest::point(self.live.then(Bytes::new).as_ref(), &Columns::Existence)
+    }
+
+    /// What the commit sends to validate this read, and the lock if `checks_lock` (R1).
+    fn validations(&self, key: &Key, checks_lock: bool) -> impl Iterator<Item = PointRead> + use<> {
+        let read = |columns| {
+            let digest = if columns == Columns::Referenced { self.existence() } else { self.digest };
+            PointRead { key: key.clone(), version: self.version, columns, digest, valid_at: self.valid_at }
+        };
+        let by_value = (!self.in_span).then(|| self.columns.clone());
+        let (row, lock) = match self.lock.filter(|_| checks_lock).map(|lock| (lock.check, lock.granted)) {
+            None | Some((LockCheck::None, _)) => (by_value, None),
+            Some((LockCheck::Reference, _)) => (by_value.filter(|columns| *columns != Columns::Existence), Some(Columns::Referenced)),
+            Some((_, granted)) => (by_value, Some(Columns::LockedSince(granted))),
+        };
+        row.map(read).into_iter().chain(lock.map(read))
+    }
+
     /// It was read where it may have been old (`guess`), and nobody has confirmed it.
     pub fn is_guess(&self) -> bool {
-        !self.locked && self.valid_at == Timestamp::ZERO
+        !self.is_locked() && self.valid_at == Timestamp::ZERO
     }
 }
 
@@ -70,7 +97,7 @@ pub struct ReadSet {
     whole: Option<Known>,
     spans: Vec<SpanRead>,
     /// Those that must hold at every level of isolation, and for longer than their statement.
-    insisted: Vec<SpanRead>,
+    pub insisted: Insisted,
 }
 
 impl ReadSet {
@@ -133,24 +160,24 @@ impl ReadSet {
         {
             // Read before: at this snapshot it is as it was then, in the columns that counted (or the snapshot could not have moved).
             let columns = union(&point.columns, columns);
-            if columns != point.columns || (version != point.version && !point.locked) {
+            if columns != point.columns || (version != point.version && !point.is_locked()) {
                 point.digest = digest::point(value, &columns);
                 point.columns = columns;
             }
-            if !point.locked {
+            if !point.is_locked() {
                 point.version = version;
                 point.valid_at = point.valid_at.max(valid_at);
             }
             return;
         }
         self.make_room();
-        let (locked, version) = self.points.get(key).map_or((false, version), |p| (p.locked, p.version));
+        let (lock, version) = self.points.get(key).map_or((None, version), |p| (p.lock, p.version));
         let point = Point {
             version,
             digest: digest::point(value, columns),
             columns: columns.clone(),
-            valid_at,
-            locked,
+            valid_at: if lock.is_some() { Timestamp::ZERO } else { valid_at },
+            lock,
             live: value.is_some(),
             in_span: false,
         };
@@ -159,26 +186,34 @@ impl ReadSet {
 
     /// Puts what is known of a key in the place of what was.
     fn put(&mut self, key: Key, point: Point) {
-        self.unlocked += usize::from(!point.locked);
+        self.unlocked += usize::from(!point.is_locked());
         let before = self.points.insert(key, point);
-        self.unlocked -= usize::from(before.is_some_and(|before| !before.locked));
+        self.unlocked -= usize::from(before.is_some_and(|before| !before.is_locked()));
     }
 
     /// Records a locking point read. `Err`: what was read of the key before does not hold any more.
-    pub fn locked(&mut self, key: &Key, columns: &Columns, version: Option<VersionId>, value: Option<&Bytes>) -> Result<(), ()> {
+    pub fn locked(
+        &mut self,
+        key: &Key,
+        columns: &Columns,
+        version: Option<VersionId>,
+        value: Option<&Bytes>,
+        mut lock: RowLock,
+    ) -> Result<(), ()> {
         let mut columns = columns.clone();
         if let Some(old) = self.points.get(key) {
             if old.version != version && !old.in_span && digest::point(value, &old.columns) != old.digest {
                 return Err(());
             }
             columns = union(&old.columns, &columns);
+            lock = lock.after(old.lock);
         }
         let point = Point {
             version,
             digest: digest::point(value, &columns),
             columns,
             valid_at: Timestamp::ZERO,
-            locked: true,
+            lock: Some(lock),
             live: value.is_some(),
             in_span: false,
         };
@@ -188,12 +223,21 @@ impl ReadSet {
 
     /// Records a row that a locking scan locked, which depends on these columns of it (all, or its existence). `digest`: of the whole row.
     /// `in_span`: the scan itself is recorded and covers it.
-    pub fn locked_row(&mut self, key: Key, version: VersionId, digest: Digest, columns: &Columns, in_span: bool) -> Result<(), ()> {
+    pub fn locked_row(
+        &mut self,
+        key: Key,
+        version: VersionId,
+        digest: Digest,
+        columns: &Columns,
+        in_span: bool,
+        mut lock: RowLock,
+    ) -> Result<(), ()> {
         let mut columns = columns.clone();
         if let Some(old) = self.points.get_mut(&key) {
+            lock = lock.after(old.lock);
             if old.version == Some(version) {
-                self.unlocked -= usize::from(!old.locked);
-                old.locked = true;
+                self.unlocked -= usize::from(!old.is_locked());
+                (old.lock, old.valid_at) = (Some(lock), Timestamp::ZERO);
                 return Ok(());
             }
             // The whole-row digest does not compare with one over columns; by version it has changed. Of a row that is there that is all one can ask.
@@ -204,7 +248,7 @@ impl ReadSet {
             columns = union(&Columns::Existence, &columns);
         }
         let digest = if columns == Columns::Existence { digest::point(Some(&Bytes::new()), &columns) } else { digest };
-        let point = Point { version: Some(version), columns, digest, valid_at: Timestamp::ZERO, locked: true, live: true, in_span };
+        let point = Point { version: Some(version), columns, digest, valid_at: Timestamp::ZERO, lock: Some(lock), live: true, in_span };
         self.put(key, point);
         Ok(())
     }
@@ -224,11 +268,35 @@ impl ReadSet {
         self.spans.push(read);
     }
 
-    /// Records a span read that counts whatever the level of isolation.
-    pub fn insisted(&mut self, read: SpanRead) {
-        if !read.span.is_empty() {
-            self.insisted.push(read);
+    /// Makes the commit check the lock on `key` in every case.
+    pub fn require_unbroken(&mut self, key: &[u8]) {
+        if let Some(lock) = self.points.get_mut(key).and_then(|point| point.lock.as_mut()) {
+            lock.check = LockCheck::Always;
         }
+    }
+
+    /// Records that the lock on `key` is `lock` again, or gone. `strict`: the read still counts, as a plain one.
+    pub fn restore_lock(&mut self, key: &Key, lock: Option<RowLock>, strict: bool) {
+        let Some(mut point) = self.points.remove(key) else { return };
+        self.unlocked -= usize::from(!point.is_locked());
+        match lock {
+            None if !strict => return,
+            // Valid at no snapshot yet, but not a guess.
+            None => point.valid_at = point.valid_at.max(Timestamp::ZERO.next()),
+            Some(lock) if !strict && lock.strength == LockStrength::KeyShare => {
+                point.digest = point.existence();
+                point.columns = Columns::Existence;
+            }
+            Some(_) => {}
+        }
+        point.lock = lock;
+        self.put(key.clone(), point);
+    }
+
+    /// The locks in `span`, ascending by key.
+    pub fn locks_within(&self, span: &Span) -> Vec<(Key, LockStrength)> {
+        let points = self.points.range::<Key, _>(&span.start..&span.end);
+        points.filter_map(|(key, point)| Some((key.clone(), point.lock?.strength))).collect()
     }
 
     fn make_room(&mut self) {
@@ -240,7 +308,7 @@ impl ReadSet {
     /// Makes few reads of many: neighbours become one stretch, and what was read there holds if nobody has written there since. That asks for more than need be, so
     /// that somebody may find a conflict where there is none, and never the other way round.
     fn coarsen(&mut self) {
-        let unkept = self.points.iter().filter(|(_, p)| !p.locked && !p.in_span);
+        let unkept = self.points.iter().filter(|(_, p)| !p.is_locked() && !p.in_span);
         let mut all: Vec<(Span, Timestamp)> = unkept.map(|(key, p)| (Span::point(key.clone()), p.valid_at)).collect();
         all.extend(self.spans.drain(..).map(|read| (read.span, read.valid_at)));
         all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
@@ -263,13 +331,13 @@ impl ReadSet {
             let (direction, columns) = (Direction::Forward, Columns::Existence);
             self.spans.push(SpanRead { span, direction, columns, program: None, digest: UNTOUCHED, valid_at });
         }
-        self.points.retain(|_, p| p.locked);
+        self.points.retain(|_, p| p.is_locked());
         self.unlocked = 0;
     }
 
     /// The reads to validate at `at`. `written`: keys whose landing checks them itself (C4). `locked`: whether locked reads count (at commit they
-    /// do, C3; while the transaction runs their lock keeps them).
-    pub fn to_validate(&self, at: Timestamp, written: &dyn Fn(&[u8]) -> bool, locked: bool) -> Reads {
+    /// do, C3; while the transaction runs their lock keeps them). `checks_locks`: the locks are checked as well (R1).
+    pub fn to_validate(&self, at: Timestamp, written: &dyn Fn(&[u8]) -> bool, locked: bool, checks_locks: bool) -> Reads {
         let locked = locked && !controls::off(Control::LockValidation);
         let relied = self.relied.iter().filter(|(_, r)| r.valid_at < at).map(|(key, r)| PointRead {
             key: key.clone(),
@@ -282,17 +350,12 @@ impl ReadSet {
         let points = self
             .points
             .iter()
-            .filter(|(key, p)| !p.in_span && p.valid_at < at && (locked || !p.locked) && !written(key))
-            .map(|(key, p)| PointRead {
-                key: key.clone(),
-                version: p.version,
-                columns: p.columns.clone(),
-                digest: p.digest,
-                valid_at: p.valid_at,
-            })
+            .filter(|(key, p)| (!p.in_span || checks_locks) && p.valid_at < at && (locked || !p.is_locked()) && !written(key))
+            .flat_map(|(key, p)| p.validations(key, checks_locks))
             .chain(relied)
+            .chain(self.insisted.points().filter(|p| p.valid_at < at).cloned())
             .collect();
-        Reads { points, spans: self.spans.iter().chain(&self.insisted).filter(|s| s.valid_at < at).cloned().collect() }
+        Reads { points, spans: self.spans.iter().chain(self.insisted.spans()).filter(|s| s.valid_at < at).cloned().collect() }
     }
 
     /// `reads` were found valid at `at`.
@@ -305,9 +368,10 @@ impl ReadSet {
                 relied.valid_at = relied.valid_at.max(at);
             }
         }
+        self.insisted.points_validated(&reads.points, at);
         // Some of the own ones, in their order.
         let mut valid = reads.spans.iter().peekable();
-        for own in self.spans.iter_mut().chain(&mut self.insisted) {
+        for own in self.spans.iter_mut().chain(self.insisted.spans_mut()) {
             if valid.next_if(|read| read.span == own.span && read.digest == own.digest).is_some() {
                 own.valid_at = own.valid_at.max(at);
             }
@@ -316,8 +380,9 @@ impl ReadSet {
 
     /// Whether something was read outside `span`; what the transaction only relies on does not count.
     pub fn any_outside(&self, span: &Span) -> bool {
-        let spans = || self.spans.iter().chain(&self.insisted);
-        self.points.keys().any(|key| !span.contains(key)) || spans().any(|read| !span.covers(&read.span))
+        let spans = || self.spans.iter().chain(self.insisted.spans());
+        let mut keys = self.points.keys().chain(self.insisted.points().map(|read| &read.key));
+        keys.any(|key| !span.contains(key)) || spans().any(|read| !span.covers(&read.span))
     }
 
     /// Whether anything was read that no lock keeps as it is.
@@ -334,7 +399,7 @@ impl ReadSet {
     /// Only locked reads stay (READ COMMITTED between statements), and what written rows rely on.
     pub fn forget_plain(&mut self) {
         if self.unlocked > 0 {
-            self.points.retain(|_, p| p.locked);
+            self.points.retain(|_, p| p.is_locked());
             self.unlocked = 0;
         }
         self.spans.clear();
@@ -342,7 +407,7 @@ impl ReadSet {
 
     /// The newest version read under a lock.
     pub fn newest_locked(&self) -> Timestamp {
-        self.points.values().filter(|p| p.locked).filter_map(|p| p.version).map(|(ts, _)| ts).max().unwrap_or(Timestamp::ZERO)
+        self.points.values().filter(|p| p.is_locked()).filter_map(|p| p.version).map(|(ts, _)| ts).max().unwrap_or(Timestamp::ZERO)
     }
 
     /// Whether any lock was taken with a read.
@@ -355,6 +420,7 @@ fn union(a: &Columns, b: &Columns) -> Columns {
     match (a, b) {
         (Columns::All, _) | (_, Columns::All) => Columns::All,
         (Columns::Existence, other) | (other, Columns::Existence) => other.clone(),
+        (Columns::Referenced | Columns::LockedSince(_), _) | (_, Columns::Referenced | Columns::LockedSince(_)) => Columns::All,
         (Columns::Some(x), Columns::Some(y)) => {
             let mut all = x.clone();
             all.extend(y.iter().copied());
@@ -374,6 +440,7 @@ mod tests {
     }
 
     const ALL: Columns = Columns::All;
+    const LOCK: RowLock = RowLock { strength: LockStrength::Update, granted: Timestamp::ZERO, check: LockCheck::None };
 
     fn version(ts: u64) -> VersionId {
         (Timestamp::from_raw(ts), AttemptId(1))
@@ -387,13 +454,13 @@ mod tests {
     fn what_is_locked_takes_no_room() {
         let mut reads = ReadSet::default();
         for n in 0..READS_MAX + 10 {
-            reads.locked_row(key(1, n), version(1), 0, &ALL, true).unwrap();
+            reads.locked_row(key(1, n), version(1), 0, &ALL, true, LOCK).unwrap();
         }
         let other = key(2, 0);
         read(&mut reads, &other, 2);
         assert!(reads.any_plain() && reads.any_locked() && reads.spans.is_empty());
         // A lock on what was read before: it is plain no more.
-        reads.locked(&other, &ALL, Some(version(1)), Some(&Bytes::from_static(b"v"))).unwrap();
+        reads.locked(&other, &ALL, Some(version(1)), Some(&Bytes::from_static(b"v")), LOCK).unwrap();
         assert!(!reads.any_plain());
         reads.forget_plain();
         assert_eq!(reads.len(), READS_MAX + 11);
@@ -403,7 +470,7 @@ mod tests {
     fn too_many_reads_become_stretches_that_cover_them() {
         let mut reads = ReadSet::default();
         let locked = key(1, 7);
-        reads.locked(&locked, &ALL, None, None).unwrap();
+        reads.locked(&locked, &ALL, None, None, LOCK).unwrap();
         for n in 0..READS_MAX + 5 {
             read(&mut reads, &key(1 + (n % 2) as u8, 10 * n), if n == 500 { 3 } else { 4 });
         }
@@ -419,8 +486,8 @@ mod tests {
         }
         let between = reads.spans.windows(2).all(|pair| pair[0].span.end <= pair[1].span.start);
         assert!(between && !reads.spans.iter().any(|read| read.span.contains(&key(1, 10 * READS_MAX))), "nothing between two indexes");
-        assert!(reads.point(&locked).is_some_and(|point| point.locked));
-        let due = reads.to_validate(Timestamp::from_raw(9), &|_| false, true);
+        assert!(reads.point(&locked).is_some_and(|point| point.is_locked()));
+        let due = reads.to_validate(Timestamp::from_raw(9), &|_| false, true, false);
         assert_eq!((due.points.len(), due.spans.len()), (6, reads.spans.len()));
     }
 }

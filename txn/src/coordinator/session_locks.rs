@@ -17,6 +17,7 @@
 //! * Others believe that an unreachable node keeps its owners until its lease has certainly run out (`now().earliest` beyond it).
 //! * The node itself counts its owners' locks as lost as soon as the lease may have run out (`now().latest`), and when a renewal finds that it had run
 //!   out in between.
+//! * A transaction of a session that holds locks commits only below the end of the lease, however long its commit takes ([`SessionLocks::protect`]).
 //!
 //! So a lock is never with two sessions, and a session that has lost one is told so ([`SessionLocks::lost`]). Whoever meets rows of dead owners removes
 //! them. Their own node does so, too, when it has started again.
@@ -116,6 +117,11 @@ impl OwnersLease {
         gateway.clock.now().latest.as_raw() < self.expires.load(Ordering::Acquire)
     }
 
+    /// Whether the locks that were taken in `generation` are certainly held at `at`.
+    pub(super) fn covers(&self, generation: u64, at: Timestamp) -> bool {
+        at.as_raw() < self.expires.load(Ordering::Acquire) && generation == self.generation.load(Ordering::Acquire)
+    }
+
     /// Writes the lease anew. A commit that comes after the end of the old one says that there was a gap.
     async fn renew(&self, gateway: &Arc<Gateway>) -> Result<(), KvError> {
         let key = lease_key(gateway.router.node);
@@ -127,11 +133,13 @@ impl OwnersLease {
             txn.put(key.clone(), until.as_raw().to_be_bytes().to_vec().into(), Expect::AsRead)?;
             match txn.commit().await {
                 Ok(_) => {
-                    let before = self.expires.swap(until.as_raw(), Ordering::AcqRel);
+                    let before = self.expires.load(Ordering::Acquire);
                     if before != 0 && gateway.clock.now().latest.as_raw() >= before {
                         self.generation.fetch_add(1, Ordering::AcqRel);
                         tracing::warn!("the lease of this node's session locks had run out: sessions have lost theirs");
                     }
+                    // After the generation, so that the new end never counts for the old one.
+                    self.expires.store(until.as_raw(), Ordering::Release);
                     return Ok(());
                 }
                 Err(KvError::Retry { .. }) => {}
@@ -143,7 +151,8 @@ impl OwnersLease {
 
     /// Makes sure that there is a lease, and somebody who renews it.
     async fn ensure(self: &Arc<Self>, gateway: &Arc<Gateway>) -> Result<(), KvError> {
-        if !self.valid(gateway) {
+        // The lease is not renewed while the node has no owners. What is left of it must outlast the wait for the next renewal.
+        if gateway.clock.now().latest.plus(LEASE / 2).as_raw() >= self.expires.load(Ordering::Acquire) {
             self.renew(gateway).await?;
         }
         if !self.begun.swap(true, Ordering::AcqRel) {
@@ -360,11 +369,7 @@ impl SessionLocks for Locks {
         let turn = self.turn.clone().lock_owned().await;
         let gateway = self.gateway.clone();
         gateway.lease.ensure(&gateway).await?;
-        let generation = gateway.lease.generation.load(Ordering::Acquire);
         let owner = self.owner();
-        if owner.held.is_empty() {
-            owner.generation = generation;
-        }
         let before = owner.held.get(name).copied();
         if before.is_some_and(|held| held >= strength) {
             return Ok(true);
@@ -378,7 +383,7 @@ impl SessionLocks for Locks {
             _ => None,
         };
         let mut half = HalfMade { gateway: gateway.clone(), attempt, name: name.to_vec(), before, claimed: false, turn: Some(turn) };
-        let key = lock_key(name);
+        let (key, mut generation) = (lock_key(name), 0);
         let outcome = async {
             let waiting = queue(&gateway, attempt, &key, Locking { strength, wait });
             let waited = tokio::select! {
@@ -395,6 +400,9 @@ impl SessionLocks for Locks {
             let mut tries = 0;
             half.claimed = true;
             loop {
+                // A gap in the lease during the wait has cost this lock nothing.
+                gateway.lease.ensure(&gateway).await?;
+                generation = gateway.lease.generation.load(Ordering::Acquire);
                 match claim(&gateway, attempt, name, strength).await {
                     Ok(true) => return Ok(true),
                     Ok(false) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
@@ -409,7 +417,11 @@ impl SessionLocks for Locks {
         match outcome {
             Ok(true) => {
                 half.turn = None;
-                self.owner().held.insert(name.to_vec(), strength);
+                let owner = self.owner();
+                if owner.held.is_empty() {
+                    owner.generation = generation;
+                }
+                owner.held.insert(name.to_vec(), strength);
                 Ok(true)
             }
             // Dropping `half` takes back what there is.
@@ -437,6 +449,12 @@ impl SessionLocks for Locks {
         match self.gateway.router.tasks.spawn(release).await {
             Ok(outcome) => outcome,
             Err(_) => Err(KvError::Unavailable("the node is stopping".into())),
+        }
+    }
+
+    fn protect(&self, txn: &mut dyn KvTxn) {
+        if let Some(owner) = self.owner.as_ref().filter(|owner| !owner.held.is_empty()) {
+            txn.require_session_locks(owner.generation);
         }
     }
 

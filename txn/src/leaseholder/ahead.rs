@@ -30,6 +30,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::Leaseholders;
 use super::range::RangeState;
+use crate::api::Columns;
 use crate::digest;
 use crate::request::Reads;
 
@@ -119,7 +120,9 @@ impl Leaseholders {
     /// leaseholder is to say.
     pub(crate) fn valid_closed(&self, replica: &dyn RangeReplica, reads: &Reads, at: Timestamp) -> Option<Timestamp> {
         let (removals, mut newest) = (self.removals(), Timestamp::ZERO);
-        if !reads.spans.is_empty() || replica.closed_timestamp() < at {
+        // Only the leaseholder knows the locks.
+        let checks_locks = reads.points.iter().any(|point| matches!(point.columns, Columns::Referenced | Columns::LockedSince(_)));
+        if checks_locks || !reads.spans.is_empty() || replica.closed_timestamp() < at {
             return None;
         }
         let (descriptor, reader) = (replica.descriptor(), self.reader());

@@ -188,7 +188,7 @@ impl Leaseholders {
                     }
                 };
                 if suspicion[at].1.look(&router, other).await != Coordinator::Alive {
-                    state.release(other, true);
+                    state.revoke(other, self.clock.now().latest);
                 }
             }
         }

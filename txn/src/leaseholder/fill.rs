@@ -15,7 +15,10 @@
 //! Where the row's primary key is part of the entry's key, all that is ever written there is about this row. So what came after S is right.
 //!
 //! The keys of a unique index are shared: another row may have come and gone under one, while this row stayed. The caller is told of such entries, and
-//! looks at their rows again, under locks.
+//! looks at their rows again, under locks. The same goes for an entry whose key is locked: its holder has read the key and is about to write it.
+//!
+//! **(F2) A writer removes or overwrites an entry of such an index only if the entry belongs to the writer's row.** A row that has no entry yet can share
+//! its key with a new row that has one, and deleting the old row must not take that entry away. SQL's `TableWriter` keeps this rule.
 //!
 //! Look and write are one step under one latch (C4), above whatever was read there (C2). A copy of the request finds its own versions (C8). The caller
 //! keeps a transaction open that reads at S, so versions after S are not collected.
@@ -58,7 +61,7 @@ impl Leaseholders {
         };
         let lease = state.lease_at(header.read_ts)?;
         let span = Span { start: first.clone(), end: Span::point(last.clone()).end };
-        let (latches, floor) = {
+        let (latches, floor, locked) = {
             let mut inner = state.lock();
             state.admit_span(&inner, &span)?;
             let closed = if controls::off(Control::ClosedTimestamp) { header.read_ts } else { state.above_closed(&mut inner) };
@@ -67,9 +70,15 @@ impl Leaseholders {
             let spec = LatchSpec { write_span: Some(span.clone()), changes, ..LatchSpec::default() };
             let mut latches = state.latch(&mut inner, self.next_id(), spec)?;
             inner.begin_write(&mut latches, floor);
-            (latches, floor)
+            let locked: Vec<usize> = (0..entries.len()).filter(|n| inner.locks.is_locked(&entries[*n].0)).collect();
+            (latches, floor, locked)
         };
-        let (fates, at) = self.fates(header, since, entries, &span, floor)?;
+        let (mut fates, at) = self.fates(header, since, entries, &span, floor)?;
+        for n in locked {
+            if fates[n] == Fate::Written {
+                fates[n] = Fate::LeftOut;
+            }
+        }
         if !state.reaches(&lease, at) {
             return Err(Blocked::Lease);
         }

@@ -82,7 +82,7 @@ impl Leaseholders {
                 };
                 for (attempt, alive) in attempts.into_iter().zip(alive) {
                     if !alive && attempt != NOBODY {
-                        self.all().iter().for_each(|state| state.release(attempt, true));
+                        self.all().iter().for_each(|state| state.revoke(attempt, self.clock.now().latest));
                     }
                 }
             }

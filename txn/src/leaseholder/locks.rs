@@ -12,13 +12,15 @@
 //! First come, first served: a request waits behind an earlier waiter that it conflicts with, even if the holders would let it pass. Only a holder that
 //! asks for more overtakes. It would otherwise wait for those who wait for it.
 //!
-//! Locks live in memory. They spare conflicts and are never the proof (C4): what they protected is checked where the row is written, or at commit (C3).
+//! Locks live in memory and can be lost. The locked row is checked where it is written (C4) or at the commit (C3). Where a lock protects more than its row,
+//! the commit also checks that the lock was never lost (R1, `lock_checks`).
 //!
 //! A lock that keeps writers out also keeps what was read under it, the newest version of the row. The holder's write need not look for it again.
 
 use std::collections::{BTreeMap, VecDeque, btree_map};
 
 use bytes::Bytes;
+use meridian_clock::Timestamp;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
 use rustc_hash::FxHashMap;
@@ -45,6 +47,8 @@ pub fn conflicts(a: LockStrength, b: LockStrength) -> bool {
 struct Holder {
     attempt: AttemptId,
     strength: LockStrength,
+    /// The table's `epoch` when the lock was granted.
+    epoch: Timestamp,
     /// The row's newest version, if it was read under this lock and nothing of the holder has landed on it since.
     newest: Option<Newest>,
 }
@@ -82,7 +86,7 @@ impl Entry {
     }
 
     /// Grants to the front of the queue what can be granted. Answers who got a lock anew.
-    fn grant(&mut self, granted: &mut Vec<AttemptId>) {
+    fn grant(&mut self, epoch: Timestamp, granted: &mut Vec<AttemptId>) {
         while let Some(front) = self.waiters.front() {
             if self.blocked_by_holder(front.attempt, front.strength) {
                 break;
@@ -91,7 +95,7 @@ impl Entry {
             if waiter.wake.is_closed() {
                 continue;
             }
-            if self.add(waiter.attempt, waiter.strength) {
+            if self.add(waiter.attempt, waiter.strength, epoch) {
                 granted.push(waiter.attempt);
             }
             let _ = waiter.wake.send(());
@@ -99,12 +103,12 @@ impl Entry {
     }
 
     /// Adds a holder; `true` if it held nothing here before.
-    fn add(&mut self, attempt: AttemptId, strength: LockStrength) -> bool {
+    fn add(&mut self, attempt: AttemptId, strength: LockStrength, epoch: Timestamp) -> bool {
         if let Some(holder) = self.holders.iter_mut().find(|h| h.attempt == attempt) {
             holder.strength = holder.strength.max(strength);
             return false;
         }
-        self.holders.push(Holder { attempt, strength, newest: None });
+        self.holders.push(Holder { attempt, strength, epoch, newest: None });
         true
     }
 }
@@ -141,9 +145,87 @@ pub struct LockTable {
     entries: BTreeMap<Key, Entry>,
     held: FxHashMap<AttemptId, Vec<Key>>,
     next: u64,
+    /// When locks were last lost here. No lock that is granted from then on is answered with a lower hint.
+    epoch: Timestamp,
 }
 
+/// The epochs of a table and of its holders, in the order of [`LockTable::hand_over`].
+pub type Epochs = (Timestamp, Vec<Timestamp>);
+
 impl LockTable {
+    /// The empty table of a lease that begins at `epoch` without a hand-over.
+    pub fn new(epoch: Timestamp) -> Self {
+        LockTable { epoch, ..LockTable::default() }
+    }
+
+    /// When locks were last lost here.
+    pub fn epoch(&self) -> Timestamp {
+        self.epoch
+    }
+
+    /// Starts a new epoch if `attempt`, which is about to lose its locks, has any.
+    pub fn note_loss(&mut self, attempt: AttemptId, now: Timestamp) {
+        if self.held.contains_key(&attempt) {
+            self.epoch = self.epoch.max(now);
+        }
+    }
+
+    /// Counts every lock as granted at `epoch`: another leaseholder may have granted it to other attempts in between.
+    pub fn restart_epoch(&mut self, epoch: Timestamp) {
+        self.epoch = self.epoch.max(epoch);
+        self.entries.values_mut().flat_map(|entry| entry.holders.iter_mut()).for_each(|holder| holder.epoch = self.epoch);
+    }
+
+    /// Whether `attempt` holds the very lock on `key` that was answered with the hint `granted`.
+    pub fn is_held_since(&self, key: &[u8], attempt: AttemptId, granted: Timestamp) -> bool {
+        self.entries.get(key).is_some_and(|entry| entry.holders.iter().any(|h| h.attempt == attempt && h.epoch <= granted))
+    }
+
+    /// Whether any attempt holds or waits for `key`.
+    pub fn is_locked(&self, key: &[u8]) -> bool {
+        self.entries.contains_key(key)
+    }
+
+    fn within<'a>(&'a self, span: &Span) -> btree_map::Range<'a, Key, Entry> {
+        self.entries.range::<[u8], _>((std::ops::Bound::Included(&span.start[..]), std::ops::Bound::Excluded(&span.end[..])))
+    }
+
+    /// The keys in `span` that attempts other than `attempt` hold `FOR UPDATE`. `None`: the span has more than `limit` locked keys.
+    pub fn exclusive_keys(&self, span: &Span, attempt: AttemptId, limit: usize) -> Option<Vec<Key>> {
+        let mut entries = self.within(span);
+        let of_other = |entry: &Entry| entry.holders.iter().any(|h| h.attempt != attempt && h.strength == LockStrength::Update);
+        let keys = entries.by_ref().take(limit).filter(|(_, entry)| of_other(entry)).map(|(key, _)| key.clone()).collect();
+        entries.next().is_none().then_some(keys)
+    }
+
+    /// [`LockTable::release_one`] for every key in `span`. `keep` ascends by key.
+    pub fn release_span(&mut self, span: &Span, attempt: AttemptId, keep: &[(Key, LockStrength)]) {
+        let involved = |entry: &Entry| entry.held(attempt).is_some() || entry.waiters.iter().any(|w| w.attempt == attempt);
+        let keys: Vec<Key> = self.within(span).filter(|(_, entry)| involved(entry)).map(|(key, _)| key.clone()).collect();
+        let kept = |key: &Key| keep.binary_search_by(|(other, _)| other.cmp(key)).ok().map(|at| keep[at].1);
+        // One pass over the attempt's list instead of a search for each key.
+        let mut held = self.held.remove(&attempt).unwrap_or_default();
+        held.retain(|key| !span.contains(key) || kept(key).is_some());
+        for key in keys {
+            self.release_one(&key, attempt, kept(&key));
+        }
+        if !held.is_empty() {
+            self.held.entry(attempt).or_default().extend(held);
+        }
+    }
+
+    /// The epochs, for the successor in a planned move.
+    pub fn epochs(&self) -> Epochs {
+        (self.epoch, self.entries.values().flat_map(|entry| entry.holders.iter().map(|h| h.epoch)).collect())
+    }
+
+    /// Restores the epochs of a table that was handed over.
+    pub fn set_epochs(&mut self, (epoch, of_holders): Epochs) {
+        self.epoch = epoch;
+        let holders = self.entries.values_mut().flat_map(|entry| entry.holders.iter_mut());
+        holders.zip(of_holders).for_each(|(holder, epoch)| holder.epoch = epoch);
+    }
+
     /// Somebody else may have led the range since these rows were read: who writes them looks again.
     pub fn forget_noted(&mut self) {
         self.entries.values_mut().flat_map(|entry| entry.holders.iter_mut()).for_each(|holder| holder.newest = None);
@@ -164,7 +246,7 @@ impl LockTable {
         let holder = entry.holders.iter().find(|h| h.attempt != attempt && conflicts(h.strength, strength)).map(|h| h.attempt);
         match (holder, if holds.is_some() { None } else { ahead }) {
             (None, None) => {
-                if entry.add(attempt, strength) {
+                if entry.add(attempt, strength, self.epoch) {
                     self.held.entry(attempt).or_default().push(key.clone());
                 }
                 Acquired::Granted
@@ -193,7 +275,8 @@ impl LockTable {
         }
         let btree_map::Entry::Vacant(free) = self.entries.entry(key.clone()) else { return false };
         let newest = newest.filter(|_| strength >= LockStrength::NoKeyUpdate);
-        free.insert(Entry { holders: SmallVec::from_elem(Holder { attempt, strength, newest }, 1), waiters: VecDeque::new() });
+        let holder = Holder { attempt, strength, epoch: self.epoch, newest };
+        free.insert(Entry { holders: SmallVec::from_elem(holder, 1), waiters: VecDeque::new() });
         self.held.entry(attempt).or_default().push(key.clone());
         true
     }
@@ -244,10 +327,7 @@ impl LockTable {
 
     /// Whether nobody holds or waits for any key of `span`.
     pub fn is_free(&self, span: &Span) -> bool {
-        self.entries
-            .range::<[u8], _>((std::ops::Bound::Included(&span.start[..]), std::ops::Bound::Excluded(&span.end[..])))
-            .next()
-            .is_none()
+        self.within(span).next().is_none()
     }
 
     /// Gives up a place in the queue.
@@ -356,7 +436,7 @@ impl LockTable {
     fn settle(&mut self, key: &[u8]) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let mut granted = Vec::new();
-        entry.grant(&mut granted);
+        entry.grant(self.epoch, &mut granted);
         let empty = entry.holders.is_empty() && entry.waiters.is_empty();
         if !granted.is_empty()
             && let Some((key, _)) = self.entries.get_key_value(key)
@@ -379,7 +459,8 @@ impl LockTable {
 
     /// Locks of keys in `span` leave for the right side of a split; their waiters are sent to ask there.
     pub fn split_off(&mut self, span: &Span) -> LockTable {
-        let mut right = LockTable { entries: self.entries.split_off(&span.start), held: FxHashMap::default(), next: self.next };
+        let mut right =
+            LockTable { entries: self.entries.split_off(&span.start), held: FxHashMap::default(), next: self.next, epoch: self.epoch };
         for (key, entry) in &mut right.entries {
             entry.waiters.clear();
             for holder in &entry.holders {
@@ -405,7 +486,7 @@ impl LockTable {
         let all: Vec<(Key, AttemptId, LockStrength)> = postcard::from_bytes(bytes).map_err(|e| format!("lock table: {e}"))?;
         let mut table = LockTable::default();
         for (key, attempt, strength) in all {
-            table.entries.entry(key.clone()).or_default().add(attempt, strength);
+            table.entries.entry(key.clone()).or_default().add(attempt, strength, Timestamp::ZERO);
             table.held.entry(attempt).or_default().push(key);
         }
         Ok(table)

@@ -37,6 +37,7 @@ mod fill;
 mod gc;
 mod inventory;
 mod latches;
+mod lock_checks;
 mod locks;
 mod merge;
 mod paced;
@@ -74,7 +75,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::api::{KvError, Program, ProgramEvaluator};
+use crate::api::{KvError, LOCK_CHECKS, Program, ProgramEvaluator};
 use crate::attempt;
 use crate::node::Config;
 use crate::request::{Header, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
@@ -83,7 +84,7 @@ pub use cache::CacheKind;
 use cache::{Cache, Memory};
 use counters::{Carried, Counters};
 use latches::LatchSpec;
-use locks::LockTable;
+use locks::{Epochs, LockTable};
 use paced::Paced;
 use range::{After, Blocked, OnItsWay};
 use tscache::TimestampCache;
@@ -178,6 +179,8 @@ struct HandOver {
 
 /// The number of the counters behind a [`HandOver`].
 const HANDED_COUNTERS: u32 = 1;
+/// The number of the lock table's epochs there.
+const HANDED_LOCK_EPOCHS: u32 = 2;
 
 impl Leaseholders {
     /// Serves nothing yet; hand it to replication as its `RangeEvents`, then to [`crate::Node::start`].
@@ -387,6 +390,13 @@ impl Leaseholders {
                 inner.locks.release_one(key, header.attempt, *keep);
                 Ok(Response::Done)
             }
+            Request::UnlockSpan { span, keep } => {
+                let mut inner = state.lock();
+                state.admit_span(&inner, span).map_err(refusal)?;
+                inner.locks.release_span(span, header.attempt, keep);
+                Ok(Response::Done)
+            }
+            Request::LockedKeys { span } => state.locked_keys(header.attempt, span).map_err(refusal),
             Request::Count { .. } | Request::Standing { .. } => {
                 let outcome = self.change(state, header, request).await;
                 // It may have had to wait for somebody else's lock on the row, and holds it now.
@@ -492,6 +502,8 @@ impl Leaseholders {
             | Request::Release { .. }
             | Request::Learn { .. }
             | Request::Unlock { .. }
+            | Request::UnlockSpan { .. }
+            | Request::LockedKeys { .. }
             | Request::Clear { .. }
             | Request::CheckedOnePhase { .. }
             | Request::Split { .. } => Err(KvError::Internal("not a change".into()).into()),
@@ -582,12 +594,16 @@ impl RangeEvents for Leaseholders {
         let range = replica.range_id();
         // L2.
         let low_water = if controls::off(Control::LowWater) { Timestamp::ZERO } else { lease.low_water };
+        let epoch = low_water.min(self.clock.now().latest);
         let unborn = self.unborn.lock().remove(&range);
         let cache = Cache::new(self.memory.clone());
         let state = match (handover.as_deref().map(grown::read::<HandOver>), unborn) {
             (Some(Ok((h, mut more))), unborn) => {
                 let tscache = TimestampCache::taken_over(&h.tscache);
-                let locks = LockTable::taken_over(&h.locks);
+                let mut locks = LockTable::taken_over(&h.locks);
+                if let Ok(locks) = &mut locks {
+                    locks.set_epochs(more.take(HANDED_LOCK_EPOCHS).unwrap_or_default());
+                }
                 if let Err(e) = tscache.as_ref().map(|_| ()).and(locks.as_ref().map(|_| ())) {
                     tracing::warn!(%range, error = %e, "hand-over not readable; starting from the lease's low-water mark");
                 }
@@ -595,7 +611,7 @@ impl RangeEvents for Leaseholders {
                     replica.clone(),
                     lease.term,
                     tscache.unwrap_or_else(|_| TimestampCache::new(low_water)),
-                    locks.unwrap_or_default(),
+                    locks.unwrap_or_else(|_| LockTable::new(epoch)),
                     cache,
                 );
                 state.raise_closed(h.closed);
@@ -606,8 +622,13 @@ impl RangeEvents for Leaseholders {
                 }
                 state
             }
-            (_, Some(unborn)) => unborn.adopt(lease.term, low_water),
-            _ => RangeState::new(replica.clone(), lease.term, TimestampCache::new(low_water), LockTable::default(), cache),
+            (_, Some(unborn)) => {
+                if !lease.is_first() {
+                    unborn.lock().locks.restart_epoch(epoch);
+                }
+                unborn.adopt(lease.term, low_water)
+            }
+            _ => RangeState::new(replica.clone(), lease.term, TimestampCache::new(low_water), LockTable::new(epoch), cache),
         };
         state.lock().recent.begin(self.clock.now().latest.plus(LANDED_AHEAD));
         // Earlier leaseholders may have collected garbage up to there.
@@ -629,16 +650,16 @@ impl RangeEvents for Leaseholders {
         // A split-off range hands over before its own lease begins; it stays among the unborn for the latches that are still held.
         let served = self.served.write().remove(range);
         let Some(state) = served.or_else(|| self.unborn.lock().get(&range).cloned()) else { return Bytes::new() };
-        let (handover, counters) = {
+        let (handover, counters, epochs) = {
             let mut inner = state.lock();
             state.stir(&mut inner);
             // From here on nothing raises the cache, takes a lock or counts here any more.
             inner.ended = true;
             let handover = HandOver { tscache: inner.tscache.hand_over(), locks: inner.locks.hand_over(), closed: inner.closed };
-            (handover, inner.counters.hand_over())
+            (handover, inner.counters.hand_over(), inner.locks.epochs())
         };
         state.end();
-        encode(&handover, counters)
+        encode(&handover, counters, &epochs)
     }
 
     fn range_split(&self, left: &Arc<dyn RangeReplica>, right: &Arc<dyn RangeReplica>) {
@@ -667,10 +688,13 @@ impl RangeEvents for Leaseholders {
     }
 }
 
-fn encode(handover: &HandOver, counters: Vec<Carried>) -> Bytes {
+fn encode(handover: &HandOver, counters: Vec<Carried>, epochs: &Epochs) -> Bytes {
     let Ok(mut writer) = Writer::new(handover, Version::newest()) else { return Bytes::new() };
     if let Err(error) = writer.field(Version::NEGOTIATED, HANDED_COUNTERS, &counters) {
         tracing::debug!(%error, "counters are not handed over: the next leaseholder leaves a gap");
+    }
+    if let Err(error) = writer.field(LOCK_CHECKS, HANDED_LOCK_EPOCHS, epochs) {
+        tracing::debug!(%error, "the epochs of locks are not handed over");
     }
     writer.finish().into()
 }

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::cache::rows::Ticket;
 use super::cache::{Known, runs};
+use super::lock_checks::{check_read, least_hint};
 use super::locks::Acquired;
 use super::range::{Blocked, Inner, RangeState};
 use super::scan::scan_reply;
@@ -196,7 +197,7 @@ impl Leaseholders {
             if let Ok(newest) = &known {
                 inner.locks.note(key, header.attempt, newest.as_ref().map(|v| (v.ts, v.writer)));
             }
-            (inner.tscache.floor(key, header.attempt).max(inner.closed.next()), known)
+            (inner.tscache.floor(key, header.attempt).max(least_hint(&inner)), known)
         };
         let ticket = match known {
             Ok(newest) => return Ok(locked_reply(newest, floor)),
@@ -285,7 +286,7 @@ impl Leaseholders {
                 if let Ok(newest) = &known {
                     inner.locks.note(key, attempt, newest.as_ref().map(|v| (v.ts, v.writer)));
                 }
-                let floor = inner.tscache.floor(key, attempt).max(inner.closed.next());
+                let floor = inner.tscache.floor(key, attempt).max(least_hint(inner));
                 looks.push(LockedPoint { key, floor, known, settled: true });
             }
         }
@@ -432,8 +433,10 @@ impl Leaseholders {
         }
         let asked: SmallVec<[&PointRead; 8]> = {
             let mut inner = state.lock();
+            let due = || reads.points.iter().filter(|p| p.valid_at < at);
+            due().try_for_each(|point| check_read(&mut inner, header.attempt, point))?;
             // What is kept of a row is its newest version, without an intent. Nobody writes here now, and later nobody at or below `at`.
-            reads.points.iter().filter(|p| p.valid_at < at && inner.cache.newest(&p.key) != Some(p.version)).collect()
+            due().filter(|p| !matches!(p.columns, Columns::LockedSince(_)) && inner.cache.newest(&p.key) != Some(p.version)).collect()
         };
         for point in asked {
             let key = &point.key;
@@ -551,7 +554,7 @@ pub(super) fn raise(inner: &mut Inner, reads: &Reads, at: Timestamp, attempt: At
 fn changed(key: &Key, columns: &Columns, other: Option<AttemptId>) -> Blocked {
     let columns = match columns {
         Columns::Some(ids) => ids.to_vec(),
-        Columns::All | Columns::Existence => Vec::new(),
+        Columns::All | Columns::Existence | Columns::Referenced | Columns::LockedSince(_) => Vec::new(),
     };
     KvError::Retry { cause: RetryCause::ReadChanged, key: key.clone(), columns, other }.into()
 }

@@ -10,6 +10,7 @@ use super::cache::columns::{self, Piece};
 use super::cache::dead::DEAD_MIN;
 use super::cache::runs::Kept;
 use super::latches::LatchSpec;
+use super::lock_checks::least_hint;
 use super::range::{Blocked, Inner, RangeState};
 use super::read::take_lock;
 use super::stretch::{Portion, Source, Stretch, Verdict, after, before, covered, from, run};
@@ -270,7 +271,7 @@ impl Leaseholders {
             let mut inner = state.lock();
             state.admit_span(&inner, &scan.span)?;
             inner.tscache.raise_span(&covered, valid_at, attempt);
-            if locked.is_empty() { Timestamp::ZERO } else { hint.max(inner.closed.next()) }
+            if locked.is_empty() { Timestamp::ZERO } else { hint.max(least_hint(&inner)) }
         };
         Ok(scan_reply(stretch, valid_at, locked, hint))
     }

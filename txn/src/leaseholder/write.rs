@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 use super::Leaseholders;
 use super::cache::Newest;
 use super::latches::LatchSpec;
+use super::lock_checks::check_held;
 use super::range::{After, Blocked, LatchGuard, RangeState};
 use super::read::{raise, take_lock};
 use super::records::{record_latch, with_records};
@@ -70,7 +71,7 @@ impl Leaseholders {
             if known.is_none() && !settled {
                 self.no_foreign_intent(attempt, &write.key)?;
             }
-            match self.check_landing(header, write, newest) {
+            match self.check_landing(state, header, write, newest) {
                 // C8: a replay of what has committed already.
                 Ok(Checked::Own(committed)) => return Ok(Outcome::Answer(Response::Committed(committed))),
                 // What it committed may have been collected by now: neither success nor conflict would be certain. (An open transaction's versions are protected; this is
@@ -153,7 +154,7 @@ impl Leaseholders {
                 }
                 continue;
             }
-            match self.check_landing(header, write, newest)? {
+            match self.check_landing(state, header, write, newest)? {
                 // An earlier one-phase request has committed after all, or recovery has.
                 Checked::Own(committed) => return Ok(Outcome::Answer(Response::Committed(committed))),
                 Checked::Above(newest) => {
@@ -497,8 +498,8 @@ impl Leaseholders {
         Ok(if unchanged { Look::Bound } else { Look::All })
     }
 
-    /// C4, C8.
-    fn check_landing(&self, header: &Header, write: &Write, found: &Found) -> Result<Checked, Blocked> {
+    /// C4, C8, R1.
+    fn check_landing(&self, state: &RangeState, header: &Header, write: &Write, found: &Found) -> Result<Checked, Blocked> {
         let Found { newest, live } = *found;
         if let Some((ts, writer)) = newest.filter(|(ts, _)| *ts >= header.read_ts) {
             // The newest is known already; below it another look is needed.
@@ -515,12 +516,15 @@ impl Leaseholders {
             }
             Landing::Absent | Landing::Fresh(_) if live => return Err(KvError::KeyExists { key: write.key.clone() }.into()),
             Landing::Absent | Landing::Fresh(_) => true,
-            Landing::Version(_) | Landing::Unlocked(_) if controls::off(Control::NewestVersion) => true,
-            Landing::Version(expected) | Landing::Unlocked(expected) => newest == expected,
+            Landing::Version(_) | Landing::Unlocked(_) | Landing::Locked(..) if controls::off(Control::NewestVersion) => true,
+            Landing::Version(expected) | Landing::Unlocked(expected) | Landing::Locked(expected, _) => newest == expected,
         };
         if !holds {
             let other = newest.map(|(_, writer)| writer);
             return Err(KvError::Retry { cause: RetryCause::WriteConflict, key: write.key.clone(), columns: Vec::new(), other }.into());
+        }
+        if let Landing::Locked(_, granted) = write.landing {
+            check_held(&state.lock(), header.attempt, &write.key, granted)?;
         }
         Ok(Checked::Above(newest.map_or(Timestamp::ZERO, |(ts, _)| ts.next())))
     }

@@ -33,7 +33,10 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::Recover { anchor, .. } => Some(anchor),
         Request::Forget { records } => records.first().map(|(anchor, _)| anchor),
         Request::Prevent { keys, .. } | Request::Resolve { keys, .. } => keys.first(),
-        Request::ResolveSpan { span, .. } | Request::Clear { span, .. } => Some(&span.start),
+        Request::ResolveSpan { span, .. }
+        | Request::Clear { span, .. }
+        | Request::UnlockSpan { span, .. }
+        | Request::LockedKeys { span } => Some(&span.start),
         Request::Learn { key, .. }
         | Request::Release { key }
         | Request::Fence { key, .. }

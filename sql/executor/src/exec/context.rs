@@ -131,6 +131,8 @@ pub struct ExecState {
     pub writes_once: bool,
     /// The statement changes no rows.
     pub only_reads: bool,
+    /// READ COMMITTED: the statement reads tables at several places, all of which must see the same rows.
+    pub several_reads: bool,
     /// Nothing that it loads is read again in its transaction.
     pub unread: bool,
     /// Rows inserted, updated or deleted by the statement proper.
@@ -211,12 +213,38 @@ impl ExecContext<'_> {
     /// `KvTxn::scan`, given up on cancellation.
     pub async fn scan(&mut self, scan: Scan) -> Result<Page> {
         let outcome = self.cancel.run(self.txn.scan(scan)).await?;
+        self.page(outcome).await
+    }
+
+    /// The outcome of a scan. A large page is processed on a thread of its own.
+    async fn page(&mut self, outcome: Result<Page, KvError>) -> Result<Page> {
         let page = self.outcome(outcome)?;
         let handed = page.handed.as_ref().map_or(0, |handed| handed.rows);
         if handed > LIGHT_ROWS || page.rows.iter().map(|(_, value)| value.len()).sum::<usize>() > LIGHT_BYTES {
             self.cancel.enter().await;
         }
         Ok(page)
+    }
+
+    /// `KvTxn::scan_snapshot_rows`, given up on cancellation.
+    pub async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page> {
+        let outcome = self.cancel.run(self.txn.scan_snapshot_rows(scan)).await?;
+        self.page(outcome).await
+    }
+
+    /// `KvTxn::check_not_moved`, given up on cancellation.
+    pub async fn check_not_moved(&mut self, keys: &[Key]) -> Result<()> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let outcome = self.cancel.run(self.txn.check_not_moved(keys)).await?;
+        self.outcome(outcome)
+    }
+
+    /// `KvTxn::locked_by_others`, given up on cancellation.
+    pub async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>> {
+        let outcome = self.cancel.run(self.txn.locked_by_others(span)).await?;
+        self.outcome(outcome)
     }
 
     /// `KvTxn::scan_many`, given up on cancellation.

@@ -44,6 +44,7 @@ mod tests;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_txn::api::Isolation;
 
 pub use batch::RowBatch;
 pub use context::{ExecContext, ExecState, ExecutorFunctions, NodeStats, SystemTables, TableExpressions, node_id};
@@ -166,11 +167,23 @@ pub fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
     }
 }
 
+/// Whether a plan reads tables at more than one place.
+fn has_several_reads(plan: &Plan) -> bool {
+    let mut reads = 0;
+    walk::any_node(plan, &mut |node| {
+        reads += usize::from(matches!(node.node, Node::Scan(_) | Node::LookupJoin { .. }));
+        reads > 1
+    })
+}
+
 impl Execution {
     /// The next rows; `None` at the end. Empty batches are not handed out.
     pub async fn next(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         if self.done {
             return Ok(None);
+        }
+        if !self.begun && cx.pace.isolation == Isolation::ReadCommitted {
+            self.state.several_reads = has_several_reads(&self.plan);
         }
         // Figures are kept by nodes of the plan that was opened.
         if !std::mem::replace(&mut self.begun, true)
@@ -180,7 +193,10 @@ impl Execution {
             self.plan = settled;
         }
         std::mem::swap(&mut cx.state, &mut self.state);
+        // The locks of a query are there to protect what the client does next.
+        cx.txn.require_unbroken_locks(!self.writes);
         let result = self.step(cx).await;
+        cx.txn.require_unbroken_locks(false);
         std::mem::swap(&mut cx.state, &mut self.state);
         self.done = !matches!(result, Ok(Some(_))) || (self.finished.is_none() && self.root.exhausted());
         result

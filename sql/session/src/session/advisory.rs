@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_txn::api::{KvError, LockStrength, LockWait, SessionLocks};
+use meridian_txn::api::{KvError, KvTxn, LockStrength, LockWait, SessionLocks};
 
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
@@ -111,6 +111,11 @@ impl Advisory {
                 .detail("This node could not reach the rest of the cluster for so long that other sessions may have taken them."));
         }
         Ok(())
+    }
+
+    /// Makes `txn` commit only while the locks are held.
+    pub fn protect(&self, txn: &mut dyn KvTxn) {
+        self.locks.protect(txn);
     }
 
     /// Takes a lock. `false`: not without waiting.

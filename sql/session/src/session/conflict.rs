@@ -83,6 +83,7 @@ fn advice(cause: RetryCause) -> &'static str {
         RetryCause::PushedTooOften => {
             "To avoid the conflict, write the rows that others read all the time in short transactions of their own."
         }
+        RetryCause::LockLost => "The node that kept the lock failed, or could not reach the node that ran the transaction.",
         RetryCause::TakenForDead | RetryCause::Ended => "The node that ran it could not be heard for a while.",
     }
 }

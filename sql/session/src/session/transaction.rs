@@ -382,6 +382,7 @@ impl Session {
             // A commit is not given up half way: its outcome would be unknown.
             Some(txn) => {
                 cancel.check()?;
+                self.env.functions.advisory.protect(txn.kv.as_mut());
                 let committed = match &txn.changes {
                     Some(changes) => Box::pin(cancel.run(changes.seal(txn.kv.as_mut(), wait))).await??,
                     None => None,
@@ -480,6 +481,7 @@ impl Session {
         let at = find_savepoint(txn, name)?;
         let savepoint = &txn.savepoints[at];
         txn.kv.rollback_to(savepoint.kv)?;
+        txn.kv.unlock_since(savepoint.kv).await;
         txn.changes = savepoint.changes.clone();
         // Without changes of its own it is that of the snapshot, which may have moved since.
         txn.catalog = savepoint.catalog.clone().filter(|_| txn.changes.is_some());
@@ -631,7 +633,11 @@ impl Session {
             Some(txn) if txn.explicit && !self.cancel.is_ended() => {
                 // Cursors stay: ROLLBACK TO a savepoint goes on with those declared before it.
                 txn.failed = true;
-                if txn.savepoints.is_empty() {
+                if let Some(last) = txn.savepoints.last() {
+                    // What followed the last savepoint can only be rolled back.
+                    txn.kv.unlock_since(last.kv).await;
+                    self.env.functions.advisory.rollback_to(last.locks).await;
+                } else {
                     // Nothing can go on from here, so nobody has to wait for what it locked until its client says ROLLBACK.
                     txn.kv.rollback().await;
                     self.env.functions.advisory.rollback_to(0).await;

@@ -36,6 +36,7 @@ use smallvec::SmallVec;
 pub(super) use self::finish::Written;
 use self::progress::{Cleanup, Progress};
 use super::Txn;
+use super::row_locks::LockCheck;
 use crate::api::{Expect, KvError, RetryCause};
 use crate::request::{Fate, Landing, Reads, Request, Response, Write};
 use crate::router::{Backoff, unexpected};
@@ -155,11 +156,9 @@ impl Txn {
             let at = self.read_ts.max(self.reads.newest_locked());
             if !self.strict() {
                 self.reads.forget_relied();
+                self.reads.insisted = Default::default();
             }
-            let mut reads = self.reads.to_validate(at, &|_| false, true);
-            if !self.strict() {
-                reads.spans.clear();
-            }
+            let reads = self.reads.to_validate(at, &|_| false, true, self.checks_locks());
             Box::pin(self.validate(reads, at)).await?;
         }
         Ok(self.read_ts)
@@ -175,7 +174,10 @@ impl Txn {
                     // What the statement has read as being there is not new.
                     (Some(_), Expect::Absent) if !self.wrote_bulk => return Err(KvError::KeyExists { key: key.clone() }),
                     (Some(read), _) if read.is_guess() => Landing::Unlocked(read.version),
-                    (Some(read), _) => Landing::Version(read.version),
+                    (Some(read), _) => match read.lock {
+                        Some(lock) if lock.check == LockCheck::Always && self.checks_locks() => Landing::Locked(read.version, lock.granted),
+                        _ => Landing::Version(read.version),
+                    },
                     (None, Expect::Absent) => Landing::Absent,
                     (None, Expect::AsRead) => Landing::Any,
                 };
@@ -185,12 +187,12 @@ impl Txn {
     }
 
     fn reads_at(&self, at: Timestamp) -> Reads {
-        self.reads.to_validate(at, &|key| self.buffer.writes(key), true)
+        self.reads.to_validate(at, &|key| self.buffer.writes(key), true, self.checks_locks())
     }
 
     async fn commit_writes(&mut self, commit: &Commit<'_>, progress: &mut Progress) -> Result<Timestamp, KvError> {
         let &Commit { writes, anchor, .. } = commit;
-        let mut at = self.read_ts.max(self.reads.newest_locked()).max(commit.highest);
+        let mut at = self.read_ts.max(self.reads.newest_locked()).max(commit.highest).max(self.commit_floor);
         let mut one_phase = !commit.large && !self.is_ahead(self.hint);
         let mut on_the_way = true;
         let (mut backoff, mut pushes) = (Backoff::new(), 0);
@@ -203,6 +205,7 @@ impl Txn {
             Box::pin(self.validate(reads, at)).await?;
         }
         for _ in 0..ROUNDS_MAX {
+            self.check_session_locks(at)?;
             let router = self.gateway.router.clone();
             let groups = router.group(&writes.iter().map(|w| &w.key).collect::<SmallVec<[&Key; 4]>>()).await?;
             // A leaseholder elsewhere that closes timestamps ahead would only say so: a trip for nothing.
@@ -260,7 +263,7 @@ impl Txn {
     }
 
     /// Whether a commit at `to` would be one in a range that closes timestamps ahead of the present.
-    fn is_ahead(&self, to: Timestamp) -> bool {
+    pub(super) fn is_ahead(&self, to: Timestamp) -> bool {
         let near = self.gateway.config.closed_lead / 3;
         to > self.read_ts && to > self.gateway.clock.now().latest.plus(near)
     }

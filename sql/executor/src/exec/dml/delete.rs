@@ -56,7 +56,7 @@ impl Operator for DeleteOperator {
             true => cx.expressions.row_checks(&delete.table)?,
             false => Arc::default(),
         };
-        writer.remove_rows(batch.rows().map(|row| &row[..width]), &checks, cx)?;
+        writer.delete_rows(&batch.rows().map(|row| &row[..width]).collect::<Vec<_>>(), &checks, cx).await?;
         if !table.referenced_by.is_empty() {
             batch.rows().try_for_each(|row| fk::note_delete(&delete.table, &row[..width], cx))?;
         }

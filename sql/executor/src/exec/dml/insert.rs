@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
-use rustc_hash::{FxHashMap, FxHashSet};
+use meridian_txn::api::{Expect, LockStrength};
+use rustc_hash::FxHashSet;
 
 use super::checks::{ask_queries, check_row, check_views};
+use super::key_locks::KeyLocks;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::catalog::descriptor::IndexDescriptor;
 use crate::catalog::snapshot::RelationErrorExt;
@@ -221,7 +222,7 @@ impl State {
             entries.push(of_row);
         }
         let mut known = UniqueKeys::default();
-        self.writer.learn(keys, &mut known, cx).await?;
+        KeyLocks { writer: &self.writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
         let mut written = RowBatch::with_capacity(self.writer.reader.width, rows.len());
         for (row, entries) in rows.into_iter().zip(entries) {
             self.writer.insert(&row, entries, &mut known, cx)?;
@@ -257,11 +258,11 @@ impl State {
         if conflict.update.is_none() && !cx.autocommit {
             self.writer.learn_taken(&keys, &mut known, cx).await?;
         }
-        self.writer.learn(keys, &mut known, cx).await?;
-        let mut existing = FxHashMap::default();
-        if conflict.update.is_some() {
-            existing = self.existing_rows(conflict, &entries, &known, cx).await?;
-        }
+        let (strength, arbiters) = match &conflict.update {
+            Some(update) => (self.lock_strength(update)?, &conflict.arbiters[..]),
+            None => (LockStrength::NoKeyUpdate, &[][..]),
+        };
+        let existing = KeyLocks { writer: &self.writer, strength, arbiters }.take(keys, &mut known, cx).await?;
         let mut written = RowBatch::new(self.writer.reader.width);
         let excludes = conflict.update.is_none() && fk::exclude::excludes(table_of(&insert.table)?);
         for (row, entries) in rows.into_iter().zip(entries) {
@@ -292,37 +293,14 @@ impl State {
         Ok(written)
     }
 
-    /// The rows that conflicting arbiter entries stand for, locked, by entry key.
-    async fn existing_rows(
-        &self,
-        conflict: &OnConflict,
-        entries: &[Vec<Entry>],
-        known: &UniqueKeys,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<FxHashMap<Bytes, Vec<Datum>>> {
-        let table = table_of(&self.writer.relation)?;
-        let pk: Vec<u32> = table.primary.keys.iter().map(|k| k.column).collect();
-        let mut rows = FxHashMap::default();
-        let mut fetch: Vec<(Bytes, Bytes)> = Vec::new();
-        for entry in entries.iter().flatten().filter(|e| conflict.arbiters.contains(&self.writer.layouts[e.layout].id)) {
-            let Some(Some(value)) = known.get(&entry.key) else { continue };
-            if entry.layout == 0 {
-                rows.insert(entry.key.clone(), self.writer.decode(&entry.key, value)?);
-                continue;
-            }
-            let mut key = Vec::new();
-            self.writer.layouts[entry.layout].reader(table, &pk)?.read(&entry.key, value, &mut key)?;
-            fetch.push((entry.key.clone(), self.writer.layouts[0].key_of_values(&key)?));
-        }
-        let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
-        let gets = fetch.iter().map(|(_, key)| Get { key: key.clone(), columns: Columns::All, lock }).collect();
-        let got = cx.get(gets).await?;
-        for ((entry, key), got) in fetch.into_iter().zip(got) {
-            if let Got::Value(Some(value)) = got {
-                rows.insert(entry, self.writer.decode(&key, &value)?);
-            }
-        }
-        Ok(rows)
+    /// How strongly `DO UPDATE` locks a row: unless it sets a column of a unique key, other transactions may go on referring to the row.
+    fn lock_strength(&self, update: &ConflictUpdate) -> Result<LockStrength> {
+        let (table, divided) = (table_of(&self.writer.relation)?, self.writer.relation.more.divided());
+        let is_key = |id: u32| {
+            let mut unique = self.writer.layouts.iter().filter(|layout| layout.unique);
+            unique.any(|layout| layout.keys.iter().any(|key| key.column == id)) || divided.as_ref().is_some_and(|by| by.rests_on(table, id))
+        };
+        Ok(if update.assignments.iter().any(|(id, _)| is_key(*id)) { LockStrength::Update } else { LockStrength::NoKeyUpdate })
     }
 
     async fn update_existing(
@@ -363,7 +341,7 @@ impl State {
         check_views(&insert.table, &insert.checks, &new, cx).await?;
         let before = self.writer.entries(&old, &insert.checks, cx)?;
         let after = self.writer.entries(&new, &insert.checks, cx)?;
-        self.writer.learn(TableWriter::moved_keys(&before, &after), known, cx).await?;
+        self.writer.learn(self.writer.keys_to_learn(&before, &after), known, cx).await?;
         self.writer.change(&before, &new, after, known, cx)?;
         self.touched.insert(self.writer.primary_key(&new)?);
         fk::note_update(&insert.table, &old, &new, cx)?;

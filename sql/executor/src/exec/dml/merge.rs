@@ -158,8 +158,8 @@ impl Operator for MergeOperator {
             let Some(change) = change(merge, &writer, action, row, cx).await? else { continue };
             match &change {
                 Change::Insert { entries, .. } => keys.extend(entries.iter().filter(|e| e.unique).map(|e| e.key.clone())),
-                Change::Update { before, after, .. } => keys.extend(TableWriter::moved_keys(before, after)),
-                Change::Delete { .. } => {}
+                Change::Update { before, after, .. } => keys.extend(writer.keys_to_learn(before, after)),
+                Change::Delete { entries, .. } => keys.extend(writer.keys_to_learn(entries, &[])),
             }
             changes.push(change);
         }
@@ -176,8 +176,7 @@ impl Operator for MergeOperator {
                     fk::note_update(&merge.table, &old, &new, cx)?;
                 }
                 Change::Delete { old, entries } => {
-                    entries.iter().filter(|e| e.unique).for_each(|e| drop(known.insert(e.key.clone(), None)));
-                    writer.remove(entries, cx)?;
+                    entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
                     fk::note_delete(&merge.table, &old, cx)?;
                 }
             }

@@ -114,7 +114,7 @@ impl Operator for UpdateOperator {
             check_row(&update.table, &update.checks, &mut new, cx)?;
             let before = writer.entries_before(old, &update.checks, touched, cx)?;
             let after = writer.entries_after(&new, &update.checks, touched, cx)?;
-            moved.extend(TableWriter::moved_keys(&before, &after));
+            moved.extend(writer.keys_to_learn(&before, &after));
             // The first entry is the row itself.
             if let (true, Some(old), Some(new)) = (moves, before.first(), after.first())
                 && old.key != new.key

@@ -4,13 +4,15 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
+use meridian_clock::controls::{self, Control};
+use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength};
 use rustc_hash::FxHashMap;
 
 use super::describe::unique_violation;
-use crate::catalog::descriptor::RelationDescriptor;
+use super::key_locks::KeyLocks;
+use crate::catalog::descriptor::{IndexDescriptor, IndexState, RelationDescriptor};
 use crate::error::{Result, SqlError};
-use crate::exec::context::{ExecContext, table_of};
+use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::eval::{eval, eval_bool};
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
 use crate::plan::node::RowChecks;
@@ -28,6 +30,8 @@ pub struct TableWriter {
     pub hidden_key: bool,
     /// Places of the columns that stand for expressions in indexes: rows are stored without them.
     expressions: Vec<usize>,
+    /// Places among the layouts of the unique indexes that are still being built.
+    building: Vec<usize>,
 }
 
 /// One index entry of a row.
@@ -131,7 +135,10 @@ impl TableWriter {
         let hidden_key = table.primary.keys.iter().all(|k| table.column(k.column).is_some_and(|c| c.hidden));
         let expressions =
             (0..table.columns.len()).filter(|at| table.columns[*at].more.index_expression && table.computes(&table.columns[*at])).collect();
-        Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions })
+        let is_building =
+            |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !controls::off(Control::IndexEntryOwner);
+        let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();
+        Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions, building })
     }
 
     /// A row with its expressions computed: one that was read has none.
@@ -259,23 +266,7 @@ impl TableWriter {
 
     /// Reads, under lock, those of `keys` that `known` does not have yet.
     pub async fn learn(&self, keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
-        let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
-        let mut wanted: Vec<Bytes> = keys.into_iter().filter(|k| !known.contains_key(k)).collect();
-        // In key order, so that two statements that want the same keys do not deadlock.
-        wanted.sort_unstable();
-        wanted.dedup();
-        let gets = wanted.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock }).collect();
-        let got = cx.get(gets).await?;
-        for (key, got) in wanted.into_iter().zip(got) {
-            known.insert(
-                key,
-                match got {
-                    Got::Value(value) => value,
-                    Got::Skipped => None,
-                },
-            );
-        }
-        Ok(())
+        KeyLocks { writer: self, strength: LockStrength::Update, arbiters: &[] }.take(keys, known, cx).await.map(drop)
     }
 
     /// `23505` for an entry that is there already.
@@ -307,18 +298,36 @@ impl TableWriter {
         new.iter().filter(|n| n.unique && !old.iter().any(|o| o.layout == n.layout && o.key == n.key)).map(|n| n.key.clone()).collect()
     }
 
-    /// Writes the difference between two versions of a row. The keys moved to are in `known`.
+    /// The keys that [`TableWriter::change`] needs in `known`: those moved to, and those that the row gives up or overwrites in an index that is being built.
+    pub fn keys_to_learn(&self, old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
+        let mut keys = Self::moved_keys(old, new);
+        keys.extend(old.iter().filter(|entry| self.is_building(entry) && !new.contains(entry)).map(|entry| entry.key.clone()));
+        keys
+    }
+
+    fn is_building(&self, entry: &Entry) -> bool {
+        entry.unique && self.building.contains(&entry.layout)
+    }
+
+    /// F2: whether the key of a row's entry holds the entry of another row. That can be so only until the index has been built: the value names the row.
+    fn is_of_another_row(&self, entry: &Entry, known: &UniqueKeys) -> bool {
+        self.is_building(entry) && matches!(known.get(&entry.key), Some(Some(value)) if *value != entry.value)
+    }
+
+    /// Writes the difference between two versions of a row. [`TableWriter::keys_to_learn`] are in `known`.
     pub fn change(&self, old: &[Entry], row: &[Datum], new: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         for entry in new.iter().filter(|e| e.unique) {
-            let stays = old.iter().any(|o| o.layout == entry.layout && o.key == entry.key);
+            let stays = old.iter().any(|o| o.key == entry.key && (o.value == entry.value || !self.is_of_another_row(o, known)));
             if !stays && matches!(known.get(&entry.key), Some(Some(_))) {
                 return Err(self.violation(entry, row, cx));
             }
         }
         let after = ByKey::new(&new);
         for entry in old.iter().filter(|entry| after.get(&entry.key).is_none()) {
-            becomes(known, &entry.key, None);
-            cx.delete(entry.key.clone())?;
+            self.remove_entry(entry, known, cx)?;
+            if entry.layout == 0 {
+                cx.txn.mark_moved(&entry.key).map_err(kv_error)?;
+            }
         }
         let before = ByKey::new(old);
         for entry in new {
@@ -333,12 +342,34 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Removes the entries of a row.
+    /// Removes an entry of a row. If its index is being built, its key is in `known`.
+    pub fn remove_entry(&self, entry: &Entry, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+        if self.is_of_another_row(entry, known) {
+            return Ok(());
+        }
+        becomes(known, &entry.key, None);
+        cx.delete(entry.key.clone())
+    }
+
+    /// Deletes rows with their entries.
+    pub async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        if self.building.is_empty() {
+            return self.remove_rows(rows.iter().copied(), checks, cx);
+        }
+        let (mut entries, mut known) = (Vec::new(), UniqueKeys::default());
+        for row in rows {
+            entries.extend(self.entries(row, checks, cx)?);
+        }
+        Box::pin(self.learn(self.keys_to_learn(&entries, &[]), &mut known, cx)).await?;
+        entries.iter().try_for_each(|entry| self.remove_entry(entry, &mut known, cx))
+    }
+
+    /// Removes the entries of a row, in a table without a unique index that is being built.
     pub fn remove(&self, entries: Vec<Entry>, cx: &mut ExecContext<'_>) -> Result<()> {
         entries.into_iter().try_for_each(|entry| cx.delete(entry.key))
     }
 
-    /// Removes rows with their entries: of those only the keys are needed, which lie in one piece of memory.
+    /// The same for many rows: of their entries only the keys are needed, which lie in one piece of memory.
     pub fn remove_rows<'r>(&self, rows: impl Iterator<Item = &'r [Datum]>, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let (mut keys, mut ends) = (Vec::new(), Vec::new());
         for row in rows {

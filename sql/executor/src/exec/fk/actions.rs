@@ -65,34 +65,41 @@ pub fn to_child_types(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecCont
     Ok(out)
 }
 
-/// Who adds a child locks the key that it refers to. Parents are locked by their primary keys, so other keys are locked here.
-fn referenced(table: &TableDescriptor, key: &ForeignKeyDescriptor, changes: &[&ParentChange], wait: LockWait) -> Result<Vec<Get>> {
+/// READ COMMITTED does not validate its search for children. A transaction that adds a child locks the key that it refers to, so the parent's side holds
+/// that key `FOR UPDATE` from before the search until the commit (R1). Mostly it is the primary key, and is held already.
+async fn lock_referenced(
+    table: &TableDescriptor,
+    key: &ForeignKeyDescriptor,
+    changes: &[&ParentChange],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
     let refers_to = |index: &&IndexDescriptor| {
         let keys = index.declared();
         keys.len() == key.referenced_columns.len() && keys.iter().all(|k| key.referenced_columns.contains(&k.column))
     };
     let mut unique = table.all_indexes().filter(|i| i.id == table.primary.id || (i.unique && i.predicate.is_none()));
-    let Some(index) = unique.find(refers_to).filter(|i| i.id != table.primary.id) else { return Ok(Vec::new()) };
+    let Some(index) = unique.find(refers_to) else { return Ok(()) };
     let layout = IndexLayout::new(table, index)?;
-    let lock = Some(Locking { strength: LockStrength::Update, wait });
-    let get = |change: &&ParentChange| Ok(Get { key: layout.key(&change.old)?, columns: Columns::Existence, lock });
-    let mut gets = changes.iter().map(get).collect::<Result<Vec<_>>>()?;
-    gets.sort_unstable_by(|a, b| a.key.cmp(&b.key));
-    Ok(gets)
+    let mut keys = changes.iter().map(|change| layout.key(&change.old)).collect::<Result<Vec<_>>>()?;
+    keys.sort_unstable();
+    let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
+    let missing: Vec<_> = keys.iter().filter(|key| cx.txn.lock_strength(key) != Some(LockStrength::Update)).collect();
+    for some in missing.chunks(BATCH_KEYS) {
+        cx.get(some.iter().map(|key| Get { key: (*key).clone(), columns: Columns::Existence, lock }).collect()).await?;
+    }
+    keys.iter().for_each(|key| cx.txn.require_unbroken(key));
+    if !missing.is_empty() {
+        // Children that were committed before the locks were given are to be seen.
+        cx.txn.begin_statement();
+    }
+    Ok(())
 }
 
 async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&ParentChange], cx: &mut ExecContext<'_>) -> Result<()> {
     let descriptor = key.descriptor()?;
     let table = table_of(parent)?;
     if cx.pace.isolation == Isolation::ReadCommitted {
-        let gets = referenced(table, descriptor, changes, cx.lock_wait(LockWait::Block(None)))?;
-        for some in gets.chunks(BATCH_KEYS) {
-            cx.get(some.to_vec()).await?;
-        }
-        if !gets.is_empty() {
-            // Children that were committed before the locks were given are to be seen.
-            cx.txn.begin_statement();
-        }
+        lock_referenced(table, descriptor, changes, cx).await?;
     }
     let child = table_of(&key.child)?;
     let mut pairs = descriptor.referenced_columns.iter().zip(&descriptor.columns);
@@ -184,7 +191,7 @@ async fn change_children(
     let writer = TableWriter::new(&key.child)?;
     let checks = cx.expressions.row_checks(&key.child)?;
     if action == ReferentialAction::Cascade && new.is_none() {
-        writer.remove_rows(rows.iter().map(Vec::as_slice), &checks, cx)?;
+        writer.delete_rows(&rows.iter().map(Vec::as_slice).collect::<Vec<_>>(), &checks, cx).await?;
         rows.iter().try_for_each(|row| note_delete(&key.child, row, cx))?;
         return Ok(true);
     }
@@ -200,7 +207,7 @@ async fn change_children(
         let before = writer.entries(&row, &checks, cx)?;
         let after = writer.entries(&changed, &checks, cx)?;
         let mut known = UniqueKeys::default();
-        writer.learn(TableWriter::moved_keys(&before, &after), &mut known, cx).await?;
+        writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
         writer.change(&before, &changed, after, &mut known, cx)?;
         note_update(&key.child, &row, &changed, cx)?;
     }

@@ -5,7 +5,7 @@
 
 use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, Isolation, LockStrength, LockWait, Scan as KvScan};
+use meridian_txn::api::{Columns, Isolation, LOCK_CHECKS, LockStrength, LockWait, Scan as KvScan};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{BATCH_KEYS, ForeignKey, values_of};
@@ -41,7 +41,9 @@ fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
     let parent = cx.relation(key.descriptor()?.referenced_table)?;
     // A snapshot that stays may be older than the child.
     let stays = cx.pace.isolation == Isolation::RepeatableRead;
-    cx.txn.insist(stays || parent.more.locality == Some(TableLocality::Global));
+    // Before this version a commit does not notice a lost lock.
+    let locks_unchecked = !cx.kv.version().allows(LOCK_CHECKS);
+    cx.txn.insist(stays || locks_unchecked || parent.more.locality == Some(TableLocality::Global));
     Ok(())
 }
 

@@ -10,11 +10,9 @@
 //! ```
 //! Writers note each new row. The notes are worked off at the end of the statement, or at the end of the transaction if the constraint is deferred.
 //!
-//! **(E1) Two transactions never both commit rows that exclude each other.** Each transaction locks and writes the guard of a row's group before it reads
-//! the group. The second transaction gets the lock when the first is over, and reads a snapshot from after that, so it sees what the first has committed.
-//! Two levels cannot simply move the snapshot: REPEATABLE READ fails with `40001` at the newer version of the guard, and SERIALIZABLE validates its reads
-//! first. The lock is only memory and may be lost. Then both transactions have written one key, and the write of the second is refused because it has not
-//! seen the version of the first.
+//! **(E1) Two transactions never both commit rows that exclude each other.** Before it reads a group, a transaction waits for all others that have
+//! written a row there which excludes one of its own ([`claims`]). READ COMMITTED then reads a snapshot from after their commits. The other levels cannot
+//! simply move the snapshot, and validate what they have read of the group at the commit.
 //!
 //! **(E2) Comparing neighbours is enough**, if the only other operator is `&&` between ranges. Let A and B overlap, let A come before B in the index, and
 //! let C lie between them. C begins no later than B does, so C begins within A: A already overlaps its next neighbour. Rows that were there before do not
@@ -24,17 +22,18 @@
 //! A row that stands in the way may be about to be deleted or changed. So it is locked, which waits for the transaction that changes it, and then the
 //! group is searched once more.
 
+mod claims;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking, Scan};
+use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Locking, Scan};
 
-use super::unique::meet;
 use super::{Timing, values_of};
 use crate::catalog::descriptor::{ConstraintKind, Exclusion, IndexDescriptor, RelationDescriptor, TableDescriptor};
-use crate::catalog::keys::{guard_index, index_prefix};
+use crate::catalog::keys::index_prefix;
 use crate::catalog::snapshot::RelationErrorExt;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
@@ -221,18 +220,17 @@ impl<'a> Rule<'a> {
         Ok(found)
     }
 
-    /// The first new row that another one excludes. `written`: the rows are there, unless somebody has changed or removed them since.
-    async fn first_met(&self, rows: &[Vec<Datum>], written: bool, cx: &mut ExecContext<'_>) -> Result<Option<Met>> {
-        let keys = rows.iter().map(|row| self.layout.key(row)).collect::<Result<Vec<Key>>>()?;
-        let there = match written {
-            true => cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect()).await?,
-            false => vec![Got::Value(Some(Bytes::new())); rows.len()],
-        };
-        let there = there.iter().enumerate().filter(|(_, got)| matches!(got, Got::Value(Some(_))));
-        let there: Vec<(usize, Vec<Datum>, &Key)> = there.map(|(number, _)| (number, self.key_of(&rows[number]), &keys[number])).collect();
+    /// The first new row that another one excludes, as of now. `keys`: the entries of the rows. `present`: the numbers of those that count.
+    async fn first_met(&self, rows: &[Vec<Datum>], keys: &[Key], present: &[usize], cx: &mut ExecContext<'_>) -> Result<Option<Met>> {
+        let there: Vec<(usize, Vec<Datum>, &Key)> =
+            present.iter().map(|number| (*number, self.key_of(&rows[*number]), &keys[*number])).collect();
+        cx.txn.begin_statement();
+        cx.txn.insist(cx.pace.isolation == Isolation::RepeatableRead);
+        let others = self.others(&there, cx).await?;
+        cx.txn.insist(false);
         let primary = IndexLayout::new(self.table, &self.table.primary)?;
         let mut first: Option<(usize, Met)> = None;
-        for (number, key, value) in self.others(&there, cx).await? {
+        for (number, key, value) in others {
             let own = self.key_of(&rows[number]);
             let mut other = Vec::with_capacity(self.reader.width);
             self.reader.read(&key, &value, &mut other)?;
@@ -251,15 +249,21 @@ impl<'a> Rule<'a> {
         Ok(first.map(|(_, met)| met))
     }
 
-    /// The same, after waiting for the transaction that is changing the row in the way.
+    /// The same, after waiting for the transactions that are writing a row in the way, or changing it.
     async fn met(&self, rows: &[Vec<Datum>], written: bool, cx: &mut ExecContext<'_>) -> Result<Option<Met>> {
-        let guards = rows.iter().map(|row| self.group(guard_index(self.index.id), &self.key_of(row)).map(Key::from));
-        meet(guards.collect::<Result<Vec<_>>>()?, cx).await?;
-        let Some(met) = self.first_met(rows, written, cx).await? else { return Ok(None) };
+        // The entries that the statement has written are to be seen.
+        cx.txn.begin_statement();
+        let keys = rows.iter().map(|row| self.layout.key(row)).collect::<Result<Vec<Key>>>()?;
+        let present = present(&keys, written, cx).await?;
+        let claims = self.claim(&present.iter().map(|number| &rows[*number][..]).collect::<Vec<_>>(), cx).await?;
+        let Some(met) = self.first_met(rows, &keys, &present, cx).await? else { return Ok(None) };
         let lock = Some(Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) });
         cx.get(vec![Get { key: met.row, columns: Columns::Existence, lock }]).await?;
-        cx.txn.begin_statement();
-        self.first_met(rows, written, cx).await
+        let met = self.first_met(rows, &keys, &present, cx).await?;
+        if met.is_some() {
+            cx.txn.unlock(&claims).await;
+        }
+        Ok(met)
     }
 
     fn error(&self, message: String, detail: String, cx: &ExecContext<'_>) -> SqlError {
@@ -268,6 +272,15 @@ impl<'a> Rule<'a> {
             .of_relation(&cx.catalog, self.relation)
             .constraint(&self.index.name)
     }
+}
+
+/// The numbers of the new entries that count. `written`: they are in the index, unless the transaction has changed or removed their rows since.
+async fn present(keys: &[Key], written: bool, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+    if !written {
+        return Ok((0..keys.len()).collect());
+    }
+    let got = cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect()).await?;
+    Ok(got.iter().enumerate().filter(|(_, got)| matches!(got, Got::Value(Some(_)))).map(|(number, _)| number).collect())
 }
 
 /// Looks whether new rows exclude others.
@@ -295,7 +308,14 @@ pub async fn is_excluded(
             Some(predicate) if asked => eval_bool(predicate, row, &mut cx.eval())?,
             _ => asked,
         };
-        if applies && Rule::new(&excluding)?.met(&[row_of_key], false, cx).await?.is_some() {
+        if !applies {
+            continue;
+        }
+        // The check reads the present. The rest of the statement goes on with its own snapshot.
+        let view = cx.txn.view();
+        let met = Rule::new(&excluding)?.met(&[row_of_key], false, cx).await?;
+        cx.txn.look_from(view);
+        if met.is_some() {
             return Ok(true);
         }
     }

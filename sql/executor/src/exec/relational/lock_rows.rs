@@ -9,7 +9,7 @@
 //! Rows that OFFSET skips are locked too, and so are rows that no longer pass the conditions once they are locked.
 //!
 //! If a row has changed since it was read, its newest version is used (PostgreSQL's EvalPlanQual), but the row keeps its place in the order. Some changes
-//! could have decided otherwise in a way that cannot be evaluated here; then the statement is run again.
+//! could have decided otherwise in a way that cannot be evaluated here; then the statement is run again. So it is if the row has moved to another key.
 //!
 //! The scan below takes the locks itself, as it reads, in two cases: where exactly the rows that it reads come out, and where every row is wanted anyway.
 //! A strictly serializable transaction then reads the newest versions at once, instead of finding out under the lock that the version it has read is old.
@@ -23,6 +23,7 @@ use rustc_hash::FxHashSet;
 
 use super::basic::mismatch;
 use super::hash_join::passes;
+use crate::catalog::descriptor::IndexDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::{BATCH_ROWS, RowBatch};
 use crate::exec::columns::Batch;
@@ -207,14 +208,15 @@ impl<'p> Rows<'p> {
     }
 }
 
-/// Locks the rows of some targets, row by row, and refreshes them. A row that is gone, or skipped, is not kept.
+/// Locks the rows of some targets, row by row, and refreshes them. A row that is gone, or skipped, is not kept. Answers the keys that have changed since
+/// the snapshot, each with its place in the batch.
 async fn lock_targets(
     rows: &[Rows<'_>],
     batch: &mut RowBatch,
     keep: &mut [bool],
     locked: &mut FxHashSet<Key>,
     cx: &mut ExecContext<'_>,
-) -> Result<()> {
+) -> Result<Vec<(usize, Key)>> {
     let (mut places, mut gets) = (Vec::new(), Vec::new());
     for at in (0..batch.len).filter(|at| keep[*at]) {
         for table in rows {
@@ -225,7 +227,7 @@ async fn lock_targets(
         }
     }
     let got = cx.get(gets).await.map_err(|e| name_relation(e, cx))?;
-    let (mut fresh, width) = (Vec::new(), batch.width);
+    let (mut fresh, mut changed, width) = (Vec::new(), Vec::new(), batch.width);
     for ((at, table, key), got) in places.into_iter().zip(got) {
         match got {
             Got::Value(Some(found)) if keep[at] => {
@@ -234,18 +236,28 @@ async fn lock_targets(
             Got::Value(Some(_)) => {}
             Got::Value(None) | Got::Skipped => keep[at] = false,
         }
+        if table.lock.wait != LockWait::SkipLocked && cx.txn.is_newer_than_snapshot(&key) {
+            changed.push((at, key));
+        }
     }
-    Ok(())
+    Ok(changed)
 }
 
 /// Locks the rows of a batch; those stay that still pass.
-async fn lock(targets: &[LockTarget], batch: &mut RowBatch, locked: &mut FxHashSet<Key>, cx: &mut ExecContext<'_>) -> Result<()> {
+async fn lock(
+    targets: &[LockTarget],
+    input: &Plan,
+    batch: &mut RowBatch,
+    locked: &mut FxHashSet<Key>,
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
     let rows = targets.iter().map(|t| Rows::new(t, cx)).collect::<Result<Vec<_>>>()?;
     let mut keep = vec![true; batch.len];
     // What one target skips, the next need not lock.
     let skips = targets.iter().any(|t| t.lock.wait == LockWait::SkipLocked);
+    let mut changed = Vec::new();
     for together in rows.chunks(if skips { 1 } else { rows.len().max(1) }) {
-        lock_targets(together, batch, &mut keep, locked, cx).await?;
+        changed.extend(lock_targets(together, batch, &mut keep, locked, cx).await?);
     }
     for recheck in targets.iter().filter_map(|t| t.recheck.as_ref()) {
         let suspends = walk::suspends(recheck);
@@ -253,10 +265,22 @@ async fn lock(targets: &[LockTarget], batch: &mut RowBatch, locked: &mut FxHashS
             *keep = passes(recheck, suspends, batch.row(at), cx).await?;
         }
     }
+    // The row that has a unique key now is the right one, whichever had its primary key before.
+    changed.retain(|(at, _)| !(keep[*at] && reads_one_unique_key(input)));
+    cx.check_not_moved(&changed.into_iter().map(|(_, key)| key).collect::<Vec<_>>()).await?;
     if keep.iter().any(|kept| !kept) {
         batch.retain(&keep);
     }
     Ok(())
+}
+
+/// Whether `input` reads the one row that has a key of a unique index.
+fn reads_one_unique_key(input: &Plan) -> bool {
+    let Node::Scan(scan) = &input.node else { return false };
+    let ([range], Some(table)) = (&scan.ranges[..], scan.table.table()) else { return false };
+    let is_unique = |index: &IndexDescriptor| index.unique || index.id == table.primary.id;
+    let is_one_key = |index: &IndexDescriptor| range.equal.len() == index.keys.len() && range.null_equal.is_empty() && !range.any;
+    table.all_indexes().any(|index| index.id == scan.index && is_unique(index) && is_one_key(index))
 }
 
 /// A row lock that was not waited for: the message names the table, as PostgreSQL's does.
@@ -308,7 +332,7 @@ impl Operator for LockRows {
                 continue;
             }
             let mut batch = self.take(asked.wanted);
-            lock(targets, &mut batch, &mut self.locked, cx).await?;
+            lock(targets, input, &mut batch, &mut self.locked, cx).await?;
             if !batch.is_empty() {
                 return Ok(Some(batch));
             }

@@ -14,6 +14,7 @@
 
 pub mod bound;
 pub mod layout;
+mod locked;
 mod pieces;
 pub mod ranges;
 mod skip_scan;
@@ -90,6 +91,8 @@ struct Started {
     /// What a search has left of it, in its place.
     unanswered: Option<Expr>,
     lock: Option<Locking>,
+    /// The points are those of rows that an inverted index has found, and not keys that the statement names.
+    searched: bool,
     direction: Direction,
     /// Rows still wanted.
     left: Option<u64>,
@@ -180,7 +183,7 @@ impl ScanOperator {
         cx: &mut ExecContext<'_>,
     ) -> Result<Box<Started>> {
         let access = scan.derived.get(|| Access::new(scan))?;
-        let in_points = found.is_some();
+        let (in_points, searched) = (found.is_some(), found.is_some());
         let (mut stretches, elsewhere) = match found {
             Some(points) => (points, Vec::new()),
             None if matches!(scan.extent, Extent::Under) => (skip_scan::under(&access.layout, &scan.ranges, cx).await?, Vec::new()),
@@ -250,6 +253,7 @@ impl ScanOperator {
             filter_here,
             unanswered: None,
             lock,
+            searched,
             direction,
             left,
             page_rows,
@@ -352,6 +356,9 @@ impl Started {
         }
         let gets = keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect();
         let got = cx.get(gets).await?;
+        if locked::follows_rows(lock, cx) {
+            Box::pin(locked::check_points(&keys, &got, self.searched, cx)).await?;
+        }
         // What is locked by somebody else is there.
         self.missing = self.missing.saturating_sub(got.iter().filter(|got| !matches!(got, Got::Value(None))).count());
         Ok(keys
@@ -371,7 +378,10 @@ impl Started {
             Some(_) => self.program = self.later.take().map(|(program, _)| program),
             None => {}
         }
-        let page = cx.scan(self.scan_of(stretch)).await?;
+        // A statement that reads a single key and nothing else may as well have begun when it got the lock.
+        let of_snapshot = self.lock.is_some() && (self.searched || cx.state.several_reads || matches!(stretch, Stretch::Span(_)));
+        let scan = self.scan_of(stretch);
+        let page = if of_snapshot { cx.scan_snapshot_rows(scan).await? } else { cx.scan(scan).await? };
         if let Some(resume) = page.resume {
             self.stretches.push_front(Stretch::Span(resume));
         }
@@ -452,13 +462,24 @@ impl Started {
                 }
             }
             Some((primary, reader)) => {
-                let rows = fetch_primary(&self.access.reader, primary, reader, &entries, self.lock, cx).await?;
-                for row in rows.iter().flatten() {
-                    if self.lock.is_some() && !self.within_bounds(&row[width..])? {
-                        continue;
+                let keys = primary_keys(&self.access.reader, primary, &entries)?;
+                let rows = fetch_rows(reader, &keys, self.lock, cx).await?;
+                let (follows, mut changed) = (locked::follows_rows(self.lock, cx), Vec::new());
+                // The row that has a unique key now is the right one, whichever had its primary key before.
+                let by_unique_key = follows && !self.access.layout.computed && self.bounds.iter().all(|b| matches!(b, Stretch::Point(_)));
+                for (key, row) in keys.into_iter().zip(&rows) {
+                    let row = match row {
+                        Some(row) if self.lock.is_none() || self.within_bounds(&row[width..])? => Some(row),
+                        _ => None,
+                    };
+                    if follows && !(by_unique_key && row.is_some()) && cx.txn.is_newer_than_snapshot(&key) {
+                        changed.push(key);
                     }
-                    batch.push(&row[..width]);
+                    if let Some(row) = row {
+                        batch.push(&row[..width]);
+                    }
                 }
+                cx.check_not_moved(&changed).await?;
             }
         }
         Ok(batch)
@@ -494,6 +515,11 @@ pub async fn fetch_primary(
     lock: Option<Locking>,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<Option<Vec<Datum>>>> {
+    fetch_rows(reader, &primary_keys(key_reader, primary, entries)?, lock, cx).await
+}
+
+/// The primary keys that secondary entries point to.
+fn primary_keys(key_reader: &EntryReader, primary: &IndexLayout, entries: &[(Key, Bytes)]) -> Result<Vec<Key>> {
     let mut keys = Vec::with_capacity(entries.len());
     let mut pk = Vec::new();
     for (key, value) in entries {
@@ -501,6 +527,16 @@ pub async fn fetch_primary(
         key_reader.read(key, value, &mut pk)?;
         keys.push(primary.key_of_values(&pk)?);
     }
+    Ok(keys)
+}
+
+/// The rows with these primary keys, in order; `None` where the row is gone or skipped.
+async fn fetch_rows(
+    reader: &EntryReader,
+    keys: &[Key],
+    lock: Option<Locking>,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Option<Vec<Datum>>>> {
     let columns = if lock.is_some() { Columns::All } else { reader.dependency() };
     let gets = keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect();
     let got = cx.get(gets).await?;

@@ -1,0 +1,100 @@
+//! Locks on the unique keys that a statement is about to write.
+//!
+//! A transaction that deletes or changes a row locks the row at once, and needs the row's entries in secondary indexes only when it commits. So a statement
+//! must never wait for a row while it holds an entry that may be that row's: the two would deadlock. Rows and entries are asked for in one round, the
+//! rows without waiting. If a row is busy, the statement releases what it has just locked, waits for the rows alone, and asks again.
+
+use bytes::Bytes;
+use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
+use rustc_hash::FxHashMap;
+
+use super::writer::{TableWriter, UniqueKeys};
+use crate::error::Result;
+use crate::exec::context::{ExecContext, table_of};
+use crate::types::Datum;
+
+/// How unique keys of one table are locked.
+pub(super) struct KeyLocks<'a> {
+    pub writer: &'a TableWriter,
+    pub strength: LockStrength,
+    /// The indexes in which the row that has a key is locked and returned too (`ON CONFLICT DO UPDATE`).
+    pub arbiters: &'a [u32],
+}
+
+impl KeyLocks<'_> {
+    /// Locks those of `keys` that `known` does not have yet, and adds their values to it. Answers the rows that have keys of the arbiters, by those keys.
+    pub async fn take(
+        &self,
+        mut keys: Vec<Bytes>,
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<FxHashMap<Bytes, Vec<Datum>>> {
+        keys.retain(|key| !known.contains_key(key));
+        // In key order, so that two statements that want the same keys do not deadlock.
+        keys.sort_unstable();
+        keys.dedup();
+        let block = cx.lock_wait(LockWait::Block(None));
+        let holds_entries = keys.iter().any(|key| !self.is_row(key) && !cx.txn.would_guess(key));
+        let row_wait = if holds_entries { LockWait::SkipLocked } else { block };
+        let mut new_locks: Vec<Bytes> = keys.iter().filter(|key| holds_entries && cx.txn.lock_strength(key).is_none()).cloned().collect();
+        loop {
+            let got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { block })).collect()).await?;
+            let owners = self.owners(&keys, &got)?;
+            new_locks.extend(owners.iter().map(|(_, row)| row).filter(|row| cx.txn.lock_strength(row).is_none()).cloned());
+            let owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
+            if !got.iter().chain(&owner_rows).any(|got| *got == Got::Skipped) {
+                let found =
+                    keys.iter().zip(&got).filter(|(key, _)| self.is_row(key) && self.is_arbiter(0)).map(|(key, got)| (key, key, got));
+                let rows = self.decode(found.chain(owners.iter().zip(&owner_rows).map(|((entry, row), got)| (entry, row, got))))?;
+                known.extend(keys.into_iter().zip(got).map(|(key, got)| (key, if let Got::Value(value) = got { value } else { None })));
+                return Ok(rows);
+            }
+            new_locks.sort_unstable();
+            new_locks.dedup();
+            let held: Vec<Bytes> = new_locks.iter().filter(|key| cx.txn.lock_strength(key).is_some()).cloned().collect();
+            cx.txn.unlock(&held).await;
+            let mut rows: Vec<&Bytes> = keys.iter().filter(|key| self.is_row(key)).chain(owners.iter().map(|(_, row)| row)).collect();
+            rows.sort_unstable();
+            cx.get(rows.into_iter().map(|row| self.get(row, block)).collect()).await?;
+        }
+    }
+
+    fn get(&self, key: &Bytes, wait: LockWait) -> Get {
+        Get { key: key.clone(), columns: Columns::All, lock: Some(Locking { strength: self.strength, wait }) }
+    }
+
+    fn is_row(&self, key: &[u8]) -> bool {
+        key.starts_with(&self.writer.layouts[0].prefix)
+    }
+
+    fn is_arbiter(&self, layout: usize) -> bool {
+        self.arbiters.contains(&self.writer.layouts[layout].id)
+    }
+
+    /// The entries of secondary arbiters that are there, each with the primary key of its row.
+    fn owners(&self, keys: &[Bytes], got: &[Got]) -> Result<Vec<(Bytes, Bytes)>> {
+        let (layouts, mut owners) = (&self.writer.layouts, Vec::new());
+        for layout in (1..layouts.len()).filter(|at| self.is_arbiter(*at)).map(|at| &layouts[at]) {
+            let table = table_of(&self.writer.relation)?;
+            let reader = layout.reader(table, &table.primary.keys.iter().map(|k| k.column).collect::<Vec<_>>())?;
+            for (key, got) in keys.iter().zip(got).filter(|(key, _)| key.starts_with(&layout.prefix)) {
+                let Got::Value(Some(value)) = got else { continue };
+                let mut primary = Vec::new();
+                reader.read(key, value, &mut primary)?;
+                owners.push((key.clone(), layouts[0].key_of_values(&primary)?));
+            }
+        }
+        Ok(owners)
+    }
+
+    /// The rows that are there, by the key under which each was asked for. `found`: that key, the row's own, and the row.
+    fn decode<'k>(&self, found: impl Iterator<Item = (&'k Bytes, &'k Bytes, &'k Got)>) -> Result<FxHashMap<Bytes, Vec<Datum>>> {
+        let mut rows = FxHashMap::default();
+        for (asked, key, got) in found {
+            if let Got::Value(Some(value)) = got {
+                rows.insert(asked.clone(), self.writer.decode(key, value)?);
+            }
+        }
+        Ok(rows)
+    }
+}

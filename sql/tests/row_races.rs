@@ -1,0 +1,419 @@
+//! Races between sessions over rows, as scripts in simulated time. Each rule that has a control switch is also shown to be needed.
+//!
+//! A script has one step a line. Sessions run at READ COMMITTED, each on a gateway of its own.
+//!
+//! ```text
+//!   A: SQL                must succeed
+//!   A: SQL => 1 2         must give these values, or this SQLSTATE
+//!   A: SQL => waits       must not end
+//!   A: ... => 1           the statement that waited ends so
+//!   failover              every range gets a new leaseholder, without its locks
+//!   transfer              every lease is handed over, with its locks
+//! ```
+
+mod client;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use client::{Client, Gateways, simulated};
+use meridian_clock::controls::{Control, switch_off};
+use meridian_txn::api::Kv as _;
+use meridian_txn::solo::NetworkFaults;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+/// A statement that has not ended after this long waits for another session. Deadlocks are found sooner.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+struct Race {
+    gateways: Gateways,
+    idle: BTreeMap<char, Client>,
+    running: BTreeMap<char, JoinHandle<(Client, String)>>,
+    leaseholder: usize,
+}
+
+impl Race {
+    async fn start() -> Race {
+        Race { gateways: Gateways::start(1).await, idle: BTreeMap::new(), running: BTreeMap::new(), leaseholder: 0 }
+    }
+
+    async fn send(&mut self, session: char, sql: String) {
+        let mut client = match self.idle.remove(&session) {
+            Some(client) => client,
+            None => {
+                let mut client = self.gateways.client(session as usize % 3).await;
+                client.all("set default_transaction_isolation = 'read committed'").await;
+                client
+            }
+        };
+        let run = async move {
+            let outcome = match client.run(&sql).await {
+                Ok(rows) => rows.concat().join(" "),
+                Err(error) => format!("error {}", error.code.as_str()),
+            };
+            (client, outcome)
+        };
+        assert!(self.running.insert(session, tokio::spawn(run)).is_none(), "{session} still waits");
+    }
+
+    async fn outcome(&mut self, session: char) -> String {
+        let Ok(ended) = timeout(PATIENCE, self.running.get_mut(&session).expect("a statement runs")).await else { return "waits".into() };
+        let (client, outcome) = ended.unwrap();
+        self.running.remove(&session);
+        self.idle.insert(session, client);
+        outcome
+    }
+
+    async fn move_leases(&mut self, planned: bool) {
+        self.leaseholder = (self.leaseholder + 1) % 3;
+        let (cluster, to) = (&self.gateways.cluster, self.gateways.nodes[self.leaseholder].node());
+        for range in cluster.ranges() {
+            if planned { cluster.move_lease(range, to).await } else { cluster.lose_lease(range, to, Duration::from_millis(50)) }
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+
+    /// The first step that ends otherwise than the script says.
+    async fn play(&mut self, script: &str) -> Result<(), String> {
+        for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
+            let Some((session, step)) = line.split_once(": ") else {
+                assert!(line == "failover" || line == "transfer", "{line}");
+                self.move_leases(line == "transfer").await;
+                continue;
+            };
+            let session = session.chars().next().unwrap();
+            let (sql, expected) = step.split_once(" => ").map_or((step, None), |(sql, expected)| (sql, Some(expected)));
+            if sql != "..." {
+                self.send(session, sql.to_owned()).await;
+            }
+            let outcome = self.outcome(session).await;
+            let succeeded = outcome != "waits" && !outcome.starts_with("error");
+            if !expected.map_or(succeeded, |expected| expected == outcome.trim_start_matches("error ")) {
+                return Err(format!("{line}\n  but: {outcome}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn passes(script: &str) {
+    let script = script.to_owned();
+    simulated(async move { Race::start().await.play(&script).await.unwrap_or_else(|step| panic!("{step}\nin {script}")) });
+}
+
+/// Each simulated run has a thread of its own, and the switch ends with that thread.
+fn switch_off_for_this_run(control: Control) {
+    std::mem::forget(switch_off(&[control]));
+}
+
+/// The script passes, and does not without `control`.
+fn needs(control: Control, script: &str) {
+    passes(script);
+    let script = script.to_owned();
+    simulated(async move {
+        switch_off_for_this_run(control);
+        assert!(Race::start().await.play(&script).await.is_err(), "passes without {control:?}: {script}");
+    });
+}
+
+const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
+const TABLE: &str =
+    "S: create table t (id int primary key, v int); create table log (n int primary key); insert into t values (1, 0), (2, 0)";
+const FAMILY: &str = "S: create table p (id int primary key, n int); insert into p values (1, 0), (2, 0)";
+
+#[test]
+fn the_holder_of_a_lost_lock_does_not_commit() {
+    let afterwards = ["select 1", "insert into log values (1)", "update t set v = 1 where id = 1"];
+    for (level, then) in LEVELS.into_iter().flat_map(|level| afterwards.map(|then| (level, then))) {
+        for lock in ["where id = 1 for update", "where id < 2 for share"] {
+            let script = format!(
+                "{TABLE}
+                A: begin isolation level {level}; select * from t {lock}
+                failover
+                B: begin; select * from t where id = 1 for update; commit
+                A: {then}
+                A: commit => 40001"
+            );
+            needs(Control::UnbrokenLocks, &script);
+        }
+    }
+}
+
+#[test]
+fn a_lock_that_is_handed_over_is_unbroken() {
+    passes(&format!(
+        "{TABLE}
+        failover
+        A: begin; select * from t for update
+        transfer
+        B: select * from t where id = 1 for update => waits
+        A: update t set v = 1 where id = 1; commit
+        B: ... => 1 1"
+    ));
+}
+
+#[test]
+fn plain_writes_and_references_survive_a_failover() {
+    for level in LEVELS {
+        passes(&format!(
+            "{FAMILY}; create table c (id int primary key, p int references p)
+            A: begin isolation level {level}; update p set n = 1 where id = 2; insert into c values (1, 1)
+            failover
+            A: commit"
+        ));
+    }
+}
+
+#[test]
+fn a_lost_lock_on_a_parent_leaves_no_orphan() {
+    for level in LEVELS {
+        let tables = format!("{FAMILY}; create table c (id int primary key, p int references p on delete cascade)");
+        let child_first = format!(
+            "{tables}
+            A: begin isolation level {level}; insert into c values (1, 1)
+            failover
+            B: begin; delete from p where id = 1
+            A: commit => 40001
+            B: commit"
+        );
+        needs(Control::UnbrokenLocks, &child_first);
+        let parent_first = format!(
+            "{tables}
+            B: begin isolation level {level}; delete from p where id = 1
+            failover
+            A: insert into c values (1, 1)
+            B: commit => 40001"
+        );
+        if level == "read committed" { needs(Control::UnbrokenLocks, &parent_first) } else { passes(&parent_first) }
+    }
+}
+
+#[test]
+fn a_cascade_through_a_unique_column_is_validated() {
+    let script = format!(
+        "{FAMILY}; create table c (id int primary key, p int unique references p on delete cascade)
+        A: begin isolation level repeatable read; select count(*) from p
+        B: insert into c values (10, 1)
+        A: delete from p where id = 1; commit => 40001"
+    );
+    needs(Control::ConstraintPointReads, &script);
+}
+
+#[test]
+fn a_check_that_was_rolled_back_is_not_validated() {
+    passes(&format!(
+        "{FAMILY}; create table c (id int primary key, p int references p); insert into c values (10, 1)
+        A: begin isolation level repeatable read; update p set n = 1 where id = 2; savepoint s
+        A: delete from p where id = 1 => 23503
+        B: delete from c
+        A: rollback to s; update p set n = 2 where id = 2; commit"
+    ));
+}
+
+#[test]
+fn a_cascade_follows_a_child_that_moves() {
+    for change in ["update c set id = 11 where id = 10", "update c set id = 11 where id = 10; update c set id = 10 where id = 9"] {
+        let script = format!(
+            "{FAMILY}; create table c (id int primary key, p int references p on delete cascade); insert into c values (9, 1), (10, 1)
+            S: create index on c (p)
+            A: begin; {change}
+            B: delete from p where id = 1 => waits
+            A: commit
+            B: ...
+            S: select count(*) from c => 0"
+        );
+        needs(Control::MovedRows, &script);
+    }
+}
+
+#[test]
+fn a_waiter_follows_a_row_to_another_partition() {
+    for (index, update) in
+        [("create index on c (id)", "where id = 10"), ("select 1", "where id = 10"), ("select 1", "from t where c.id = t.id * 10")]
+    {
+        let script = format!(
+            "{TABLE}; create table c (id int, s text, n int) partition by list (s)
+            S: create table c1 partition of c for values in ('done'); create table c2 partition of c for values in ('new')
+            S: insert into c values (10, 'new', 0); {index}
+            A: begin; update c set s = 'done'
+            B: update c set n = n + 1 {update} returning s, n => waits
+            S: select s from c => new
+            A: commit
+            B: ... => done 1"
+        );
+        needs(Control::MovedRows, &script);
+    }
+}
+
+#[test]
+fn a_waiter_does_not_take_a_new_row_for_a_deleted_one() {
+    passes(&format!(
+        "{TABLE}
+        A: begin; delete from t where id = 1; insert into t values (3, 0)
+        B: update t set v = 1 returning id => waits
+        S: select count(*) from t => 2
+        A: commit
+        B: ... => 2"
+    ));
+}
+
+#[test]
+fn a_statement_has_one_snapshot_after_a_wait() {
+    for rows in ["", "where id in (1, 2, 3)"] {
+        let script = format!(
+            "{TABLE}
+            A: begin; update t set v = 1; insert into t values (3, 0)
+            B: with d as (delete from t {rows}) insert into log select id from t {rows} => waits
+            A: commit
+            B: ...
+            S: select (select count(*) from t) + (select count(*) from log) => 3"
+        );
+        needs(Control::StatementSnapshot, &script);
+    }
+}
+
+#[test]
+fn an_upsert_waits_for_the_delete_of_its_key() {
+    let upserts = ["(2, 'a', 0) on conflict (e) do update set n = 9", "(1, 'a', 0) on conflict (id) do update set n = 9", "(1, 'a', 0)"];
+    for upsert in upserts {
+        passes(&format!(
+            "S: create table t (id int primary key, e text unique, n int); insert into t values (1, 'a', 5)
+            A: begin; delete from t where id = 1
+            B: begin; insert into t values {upsert} returning n => waits
+            A: commit
+            B: ... => 0
+            B: commit"
+        ));
+    }
+}
+
+#[test]
+fn an_upsert_does_not_wait_for_children() {
+    for key in ["id", "code"] {
+        passes(&format!(
+            "S: create table t (id int primary key, code int unique, n int); insert into t values (1, 1, 0)
+            S: create table c (t int references t ({key}))
+            A: begin; insert into c values (1)
+            B: begin; insert into c values (1)
+            A: insert into t values (1, 1, 0) on conflict ({key}) do update set n = t.n + 1
+            B: insert into t values (1, 1, 0) on conflict ({key}) do update set n = t.n + 1 returning n => waits
+            A: commit
+            B: ... => 2
+            B: commit"
+        ));
+    }
+}
+
+const BOOKINGS: &str = "S: create extension btree_gist; create table b (id int primary key, room int, d int4range, exclude using gist (room with =, d with &&))";
+
+#[test]
+fn bookings_wait_only_for_those_that_they_overlap() {
+    passes(&format!(
+        "{BOOKINGS}
+        A: begin; insert into b values (1, 1, '[0,5)')
+        B: begin; insert into b values (2, 2, '[0,5)')
+        A: insert into b values (3, 2, '[10,12)')
+        B: insert into b values (4, 1, '[10,12)')
+        A: commit
+        B: commit"
+    ));
+    for (end, outcome) in [("commit", "23P01"), ("rollback", "2")] {
+        let script = format!(
+            "{BOOKINGS}
+            A: begin; insert into b values (1, 1, '[0,5)')
+            B: insert into b values (2, 1, '[4,6)') returning id => waits
+            A: insert into b values (3, 1, '[5,8)'); {end}
+            B: ... => {outcome}"
+        );
+        needs(Control::ExclusionClaims, &script);
+    }
+}
+
+#[test]
+fn overlapping_bookings_never_both_commit() {
+    let many = "insert into b select g, 1, int4range(g, g + 1) from generate_series(1, 100) g";
+    for first in ["insert into b values (1, 1, '[0,5)')", many] {
+        passes(&format!(
+            "{BOOKINGS}
+            A: begin; {first}
+            failover
+            B: insert into b values (0, 1, '[4,6)')
+            A: commit => 40001"
+        ));
+    }
+    for second in ["insert into b values (1, 1, '[0,5)')", many] {
+        passes(&format!(
+            "{BOOKINGS}
+            A: begin isolation level repeatable read; select count(*) from b
+            B: insert into b values (0, 1, '[4,6)')
+            A: {second}; commit => 40001"
+        ));
+    }
+}
+
+#[test]
+fn rollback_to_releases_the_locks_taken_since_the_savepoint() {
+    let locks = ["update t set v = 2", "delete from t where id = 2", "select * from t for update", "insert into t values (3, 0)"];
+    for (level, lock) in LEVELS.into_iter().flat_map(|level| locks.map(|lock| (level, lock))) {
+        passes(&format!(
+            "{TABLE}
+            A: begin isolation level {level}; select * from t where id = 1 for share; savepoint s
+            A: {lock}; select pg_advisory_xact_lock(7)
+            A: rollback to s
+            B: begin; update t set v = 3 where id = 2; insert into t values (3, 0); select pg_advisory_xact_lock(7)
+            B: select * from t where id = 1 for share
+            B: update t set v = 3 where id = 1 => waits
+            A: commit
+            B: ...
+            B: commit"
+        ));
+    }
+}
+
+#[test]
+fn a_statement_that_fails_after_a_savepoint_releases_its_locks() {
+    passes(&format!(
+        "{TABLE}
+        B: begin; update t set v = 1 where id = 2
+        A: begin; savepoint s; set lock_timeout = '100ms'
+        A: update t set v = 2 => 55P03
+        B: update t set v = 1 where id = 1; commit
+        A: rollback to s; insert into log values (1); commit"
+    ));
+}
+
+/// A session replaces rows under their unique keys while the index is being built. Every row must have its entry afterwards.
+async fn rows_without_entry() -> Vec<String> {
+    const ROWS: u32 = 400;
+    let gateways = Gateways::start(5).await;
+    let (mut builder, mut writer) = (gateways.client(1).await, gateways.client(0).await);
+    builder.all(&format!("create table t (id int primary key, k int); insert into t select g, g from generate_series(1, {ROWS}) g")).await;
+    // The builder is far from the leaseholder and the writers are beside it, so that many of them come between its steps.
+    gateways.cluster.set_network(NetworkFaults { delay_ms_max: 40, ..NetworkFaults::default() });
+    let mut writers = Vec::new();
+    for k in 1..=100_u64 {
+        let mut writer = gateways.client(0).await;
+        writers.push(tokio::spawn(async move {
+            sleep(Duration::from_millis(10 * k)).await;
+            let (insert, delete) = (format!("insert into t values (-{k}, {k})"), format!("delete from t where id = {k}"));
+            // Once the old row has its entry, the insert is a duplicate.
+            let _ = writer.block(&[&insert, &delete], Duration::ZERO).await;
+        }));
+    }
+    builder.all("create unique index on t (k)").await;
+    for writer in writers {
+        writer.await.unwrap();
+    }
+    let all = format!("insert into t select 1000 + g, g from generate_series(1, {ROWS}) g on conflict (k) do nothing returning k");
+    writer.run(&all).await.unwrap().concat()
+}
+
+#[test]
+fn a_unique_index_has_the_rows_that_were_replaced_while_it_was_built() {
+    simulated(async {
+        assert_eq!(rows_without_entry().await, Vec::<String>::new());
+        switch_off_for_this_run(Control::IndexEntryOwner);
+        assert_ne!(rows_without_entry().await, Vec::<String>::new());
+    });
+}

@@ -1,0 +1,102 @@
+//! Rows that change between the snapshot of a READ COMMITTED statement and its lock.
+//!
+//! A lock reads the newest version of a key. PostgreSQL locks the rows of the statement's snapshot and follows each to its newest version. Two rules give
+//! the same result, and neither sends a request unless something in the locked stretch is newer than the snapshot:
+//!
+//! **(R3) A statement runs again if a row that it locks has moved to another key.** A row with a new primary key, partition or region is deleted and
+//! inserted. Its writer also deletes a *move marker*, a key right behind the old one that never has a value. That leaves a tombstone, which scans skip and
+//! garbage collection removes. A marker that is newer than the snapshot tells a move from a delete.
+//!
+//! **(R4) A locking scan returns only rows that its snapshot has too.** The stretch is read again at the snapshot, and other rows are unlocked.
+
+use std::pin::pin;
+
+use meridian_clock::Timestamp;
+use meridian_clock::controls::{self, Control};
+use meridian_storage::mvcc::Direction;
+use meridian_storage::{Key, Span};
+use rustc_hash::FxHashSet;
+
+use super::Txn;
+use super::fetch::PAGE_BYTES;
+use crate::api::{Isolation, KvError, RetryCause};
+use crate::request::{Header, PointGet, RangeScan, Request, Response, ScanReply};
+use crate::router::unexpected;
+
+/// The move marker of a row. No row's key is a prefix of another's, so this is the key of no row.
+pub(super) fn move_marker(key: &[u8]) -> Key {
+    [key, &[0xFF]].concat().into()
+}
+
+impl Txn {
+    /// When the version that was read under the lock of `key` was written, if that was after the snapshot.
+    pub(super) fn changed_at(&self, key: &[u8]) -> Option<Timestamp> {
+        let (written, _) = self.reads.point(key).filter(|point| point.is_locked())?.version?;
+        (written > self.read_ts).then_some(written)
+    }
+
+    /// See `KvTxn::check_not_moved`.
+    pub(super) async fn check_locked_not_moved(&mut self, keys: &[Key]) -> Result<(), KvError> {
+        let changed: Vec<Key> = keys.iter().filter(|key| self.changed_at(key).is_some()).cloned().collect();
+        match changed.iter().filter_map(|key| self.changed_at(key)).max() {
+            Some(until) if self.options.isolation == Isolation::ReadCommitted => Box::pin(self.check_markers(&changed, until)).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// R3: fails if the row of one of `keys` has moved after the snapshot and no later than `until`.
+    async fn check_markers(&mut self, keys: &[Key], until: Timestamp) -> Result<(), KvError> {
+        let Some(first) = keys.first().filter(|_| !controls::off(Control::MovedRows)) else { return Ok(()) };
+        let markers: Vec<Key> = keys.iter().map(|key| move_marker(key)).collect();
+        let (router, header) = (self.gateway.router.clone(), Header { attempt: self.attempt, read_ts: until });
+        self.waited(router.distance_of(first));
+        let get = |keys: Vec<Key>| Request::Get { gets: keys.into_iter().map(|key| PointGet { key, lock: None }).collect() };
+        for response in self.guarded(pin!(router.ask_all(&markers, &header, &get))).await? {
+            let Response::Points(replies) = response else { return Err(unexpected(&response)) };
+            if let Some((_, mover)) = replies.iter().filter_map(|reply| reply.version).find(|(moved, _)| *moved > self.read_ts) {
+                let cause = RetryCause::ChangedBeforeLock;
+                return Err(KvError::Retry { cause, key: first.clone(), columns: Vec::new(), other: Some(mover) });
+            }
+        }
+        Ok(())
+    }
+
+    /// R3 and R4 for the `reply` to a locking `scan` that has met versions above the snapshot in `stretch`.
+    pub(super) async fn keep_snapshot_rows(&mut self, scan: &RangeScan, stretch: &Span, reply: &mut ScanReply) -> Result<(), KvError> {
+        let in_snapshot = self.keys_in_snapshot(scan, stretch).await?;
+        let unchanged: FxHashSet<&Key> = reply.locked.iter().filter(|row| row.version.0 <= self.read_ts).map(|row| &row.key).collect();
+        // A row that the transaction has written, and so holds, may have changed only before this statement's lock.
+        let changed = |key: &&Key| !unchanged.contains(key) && !self.buffer.writes(key);
+        let changed: Vec<Key> = in_snapshot.iter().filter(changed).cloned().collect();
+        self.check_markers(&changed, reply.newest).await?;
+        if controls::off(Control::StatementSnapshot) {
+            return Ok(());
+        }
+        let in_snapshot: FxHashSet<Key> = in_snapshot.into_iter().collect();
+        reply.rows.retain(|(key, _)| in_snapshot.contains(key));
+        let later: Vec<Key> = reply.locked.extract_if(.., |row| !in_snapshot.contains(&row.key)).map(|row| row.key).collect();
+        self.send_unlocks(&later).await;
+        Ok(())
+    }
+
+    /// The keys of the rows that `scan` gives in `stretch` at the snapshot.
+    async fn keys_in_snapshot(&mut self, scan: &RangeScan, stretch: &Span) -> Result<Vec<Key>, KvError> {
+        let (mut keys, mut left) = (Vec::new(), stretch.clone());
+        while !left.is_empty() {
+            let plain = RangeScan {
+                span: left.clone(),
+                direction: Direction::Forward,
+                limit_rows: 0,
+                limit_bytes: PAGE_BYTES,
+                lock: None,
+                recorded: false,
+                takes_over: false,
+                ..scan.clone()
+            };
+            let (part, reply) = self.scan_range(plain).await?;
+            keys.extend(reply.rows.into_iter().map(|(key, _)| key));
+            left.start = reply.resume.map_or(part.span.end, |resume| resume.start);
+        }
+        Ok(keys)
+    }
+}

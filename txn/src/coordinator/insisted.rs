@@ -1,0 +1,94 @@
+//! Reads that the commit validates at every isolation level, because a constraint or a schema change depends on them (`KvTxn::insist`).
+//!
+//! **(R5) Such a read is valid at the commit timestamp, whether it was made by key or by span.** It outlives its statement, but not a rollback to a
+//! savepoint before it: the writes that depended on it are gone then.
+
+use meridian_clock::Timestamp;
+use meridian_storage::key::INDEX_PREFIX_BYTES;
+use meridian_storage::mvcc::Direction;
+use meridian_storage::{Key, Span};
+use rustc_hash::FxHashSet;
+
+use crate::api::{Columns, Savepoint};
+use crate::digest::UNTOUCHED;
+use crate::request::{PointRead, SpanRead};
+
+/// With more point reads than this, those of each index are replaced by one span in which nothing may be written.
+const POINTS_MAX: usize = 200_000;
+
+/// The reads, each with the position of the write buffer at which it was made.
+#[derive(Debug, Default)]
+pub struct Insisted {
+    points: Vec<(u64, PointRead)>,
+    spans: Vec<(u64, SpanRead)>,
+}
+
+impl Insisted {
+    /// Records a point read.
+    pub fn add_point(&mut self, position: u64, read: PointRead) {
+        if self.points.len() >= POINTS_MAX {
+            self.coarsen();
+        }
+        self.points.push((position, read));
+    }
+
+    /// Records a span read.
+    pub fn add_span(&mut self, position: u64, read: SpanRead) {
+        if !read.span.is_empty() {
+            self.spans.push((position, read));
+        }
+    }
+
+    fn coarsen(&mut self) {
+        let mut points = std::mem::take(&mut self.points);
+        points.sort_by(|a, b| a.1.key.cmp(&b.1.key));
+        let same_index = |a: &Key, b: &Key| a.iter().zip(b).take(INDEX_PREFIX_BYTES).all(|(a, b)| a == b);
+        for reads in points.chunk_by(|a, b| same_index(&a.1.key, &b.1.key)) {
+            let (Some((_, first)), Some((_, last))) = (reads.first(), reads.last()) else { continue };
+            let span = Span { start: first.key.clone(), end: Span::point(last.key.clone()).end };
+            let position = reads.iter().map(|(position, _)| *position).min().unwrap_or(0);
+            let valid_at = reads.iter().map(|(_, read)| read.valid_at).min().unwrap_or(Timestamp::ZERO);
+            let (direction, columns) = (Direction::Forward, Columns::Existence);
+            self.spans.push((position, SpanRead { span, direction, columns, program: None, digest: UNTOUCHED, valid_at }));
+        }
+    }
+
+    /// Forgets the reads that were made since `savepoint`.
+    pub fn rollback_to(&mut self, savepoint: Savepoint) {
+        self.points.retain(|(position, _)| *position < savepoint.0);
+        self.spans.retain(|(position, _)| *position < savepoint.0);
+    }
+
+    /// Records that `valid` hold at `at`.
+    pub fn points_validated(&mut self, valid: &[PointRead], at: Timestamp) {
+        if self.points.is_empty() {
+            return;
+        }
+        let valid: FxHashSet<_> = valid.iter().map(|read| (&read.key, read.digest)).collect();
+        for (_, read) in &mut self.points {
+            if valid.contains(&(&read.key, read.digest)) {
+                read.valid_at = read.valid_at.max(at);
+            }
+        }
+    }
+
+    /// The point reads.
+    pub fn points(&self) -> impl Iterator<Item = &PointRead> {
+        self.points.iter().map(|(_, read)| read)
+    }
+
+    /// The span reads, in the order in which they were made.
+    pub fn spans(&self) -> impl Iterator<Item = &SpanRead> {
+        self.spans.iter().map(|(_, read)| read)
+    }
+
+    /// The same, to be changed.
+    pub fn spans_mut(&mut self) -> impl Iterator<Item = &mut SpanRead> {
+        self.spans.iter_mut().map(|(_, read)| read)
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.points.is_empty() && self.spans.is_empty()
+    }
+}

@@ -1,0 +1,215 @@
+//! The row locks of a transaction as its gateway knows them: which of them the commit checks (R1), and how they are released early.
+//!
+//! While a savepoint exists, every lock request is logged before it is sent, with the lock that was held until then. So `ROLLBACK TO` also releases the
+//! locks of a request that failed half way.
+//!
+//! **(R2) A READ COMMITTED statement sees the commits of all previous holders of the transaction's locks.** A lock is free as soon as its holder's commit
+//! is applied, which may be before every clock has passed that commit's timestamp. The holder has validated or written the locked key at that timestamp,
+//! so the hint that comes with the lock lies above it, and the next snapshot is not taken below the hint.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use meridian_clock::Timestamp;
+use meridian_clock::controls::{self, Control};
+use meridian_storage::{Key, Span};
+
+use super::Txn;
+use crate::api::{KvError, LOCK_CHECKS, LockStrength, RetryCause, Savepoint};
+use crate::request::{ONE_PHASE_REACH, Request, Response};
+use crate::router::{Backoff, SendError, unexpected};
+
+/// Requests to release single locks that are under way at once.
+const UNLOCKS_AT_ONCE: usize = 64;
+
+/// What the commit checks of a lock beside the locked row, least first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LockCheck {
+    /// Nothing: the lock only avoids conflicts.
+    None,
+    /// A child's lock on its parent: it is taken again if it was lost.
+    Reference,
+    /// It must be unbroken, unless the row is written: then it protected that write, which C4 checks.
+    UnlessWritten,
+    /// It must be unbroken.
+    Always,
+}
+
+/// A lock that the transaction was granted.
+#[derive(Clone, Copy, Debug)]
+pub struct RowLock {
+    /// How strong.
+    pub strength: LockStrength,
+    /// The hint that the first grant was answered with (see `leaseholder::lock_checks`).
+    pub granted: Timestamp,
+    /// What the commit checks.
+    pub check: LockCheck,
+}
+
+impl RowLock {
+    /// This grant on top of the lock that was held `before`.
+    pub fn after(self, before: Option<RowLock>) -> RowLock {
+        let Some(before) = before else { return self };
+        // A lock that only avoided conflicts so far may have been lost without harm.
+        let granted = if before.check == LockCheck::None { self.granted } else { before.granted };
+        RowLock { strength: self.strength.max(before.strength), granted, check: self.check.max(before.check) }
+    }
+}
+
+/// A lock request that a rollback to a savepoint undoes.
+#[derive(Debug)]
+pub(super) enum Logged {
+    /// The lock of a key, and the one held before. `by_scan`: a `Span` entry covers it.
+    Key { key: Key, before: Option<RowLock>, by_scan: bool },
+    /// A locking scan, which may hold more locks there than it has reported.
+    Span(Span),
+}
+
+impl Txn {
+    /// Whether the commit checks locks.
+    pub(super) fn checks_locks(&self) -> bool {
+        self.gateway.router.all_know(LOCK_CHECKS) && !controls::off(Control::UnbrokenLocks) && !controls::off(Control::LockValidation)
+    }
+
+    /// R1 for the locks of the session, before a round of the commit that aims at `at`. The round may end above that (C11).
+    pub(super) fn check_session_locks(&self, at: Timestamp) -> Result<(), KvError> {
+        let highest = at.max(self.hint).plus(ONE_PHASE_REACH);
+        match self.session_locks {
+            Some(generation) if !self.gateway.lease.covers(generation, highest) && !controls::off(Control::UnbrokenLocks) => {
+                Err(RetryCause::LockLost.at(Key::new()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The lock that the transaction holds on `key`.
+    pub(super) fn lock_on(&self, key: &[u8]) -> Option<RowLock> {
+        self.reads.point(key)?.lock
+    }
+
+    /// The lock that was answered with `hint`.
+    pub(super) fn granted(&mut self, strength: LockStrength, hint: Timestamp, check: LockCheck) -> RowLock {
+        if !self.is_ahead(hint) {
+            self.previous_holders = self.previous_holders.max(hint);
+            return RowLock { strength, granted: hint, check };
+        }
+        // Such a hint may lie beyond the next epoch. The parent of a foreign key in such a range is protected by R5.
+        let check = if check == LockCheck::Reference { LockCheck::None } else { check };
+        RowLock { strength, granted: self.gateway.clock.now().latest, check }
+    }
+
+    /// What the commit checks of a lock that is asked for now. `explicit`: by the caller, and not by C9.
+    pub(super) fn check_for(&self, explicit: bool) -> LockCheck {
+        match (explicit, self.unbroken_locks) {
+            (false, _) => LockCheck::None,
+            (true, false) => LockCheck::UnlessWritten,
+            (true, true) => LockCheck::Always,
+        }
+    }
+
+    /// Logs a request for a lock on `key`.
+    pub(super) fn log_lock(&mut self, key: &Key, strength: LockStrength, by_scan: bool) {
+        if !self.buffer.has_savepoints() {
+            return;
+        }
+        let before = self.lock_on(key);
+        if before.is_none_or(|before| before.strength < strength) {
+            self.lock_log.push((self.buffer.position(), Logged::Key { key: key.clone(), before, by_scan }));
+        }
+    }
+
+    /// Logs a locking scan of `span`.
+    pub(super) fn log_locking_scan(&mut self, span: &Span) {
+        if self.buffer.has_savepoints() && !span.is_empty() {
+            self.lock_log.push((self.buffer.position(), Logged::Span(span.clone())));
+        }
+    }
+
+    /// See `KvTxn::unlock_since`.
+    pub(super) async fn undo_locks(&mut self, savepoint: Savepoint) {
+        let undone = self.lock_log.split_off(self.lock_log.partition_point(|(position, _)| *position < savepoint.0));
+        let (by_span, strict) = (self.gateway.router.all_know(LOCK_CHECKS), self.strict());
+        let (mut keys, mut spans) = (BTreeSet::new(), Vec::new());
+        for (_, logged) in undone.into_iter().rev() {
+            match logged {
+                Logged::Key { key, before, by_scan } => {
+                    self.reads.restore_lock(&key, before, strict);
+                    if !(by_scan && by_span) {
+                        keys.insert(key);
+                    }
+                }
+                Logged::Span(span) if by_span => spans.push(span),
+                Logged::Span(_) => {}
+            }
+        }
+        for span in spans {
+            let keep = self.reads.locks_within(&span);
+            if let Err(error) = self.ask_span(span, |span| Request::UnlockSpan { span, keep: keep.clone() }).await {
+                tracing::debug!(%error, "locks of a rolled back scan stay until the transaction ends");
+                return;
+            }
+        }
+        self.send_unlocks(&keys.into_iter().rev().collect::<Vec<_>>()).await;
+    }
+
+    /// See `KvTxn::unlock`.
+    pub(super) async fn unlock_keys(&mut self, keys: &[Key]) {
+        let strict = self.strict();
+        keys.iter().for_each(|key| self.reads.restore_lock(key, None, strict));
+        self.send_unlocks(keys).await;
+    }
+
+    /// Makes the leaseholders' locks on `keys` no stronger than the read set has them. A lock that cannot be released stays until the transaction ends.
+    pub(super) async fn send_unlocks(&mut self, keys: &[Key]) {
+        let (router, header) = (self.gateway.router.clone(), self.header());
+        for some in keys.chunks(UNLOCKS_AT_ONCE) {
+            let unlock = |key: &Key| (key.clone(), Request::Unlock { key: key.clone(), keep: self.lock_on(key).map(|lock| lock.strength) });
+            let requests: Vec<(Key, Request)> = some.iter().map(unlock).collect();
+            let answers = join_all(requests.iter().map(|(key, request)| router.ask(key, &header, request))).await;
+            if let Some(error) = answers.into_iter().find_map(Result::err) {
+                tracing::debug!(%error, "locks that were given up stay until the transaction ends");
+                return;
+            }
+        }
+    }
+
+    /// See `KvTxn::locked_by_others`.
+    pub(super) async fn list_locks(&mut self, span: Span) -> Result<Option<Vec<Key>>, KvError> {
+        let mut all = Some(Vec::new());
+        for response in self.ask_span(span, |span| Request::LockedKeys { span }).await? {
+            let Response::LockedKeys { keys, floor } = response else { return Err(unexpected(&response)) };
+            all = all.zip(keys).map(|(all, keys)| [all, keys].concat());
+            self.previous_holders = self.previous_holders.max(floor);
+            self.commit_floor = self.commit_floor.max(floor);
+        }
+        // If earlier reads no longer hold up there, the commit reports it.
+        match self.move_to(self.commit_floor).await {
+            Ok(()) | Err(KvError::Retry { .. }) => Ok(all),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Sends a request to each range of `span`, about its part.
+    async fn ask_span(&mut self, mut left: Span, request: impl Fn(Span) -> Request) -> Result<Vec<Response>, KvError> {
+        let (router, header) = (self.gateway.router.clone(), self.header());
+        let (mut responses, mut backoff) = (Vec::new(), Backoff::new());
+        while !left.is_empty() {
+            let route = router.route(&left.start).await?;
+            if let Some(part) = left.intersect(&route.span).filter(|part| part.start == left.start) {
+                self.count(&route);
+                self.went([&route]);
+                match router.send(&route, &header, request(part)).await {
+                    Ok(response) => {
+                        responses.push(response);
+                        left.start = route.span.end.clone();
+                        continue;
+                    }
+                    Err(SendError::Kv(error)) => return Err(error),
+                    Err(SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {}
+                }
+            }
+            backoff.pause_at(&router, &left.start, "a range does not answer").await?;
+        }
+        Ok(responses)
+    }
+}
