@@ -94,6 +94,17 @@ fn cases() -> Vec<Case> {
     ]
 }
 
+/// Rules that scripted races switch off, in `row_races.rs` of `sql` and `row_locks.rs` of `txn`.
+const SCRIPTED: [Control; 7] = [
+    Control::UnbrokenLocks,
+    Control::SnapshotAfterLock,
+    Control::MovedRows,
+    Control::StatementSnapshot,
+    Control::ConstraintPointReads,
+    Control::IndexEntryOwner,
+    Control::ExclusionClaims,
+];
+
 /// The first seed that finds something wrong, and what.
 fn first_found(case: &Case, seeds: u64) -> Option<(u64, String)> {
     let (next, found, enough) = (AtomicU64::new(1), Mutex::new(None::<(u64, String)>), AtomicBool::new(false));
@@ -135,7 +146,8 @@ fn every_mechanism_is_missed_when_it_is_gone() {
         }
     }
     assert!(unnoticed.is_empty(), "{seeds} seeds found nothing without {unnoticed:?}");
-    let missing: Vec<Control> = Control::ALL.into_iter().filter(|control| !cases().iter().any(|case| case.control == *control)).collect();
+    let is_tested = |control: &Control| SCRIPTED.contains(control) || cases().iter().any(|case| case.control == *control);
+    let missing: Vec<Control> = Control::ALL.into_iter().filter(|control| !is_tested(control)).collect();
     assert!(missing.is_empty(), "no test takes out {missing:?}");
     assert!(cases().iter().any(|case| wanted(case.control)), "there is no control {asked:?}");
 }
