@@ -420,6 +420,7 @@ impl Session {
             // A commit is not given up half way: its outcome would be unknown.
             Some(txn) => {
                 cancel.check()?;
+                self.env.functions.advisory.protect(txn.kv.as_mut());
                 let committed = match &mut txn.changes {
                     Some(changes) => {
                         if changes.is_shared() {
@@ -531,6 +532,7 @@ impl Session {
         let at = find_savepoint(txn, name)?;
         let savepoint = &txn.savepoints[at];
         txn.kv.rollback_to(savepoint.kv)?;
+        txn.kv.unlock_since(savepoint.kv).await;
         txn.changes = savepoint.changes.clone();
         txn.locks.release_to(savepoint.object_locks);
         // The snapshot may have moved since.
@@ -647,7 +649,11 @@ impl Session {
                 // Cursors stay: ROLLBACK TO a savepoint goes on with those declared before it.
                 txn.failed = true;
                 txn.locks.release_to(txn.savepoints.last().map_or(0, |savepoint| savepoint.object_locks));
-                if txn.savepoints.is_empty() {
+                if let Some(last) = txn.savepoints.last() {
+                    // What followed the last savepoint can only be rolled back.
+                    txn.kv.unlock_since(last.kv).await;
+                    self.env.functions.advisory.rollback_to(last.locks).await;
+                } else {
                     // Nothing can go on from here, so nobody has to wait for what it locked until its client says ROLLBACK.
                     txn.kv.rollback().await;
                     self.env.functions.advisory.rollback_to(0).await;

@@ -85,7 +85,7 @@ impl Txn {
             return Err(lease_lost());
         }
         self.lease_epoch = Some(cover.epoch);
-        self.lock_floor = self.lock_floor.max(cover.floor.next());
+        self.commit_floor = self.commit_floor.max(cover.floor.next());
         // A gateway that has read the catalog at a timestamp above the switch has heard of the cluster's version with it (U2).
         let with_catalog = cover.epoch == NO_EPOCH && !is_active(&self.gateway.router);
         if !controls::off(Control::GatewayLease) {
