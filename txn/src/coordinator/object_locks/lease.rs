@@ -49,18 +49,21 @@ pub(super) async fn wait_for_lease(gateway: &Arc<Gateway>) -> Result<(), KvError
     start(gateway);
     let locks = &gateway.router.object_locks;
     let (now, deadline) = (gateway.clock.now().latest, Instant::now() + UNREACHABLE_AFTER);
-    let mut renewals = locks.renewals.subscribe();
-    while !locks.state.lock().members.covers(now) {
+    loop {
+        // Created before the test, so that it misses no renewal.
+        let renewed = locks.renewed.notified();
+        if locks.state.lock().members.covers(now) {
+            return Ok(());
+        }
         locks.renew_now.notify_one();
-        if timeout_at(deadline, renewals.changed()).await.is_err() {
+        if timeout_at(deadline, renewed).await.is_err() {
             return Err(KvError::Unavailable("this gateway cannot renew its lease: the catalog's range does not answer".into()));
         }
-        match &*renewals.borrow_and_update() {
+        match &*locks.renewal_error.lock() {
             None | Some(KvError::Retry { .. } | KvError::Deadlock { .. } | KvError::Ambiguous(_)) => {}
             Some(error) => return Err(error.clone()),
         }
     }
-    Ok(())
 }
 
 /// A transaction that no client waits for, and whose trips are not counted.
@@ -82,7 +85,8 @@ async fn keep_lease(gateway: Arc<Gateway>, watched: Key) {
                 tracing::debug!(%error, "the gateway's lease was not renewed");
                 sleep(ASK_AGAIN).await;
             }
-            locks.renewals.send_replace(outcome.err());
+            *locks.renewal_error.lock() = outcome.err();
+            locks.renewed.notify_waiters();
         }
         tokio::select! {
             biased;

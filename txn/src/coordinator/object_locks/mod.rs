@@ -73,7 +73,9 @@ pub(crate) struct GatewayLocks {
     /// Starts the next renewal early.
     renew_now: Notify,
     /// The error of the last renewal, if it failed.
-    renewals: watch::Sender<Option<KvError>>,
+    renewal_error: Mutex<Option<KvError>>,
+    /// Wakes the waiters for a renewal in their order of arrival. A `watch` channel would pick a random order.
+    renewed: Notify,
     /// Counts the changes of the watched key that this gateway has seen.
     changes: watch::Sender<u64>,
 }
