@@ -243,6 +243,15 @@ impl Locks {
             }
         })
     }
+
+    /// Ends an owner that holds nothing, so that the next lock gets a new one. Other sessions report for up to a second that they wait for the old
+    /// one; if that one queued behind them meanwhile, the search for deadlocks would find a cycle that never existed.
+    fn retire_idle_owner(&mut self) {
+        if let Some(owner) = self.owner.take_if(|owner| owner.held.is_empty()) {
+            self.gateway.router.registry.leave(owner.attempt);
+            self.gateway.owners.fetch_sub(1, Ordering::AcqRel);
+        }
+    }
 }
 
 /// Undoes a half-made acquisition, also when the caller stops waiting for it.
@@ -369,6 +378,7 @@ impl SessionLocks for Locks {
         let turn = self.turn.clone().lock_owned().await;
         let gateway = self.gateway.clone();
         gateway.lease.ensure(&gateway).await?;
+        self.retire_idle_owner();
         let owner = self.owner();
         let before = owner.held.get(name).copied();
         if before.is_some_and(|held| held >= strength) {
