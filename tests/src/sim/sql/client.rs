@@ -98,7 +98,7 @@ impl Client {
                 continue;
             };
             while !stop.get() {
-                let (script, think) = self.next(turn, &mut rng);
+                let (script, think) = self.next(turn, connection.level, &mut rng);
                 turn += 1;
                 sleep(script.delay).await;
                 let usable = self.run(&mut connection, &script).await.is_some();
@@ -124,10 +124,10 @@ impl Client {
     }
 
     /// The next script, and the mean pause after it.
-    fn next(&self, turn: usize, rng: &mut Rng) -> (Script, Duration) {
+    fn next(&self, turn: usize, level: Level, rng: &mut Rng) -> (Script, Duration) {
         match self.job {
             Job::Work(session) => {
-                let script = self.scenario.next(&mut Draw::new(session, turn, rng, &self.cluster.sql));
+                let script = self.scenario.next(&mut Draw::new(session, turn, level, rng, &self.cluster.sql));
                 (script, THINK_MIN + self.cluster.plan.think / 2)
             }
             Job::Audit => {

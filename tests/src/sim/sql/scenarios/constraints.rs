@@ -6,7 +6,7 @@ use meridian_clock::Rng;
 use rand::Rng as _;
 
 use super::layout::{Layout, PARTS};
-use super::{Claim, Draw, Scenario, Script, Setting, Step, constraint_audit, index_audit, listing, numbers, pick};
+use super::{Claim, Draw, Scenario, Script, Setting, Step, constraint_audit, index_audit, listing, numbers, pick, product_check};
 
 /// Values of `id`, `k` and `email`: few, so that writers collide.
 const KEYS: usize = 10;
@@ -136,6 +136,7 @@ impl Scenario for Constraints {
         let emails: Vec<String> = (0..KEYS).map(|key| format!("'e{key}'")).collect();
         let mut audits = vec![
             listing("item", "SELECT log FROM item"),
+            product_check("item"),
             self.duplicates("id", "true"),
             self.duplicates("k", "k IS NOT NULL"),
             constraint_audit("item", "SELECT id FROM whole WHERE n NOT BETWEEN 0 AND 3"),

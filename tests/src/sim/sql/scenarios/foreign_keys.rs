@@ -7,7 +7,7 @@ use meridian_clock::Rng;
 use rand::Rng as _;
 
 use super::layout::{Layout, PARTS};
-use super::{Claim, Draw, Kind, Scenario, Script, Setting, Step, forbidden, index_audit, listing, numbers, pick};
+use super::{Claim, Draw, Kind, Scenario, Script, Setting, Step, forbidden, index_audit, listing, numbers, pick, product_check};
 
 /// Values of the parents' key. Parent 0 is the children's default and is never changed.
 const PARENTS: usize = 6;
@@ -37,7 +37,7 @@ pub fn new(setting: Setting, rng: &mut Rng) -> Arc<dyn Scenario> {
         on_delete: pick(rng, &ACTIONS),
         on_update: pick(rng, &ACTIONS),
         deferred: rng.random_bool(0.25),
-        index: pick(rng, &[None, Some("INDEX"), Some("INDEX"), Some("UNIQUE INDEX")]),
+        index: pick(rng, &[None, Some("INDEX"), Some("UNIQUE INDEX")]),
         added_late: rng.random_bool(0.3),
     })
 }
@@ -117,6 +117,7 @@ impl Scenario for ForeignKeys {
     fn audits(&self, _last: bool) -> Vec<Script> {
         // Orphans disappear when their parent comes back, so they are looked for most often.
         let mut audits = vec![self.orphans(), self.orphans(), self.orphans(), listing("parent", "SELECT log FROM parent")];
+        audits.push(product_check("child"));
         // A cascade does not say which children it has deleted.
         audits.extend((self.on_delete != "CASCADE").then(|| listing("child", "SELECT log FROM child")));
         audits.extend(self.index.map(|_| index_audit("child", &format!("p IN ({})", numbers(PARENTS)))));

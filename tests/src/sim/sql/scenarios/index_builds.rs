@@ -7,7 +7,7 @@ use std::sync::Arc;
 use meridian_clock::Rng;
 
 use super::layout::Layout;
-use super::{Claim, Draw, Scenario, Script, Setting, Step, index_audit, listing, numbers};
+use super::{Claim, Draw, Scenario, Script, Setting, Step, index_audit, listing, numbers, product_check};
 
 /// Sessions below this number build indexes: the first a unique one on `k`, the second others.
 const BUILDERS: usize = 2;
@@ -86,6 +86,7 @@ impl Scenario for IndexBuilds {
             index_audit("indexed", "v IN (1, 2) AND v > 0"),
             index_audit("indexed", "v + 1 IN (1, 2, 3)"),
             listing("indexed", "SELECT log FROM indexed"),
+            product_check("indexed"),
         ]
     }
 }

@@ -1,16 +1,17 @@
 //! Sessions hold one exclusive lock each (on a row, on a table, or an advisory one), for long enough that its leaseholder can fail meanwhile.
-//! They write elsewhere, so that nothing but the lock keeps two of them from committing together.
+//! They write elsewhere, so that nothing but the lock keeps two of them from committing together. Each holder also numbers its write by
+//! what the holders before it have written, so a number that comes twice shows a holder that missed its predecessor's commit.
 
 use std::sync::Arc;
 
 use meridian_clock::Rng;
 
 use super::layout::Layout;
-use super::{Claim, Draw, Scenario, Script, Setting, Step, listing, pick};
+use super::{Claim, Draw, Kind, Level, Scenario, Script, Setting, Step, forbidden, listing, pick};
 
 const ROWS: usize = 2;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Target {
     Row,
     Table,
@@ -33,13 +34,14 @@ impl Scenario for Locks {
         schema.extend([
             format!("INSERT INTO locked_rows SELECT g, 0 FROM generate_series(0, {}) g", ROWS - 1),
             "CREATE TABLE locked_table (id int PRIMARY KEY)".into(),
-            "CREATE TABLE lock_log (id int PRIMARY KEY)".into(),
+            "CREATE TABLE lock_log (id int PRIMARY KEY, name text, number int)".into(),
         ]);
         schema
     }
 
     fn next(&self, draw: &mut Draw) -> Script {
-        let (label, name, sql) = match draw.pick(self.targets) {
+        let target = draw.pick(self.targets);
+        let (label, name, sql) = match target {
             Target::Row => {
                 let (id, strength) = (draw.below(ROWS), draw.pick(&["UPDATE", "UPDATE", "NO KEY UPDATE"]));
                 ("row lock", format!("row {id}"), format!("SELECT id FROM locked_rows WHERE id = {id} FOR {strength}"))
@@ -50,10 +52,15 @@ impl Scenario for Locks {
             }
             Target::Advisory => ("advisory lock", "advisory key 77".into(), "SELECT pg_advisory_xact_lock(77)".into()),
         };
-        let longest = draw.pick(&[50, 300, 2500]);
-        let mut steps = vec![Step::new(sql).claim(Claim::Locks(name)).pause(draw.millis(1, longest))];
+        let longest = draw.pick(&[1, 50, 50, 300, 2500]);
+        let mut steps = vec![Step::new(sql).claim(Claim::Locks(name.clone())).pause(draw.millis(1, longest))];
         let token = draw.token();
-        let write = Step::new(format!("INSERT INTO lock_log VALUES ({token})")).claim(Claim::Adds("lock_log", token));
+        // Above READ COMMITTED, only LOCK TABLE comes before the snapshot.
+        let row = match draw.level == Level::ReadCommitted || target == Target::Table {
+            true => format!("SELECT {token}, '{name}', coalesce(max(number), 0) + 1 FROM lock_log WHERE name = '{name}'"),
+            false => format!("VALUES ({token})"),
+        };
+        let write = Step::new(format!("INSERT INTO lock_log {row}")).claim(Claim::Adds("lock_log", token));
         match draw.below(6) {
             0 => {}
             // A rollback to a later savepoint keeps the lock.
@@ -64,6 +71,9 @@ impl Scenario for Locks {
     }
 
     fn audits(&self, last: bool) -> Vec<Script> {
-        last.then(|| listing("lock_log", "SELECT id FROM lock_log")).into_iter().collect()
+        let twice = "SELECT name, number, array_agg(id) FROM lock_log WHERE number > 0 GROUP BY name, number HAVING count(*) > 1";
+        let audits =
+            [listing("lock_log", "SELECT id FROM lock_log"), forbidden("audit of the holders' numbers", Kind::SharedLock, twice.into())];
+        if last { audits.into() } else { Vec::new() }
     }
 }

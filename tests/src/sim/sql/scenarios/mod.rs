@@ -26,6 +26,7 @@ use rand::Rng as _;
 use super::check::Kind;
 use super::history::History;
 use super::script::{Claim, Freshness, Script, Step, Token};
+use crate::sim::plan::Level;
 
 /// A schema with the transactions that run on it.
 pub trait Scenario: Send + Sync {
@@ -81,13 +82,15 @@ pub struct Draw<'a> {
     pub session: usize,
     /// How many scripts it has run since its gateway started.
     pub turn: usize,
+    /// The level of its transactions.
+    pub level: Level,
     rng: &'a mut Rng,
     history: &'a History,
 }
 
 impl<'a> Draw<'a> {
-    pub fn new(session: usize, turn: usize, rng: &'a mut Rng, history: &'a History) -> Self {
-        Draw { session, turn, rng, history }
+    pub fn new(session: usize, turn: usize, level: Level, rng: &'a mut Rng, history: &'a History) -> Self {
+        Draw { session, turn, level, rng, history }
     }
 
     fn token(&mut self) -> Token {
@@ -169,6 +172,15 @@ fn index_audit(table: &str, condition: &str) -> Script {
     let query =
         format!("WITH whole AS MATERIALIZED (SELECT * FROM {table}) SELECT * FROM ({both}) x WHERE by_index IS DISTINCT FROM by_scan");
     forbidden("audit of an index", Kind::IndexMismatch, query)
+}
+
+/// An audit by the product's own check, which must report no damage in a healthy table, whatever runs beside it.
+fn product_check(table: &str) -> Script {
+    forbidden(
+        "audit by meridian_check",
+        Kind::IndexMismatch,
+        format!("SELECT kind, object, row_key, detail FROM meridian_check('{table}')"),
+    )
 }
 
 /// `0, 1, …` below `limit`.
