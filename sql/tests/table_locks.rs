@@ -415,19 +415,22 @@ fn a_dead_gateway_delays_one_schema_change() {
 }
 
 /// A scenario gives `right`, and `wrong` without a rule.
-fn needs<F: Future<Output = String> + Send + 'static>(control: Control, scenario: fn() -> F, right: &'static str, wrong: &'static str) {
-    simulated(async move { assert_eq!(scenario().await, right) });
-    simulated(async move {
-        // The run has a thread of its own, and the switch ends with that thread.
-        std::mem::forget(switch_off(&[control]));
-        assert_eq!(scenario().await, wrong, "without {control:?}");
-    });
+fn needs<F: Future<Output = String> + Send + 'static>(control: Control, scenario: fn(Option<Control>) -> F, right: &str, wrong: &str) {
+    for (without, expected) in [(None, right.to_owned()), (Some(control), wrong.to_owned())] {
+        simulated(async move { assert_eq!(scenario(without).await, expected, "without {without:?}") });
+    }
+}
+
+/// Each run has a thread of its own, and the switch ends with that thread.
+fn take_out(control: Option<Control>) {
+    std::mem::forget(switch_off(control.as_slice()));
 }
 
 #[test]
 fn a_migration_loses_no_row() {
-    let scenario = || async {
+    let scenario = |control| async move {
         let (_gateways, [mut a, mut b, _]) = sessions(TABLE).await;
+        take_out(control);
         a.all("begin; alter table t alter column v type bigint").await;
         let commit = async {
             sleep(PAUSE).await;
@@ -441,8 +444,9 @@ fn a_migration_loses_no_row() {
 
 #[test]
 fn a_revoke_binds_the_next_statement_at_every_gateway() {
-    let scenario = || async {
+    let scenario = |control| async move {
         let (_gateways, [mut a, mut b, _]) = sessions(&format!("{TABLE}; create role r; grant select on t to r")).await;
+        take_out(control);
         b.all("set role r; table t").await;
         a.all("revoke select on t from r").await;
         at_once(&mut b, "select v from t").await
@@ -452,8 +456,9 @@ fn a_revoke_binds_the_next_statement_at_every_gateway() {
 
 #[test]
 fn a_temporary_table_does_not_freeze_the_catalog() {
-    let scenario = || async {
+    let scenario = |control| async move {
         let (_gateways, [mut a, mut b, _]) = sessions(TABLE).await;
+        take_out(control);
         a.all("begin; create temp table x (a int)").await;
         b.all("truncate t").await;
         at_once(&mut a, "select count(*) from t").await
@@ -464,10 +469,11 @@ fn a_temporary_table_does_not_freeze_the_catalog() {
 /// A gateway that another cannot reach is evicted. Its writer has lost its lock and cannot commit; the gateway joins again.
 #[test]
 fn a_writer_at_an_evicted_gateway_cannot_commit() {
-    let scenario = || async {
+    let scenario = |control| async move {
         let gateways = Gateways::with_nodes(1, 2).await;
         let (mut a, mut b) = (gateways.client(0).await, gateways.client(1).await);
         a.all(TABLE).await;
+        take_out(control);
         b.all("begin isolation level read committed; insert into t values (2, 2)").await;
         gateways.cluster.set_cut(Some((gateways.nodes[0].node(), gateways.nodes[1].node())));
         a.all("alter table t alter column v type bigint").await;
