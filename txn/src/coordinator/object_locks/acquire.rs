@@ -29,6 +29,8 @@ use crate::coordinator::{Gateway, Live};
 
 /// How long a request queues before it first gives way.
 const FIRST_PATIENCE: Duration = Duration::from_millis(50);
+/// A request yields to the same earlier one again after this time. The first yield does not help if that one has yet to arrive at a slow gateway.
+const YIELD_AGAIN: Duration = Duration::from_secs(1);
 /// Locks that one transaction may hold.
 const HELD_MAX: usize = 200_000;
 
@@ -81,8 +83,8 @@ struct Acquisition<'a> {
     request: Request,
     /// The gateways that have granted the present state of the request, with their last release. `None` is this gateway.
     granted: BTreeMap<Option<Member>, Timestamp>,
-    /// Earlier requests that this one has yielded to.
-    yielded_to: BTreeSet<AttemptId>,
+    /// Earlier requests that this one has yielded to, and when.
+    yielded_to: BTreeMap<AttemptId, Instant>,
     confirmed: bool,
 }
 
@@ -234,9 +236,12 @@ impl<'a> Acquisition<'a> {
     fn may_be_in_cycle(&mut self, blockers: &[Blocker]) -> bool {
         let own = (self.request.ticket, self.holder);
         let earlier = blockers.iter().filter(|blocker| blocker.ticket.is_some_and(|ticket| (ticket, blocker.holder) < own));
+        self.yielded_to.retain(|_, at| at.elapsed() < YIELD_AGAIN);
         let known = self.yielded_to.len();
         if !self.granted.is_empty() {
-            self.yielded_to.extend(earlier.map(|blocker| blocker.holder));
+            for blocker in earlier {
+                self.yielded_to.entry(blocker.holder).or_insert_with(Instant::now);
+            }
         }
         self.yielded_to.len() > known || blockers.iter().any(|blocker| blocker.waits)
     }
