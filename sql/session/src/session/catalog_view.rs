@@ -92,7 +92,8 @@ impl Session {
             txn.kv.begin_statement();
         } else if txn.explicit && txn.answered == 0 && txn.changes.is_none() && txn.is_outside_savepoints() {
             txn.kv.look_now();
-            txn.view = CatalogView::default();
+            // If the snapshot has not moved, the catalog is not looked up again.
+            txn.view = CatalogView { shared: txn.view.shared.take(), ..CatalogView::default() };
         } else {
             txn.view.present_is_due = txn.leased && !txn.in_the_past;
         }
