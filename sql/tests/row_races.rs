@@ -247,6 +247,20 @@ fn a_waiter_follows_a_row_to_another_partition() {
 }
 
 #[test]
+fn every_kind_of_lock_follows_a_row_to_its_new_key() {
+    for strength in ["key share", "share", "no key update", "update"] {
+        let script = format!(
+            "{TABLE}
+            A: begin; update t set id = 3 where id = 2
+            B: select id from t where random() >= v for {strength} => waits
+            A: commit
+            B: ... => 1 3"
+        );
+        needs(Control::MovedRows, &script);
+    }
+}
+
+#[test]
 fn a_waiter_does_not_take_a_new_row_for_a_deleted_one() {
     passes(&format!(
         "{TABLE}
@@ -303,6 +317,31 @@ fn an_upsert_does_not_wait_for_children() {
             B: commit"
         ));
     }
+}
+
+/// Upserts release locks and wait again. The reports of waits that are over must not add up to a deadlock.
+#[test]
+fn contended_upserts_over_a_slow_network_do_not_deadlock() {
+    simulated(async {
+        let gateways = Gateways::start(3).await;
+        let mut admin = gateways.client(0).await;
+        admin.all("create table t (id int primary key, name int unique, n int); insert into t values (1, 1, 0)").await;
+        gateways.cluster.set_network(NetworkFaults { delay_ms_max: 80, ..NetworkFaults::default() });
+        let mut writers = Vec::new();
+        for writer in 0..6 {
+            let mut client = gateways.client(writer % 3).await;
+            writers.push(tokio::spawn(async move {
+                for _ in 0..20 {
+                    let upsert = "insert into t values (1, 1, 0) on conflict (id) do update set n = t.n + 1";
+                    client.all(&format!("begin isolation level read committed; {upsert}; commit")).await;
+                }
+            }));
+        }
+        for writer in writers {
+            writer.await.unwrap();
+        }
+        assert_eq!(admin.run("select n from t").await.unwrap(), [["120"]]);
+    });
 }
 
 const BOOKINGS: &str = "S: create extension btree_gist; create table b (id int primary key, room int, d int4range, exclude using gist (room with =, d with &&))";

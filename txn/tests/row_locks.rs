@@ -10,7 +10,7 @@ use meridian_txn::api::*;
 use meridian_txn::{Config, solo};
 
 /// What the next holder of a lock reads of a row that the previous holder, whose clock has a wide error, has written under it.
-async fn read_after_the_lock() -> Vec<Got> {
+async fn read_after_the_lock(error_ms: u64) -> Vec<Got> {
     let origin = tokio::time::Instant::now();
     let member = |error_ms| {
         let physical = SimulatedClock::new(origin, 1_750_000_000_000_000_000);
@@ -18,7 +18,7 @@ async fn read_after_the_lock() -> Vec<Got> {
         (Clock::new(Arc::new(physical)).unwrap(), TaskGroup::new())
     };
     let (_host, nodes) =
-        solo::Cluster::start(Arc::new(MemoryEngine::new()), vec![member(0), member(30)], 1, &Entropy::seeded(1), Config::default());
+        solo::Cluster::start(Arc::new(MemoryEngine::new()), vec![member(0), member(error_ms)], 1, &Entropy::seeded(1), Config::default());
     tokio::time::sleep(Duration::from_secs(1)).await;
     let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -38,7 +38,10 @@ async fn read_after_the_lock() -> Vec<Got> {
 
 #[tokio::test(start_paused = true)]
 async fn the_next_holder_of_a_lock_sees_the_commit_of_the_previous_one() {
-    assert_eq!(read_after_the_lock().await, [Got::Value(Some("written".into()))]);
-    let _off = switch_off(&[Control::SnapshotAfterLock]);
-    assert_eq!(read_after_the_lock().await, [Got::Value(None)]);
+    // The second commit lies as far ahead as one that writes a GLOBAL table.
+    for error_ms in [30, 400] {
+        assert_eq!(read_after_the_lock(error_ms).await, [Got::Value(Some("written".into()))]);
+        let _off = switch_off(&[Control::SnapshotAfterLock]);
+        assert_eq!(read_after_the_lock(error_ms).await, [Got::Value(None)]);
+    }
 }

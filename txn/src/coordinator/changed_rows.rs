@@ -31,7 +31,7 @@ pub(super) fn move_marker(key: &[u8]) -> Key {
 impl Txn {
     /// When the version that was read under the lock of `key` was written, if that was after the snapshot.
     pub(super) fn changed_at(&self, key: &[u8]) -> Option<Timestamp> {
-        let (written, _) = self.reads.point(key).filter(|point| point.is_locked())?.version?;
+        let (written, _) = self.reads.point(key)?.version?;
         (written > self.read_ts).then_some(written)
     }
 

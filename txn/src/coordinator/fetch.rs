@@ -232,10 +232,15 @@ impl Txn {
         }
         let columns = if self.strict() { want.columns.clone() } else { kept_still(keeps) };
         let check = if reference && !self.unbroken_locks { LockCheck::Reference } else { self.check_for(want.explicit) };
-        let lock = self.granted(keeps, reply.hint, check);
+        let lock = self.granted(key, keeps, reply.hint, check);
         // KEY SHARE does not keep an insert out, so at the weaker levels it protects nothing where there is no row.
         let protects = self.strict() || keeps > LockStrength::KeyShare || reply.value.is_some() || self.lock_on(key).is_some();
-        if protects && self.reads.locked(key, &columns, reply.version, reply.value.as_ref(), lock).is_err() {
+        if !protects {
+            // Never validated: it only tells the statement that the row was deleted after its snapshot (R3).
+            if at > self.read_ts {
+                self.reads.plain(key, &columns, reply.version, None, Timestamp::MAX);
+            }
+        } else if self.reads.locked(key, &columns, reply.version, reply.value.as_ref(), lock).is_err() {
             return Err(changed_before_lock(key));
         }
         Ok(Got::Value(match self.buffer.visible(key, want.explicit) {
@@ -536,7 +541,7 @@ impl Txn {
         }
         let Some(Locking { strength, .. }) = part.lock.filter(|_| !reply.locked.is_empty()) else { return Ok(reply.rows) };
         let columns = if self.strict() { Columns::All } else { kept_still(strength) };
-        let lock = self.granted(strength, reply.hint, check);
+        let lock = self.granted(&part.span.start, strength, reply.hint, check);
         for row in reply.locked {
             if row.version.0 > self.read_ts {
                 self.newer_than_snapshot(&row.key, Some(row.version.1))?;

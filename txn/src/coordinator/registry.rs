@@ -68,6 +68,8 @@ struct Entry {
     waits: BTreeMap<Key, (Instant, Vec<AttemptId>)>,
     /// When the first of `waits` was reported.
     waiting_since: Option<Instant>,
+    /// When it last released a lock before its end.
+    unlocked_at: Option<Instant>,
 }
 
 /// Attempts by id, and those of each session.
@@ -151,6 +153,15 @@ impl Registry {
         }
     }
 
+    /// `attempt` has released a lock and lives on. Other attempts may still be on record as waiting for it, and its own waits would close a cycle with theirs
+    /// that never existed. So its waits do not count until those records are stale.
+    pub(crate) fn has_unlocked(&self, attempt: AttemptId) {
+        if let Some(entry) = self.attempts.lock().by_id.get_mut(&attempt) {
+            entry.unlocked_at = Some(Instant::now());
+            entry.waits.clear();
+        }
+    }
+
     /// Delays the search for deadlocks that the waits of a session start, or (`None`) ends that.
     pub(crate) fn delay_probes(&self, session: SessionId, delay: Option<Duration>) {
         let mut attempts = self.attempts.lock();
@@ -173,6 +184,9 @@ impl Registry {
                 {
                     let mut attempts = self.attempts.lock();
                     let Some(entry) = attempts.by_id.get_mut(&waiter) else { return };
+                    if entry.unlocked_at.is_some_and(|at| at.elapsed() < WAIT_STALE) {
+                        return;
+                    }
                     entry.waits.insert(key.clone(), (Instant::now(), holders.clone()));
                     let (since, session) = (*entry.waiting_since.get_or_insert_with(Instant::now), entry.session);
                     if attempts.deadlock_timeouts.get(&session).is_some_and(|timeout| since.elapsed() < *timeout) {

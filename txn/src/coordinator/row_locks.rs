@@ -87,10 +87,14 @@ impl Txn {
         self.reads.point(key)?.lock
     }
 
-    /// The lock that was answered with `hint`.
-    pub(super) fn granted(&mut self, strength: LockStrength, hint: Timestamp, check: LockCheck) -> RowLock {
-        if !self.is_ahead(hint) {
+    /// The lock on `key` that was answered with `hint`.
+    pub(super) fn granted(&mut self, key: &Key, strength: LockStrength, hint: Timestamp, check: LockCheck) -> RowLock {
+        // Where timestamps are closed ahead, every hint lies in the future. Elsewhere such a hint is that of a previous holder that wrote there.
+        let closed_ahead = self.is_ahead(hint) && self.gateway.router.is_closed_ahead(key);
+        if !closed_ahead || check == LockCheck::Always {
             self.previous_holders = self.previous_holders.max(hint);
+        }
+        if !closed_ahead {
             return RowLock { strength, granted: hint, check };
         }
         // Such a hint may lie beyond the next epoch. The parent of a foreign key in such a range is protected by R5.
@@ -144,7 +148,9 @@ impl Txn {
         }
         for span in spans {
             let keep = self.reads.locks_within(&span);
-            if let Err(error) = self.ask_span(span, |span| Request::UnlockSpan { span, keep: keep.clone() }).await {
+            let outcome = self.ask_span(span, |span| Request::UnlockSpan { span, keep: keep.clone() }).await;
+            self.gateway.router.registry.has_unlocked(self.attempt);
+            if let Err(error) = outcome {
                 tracing::debug!(%error, "locks of a rolled back scan stay until the transaction ends");
                 return;
             }
@@ -166,6 +172,7 @@ impl Txn {
             let unlock = |key: &Key| (key.clone(), Request::Unlock { key: key.clone(), keep: self.lock_on(key).map(|lock| lock.strength) });
             let requests: Vec<(Key, Request)> = some.iter().map(unlock).collect();
             let answers = join_all(requests.iter().map(|(key, request)| router.ask(key, &header, request))).await;
+            router.registry.has_unlocked(self.attempt);
             if let Some(error) = answers.into_iter().find_map(Result::err) {
                 tracing::debug!(%error, "locks that were given up stay until the transaction ends");
                 return;

@@ -222,6 +222,11 @@ impl Router {
         }
     }
 
+    /// Whether timestamps are closed ahead of the present at `key`.
+    pub(crate) fn is_closed_ahead(&self, key: &Key) -> bool {
+        self.host.wishes().at(key).closed_ahead
+    }
+
     /// Whether timestamps are closed ahead of the present in a range that another node leads, so that a write there lands in the future.
     pub(crate) fn closes_ahead(&self, route: &Route) -> bool {
         !route.is_local() && self.host.wishes().at(&route.span.start).closed_ahead
