@@ -158,6 +158,18 @@ impl Session {
         Ok(planned)
     }
 
+    /// The same for Bind, which works with the catalog of the block's previous statement and leaves the newer one to Execute. An error must not
+    /// rest on that: the table that is missing may have been created since.
+    async fn planned_for_bind(&mut self, statement: &Statement) -> Result<Arc<Planned>> {
+        match self.planned(statement).await {
+            Err(error) if error.kv().is_none() && self.txn.as_ref().is_some_and(|txn| txn.explicit) => {
+                self.look_anew();
+                Box::pin(self.planned(statement)).await
+            }
+            outcome => outcome,
+        }
+    }
+
     pub(super) fn forget_statement(&mut self, name: &str) {
         self.statements.remove(name);
         if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
@@ -276,7 +288,7 @@ impl Session {
                 self.check_usable()?;
                 let planned = match self.plan_to_bind(parsed, &statement.planned) {
                     Some(planned) => planned,
-                    None => self.planned(&statement).await?,
+                    None => self.planned_for_bind(&statement).await?,
                 };
                 bound.fields = planned.fields.clone();
                 bound.planned = Some(planned.clone());
