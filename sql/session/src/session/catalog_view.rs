@@ -19,7 +19,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::Prepared;
-use crate::rights::Rights;
+use crate::rights::{Rights, policy};
 
 /// What a transaction knows of the shared catalog.
 #[derive(Default)]
@@ -224,7 +224,15 @@ impl Session {
         let schemas = prepared.relations.iter().filter_map(|relation| then.relations.get(relation)).map(|relation| relation.schema);
         let mut usable = schemas.filter(|schema| rights(then).use_schema(*schema).is_ok());
         let revoked = usable.any(|schema| rights(present).use_schema(schema).is_err());
-        if revoked || prepared.asked.check_now(&rights(present), then).is_err() { Err(snapshot_too_old()) } else { Ok(()) }
+        // `check_now` lets policies pass that hide more than the present ones would.
+        let lifted =
+            prepared.relations.iter().filter_map(|oid| then.relations.get(oid).zip(present.relations.get(oid))).any(|(old, new)| {
+                matches!(
+                    (policy::is_secured(old, &rights(then), true), policy::is_secured(new, &rights(present), true)),
+                    (Ok(true), Ok(false))
+                )
+            });
+        if revoked || lifted || prepared.asked.check_now(&rights(present), then).is_err() { Err(snapshot_too_old()) } else { Ok(()) }
     }
 
     /// Before the commit of a serializable transaction: the relations that it has read must not be truncated, rewritten or dropped below its commit.
