@@ -302,6 +302,33 @@ fn privileges_are_those_of_the_present_at_every_level() {
 }
 
 #[test]
+fn privileges_that_are_checked_at_run_time_are_those_of_the_present_too() {
+    simulated(async {
+        let setup = "create table t (id int primary key); insert into t values (1); analyze t; create sequence s; create role g; \
+            create role r in role g; grant select on t to g; grant usage on s to g; grant pg_checkpoint to g";
+        for level in ["repeatable read", "serializable"] {
+            let (_gateways, [mut a, mut b, _]) = sessions(setup).await;
+            for (sql, before, after) in [
+                ("select nextval('s'::text) > 0", "t", "42501"),
+                ("select has_table_privilege('t', 'select')", "t", "f"),
+                ("select pg_has_role('g', 'member')", "t", "f"),
+                ("select count(*) from pg_stats where tablename = 't'", "1", "0"),
+                ("select count(*) from meridian_check('t')", "0", "42501"),
+                ("checkpoint; select 1", "1", "42501"),
+                ("set local role g; reset role; select 1", "1", "42501"),
+            ] {
+                a.all(&format!("set session authorization r; begin isolation level {level}; select 1")).await;
+                assert_eq!(at_once(&mut a, sql).await, before, "{level}: {sql}");
+                b.all("revoke g from r").await;
+                assert_eq!(at_once(&mut a, sql).await, after, "{level}: {sql}");
+                a.all("rollback").await;
+                b.all("grant g to r").await;
+            }
+        }
+    });
+}
+
+#[test]
 fn an_old_snapshot_writes_only_with_the_present_schema() {
     simulated(async {
         for level in ["repeatable read", "serializable"] {

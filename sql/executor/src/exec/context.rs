@@ -78,7 +78,9 @@ pub struct ExecContext<'a> {
     pub session: Arc<SessionView>,
     /// The catalog that the plan was made from.
     pub catalog: Arc<CatalogSnapshot>,
-    /// The same for functions and casts.
+    /// The newest catalog, if `catalog` is that of an older snapshot. Privileges are checked against it.
+    pub present: Option<Arc<CatalogSnapshot>>,
+    /// `catalog` for functions and casts.
     pub lookup: Arc<dyn CatalogLookup>,
     /// Virtual tables.
     pub system: Arc<dyn SystemTables>,
@@ -189,6 +191,12 @@ impl ExecContext<'_> {
             &self.params,
             &self.state.outer,
         )
+    }
+
+    /// The catalog that decides the privileges on `relation`, and the relation as that catalog has it.
+    pub fn for_privileges(&self, relation: &Arc<RelationDescriptor>) -> (Arc<CatalogSnapshot>, Arc<RelationDescriptor>) {
+        let catalog = self.present.as_ref().unwrap_or(&self.catalog);
+        (catalog.clone(), catalog.relations.get(&relation.id).unwrap_or(relation).clone())
     }
 
     /// What the store answered. A read that was given up because the statement is to stop has that as its error.

@@ -98,8 +98,8 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         _ => None,
     };
     if let Some(oid) = named {
-        let relation = cx.relation(oid)?;
-        sequence::check(function, &relation, &cx.catalog, &cx.session, &mut cx.sequences.allowed)?;
+        let (catalog, relation) = cx.for_privileges(&cx.relation(oid)?);
+        sequence::check(function, &relation, &catalog, &cx.session, &mut cx.sequences.allowed)?;
     }
     match (function.name, args) {
         ("nextval", [Datum::Oid(oid)]) => nextval(*oid, cx).await.map(Datum::Int8),

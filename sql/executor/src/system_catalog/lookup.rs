@@ -31,6 +31,8 @@ pub struct Lookup {
     pub(super) user: String,
     /// What domains demand, as far as somebody has asked.
     pub(super) domains: CheckedDomains,
+    /// The newest catalog, if that of `view` is older. Questions about privileges go to it.
+    present: Option<Arc<CatalogSnapshot>>,
 }
 
 impl Lookup {
@@ -38,7 +40,7 @@ impl Lookup {
     pub fn new(catalog: Arc<CatalogSnapshot>, database: Oid) -> Self {
         let search_path = vec!["pg_catalog".to_owned(), "public".to_owned()];
         let view = View { catalog, database, search_path, constraints: Arc::default(), divided: Arc::default() };
-        Lookup { view, user: String::new(), domains: CheckedDomains::default() }
+        Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None }
     }
 
     /// As a session sees it: its search path decides what is visible, its user is the one whose privileges are asked for.
@@ -46,6 +48,20 @@ impl Lookup {
         self.view.search_path.clone_from(&session.search_path);
         self.user.clone_from(&session.user);
         self
+    }
+
+    /// Answers questions about privileges from `present`, if there is one.
+    pub fn with_present(self, present: Option<Arc<CatalogSnapshot>>) -> Self {
+        Lookup { present, ..self }
+    }
+
+    /// The lookup that answers questions about privileges.
+    fn for_privileges(&self) -> std::borrow::Cow<'_, Lookup> {
+        let Some(present) = &self.present else { return std::borrow::Cow::Borrowed(self) };
+        let mut lookup = Lookup::new(present.clone(), self.view.database);
+        lookup.view.search_path.clone_from(&self.view.search_path);
+        lookup.user.clone_from(&self.user);
+        std::borrow::Cow::Owned(lookup)
     }
 
     /// The name of a collation.
@@ -93,7 +109,7 @@ impl CatalogLookup for Lookup {
 
     fn system_function(&self, name: &str, args: &[Datum]) -> Option<Result<Datum>> {
         if name.starts_with("has_") || name == "pg_has_role" {
-            return Some(privileges::ask(self, name, args));
+            return Some(privileges::ask(&self.for_privileges(), name, args));
         }
         let oid = || args.first().and_then(Datum::as_oid).unwrap_or(0);
         if let Some(answer) = self.view.ask_partitions(name, oid()) {
@@ -186,7 +202,7 @@ impl CatalogLookup for Lookup {
             "brin_summarize_new_values" | "brin_summarize_range" | "brin_desummarize_range" | "gin_clean_pending_list" => {
                 self.index_upkeep(name, oid(), number(args, 1))
             }
-            "row_security_active" => Ok(Datum::Bool(privileges::is_secured(self, args.first()))),
+            "row_security_active" => Ok(Datum::Bool(privileges::is_secured(&self.for_privileges(), args.first()))),
             "pg_is_in_recovery" | "pg_is_other_temp_schema" => Ok(Datum::Bool(false)),
             "pg_my_temp_schema" => Ok(Datum::Oid(0)),
             "pg_stat_get_live_tuples" => Ok(Datum::Int8(self.rows(oid()))),

@@ -269,14 +269,16 @@ impl Session {
     /// The catalog as statements of this session see it.
     pub(super) fn names(&self, catalog: &Arc<CatalogSnapshot>) -> Names {
         let mut kept = self.env.names.lock();
+        let newer = self.newer_catalog();
+        let present = newer.as_ref().map(|newer| newer.version);
         match &*kept {
-            Some(names) if names.version == catalog.version => names.clone(),
+            Some(names) if (names.version, names.present) == (catalog.version, present) => names.clone(),
             _ => {
-                let lookup = Arc::new(Lookup::new(catalog.clone(), self.database).for_session(&self.env.view));
+                let lookup = Arc::new(Lookup::new(catalog.clone(), self.database).for_session(&self.env.view).with_present(newer));
                 let analyzer = SessionAnalyzer::new(self.database, self.env.view.clone());
                 let expressions = Arc::new(Expressions { analyzer, catalog: catalog.clone(), lookup: lookup.clone() });
                 self.env.types.see(lookup.clone());
-                let names = Names { version: catalog.version, lookup, expressions };
+                let names = Names { version: catalog.version, present, lookup, expressions };
                 *kept = Some(names.clone());
                 names
             }

@@ -185,7 +185,13 @@ impl Session {
     /// The catalog that privileges are checked against.
     pub(super) async fn catalog_of_rights(&mut self) -> Result<Arc<CatalogSnapshot>> {
         let catalog = self.catalog().await?;
-        Ok(self.newer_catalog().unwrap_or(catalog))
+        Ok(self.known_catalog_of_rights().unwrap_or(catalog))
+    }
+
+    /// The same, if the transaction has looked it up.
+    pub(super) fn known_catalog_of_rights(&self) -> Option<Arc<CatalogSnapshot>> {
+        let txn = self.txn.as_ref()?;
+        if txn.in_the_past { Some(self.db.catalog.latest()) } else { txn.view.present.clone().or_else(|| txn.catalog.clone()) }
     }
 
     /// Moves the snapshot to the present if the earlier reads hold there; answers whether it did.

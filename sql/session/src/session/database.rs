@@ -23,7 +23,7 @@ use crate::exec::program::SqlPrograms;
 use crate::exec::spill::{DEFAULT_SPILL_BYTES, SpillArea};
 use crate::system_catalog::SystemCatalog;
 use crate::system_catalog::extras::{Cursor, PreparedStatement};
-use crate::system_catalog::login_rules::LoginRuleSource as DoorRules;
+use crate::system_catalog::login_rules::LoginRuleSource;
 
 /// Counters of one gateway's SQL layer.
 #[derive(Debug, Default)]
@@ -148,7 +148,7 @@ pub struct Database {
     pub counters: SqlCounters,
     pub(super) sessions: Arc<Mutex<SessionTable>>,
     pub(super) roster: Arc<Roster>,
-    door: Arc<OnceLock<Arc<dyn DoorRules>>>,
+    door: Arc<OnceLock<Arc<dyn LoginRuleSource>>>,
     /// Where changes of schemas, roles and rights are written down.
     pub(super) witness: OnceLock<Arc<dyn Witness>>,
     /// Below it lie the files that COPY may use.
@@ -185,7 +185,7 @@ impl Database {
     }
 
     /// Makes the door's rules visible to roles that may read them. Called once.
-    pub fn show_door(&self, rules: Arc<dyn DoorRules>) {
+    pub fn show_door(&self, rules: Arc<dyn LoginRuleSource>) {
         let _ = self.door.set(rules);
     }
 

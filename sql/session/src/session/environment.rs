@@ -29,6 +29,8 @@ pub const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
 pub struct Names {
     /// The version of the catalog.
     pub version: u64,
+    /// The version of the newer catalog that answers questions about privileges.
+    pub present: Option<u64>,
     /// Names of its objects, for functions and `reg…` types.
     pub lookup: Arc<Lookup>,
     /// The binder, as foreign key actions and COPY use it.

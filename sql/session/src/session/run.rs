@@ -15,7 +15,7 @@ use super::Session;
 use super::api::{Field, Format, ResultSink};
 use super::database::SqlCounters;
 use super::environment::{Environment, Names};
-use super::error_redaction::redact_row_values as discreet;
+use super::error_redaction::redact_row_values;
 use super::plan_cache::{PlanKey, Planned};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -469,6 +469,7 @@ impl Session {
         let system = self.system_tables();
         let lock_timeout = self.env.settings.ready().lock_timeout;
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
+        let present = if txn.in_the_past { Some(self.db.catalog.latest()) } else { txn.view.present().cloned() };
         let Environment { view, sequences, rng, statement_micros, functions, .. } = &mut self.env;
         Ok(ExecContext {
             txn: txn.kv.as_mut(),
@@ -476,6 +477,7 @@ impl Session {
             params,
             session: view.clone(),
             catalog,
+            present,
             lookup,
             system,
             functions,
@@ -569,7 +571,11 @@ impl Session {
     /// Names table and key of an error that the KV layer could name only by bytes.
     pub(super) fn explain_commit_error(&self, error: SqlError) -> SqlError {
         let catalog = self.txn.as_ref().and_then(|t| t.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
-        discreet(super::conflict::explain(error, &catalog), &catalog, self.database, self.env.role)
+        let error = redact_row_values(super::conflict::explain(error, &catalog), &catalog, self.database, self.env.role);
+        match self.newer_catalog() {
+            Some(present) => redact_row_values(error, &present, self.database, self.env.role),
+            None => error,
+        }
     }
 }
 

@@ -179,7 +179,7 @@ impl Session {
             return Ok(());
         }
         if let Some(name) = identity_setting(name) {
-            let catalog = self.txn.as_ref().and_then(|txn| txn.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
+            let catalog = self.known_catalog_of_rights().unwrap_or_else(|| self.db.catalog.latest());
             self.env.settings.set_identity(name, value, local, &catalog, self.database)?;
             self.env.refresh();
             return Ok(());
@@ -353,7 +353,7 @@ impl Session {
 
     /// CHECKPOINT: every commit is on disk anyway.
     pub(super) async fn checkpoint(&mut self, sink: &mut dyn ResultSink) -> Result<()> {
-        let catalog = self.catalog().await?;
+        let catalog = self.catalog_of_rights().await?;
         if !Rights::new(&catalog, self.database, self.env.role).has(predefined::CHECKPOINT) {
             return Err(refused("must be superuser or have privileges of pg_checkpoint to do CHECKPOINT"));
         }

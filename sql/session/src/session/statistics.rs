@@ -54,7 +54,8 @@ impl Session {
     pub(super) async fn cluster(&mut self, table: Option<&ast::ObjectName>, index: Option<&str>, sink: &mut dyn ResultSink) -> Result<()> {
         let Some(table) = table else { return sink.complete("CLUSTER").await };
         let relation = self.relation(table).await?;
-        Rights::new(&*self.catalog().await?, self.database, self.env.role).own(&relation)?;
+        let catalog = self.catalog_of_rights().await?;
+        Rights::new(&catalog, self.database, self.env.role).own(catalog.relations.get(&relation.id).unwrap_or(&relation))?;
         let Some(descriptor) = relation.table() else {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", relation.name)));
         };
@@ -86,11 +87,12 @@ impl Session {
             }
             found
         };
-        let rights = Rights::new(&catalog, self.database, self.env.role);
-        let owns_all = catalog.databases.get(&self.database).is_some_and(|database| rights.has(database.owner));
+        let present = self.catalog_of_rights().await?;
+        let rights = Rights::new(&present, self.database, self.env.role);
+        let owns_all = present.databases.get(&self.database).is_some_and(|database| rights.has(database.owner));
         let mut skipped = vec![];
         wanted.retain(|relation| {
-            let may = owns_all || rights.has(relation.owner);
+            let may = owns_all || rights.has(present.relations.get(&relation.id).unwrap_or(relation).owner);
             if !may {
                 let message = format!("skipping \"{}\" --- only table or database owner can {word} it", relation.name);
                 skipped.push(("WARNING", SqlError::new(SqlState::WARNING, message)));

@@ -22,10 +22,11 @@ use crate::types::Datum;
 const PROGRESS_STEPS: u64 = 16;
 
 /// Findings show the values of rows. The caller must be allowed to read all of them.
-fn may_read(relation: &RelationDescriptor, cx: &ExecContext<'_>) -> bool {
-    let role = cx.catalog.role_named(&cx.session.user).map_or(0, |role| role.id);
-    let rights = Rights::new(&cx.catalog, relation.database, role);
-    rights.need(relation, Privileges::SELECT).is_ok() && policy::is_secured(relation, &rights, true).is_ok_and(|secured| !secured)
+fn may_read(relation: &Arc<RelationDescriptor>, cx: &ExecContext<'_>) -> bool {
+    let (catalog, relation) = cx.for_privileges(relation);
+    let role = catalog.role_named(&cx.session.user).map_or(0, |role| role.id);
+    let rights = Rights::new(&catalog, relation.database, role);
+    rights.need(&relation, Privileges::SELECT).is_ok() && policy::is_secured(&relation, &rights, true).is_ok_and(|secured| !secured)
 }
 
 /// The catalog holds the relations of all databases, and an OID can name any of them.

@@ -71,7 +71,7 @@ impl Session {
 
     /// `42501` unless the role may have files of the server.
     async fn may_use_files(&mut self, read: bool) -> Result<()> {
-        let catalog = self.catalog().await?;
+        let catalog = self.catalog_of_rights().await?;
         let (role, name, what) = match read {
             true => (predefined::READ_SERVER_FILES, "pg_read_server_files", "from"),
             false => (predefined::WRITE_SERVER_FILES, "pg_write_server_files", "to"),
