@@ -1,13 +1,15 @@
-//! Row locks between gateways whose clocks differ.
+//! Row locks between gateways whose clocks differ, and in ranges that close timestamps ahead.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::controls::{Control, switch_off};
 use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
+use meridian_storage::Span;
 use meridian_storage::memory::MemoryEngine;
 use meridian_txn::api::*;
 use meridian_txn::{Config, solo};
+use tokio::time::sleep;
 
 /// What the next holder of a lock reads of a row that the previous holder, whose clock has a wide error, has written under it.
 async fn read_after_the_lock(error_ms: u64) -> Vec<Got> {
@@ -19,7 +21,7 @@ async fn read_after_the_lock(error_ms: u64) -> Vec<Got> {
     };
     let (_host, nodes) =
         solo::Cluster::start(Arc::new(MemoryEngine::new()), vec![member(0), member(error_ms)], 1, &Entropy::seeded(1), Config::default());
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    sleep(Duration::from_secs(1)).await;
     let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
     let mutex = vec![Get { key: "\x10mutex".into(), columns: Columns::All, lock }];
@@ -44,4 +46,42 @@ async fn the_next_holder_of_a_lock_sees_the_commit_of_the_previous_one() {
         let _off = switch_off(&[Control::SnapshotAfterLock]);
         assert_eq!(read_after_the_lock(error_ms).await, [Got::Value(None)]);
     }
+}
+
+/// The commit of a transaction whose gateway is paused while the answer to its lock is under way, in a range that closes timestamps ahead.
+async fn commit_after_a_late_answer(failover: bool) -> Result<(), KvError> {
+    let origin = tokio::time::Instant::now();
+    let member = || (Clock::new(Arc::new(SimulatedClock::new(origin, 1_750_000_000_000_000_000))).unwrap(), TaskGroup::new());
+    let (cluster, nodes) =
+        solo::Cluster::start(Arc::new(MemoryEngine::new()), vec![member(), member()], 1, &Entropy::seeded(1), Config::default());
+    cluster.set_ahead([Span::all()]);
+    sleep(Duration::from_secs(1)).await;
+    let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+    let get = |strength: Option<LockStrength>| {
+        let lock = strength.map(|strength| Locking { strength, wait: LockWait::Block(None) });
+        vec![Get { key: "\x10mutex".into(), columns: Columns::All, lock }]
+    };
+    let mut holder = nodes[1].begin(options.clone());
+    // A reader at another node makes the leaseholder close ahead.
+    holder.get(get(None)).await.unwrap();
+    sleep(Duration::from_millis(200)).await;
+    {
+        let mut answer = holder.get(get(Some(LockStrength::Share)));
+        assert!(futures::poll!(&mut answer).is_pending());
+        sleep(Duration::from_millis(10)).await;
+        if failover {
+            cluster.lose_lease(cluster.ranges()[0], nodes[0].node(), Duration::from_millis(20));
+        }
+        sleep(Duration::from_millis(100)).await;
+        answer.await.unwrap();
+    }
+    holder.get(get(Some(LockStrength::Update))).await.unwrap();
+    holder.put("\x10row".into(), "written".into(), Expect::AsRead).unwrap();
+    holder.commit().await.map(drop)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_that_was_lost_before_its_answer_arrived_is_not_held() {
+    assert_eq!(commit_after_a_late_answer(false).await, Ok(()));
+    assert!(matches!(commit_after_a_late_answer(true).await, Err(KvError::Retry { cause: RetryCause::LockLost, .. })));
 }

@@ -73,6 +73,7 @@ impl Txn {
                 continue;
             }
             if let Some(lock) = get.lock.or(forced) {
+                self.note_lock_request();
                 self.log_lock(&get.key, lock.strength, false);
             }
             wanted.push(Wanted { at, columns: get.columns, get: PointGet { key: get.key, lock: get.lock.or(forced) }, explicit });
@@ -158,6 +159,7 @@ impl Txn {
         state.asked_at(router.node, &get.key);
         if let Some(lock) = lock {
             self.enter();
+            self.note_lock_request();
             self.log_lock(&get.key, lock.strength, false);
             if !self.locked.iter().any(|span| span.contains(&get.key)) {
                 self.locked.push(span_of(&state));
@@ -446,6 +448,7 @@ impl Txn {
     async fn scan_logged(&mut self, request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
         let logged = self.lock_log.len();
         if request.lock.is_some() {
+            self.note_lock_request();
             self.log_locking_scan(&request.span);
         }
         let (part, reply) = self.scan_range(request).await?;

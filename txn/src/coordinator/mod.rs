@@ -207,6 +207,8 @@ pub(crate) struct Txn {
     unbroken_locks: bool,
     /// The lock requests since the first savepoint, each with the position of the write buffer.
     lock_log: Vec<(u64, row_locks::Logged)>,
+    /// An instant that is certainly before the last lock request was sent.
+    lock_requested: Timestamp,
     /// R2: the previous holders of this transaction's locks have committed below this.
     previous_holders: Timestamp,
     /// The commit must not lie below this ([`KvTxn::locked_by_others`], G4, G5).
@@ -251,6 +253,7 @@ impl Txn {
             hint: Timestamp::ZERO,
             unbroken_locks: false,
             lock_log: Vec::new(),
+            lock_requested: Timestamp::ZERO,
             previous_holders: Timestamp::ZERO,
             commit_floor: Timestamp::ZERO,
             session_locks: None,

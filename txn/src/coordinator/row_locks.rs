@@ -90,7 +90,9 @@ impl Txn {
     /// The lock on `key` that was answered with `hint`.
     pub(super) fn granted(&mut self, key: &Key, strength: LockStrength, hint: Timestamp, check: LockCheck) -> RowLock {
         // Where timestamps are closed ahead, every hint lies in the future. Elsewhere such a hint is that of a previous holder that wrote there.
-        let closed_ahead = self.is_ahead(hint) && self.gateway.router.is_closed_ahead(key);
+        // The time of the request decides, not that of the answer, which may have been delayed beyond a failover.
+        let near = self.lock_requested.plus(self.gateway.config.closed_lead / 3);
+        let closed_ahead = hint > near && self.gateway.router.is_closed_ahead(key);
         if !closed_ahead || check == LockCheck::Always {
             self.previous_holders = self.previous_holders.max(hint);
         }
@@ -99,7 +101,12 @@ impl Txn {
         }
         // Such a hint may lie beyond the next epoch. The parent of a foreign key in such a range is protected by R5.
         let check = if check == LockCheck::Reference { LockCheck::None } else { check };
-        RowLock { strength, granted: self.gateway.clock.now().latest, check }
+        RowLock { strength, granted: self.lock_requested, check }
+    }
+
+    /// Call before a lock request is sent.
+    pub(super) fn note_lock_request(&mut self) {
+        self.lock_requested = self.gateway.clock.now().earliest;
     }
 
     /// What the commit checks of a lock that is asked for now. `explicit`: by the caller, and not by C9.
