@@ -55,6 +55,13 @@ fn value(column: &str, draw: &mut Draw) -> String {
     }
 }
 
+/// A row that collides with no old one, and only by its booking with the rows that other sessions insert at about the same time.
+fn book(draw: &mut Draw) -> Step {
+    let token = draw.token();
+    let row = format!("{token}, 0, 0, int4range({0}, {0} + 1), ARRAY[{token}]", token / 6);
+    Step::new(format!("INSERT INTO item (id, part, room, during, log) VALUES ({row})")).claim(Claim::Adds("item", token))
+}
+
 const COLUMNS: [&str; 7] = ["k", "email", "tags", "doc", "room", "during", "n"];
 
 impl Constraints {
@@ -72,6 +79,9 @@ impl Constraints {
     }
 
     fn change(&self, draw: &mut Draw) -> Step {
+        if self.exclusion && draw.chance(0.3) {
+            return book(draw);
+        }
         let (id, other) = (draw.below(KEYS), draw.below(KEYS));
         let row = format!("{} = {id}", draw.pick(&["id", "k"]));
         match draw.below(12) {
