@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use meridian_clock::controls::Control;
-use meridian_tests::sim::{Fault, Overrides, Plan, run, watch_panics};
+use meridian_tests::sim::{Fault, Level, Overrides, Plan, run, watch_panics};
 
 /// Seeds after which an absence counts as unnoticed, unless `MERIDIAN_SEEDS` says otherwise.
 const SEEDS_MAX: u64 = 200;
@@ -94,20 +94,37 @@ fn cases() -> Vec<Case> {
     ]
 }
 
-/// Rules that scripted races switch off, in `row_races.rs` and `table_locks.rs` of `sql` and `row_locks.rs` of `txn`.
-const SCRIPTED: [Control; 11] = [
-    Control::TableLocks,
-    Control::GatewayLease,
-    Control::CatalogAnnouncement,
-    Control::CatalogRebase,
-    Control::UnbrokenLocks,
-    Control::SnapshotAfterLock,
-    Control::MovedRows,
-    Control::StatementSnapshot,
-    Control::ConstraintPointReads,
-    Control::IndexEntryOwner,
-    Control::ExclusionClaims,
-];
+/// A rule whose absence shows in SQL: one scenario at one level, under these faults.
+fn sql_case(control: Control, scenario: &str, level: Level, faults: &[Fault]) -> Case {
+    case(control, |o| {
+        (o.sql, o.scenarios, o.level, o.faults) = (true, Some(vec![scenario.to_owned()]), Some(level), Some(faults.to_vec()));
+        o.millis = faults.is_empty().then_some(3000);
+    })
+}
+
+fn sql_cases() -> Vec<Case> {
+    use Level::{ReadCommitted, RepeatableRead, Serializable};
+    let mut after_lock = sql_case(Control::SnapshotAfterLock, "locks", ReadCommitted, &[Fault::Skew, Fault::Jump]);
+    after_lock.overrides.clock_error = Some(60);
+    vec![
+        sql_case(Control::TableLocks, "migrations", ReadCommitted, &[]),
+        sql_case(Control::GatewayLease, "migrations", ReadCommitted, &[Fault::Pause, Fault::Isolate]),
+        sql_case(Control::CatalogAnnouncement, "privileges", ReadCommitted, &[]),
+        sql_case(Control::CatalogRebase, "catalog", ReadCommitted, &[]),
+        sql_case(Control::UnbrokenLocks, "locks", ReadCommitted, &[Fault::Crash, Fault::IsolateLeader]),
+        after_lock,
+        sql_case(Control::MovedRows, "moved_rows", ReadCommitted, &[]),
+        sql_case(Control::StatementSnapshot, "snapshots", ReadCommitted, &[]),
+        sql_case(Control::ConstraintPointReads, "foreign_keys", RepeatableRead, &[]),
+        sql_case(Control::IndexEntryOwner, "index_builds", Serializable, &[]),
+        sql_case(Control::ExclusionClaims, "constraints", ReadCommitted, &[]),
+    ]
+}
+
+/// Whether a seed passes with every mechanism in place, so that its failure without one is due to that.
+fn passes_otherwise(case: &Case, seed: u64) -> bool {
+    run(Plan::with(seed, Overrides { controls: Vec::new(), ..case.overrides.clone() }), false).wrong.is_empty()
+}
 
 /// The first seed that finds something wrong, and what.
 fn first_found(case: &Case, seeds: u64) -> Option<(u64, String)> {
@@ -121,7 +138,7 @@ fn first_found(case: &Case, seeds: u64) -> Option<(u64, String)> {
                         return;
                     }
                     let report = run(Plan::with(seed, case.overrides.clone()), false);
-                    if let Some(what) = report.wrong.first() {
+                    if let Some(what) = report.wrong.first().filter(|_| !case.overrides.sql || passes_otherwise(case, seed)) {
                         enough.store(true, Ordering::Relaxed);
                         let mut found = found.lock().unwrap();
                         if found.as_ref().is_none_or(|(other, _)| seed < *other) {
@@ -143,15 +160,16 @@ fn every_mechanism_is_missed_when_it_is_gone() {
     let wanted = |control: Control| asked.as_deref().is_none_or(|name| Control::named(name) == Some(control));
     let seeds = std::env::var("MERIDIAN_SEEDS").map_or(SEEDS_MAX, |n| n.parse().expect("MERIDIAN_SEEDS is a number"));
     let mut unnoticed = Vec::new();
-    for case in cases().iter().filter(|case| wanted(case.control)) {
+    let cases: Vec<Case> = cases().into_iter().chain(sql_cases()).collect();
+    for case in cases.iter().filter(|case| wanted(case.control) && (cfg!(feature = "sql") || !case.overrides.sql)) {
         match first_found(case, seeds) {
             Some((seed, what)) => println!("{:<16} seed {seed:>3} {}: {what}", format!("{:?}", case.control), case.overrides),
             None => unnoticed.push(case.control),
         }
     }
     assert!(unnoticed.is_empty(), "{seeds} seeds found nothing without {unnoticed:?}");
-    let is_tested = |control: &Control| SCRIPTED.contains(control) || cases().iter().any(|case| case.control == *control);
+    let is_tested = |control: &Control| cases.iter().any(|case| case.control == *control);
     let missing: Vec<Control> = Control::ALL.into_iter().filter(|control| !is_tested(control)).collect();
     assert!(missing.is_empty(), "no test takes out {missing:?}");
-    assert!(cases().iter().any(|case| wanted(case.control)), "there is no control {asked:?}");
+    assert!(cases.iter().any(|case| wanted(case.control)), "there is no control {asked:?}");
 }

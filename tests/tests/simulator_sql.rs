@@ -3,6 +3,9 @@
 
 use meridian_tests::sim::{Damage, Fault, Level, Overrides, Plan, Report, run, watch_panics};
 
+/// Seeds of the slice, unless `MERIDIAN_SIM_SEEDS` says otherwise: two for each scenario.
+const SEEDS: u64 = 24;
+
 fn sql() -> Overrides {
     Overrides { sql: true, ..Overrides::default() }
 }
@@ -41,4 +44,31 @@ fn planted_damage_is_found() {
     assert!(report.kinds().contains(&"BrokenConstraint in foreign_keys: audit for orphans"), "{report}");
     let report = damaged("derived", Damage::Rows("source"));
     assert!(report.kinds().contains(&"LostWrite in derived: audit of writes"), "{report}");
+}
+
+/// Runs the seeds on two threads, and panics with what was wrong.
+fn all_right(seeds: &[u64]) {
+    watch_panics();
+    let failures = |start: usize| -> Vec<String> {
+        let reports = seeds.iter().skip(start).step_by(2).map(|seed| run(Plan::with(*seed, sql()), false));
+        reports.filter(|report| !report.wrong.is_empty()).map(|report| format!("{report}\n  replay: {}", report.plan.replay())).collect()
+    };
+    let failures = std::thread::scope(|scope| {
+        let other = scope.spawn(|| failures(1));
+        [failures(0), other.join().unwrap()].concat()
+    });
+    assert!(failures.is_empty(), "{} of {} seeds failed:\n{}", failures.len(), seeds.len(), failures.join("\n"));
+}
+
+/// Among them, 5 once showed a block that ignored new policies, and 7 two requests for a table lock that waited for each other for ever.
+#[test]
+fn a_slice_of_seeds() {
+    let seeds = std::env::var("MERIDIAN_SIM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(SEEDS);
+    all_right(&(1..=seeds).collect::<Vec<_>>());
+}
+
+/// 44: Bind gave `42P01` for a table that was committed. 57: a block kept row security that had been disabled.
+#[test]
+fn seeds_that_once_failed() {
+    all_right(&[44, 57]);
 }
