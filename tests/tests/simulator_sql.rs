@@ -68,7 +68,8 @@ fn a_slice_of_seeds() {
 }
 
 /// 44: Bind gave `42P01` for a table that was committed. 57: a block kept row security that had been disabled.
+/// 151: sessions in two regions deadlocked over one row of a `REGIONAL BY ROW` table.
 #[test]
 fn seeds_that_once_failed() {
-    all_right(&[44, 57]);
+    all_right(&[44, 57, 151]);
 }

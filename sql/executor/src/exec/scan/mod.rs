@@ -15,6 +15,7 @@
 pub mod bound;
 pub mod layout;
 mod locked;
+mod other_regions;
 mod pieces;
 pub mod ranges;
 mod skip_scan;
@@ -29,7 +30,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_storage::key::{Key, Span};
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, Get, Got, Locking};
+use meridian_txn::api::{Columns, Get, Got, LockWait, Locking};
 
 use self::layout::{EntryReader, IndexLayout, index_of};
 use self::pieces::Pieces;
@@ -105,6 +106,8 @@ struct Started {
     /// Where the rows may be that are not found in `stretches`, and how many of those are left to be found.
     elsewhere: Vec<Stretch>,
     missing: usize,
+    /// `stretches` are now those of `elsewhere`.
+    in_other_regions: bool,
     /// This many stretches are requested together. Their rows come in order.
     together: usize,
     /// What programs on this node have handed over, in order.
@@ -261,6 +264,7 @@ impl ScanOperator {
             in_parts,
             elsewhere,
             missing,
+            in_other_regions: false,
             together,
             handed: VecDeque::new(),
             part,
@@ -333,6 +337,7 @@ impl Started {
         }
         if self.stretches.is_empty() && self.missing > 0 {
             self.stretches = std::mem::take(&mut self.elsewhere).into();
+            self.in_other_regions = true;
         }
         match self.stretches.front() {
             None => Ok(None),
@@ -354,8 +359,10 @@ impl Started {
             keys.push(key.clone());
             self.stretches.pop_front();
         }
-        let gets = keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect();
-        let got = cx.get(gets).await?;
+        let got = match lock.filter(|lock| self.in_other_regions && lock.wait != LockWait::SkipLocked) {
+            Some(lock) => Box::pin(other_regions::lock(&keys, self.missing, &columns, lock, cx)).await?,
+            None => cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()).await?,
+        };
         if locked::follows_rows(lock, cx) {
             Box::pin(locked::check_points(&keys, &got, self.searched, cx)).await?;
         }
