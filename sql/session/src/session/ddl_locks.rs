@@ -123,7 +123,8 @@ impl Session {
                 locks.extend(sources.finish());
             }
             let changed = self.lock_objects(&locks, self.lock_wait(), locking.queueing).await?;
-            if !changed && !(all_rows && self.see_locked_work().await?) {
+            let outdated = changed || (all_rows && self.see_locked_work().await?);
+            if !outdated {
                 return Ok(self.running(&planned, false));
             }
         }

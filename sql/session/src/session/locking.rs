@@ -107,7 +107,9 @@ impl Session {
             let txn = self.transaction();
             let changed = txn.view.present().is_some_and(|present| locks.iter().any(|lock| has_changed(&catalog, present, lock)));
             let unused = txn.answered == 0 || (strong && txn.view.has_read_nothing());
-            if (changed || unused || txn.isolation == Isolation::Serializable) && !self.advance().await? && changed {
+            let moves = changed || unused || txn.isolation == Isolation::Serializable;
+            let advanced = moves && self.advance().await?;
+            if changed && !advanced {
                 return Err(snapshot_too_old());
             }
         }

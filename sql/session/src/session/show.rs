@@ -428,7 +428,7 @@ impl Session {
             [schema, last] | [_, schema, last] => (Some(schema.as_str()), last),
             _ => return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("improper relation name: {}", parts.join(".")))),
         };
-        let rights = Rights::new(&catalog, self.database, self.env.role);
+        let rights = Rights::new(catalog, self.database, self.env.role);
         let found = match schema {
             Some(schema) => match catalog.schema_named(self.database, schema) {
                 Some(schema) => {
