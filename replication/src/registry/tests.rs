@@ -162,7 +162,7 @@ async fn the_version_rises_when_every_node_can_and_everybody_hears_of_it() {
     };
     let with_abilities = going_back(&world).unwrap();
     let status = ask(true, vec![]).await;
-    assert_eq!((status.active, status.next), (Version::OLDEST, Some(Version::NEWEST)));
+    assert_eq!((status.active, status.next), (Version::OLDEST, Some(Version(Version::OLDEST.0 + 1))));
     assert!(status.held_back.len() == 1 && status.held_back[0].starts_with("n3 runs a binary"), "{status:?}");
 
     // It has come, but is down: nobody knows with what it returns.
