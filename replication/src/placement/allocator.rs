@@ -220,7 +220,12 @@ impl View<'_> {
     /// Whether the lease may be at a voter: of those that can lead, the ones that stand where it is wanted.
     fn heirs(&self, among: &[NodeId]) -> Vec<NodeId> {
         let can_lead = |node: &NodeId| self.health(*node) == Health::Live && self.duty(*node) == Duty::Serving;
-        let able: Vec<NodeId> = among.iter().copied().filter(can_lead).collect();
+        let mut able: Vec<NodeId> = among.iter().copied().filter(can_lead).collect();
+        // `vacate` takes the lease from a voter that stands where no replica may be, so a lease preference must not bring it back.
+        let allowed = |node: &NodeId| self.wanted.allows(self.place(*node));
+        if able.iter().any(allowed) {
+            able.retain(allowed);
+        }
         let places: Vec<&Locality> = able.iter().map(|node| self.place(*node)).collect();
         let wanted = self.wanted.lease_places(&places);
         able.into_iter().zip(wanted).filter(|(_, wanted)| *wanted).map(|(node, _)| node).collect()
