@@ -305,7 +305,8 @@ fn privileges_are_those_of_the_present_at_every_level() {
 fn privileges_that_are_checked_at_run_time_are_those_of_the_present_too() {
     simulated(async {
         let setup = "create table t (id int primary key); insert into t values (1); analyze t; create sequence s; create role g; \
-            create role r in role g; grant select on t to g; grant usage on s to g; grant pg_checkpoint to g";
+            create role r in role g; grant select on t to g; grant usage on s to g; grant pg_checkpoint to g; \
+            grant execute on function meridian_check to r";
         for level in ["repeatable read", "serializable"] {
             let (_gateways, [mut a, mut b, _]) = sessions(setup).await;
             for (sql, before, after) in [
