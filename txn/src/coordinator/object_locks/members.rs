@@ -199,7 +199,7 @@ mod tests {
     }
 
     fn ms(millis: u64) -> Timestamp {
-        Timestamp::from_unix_nanos(millis * 1_000_000)
+        Timestamp::from_unix_nanos((1_750_000_000_000 + millis) * 1_000_000)
     }
 
     #[test]
