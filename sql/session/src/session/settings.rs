@@ -156,7 +156,12 @@ pub const SETTINGS: &[Setting] = &[
         "Notices below this severity are withheld from the client.",
     ),
     r("DateStyle", "ISO, MDY", Kind::Text, "Output style of dates, and the field order assumed for ambiguous input."),
-    s("deadlock_timeout", "40ms", Kind::Millis, "How long a statement waits for a lock before it searches for a deadlock; at least 40 ms."),
+    s(
+        "deadlock_timeout",
+        "40ms",
+        Kind::Millis,
+        "How long a statement waits for a lock before it searches for a deadlock. Less than 40 ms, 0 included, counts as 40.",
+    ),
     s(
         "default_statistics_target",
         "100",
