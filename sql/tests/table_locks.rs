@@ -209,6 +209,24 @@ fn a_cycle_through_two_places_in_a_queue_is_no_deadlock() {
 }
 
 #[test]
+fn nextval_waits_also_when_its_sequence_is_a_parameter() {
+    simulated(async {
+        // A text that has run before is auto-parameterized.
+        for statement in ["select max(nextval('s')) from generate_series(1, 15)", "execute draw ('s')"] {
+            let (_gateways, [mut a, mut b, _]) = sessions("create sequence s").await;
+            b.all("prepare draw (regclass) as select max(nextval($1)) from generate_series(1, 15)").await;
+            for _ in 0..3 {
+                b.all(statement).await;
+            }
+            a.all("begin; alter sequence s maxvalue 50").await;
+            let next = waiting(b, statement).await;
+            a.all("commit").await;
+            assert_eq!(next.end().await.1, "2200H", "{statement}");
+        }
+    });
+}
+
+#[test]
 fn nextval_waits_for_a_change_of_its_sequence() {
     simulated(async {
         for statement in ["select nextval('t_id_seq')", "insert into t default values returning id"] {

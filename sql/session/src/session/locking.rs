@@ -19,7 +19,7 @@ use crate::catalog::uses::{Use, Uses};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Parsed;
 use crate::plan::{Command, Prepared};
-use crate::types::DataType;
+use crate::types::{DataType, Datum};
 
 impl Session {
     /// Waits for at most `lock_timeout`.
@@ -48,7 +48,20 @@ impl Session {
         }
     }
 
-    /// The same for COPY.
+    /// Locks the sequences that a statement is given as parameters. Auto-parameterization makes one of the name in `nextval('s')`.
+    pub(super) async fn lock_sequence_parameters(&mut self, planned: &Planned, params: &[Datum]) -> Result<()> {
+        if !changes_sequences(&planned.prepared) {
+            return Ok(());
+        }
+        let catalog = self.catalog().await?;
+        let is_sequence = |oid: &Oid| catalog.relations.get(oid).is_some_and(|r| matches!(r.kind, RelationKind::Sequence(_)));
+        let named = planned.parameters.iter().zip(params).filter(|(ty, _)| **ty == DataType::REGCLASS);
+        let sequences: BTreeSet<Oid> = named.filter_map(|(_, value)| value.as_oid()).filter(is_sequence).collect();
+        let locks: Vec<ObjectLock> = sequences.into_iter().map(|oid| object_locks::on_relation(oid, LockMode::RowExclusive)).collect();
+        self.lock_for_statement(&locks).await.map(drop)
+    }
+
+    /// [`Session::lock_for_statement`] for COPY.
     pub(super) async fn lock_to_write(&mut self, table: Oid) -> Result<bool> {
         let locks =
             object_locks::for_statement(&*self.catalog().await?, &[Wanted::new(table, crate::catalog::table_locks::Mode::RowExclusive)]);
@@ -117,10 +130,14 @@ impl Session {
     }
 }
 
+fn changes_sequences(prepared: &Prepared) -> bool {
+    prepared.asked.calls("nextval") || prepared.asked.calls("setval")
+}
+
 /// Adds the locks on the sequences that a statement takes numbers from: those that it names, and those of the table that it inserts into.
 pub(super) fn add_sequences(prepared: &mut Prepared, catalog: &CatalogSnapshot, uses: &Uses) {
     let inserts = matches!(prepared.command, Command::Insert | Command::Merge);
-    if !inserts && !prepared.asked.calls("nextval") && !prepared.asked.calls("setval") {
+    if !inserts && !changes_sequences(prepared) {
         return;
     }
     let written = |oid: Oid| object_locks::on_relation(oid, LockMode::RowExclusive);

@@ -177,6 +177,9 @@ impl Session {
         sink.mark();
         let mut tries = 0;
         loop {
+            if planned.parameters.contains(&DataType::REGCLASS) {
+                Box::pin(self.lock_sequence_parameters(planned, &params)).await?;
+            }
             if !pin!(self.begin_locked(planned)).await? {
                 return Ok(Ran::Outdated);
             }
