@@ -164,7 +164,7 @@ const BEFORE_EXAMPLES: &str = "create role reports; create role dashboard; creat
 /// Rows of the page's table of trips, by how they begin, and what such a statement is.
 const FROM_EUROPE: [(&str, &str); 5] = [
     ("`SELECT … FROM customer WHERE id = …`, a European", "select email from customer where id = '00000000-0000-0000-0000-000000000002'"),
-    ("the same, an American or nobody", "select email from customer where id = '00000000-0000-0000-0000-000000000001'"),
+    ("the same, an American or no row", "select email from customer where id = '00000000-0000-0000-0000-000000000001'"),
     ("`INSERT INTO purchase …`", "insert into purchase (customer, sku) values ('00000000-0000-0000-0000-000000000002', 'tea')"),
     ("`INSERT INTO customer (email) …`", "insert into customer (email) values (clock_timestamp()::text)"),
     ("`SELECT email FROM customer`", "select email from customer"),
