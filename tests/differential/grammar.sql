@@ -144,6 +144,11 @@ fetch all from c;
 update t set a = 0 where current of c;
 rollback;
 delete from t where current of nope;
+begin;
+declare c cursor for select id, 7 as "ROW KEY" from t where id < 4 order by id;
+fetch c;
+update t set a = 0 where current of c returning id, a;
+rollback;
 -- recursion
 create table g (f int, t int);
 insert into g values (1, 2), (1, 3), (2, 4), (4, 1);

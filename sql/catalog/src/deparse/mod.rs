@@ -13,7 +13,7 @@ use sqlparser::ast::{self, BinaryOperator, Expr, UnaryOperator, Value};
 use crate::catalog::descriptor::{ColumnDescriptor, TableDescriptor};
 use crate::catalog::types::references;
 use crate::functions::{ResolvedCall, quote_ident, quote_literal, resolve_function};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::FrameEnd;
 use crate::types::{DataType, NO_TYPMOD, format_type, format_typed};
 use scope::Scope;
 
@@ -397,7 +397,7 @@ impl Printer<'_> {
             parts.push(format!("ORDER BY {}", self.order(&window.order_by)));
         }
         if let Some(frame) = &window.window_frame {
-            let (end, exclusion) = ours::as_excluding(frame);
+            let FrameEnd { bound: end, exclusion } = FrameEnd::of(frame);
             let ty = match (frame.units, &window.order_by[..]) {
                 (ast::WindowFrameUnits::Range, [key]) => self.type_of(&key.expr).map(distance),
                 _ => None,

@@ -17,7 +17,7 @@ use crate::catalog::types::references;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::deparse::{Printer, Queries, column_parts, direction};
 use crate::functions::quote_ident;
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::{Cycle, ExprNode, MarkValues, Search, SearchOrder};
 use crate::plan::bind::name_of;
 use crate::types::DataType;
 
@@ -114,8 +114,8 @@ impl QueryPrinter<'_> {
             for (column, alias) in columns.iter_mut().zip(&cte.alias.columns) {
                 *column = ScopeColumn::new(alias.name.value.clone(), column.ty);
             }
-            let search = ours::search(&cte.query).map(|(search, _)| search.set);
-            let cycle = ours::cycle(&cte.query).map(|(cycle, _)| [cycle.mark, cycle.path]);
+            let search = Search::of(&cte.query).map(|search| search.set);
+            let cycle = Cycle::of(&cte.query).map(|cycle| [cycle.mark, cycle.path]);
             columns.extend(search.into_iter().chain(cycle.into_iter().flatten()).map(|name| ScopeColumn::new(name.value, None)));
             let name = cte.alias.name.value.clone();
             scope.queries.push(ScopeRelation { shown: name.clone(), name, columns, listed: false });
@@ -138,14 +138,17 @@ impl QueryPrinter<'_> {
             };
             let query = ast::Query { settings: None, ..(*cte.query).clone() };
             text += &format!("\n        {}\n        )", self.relation(&query, scope)?);
-            if let Some((search, _)) = ours::search(&cte.query) {
-                let how = if search.breadth { "BREADTH" } else { "DEPTH" };
+            if let Some(search) = Search::of(&cte.query) {
+                let how = match search.order {
+                    SearchOrder::BreadthFirst => "BREADTH",
+                    SearchOrder::DepthFirst => "DEPTH",
+                };
                 text += &format!(" SEARCH {how} FIRST BY {} SET {}", list(&search.by), quote_ident(&search.set.value));
             }
-            if let Some((cycle, _)) = ours::cycle(&cte.query) {
+            if let Some(cycle) = Cycle::of(&cte.query) {
                 text += &format!(" CYCLE {} SET {}", list(&cycle.columns), quote_ident(&cycle.mark.value));
-                if let Some((yes, no)) = &cycle.values {
-                    text += &format!(" TO {} DEFAULT {}", self.expression(yes, scope)?, self.expression(no, scope)?);
+                if let Some(MarkValues { cycle, default }) = &cycle.values {
+                    text += &format!(" TO {} DEFAULT {}", self.expression(cycle, scope)?, self.expression(default, scope)?);
                 }
                 text += &format!(" USING {}", quote_ident(&cycle.path.value));
             }
@@ -286,7 +289,7 @@ impl QueryPrinter<'_> {
             };
             sets.iter().map(set).collect::<Option<Vec<_>>>().map(|sets| sets.join(", "))
         };
-        let distinct = ours::as_distinct_group(first);
+        let distinct = if let Some(ExprNode::DistinctGrouping { first }) = ExprNode::of(first) { Some(first) } else { None };
         let group = |e: &Expr| {
             Some(match e {
                 Expr::Rollup(list) => format!("ROLLUP({})", sets(list, true)?),

@@ -9,7 +9,7 @@ use super::view::{Class, shown_columns};
 use crate::deparse::Printer;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::functions::{FunctionBody, functions_named, quote_ident};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::{RowsFrom, Sample};
 use crate::types::DataType;
 
 impl QueryPrinter<'_> {
@@ -247,8 +247,8 @@ impl QueryPrinter<'_> {
             None => return Some(String::new()),
             Some(ast::TableSampleKind::AfterTableAlias(sample) | ast::TableSampleKind::BeforeTableAlias(sample)) => sample,
         };
-        let (method, seed) = ours::as_sample(sample)?;
-        let ast::FunctionArguments::List(list) = &method.args else { return None };
+        let Sample { method, arguments, seed } = Sample::of(sample)?;
+        let ast::FunctionArguments::List(list) = &*arguments else { return None };
         // Numbers take part in a cast that is not shown, and keep their parentheses.
         let plain = QueryPrinter { view: self.view, pretty: false };
         let number = |arg: &ast::FunctionArg| match arg {
@@ -256,7 +256,7 @@ impl QueryPrinter<'_> {
             _ => None,
         };
         let args = list.args.iter().map(number).collect::<Option<Vec<_>>>()?.join(", ");
-        let name = quote_ident(&method.name.0.last()?.as_ident()?.value);
+        let name = quote_ident(&method.0.last()?.as_ident()?.value);
         let seed = match seed {
             Some(seed) => format!(" REPEATABLE ({})", plain.expression(&seed, scope)?),
             None => String::new(),
@@ -283,7 +283,7 @@ fn call_of(factor: &TableFactor) -> Option<(ast::Function, bool, Option<&ast::Ta
         }
         _ => return None,
     };
-    if ours::is_rows_from(&name) {
+    if RowsFrom::of(&name, &args).is_some() {
         return None;
     }
     let list = ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] };

@@ -4,12 +4,13 @@
 //! last fetched in the place of the cursor's name.
 
 use sqlparser::ast;
+use sqlparser::tokenizer::Span;
 
 use super::Session;
 use super::api::Field;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Ast, Parsed, Statement};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::{ExprNode, ROW_KEY_COLUMN};
 use crate::types::Datum;
 use crate::value;
 
@@ -29,7 +30,7 @@ pub struct RowKey {
 impl RowKey {
     /// The current row of a cursor with these fields.
     pub fn new(fields: &[Field]) -> Self {
-        let visible = fields.iter().take_while(|f| f.name != ours::ROW_KEY).count();
+        let visible = fields.iter().take_while(|f| f.name != ROW_KEY_COLUMN).count();
         RowKey { visible, fields: fields[visible..].to_vec(), current: None, outlived: false }
     }
 
@@ -59,7 +60,7 @@ pub fn with_row_key(query: &Parsed) -> Option<Parsed> {
     }
     let mut outer = outer.clone();
     if let ast::SetExpr::Select(select) = &mut *outer.body {
-        select.projection.push(ours::row_key());
+        select.projection.push(ast::SelectItem::UnnamedExpr(ExprNode::RowKey.into_expr(Span::empty())));
     }
     let statement = Statement::Query { ast: Ast::new(ast::Statement::Query(outer), query.depth), as_of: None };
     Some(Parsed { statement, ..query.clone() })
@@ -74,7 +75,7 @@ impl Session {
             ast::Statement::Delete(delete) => &delete.selection,
             _ => return Ok(None),
         };
-        let Some(cursor) = selection.as_ref().and_then(ours::as_current_of) else { return Ok(None) };
+        let Some(ExprNode::CurrentOf { cursor }) = selection.as_ref().and_then(ExprNode::of) else { return Ok(None) };
         // In a block a variable may stand for the cursor.
         let named = parsed.variables.as_ref().and_then(|variables| variables.cursor(&cursor.value));
         let condition = self.current_row(named.unwrap_or(&cursor.value))?;
@@ -96,7 +97,8 @@ impl Session {
             return Err(state(format!("cursor \"{name}\" is held from a previous transaction")));
         }
         let Some(row) = &key.current else { return Err(state(format!("cursor \"{name}\" is not positioned on a row"))) };
-        let texts = row.iter().zip(&key.fields).map(|(d, f)| value::to_text(d, f.ty, value::neutral_session())).collect();
-        Ok(ours::current_row(name, key.fields[0].table, texts))
+        let texts: Vec<String> = row.iter().zip(&key.fields).map(|(d, f)| value::to_text(d, f.ty, value::neutral_session())).collect();
+        let node = ExprNode::CurrentRow { cursor: name, table: key.fields[0].table, key: texts.iter().map(String::as_str).collect() };
+        Ok(node.into_expr(Span::empty()))
     }
 }

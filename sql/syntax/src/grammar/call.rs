@@ -6,8 +6,8 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Token;
 
+use super::ast_extensions::ExprNode;
 use super::keywords::Class;
-use super::ours;
 use super::parser::Parser;
 use crate::error::{Result, SqlError, SqlState};
 
@@ -66,7 +66,7 @@ impl Parser<'_> {
             loop {
                 let span = p.span();
                 if p.accept(&["variadic"]) {
-                    list.args.push(p.argument(|e| ours::variadic(e, span))?);
+                    list.args.push(p.argument(|argument| ExprNode::Variadic { argument }.into_expr(span))?);
                     break;
                 }
                 list.args.push(p.argument(|e| e)?);
@@ -128,7 +128,7 @@ impl Parser<'_> {
 
     fn check_ordered_set(&self, call: &Function, span: sqlparser::tokenizer::Span) -> Result<()> {
         let FunctionArguments::List(list) = &call.args else { return Ok(()) };
-        let variadic = |a: &FunctionArg| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) if ours::as_variadic(e).is_some());
+        let variadic = |a: &FunctionArg| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) if is_variadic(e));
         if !list.clauses.is_empty() {
             self.fail(span, "cannot use multiple ORDER BY clauses with WITHIN GROUP")
         } else if list.duplicate_treatment == Some(DuplicateTreatment::Distinct) {
@@ -176,4 +176,9 @@ impl Parser<'_> {
         let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{} is not supported", self.word().to_uppercase()));
         Err(self.source.at(error, self.span()))
     }
+}
+
+/// Whether an argument follows VARIADIC.
+pub(super) fn is_variadic(argument: &Expr) -> bool {
+    matches!(ExprNode::of(argument), Some(ExprNode::Variadic { .. }))
 }

@@ -1,12 +1,12 @@
 //! INSERT, UPDATE, DELETE.
 
 use sqlparser::ast::{
-    Assignment, AssignmentTarget, ConflictTarget, Delete, DoUpdate, Expr, FromTable, Insert, InsertOverriding, ObjectName, ObjectNamePart,
-    OnConflict, OnConflictAction, OnInsert, SelectItem, TableAliasWithoutColumns, TableObject, TableWithJoins, Update, UpdateTableFromKind,
+    Assignment, AssignmentTarget, Delete, DoUpdate, Expr, FromTable, Insert, InsertOverriding, ObjectName, ObjectNamePart, OnConflict,
+    OnConflictAction, OnInsert, SelectItem, Subscript, TableAliasWithoutColumns, TableObject, TableWithJoins, Update, UpdateTableFromKind,
 };
 use sqlparser::tokenizer::Token;
 
-use super::ours;
+use super::ast_extensions::{Arbiter, ExprNode, Step};
 use super::parser::Parser;
 use crate::error::Result;
 
@@ -81,11 +81,11 @@ impl Parser<'_> {
 
     fn on_conflict(&mut self) -> Result<OnConflict> {
         let conflict_target = if self.accept(&["on", "constraint"]) {
-            Some(ConflictTarget::OnConstraint(super::names::object(self.name()?)))
+            Some(Arbiter::Constraint { name: &super::names::object(self.name()?) }.into_target())
         } else if self.is(&Token::LParen) {
             let elements = self.parens(Self::index_element)?;
             let predicate = if self.accept(&["where"]) { Some(self.expr()?) } else { None };
-            Some(ours::conflict_target(elements, predicate))
+            Some(Arbiter::Index { elements: elements.into(), predicate }.into_target())
         } else {
             None
         };
@@ -118,14 +118,18 @@ impl Parser<'_> {
     pub fn assigned_name(&mut self) -> Result<ObjectName> {
         let mut parts = vec![ObjectNamePart::Identifier(self.name()?)];
         loop {
+            let span = self.span();
             match self.peek() {
                 Some(Token::Period) => {
                     self.at += 1;
-                    parts.push(ObjectNamePart::Identifier(self.label()?));
+                    parts.push(Step::Field { name: &self.label()? }.into_part(span));
                 }
                 Some(Token::LBracket) => {
-                    let span = self.span();
-                    parts.push(ours::subscript(self.subscript()?, span));
+                    let step = match self.subscript()? {
+                        Subscript::Index { index } => Step::Element { index },
+                        Subscript::Slice { lower_bound, upper_bound, .. } => Step::Slice { lower: lower_bound, upper: upper_bound },
+                    };
+                    parts.push(step.into_part(span));
                 }
                 _ => return Ok(ObjectName(parts)),
             }
@@ -152,7 +156,7 @@ impl Parser<'_> {
         }
         let span = self.span();
         if self.accept(&["current", "of"]) {
-            return Ok(Some(ours::current_of(self.name()?, span)));
+            return Ok(Some(ExprNode::CurrentOf { cursor: &self.name()? }.into_expr(span)));
         }
         self.expr().map(Some)
     }

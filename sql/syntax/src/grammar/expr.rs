@@ -10,8 +10,8 @@
 use sqlparser::ast::{BinaryOperator as Op, Expr, InTarget, NormalizationForm, UnaryOperator};
 use sqlparser::tokenizer::Token;
 
+use super::ast_extensions::ExprNode;
 use super::operators;
-use super::ours;
 use super::parens::Opened;
 use super::parser::Parser;
 use crate::error::Result;
@@ -284,7 +284,7 @@ impl Parser<'_> {
         self.expect(&["and"])?;
         let high = self.climb(binding::LIKE + 1, Form::Full)?;
         self.must_not_repeat(binding::LIKE, Form::Full)?;
-        let low = if symmetric { ours::symmetric(low, span) } else { low };
+        let low = if symmetric { ExprNode::SymmetricBound { low }.into_expr(span) } else { low };
         Ok(Expr::Between { expr: Box::new(left), negated, low: Box::new(low), high: Box::new(high) })
     }
 
@@ -371,7 +371,7 @@ impl Parser<'_> {
             ["@"] => UnaryOperator::PGAbs,
             ["|/"] => UnaryOperator::PGSquareRoot,
             ["||/"] => UnaryOperator::PGCubeRoot,
-            _ => return Ok(ours::prefix_operator(&name, span, operand)),
+            _ => return Ok(ExprNode::PrefixOperator { name: &name.join("."), operand }.into_expr(span)),
         };
         Ok(Expr::UnaryOp { op, expr: Box::new(apart(operand)) })
     }
@@ -389,7 +389,7 @@ fn apart(operand: Expr) -> Expr {
                 Expr::BinaryOp { left, .. } => left,
                 Expr::Cast { expr, kind: sqlparser::ast::CastKind::DoubleColon, .. } => expr,
                 Expr::UnaryOp { op, .. } => return *op != UnaryOperator::Not,
-                other => return matches!(other, Expr::Prefixed { .. }),
+                other => return matches!(ExprNode::of(other), Some(ExprNode::PrefixOperator { .. })),
             }
         }
     }

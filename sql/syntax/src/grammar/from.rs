@@ -1,5 +1,7 @@
 //! FROM: tables, functions, subqueries, joins, samples, aliases.
 
+use std::borrow::Cow;
+
 use sqlparser::ast::{
     ColumnDef, ColumnOption, ColumnOptionDef, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Join, JoinConstraint,
     JoinOperator, ObjectName, Query, SetExpr, TableAlias, TableAliasColumnDef, TableFactor, TableFunctionArgs, TableInheritance,
@@ -7,10 +9,10 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::{Span, Token};
 
-use super::call::function;
+use super::ast_extensions::{RowsFrom, RowsFromFunction, Sample};
+use super::call::{function, is_variadic};
 use super::keywords::Class;
 use super::names::object;
-use super::ours;
 use super::parser::{Parser, keyword};
 use crate::error::{Result, SqlError, SqlState};
 
@@ -185,7 +187,7 @@ impl Parser<'_> {
         while self.accept_token(&Token::Period) {
             name.push(self.label()?);
         }
-        let method = function(super::names::object_of(name), self.arguments()?);
+        let (method, arguments) = (super::names::object_of(name), self.arguments()?);
         let seed = if self.accept(&["repeatable"]) {
             self.expect_token(&Token::LParen)?;
             let seed = self.nested(Self::expr)?;
@@ -201,7 +203,7 @@ impl Parser<'_> {
         } else {
             None
         };
-        Ok(ours::sample(method, seed))
+        Ok(Sample { method: &method, arguments: Cow::Owned(arguments), seed: seed.map(Cow::Owned) }.into_sample())
     }
 
     /// A table that UPDATE, DELETE or MERGE changes, with its alias.
@@ -310,29 +312,31 @@ impl Parser<'_> {
 
     /// `ROWS FROM (f(…), g(…) AS (a int)) [WITH ORDINALITY]`
     fn rows_from(&mut self, lateral: bool) -> Result<TableFactor> {
-        let name = ours::rows_from(self.span());
+        let span = self.span();
         self.at += 2;
-        let args = self.parens(|p| {
-            let span = p.span();
-            // Stored texts have `CAST(f() AS TABLE(a int))`.
-            let stored = p.word() == "cast";
-            p.at += if stored { 2 } else { 0 };
-            let call = p.primary()?;
-            if stored {
-                p.expect(&["as", "table"])?;
-                let columns = p.parens(Self::defined_column)?;
-                p.expect_token(&Token::RParen)?;
-                return Ok(FunctionArg::Unnamed(FunctionArgExpr::Expr(ours::with_columns(call, columns))));
-            }
-            if !matches!(call, Expr::Function(_)) {
-                return Err(p.source.near("syntax error", p.source.slice(span), span.start));
-            }
-            let call = if p.accept(&["as"]) { ours::with_columns(call, p.parens(Self::defined_column)?) } else { call };
-            Ok(FunctionArg::Unnamed(FunctionArgExpr::Expr(call)))
-        })?;
+        let (name, args) = RowsFrom { functions: self.parens(Self::rows_from_function)? }.into_call(span);
         let with_ordinality = self.ordinality();
         let alias = self.alias()?;
         Ok(function_table(lateral, name, args, with_ordinality, alias))
+    }
+
+    fn rows_from_function(&mut self) -> Result<RowsFromFunction<'static, Expr>> {
+        let span = self.span();
+        // Stored texts have `CAST(f() AS TABLE(a int))`.
+        let stored = self.word() == "cast";
+        self.at += if stored { 2 } else { 0 };
+        let call = self.primary()?;
+        if stored {
+            self.expect(&["as", "table"])?;
+            let columns = self.parens(Self::defined_column)?;
+            self.expect_token(&Token::RParen)?;
+            return Ok(RowsFromFunction { call, columns: columns.into() });
+        }
+        if !matches!(call, Expr::Function(_)) {
+            return Err(self.source.near("syntax error", self.source.slice(span), span.start));
+        }
+        let columns = if self.accept(&["as"]) { self.parens(Self::defined_column)? } else { Vec::new() };
+        Ok(RowsFromFunction { call, columns: columns.into() })
     }
 
     fn defined_column(&mut self) -> Result<ColumnDef> {
@@ -373,7 +377,7 @@ fn function_table(
         return TableFactor::Function { lateral, name, args, with_ordinality, alias };
     }
     let is_unnest = |name: &ObjectName| matches!(&name.0[..], [part] if part.as_ident() == Some(&Ident::new("unnest")));
-    let plain = |a: &FunctionArg| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) if ours::as_variadic(e).is_none());
+    let plain = |a: &FunctionArg| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) if !is_variadic(e));
     if is_unnest(&name) && args.iter().all(plain) {
         let expr = |a| if let FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) = a { Some(e) } else { None };
         let array_exprs = args.into_iter().filter_map(expr).collect();

@@ -6,7 +6,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Token;
 
-use super::ours;
+use super::ast_extensions::MergeOverriding;
 use super::parser::Parser;
 use crate::error::Result;
 
@@ -90,8 +90,8 @@ impl Parser<'_> {
         };
         let kind = MergeInsertKind::Values(Values { explicit_row: false, value_keyword: false, rows });
         let mut insert = MergeInsertExpr { insert_token, columns, kind_token, kind, insert_predicate: None };
-        if let Some(overriding) = overriding {
-            ours::override_in_merge(&mut insert, overriding);
+        if let Some(kind) = overriding {
+            MergeOverriding { kind }.attach(&mut insert);
         }
         Ok(insert)
     }

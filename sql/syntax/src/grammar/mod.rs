@@ -12,7 +12,7 @@
 //!   query        SELECT, VALUES, set operations and their tails; with: WITH; from: tables and joins
 //!   dml          INSERT, UPDATE, DELETE; merge: MERGE
 //!   template     a text without its literals: what plans are found by
-//!   ours         what PostgreSQL says and the tree has no place for
+//!   ast_extensions   typed nodes for the syntax that sqlparser's tree has no place for
 //! ```
 //! The parser is written by hand, top down, with one token of lookahead nearly everywhere; nothing is read twice, so its time grows with the
 //! text alone. It builds sqlparser's tree, which the binder reads. `docs/decisions/0009-grammar.md` has the reasons.
@@ -20,6 +20,7 @@
 //! Promises: what PostgreSQL 15 parses is parsed, what it refuses is refused at the same token and in its words; nesting beyond
 //! [`MAX_DEPTH`] is `54001`, however little stack there is; a long text can be cancelled.
 
+pub mod ast_extensions;
 mod call;
 mod dml;
 mod expr;
@@ -30,7 +31,6 @@ pub mod literals;
 mod merge;
 mod names;
 pub(crate) mod operators;
-pub mod ours;
 mod parens;
 mod parser;
 mod primary;

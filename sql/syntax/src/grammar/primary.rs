@@ -9,7 +9,6 @@ use sqlparser::tokenizer::Token;
 use super::call::{function, plain_call};
 use super::keywords::Class;
 use super::names::{object, object_of};
-use super::ours;
 use super::parens::Opened;
 use super::parser::Parser;
 use super::types;
@@ -32,7 +31,7 @@ impl Parser<'_> {
             Token::LParen => return self.in_parens(),
             Token::Placeholder(name) => {
                 self.at += 1;
-                return self.indirection(ours::value(Value::Placeholder(name.clone()), token.span));
+                return self.indirection(Expr::Value(Value::Placeholder(name.clone()).with_span(token.span)));
             }
             Token::Number(text, _) => Value::Number(text.clone(), false),
             other => match constant(other) {
@@ -41,7 +40,7 @@ impl Parser<'_> {
             },
         };
         self.at += 1;
-        Ok(ours::value(value, token.span))
+        Ok(Expr::Value(value.with_span(token.span)))
     }
 
     /// A word that is no keyword, or an unreserved one.
@@ -193,7 +192,7 @@ impl Parser<'_> {
                 return Ok(match self.precision()? {
                     Some(n) => {
                         let digits = at.union(&self.last_span());
-                        plain_call(name, vec![ours::value(Value::Number(n.to_string(), false), digits)])
+                        plain_call(name, vec![Expr::Value(Value::Number(n.to_string(), false).with_span(digits))])
                     }
                     None => Expr::Function(function(name, FunctionArguments::None)),
                 });
@@ -202,7 +201,7 @@ impl Parser<'_> {
             _ => return self.error(),
         };
         self.at += 1;
-        Ok(ours::value(value, span))
+        Ok(Expr::Value(value.with_span(span)))
     }
 
     fn case(&mut self) -> Result<Expr> {
@@ -285,7 +284,7 @@ impl Parser<'_> {
             (Some(first), last)
         });
         let (leading_precision, fractional_seconds_precision) = if last_field.is_none() { (precision, None) } else { (None, precision) };
-        let value = Box::new(ours::value(value, span));
+        let value = Box::new(Expr::Value(value.with_span(span)));
         Ok(Expr::Interval(Interval { value, leading_field, leading_precision, last_field, fractional_seconds_precision }))
     }
 }

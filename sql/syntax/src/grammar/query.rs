@@ -7,8 +7,8 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::{Span, Token};
 
+use super::ast_extensions::{ExprNode, Locking, Strength};
 use super::keywords::needs_as;
-use super::ours::{self, Strength};
 use super::parser::Parser;
 use super::{MAX_DEPTH, too_deep};
 use crate::error::{Result, SqlError, SqlState};
@@ -239,7 +239,7 @@ impl Parser<'_> {
         let mut items = self.nested(|p| p.list(Self::group_item))?;
         if distinct {
             let first = items.remove(0);
-            items.insert(0, ours::distinct_group(first, span));
+            items.insert(0, ExprNode::DistinctGrouping { first }.into_expr(span));
         }
         Ok(GroupByExpr::Expressions(items, Vec::new()))
     }
@@ -316,7 +316,7 @@ impl Parser<'_> {
                 "offset" => offset = Some(self.offset()?),
                 "for" if self.accept(&["for", "read", "only"]) => {}
                 "for" => query.locks.extend(self.locking()?),
-                "settings" => self.settings(query)?,
+                "settings" => self.stored_cte_clauses(query)?,
                 _ => break,
             }
         }
@@ -380,26 +380,6 @@ impl Parser<'_> {
         self.word() == "settings" && matches!(self.word_at(1), "search" | "cycle")
     }
 
-    /// SEARCH and CYCLE as stored texts have them.
-    fn settings(&mut self, query: &mut Query) -> Result<()> {
-        self.at += 1;
-        let settings = self.list(|p| {
-            let span = p.span();
-            let key = if p.accept(&["search", "breadth"]) {
-                "SEARCH BREADTH"
-            } else if p.accept(&["search", "depth"]) {
-                "SEARCH DEPTH"
-            } else {
-                p.expect(&["cycle"])?;
-                "CYCLE"
-            };
-            p.expect_token(&Token::Eq)?;
-            Ok(sqlparser::ast::Setting { key: super::parser::keyword(key, span), value: p.expr()? })
-        })?;
-        query.settings = Some(settings);
-        Ok(())
-    }
-
     fn locking(&mut self) -> Result<Vec<sqlparser::ast::LockClause>> {
         let span = self.span();
         self.at += 1;
@@ -433,7 +413,8 @@ impl Parser<'_> {
         } else {
             None
         };
-        Ok(ours::locking(strength, relations, nonblock, span))
+        let clause = |relation| Locking { strength, relation, nonblock }.into_clause(span);
+        Ok(if relations.is_empty() { vec![clause(None)] } else { relations.iter().map(Some).map(clause).collect() })
     }
 
     fn locked_relation(&mut self) -> Result<sqlparser::ast::Ident> {

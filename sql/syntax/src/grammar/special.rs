@@ -5,7 +5,6 @@ use sqlparser::tokenizer::Token;
 
 use super::call::plain_call;
 use super::names::{object, object_of};
-use super::ours;
 use super::parser::{Parser, keyword};
 use crate::error::Result;
 
@@ -165,7 +164,7 @@ impl Parser<'_> {
         if self.accept_token(&Token::Comma) {
             let span = self.span();
             match self.normal_form() {
-                Some(form) => args.push(ours::value(Value::SingleQuotedString(form.to_string()), span)),
+                Some(form) => args.push(Expr::Value(Value::SingleQuotedString(form.to_string()).with_span(span))),
                 None => args.push(self.nested(Self::expr)?),
             }
         }

@@ -3,7 +3,7 @@
 use super::Source;
 use super::*;
 
-fn parsed(sql: &str) -> Result<Statement> {
+pub(super) fn parsed(sql: &str) -> Result<Statement> {
     let source = Source::new(sql);
     let tokens = lexer::statements(&source, &mut Vec::new())?.into_iter().next().unwrap_or_default();
     let mut parser = Parser::new(&source, &tokens, 0);

@@ -3,7 +3,7 @@
 use sqlparser::ast::{NamedWindowDefinition, NamedWindowExpr, WindowFrame, WindowFrameBound as Bound, WindowFrameUnits, WindowSpec};
 use sqlparser::tokenizer::Token;
 
-use super::ours::{self, Exclusion};
+use super::ast_extensions::{Exclusion, FrameEnd};
 use super::parser::Parser;
 use crate::error::{Result, SqlError, SqlState};
 
@@ -50,7 +50,7 @@ impl Parser<'_> {
             self.expect(&["and"])?;
             let at = self.span();
             if self.word() == "exclude" {
-                return self.stored_exclusion(WindowFrame { units, start_bound, end_bound: None });
+                return Ok(WindowFrame { units, start_bound, end_bound: self.stored_frame_end()?.into_bound() });
             }
             (Some(self.bound()?), at)
         } else {
@@ -71,12 +71,9 @@ impl Parser<'_> {
         if let Some((message, span)) = refusal {
             return Err(self.source.at(SqlError::new(SqlState::WINDOWING_ERROR, message), span));
         }
-        let frame = WindowFrame { units, start_bound, end_bound };
-        if !self.accept(&["exclude"]) || self.accept(&["no", "others"]) {
-            return Ok(frame);
-        }
-        let exclusion = self.exclusion()?;
-        Ok(ours::excluding(frame, exclusion))
+        let excludes = self.accept(&["exclude"]) && !self.accept(&["no", "others"]);
+        let exclusion = if excludes { Some(self.exclusion()?) } else { None };
+        Ok(WindowFrame { units, start_bound, end_bound: FrameEnd { bound: end_bound, exclusion }.into_bound() })
     }
 
     fn exclusion(&mut self) -> Result<Exclusion> {
@@ -87,7 +84,7 @@ impl Parser<'_> {
     }
 
     /// `EXCLUDE TIES PRECEDING 1 FOLLOWING`, as stored texts have the end of a frame.
-    fn stored_exclusion(&mut self, mut frame: WindowFrame) -> Result<WindowFrame> {
+    fn stored_frame_end(&mut self) -> Result<FrameEnd> {
         self.at += 1;
         let exclusion = self.exclusion()?;
         let end = if self.accept(&["preceding"]) {
@@ -97,9 +94,8 @@ impl Parser<'_> {
         } else {
             self.bound()?
         };
-        frame.end_bound = Some(end);
         self.expect(&["following"])?;
-        Ok(ours::excluding(frame, exclusion))
+        Ok(FrameEnd { bound: Some(end), exclusion: Some(exclusion) })
     }
 
     fn bound(&mut self) -> Result<Bound> {

@@ -3,7 +3,7 @@
 use sqlparser::ast::{Cte, CteAsMaterialized, Expr, Query, SetExpr, Statement, TableAlias, TableAliasColumnDef, Value, With};
 use sqlparser::tokenizer::Token;
 
-use super::ours::{self, Cycle, Search};
+use super::ast_extensions::{Cycle, MarkValues, Search, SearchOrder};
 use super::parser::Parser;
 use super::query::bare;
 use crate::error::Result;
@@ -64,12 +64,16 @@ impl Parser<'_> {
         if !self.accept(&["search"]) {
             return Ok(());
         }
-        let breadth = self.one_of(&[("breadth", true), ("depth", false)])?;
+        let order = self.search_order()?;
         self.expect(&["first", "by"])?;
         let by = self.list(Self::name)?;
         self.expect(&["set"])?;
-        ours::add_search(query, Search { breadth, by, set: self.name()? }, span);
+        Search { order, by, set: self.name()?, span }.attach(query);
         Ok(())
+    }
+
+    fn search_order(&mut self) -> Result<SearchOrder> {
+        self.one_of(&[("breadth", SearchOrder::BreadthFirst), ("depth", SearchOrder::DepthFirst)])
     }
 
     /// `CYCLE columns SET mark [TO value DEFAULT value] USING path`
@@ -82,15 +86,64 @@ impl Parser<'_> {
         self.expect(&["set"])?;
         let mark = self.name()?;
         let values = if self.accept(&["to"]) {
-            let yes = self.mark_value()?;
+            let cycle = self.mark_value()?;
             self.expect(&["default"])?;
-            Some((yes, self.mark_value()?))
+            Some(MarkValues { cycle, default: self.mark_value()? })
         } else {
             None
         };
         self.expect(&["using"])?;
-        ours::add_cycle(query, Cycle { columns, mark, values, path: self.name()? }, span);
+        Cycle { columns, mark, values, path: self.name()?, span }.attach(query);
         Ok(())
+    }
+
+    /// `SETTINGS SEARCH DEPTH = (…), CYCLE = (…)`, as stored texts have SEARCH and CYCLE at the end of the CTE's query.
+    pub(super) fn stored_cte_clauses(&mut self, query: &mut Query) -> Result<()> {
+        self.at += 1;
+        self.list(|p| {
+            if p.word() == "search" {
+                p.stored_search()?.attach(query);
+            } else {
+                p.stored_cycle()?.attach(query);
+            }
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    /// `SEARCH BREADTH | DEPTH = ((columns), column)`
+    fn stored_search(&mut self) -> Result<Search> {
+        let span = self.span();
+        self.expect(&["search"])?;
+        let order = self.search_order()?;
+        self.expect_token(&Token::Eq)?;
+        self.expect_token(&Token::LParen)?;
+        let by = self.names_in_parens()?;
+        let set = self.after_comma(Self::name)?;
+        self.expect_token(&Token::RParen)?;
+        Ok(Search { order, by, set, span })
+    }
+
+    /// `CYCLE = ((columns), mark, path [, value, value])`
+    fn stored_cycle(&mut self) -> Result<Cycle> {
+        let span = self.span();
+        self.expect(&["cycle"])?;
+        self.expect_token(&Token::Eq)?;
+        self.expect_token(&Token::LParen)?;
+        let columns = self.names_in_parens()?;
+        let (mark, path) = (self.after_comma(Self::name)?, self.after_comma(Self::name)?);
+        let values = if self.is(&Token::Comma) {
+            Some(MarkValues { cycle: self.after_comma(Self::expr)?, default: self.after_comma(Self::expr)? })
+        } else {
+            None
+        };
+        self.expect_token(&Token::RParen)?;
+        Ok(Cycle { columns, mark, values, path, span })
+    }
+
+    fn after_comma<T>(&mut self, item: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.expect_token(&Token::Comma)?;
+        self.nested(item)
     }
 
     fn mark_value(&mut self) -> Result<Expr> {

@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::functions_named;
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::types::DataType;
 
@@ -93,7 +93,7 @@ impl<'e> Args<'e> {
             }
             _ => {}
         }
-        let variadic = ours::as_variadic(e);
+        let variadic = if let Some(ExprNode::Variadic { argument }) = ExprNode::of(e) { Some(argument) } else { None };
         self.variadic |= variadic.is_some();
         self.exprs.push(variadic.unwrap_or(e));
         self.names.push(name);

@@ -16,7 +16,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::functions_named;
 use crate::functions::resolve::{ResolvedCall, resolve_function};
 use crate::functions::{FunctionBody, FunctionDef, spread};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::{Exclusion, FrameEnd};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::plan::node::*;
@@ -547,16 +547,16 @@ impl Binder<'_> {
         if unit == FrameUnit::Groups && order.is_empty() {
             return self.fail(span, SqlState::WINDOWING_ERROR, "GROUPS mode requires an ORDER BY clause");
         }
-        let (end, exclude) = ours::as_excluding(frame);
+        let FrameEnd { bound: end, exclusion } = FrameEnd::of(frame);
         let start = self.bound(&frame.start_bound, unit, order, span)?;
         let end = match &end {
             Some(bound) => self.bound(bound, unit, order, span)?,
             None => FrameBound::CurrentRow,
         };
-        let exclude = exclude.map(|e| match e {
-            ours::Exclusion::CurrentRow => FrameExclusion::CurrentRow,
-            ours::Exclusion::Group => FrameExclusion::Group,
-            ours::Exclusion::Ties => FrameExclusion::Ties,
+        let exclude = exclusion.map(|e| match e {
+            Exclusion::CurrentRow => FrameExclusion::CurrentRow,
+            Exclusion::Group => FrameExclusion::Group,
+            Exclusion::Ties => FrameExclusion::Ties,
         });
         Ok(Frame { unit, start, end, exclude })
     }

@@ -9,7 +9,7 @@ use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionBody;
 use crate::functions::resolve::resolve_operator;
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::types::{CastContext, DataType, Datum, find_cast};
 
@@ -45,11 +45,7 @@ impl Binder<'_> {
             E::BinaryOp { op: Op::And | Op::Or, .. } => self.logic(e),
             E::BinaryOp { left, op, right } => self.binary(left, op, right),
             E::UnaryOp { op, expr } => self.unary(op, expr, e.span()),
-            E::Prefixed { prefix, .. } => match (ours::as_prefix_operator(e), ours::as_assigned(e)) {
-                (Some((name, operand)), _) => self.prefix_operator(name.strip_prefix("pg_catalog.").unwrap_or(name), operand, prefix.span),
-                (None, Some((target, value))) => self.assigned_variable(target, value),
-                (None, None) => self.unsupported(prefix.span, format!("{} here", prefix.value)),
-            },
+            E::Prefixed { prefix, .. } => self.extension_node(e, prefix.span),
             E::IsNull(x) => self.null_test(x, false),
             E::IsNotNull(x) => self.null_test(x, true),
             E::IsTrue(x) => self.bool_test(x, Some(true), false, "IS TRUE"),
@@ -279,6 +275,22 @@ impl Binder<'_> {
             other => return self.unsupported(span, format!("operator {other}")),
         };
         self.prefix_operator(name, expr, span)
+    }
+
+    /// Binds an [`ExprNode`]. A node that belongs to one clause is handled by that clause, and is an error anywhere else.
+    fn extension_node(&mut self, e: &ast::Expr, span: Span) -> Result<Expr> {
+        let Some(node) = ExprNode::of(e) else { return Err(SqlError::internal("a prefixed expression that holds no node")) };
+        match node {
+            ExprNode::PrefixOperator { name, operand } => {
+                self.prefix_operator(name.strip_prefix("pg_catalog.").unwrap_or(name), operand, span)
+            }
+            ExprNode::Assignment { target, value } => self.assigned_variable(&target, value),
+            ExprNode::SymmetricBound { .. } => self.unsupported(span, "SYMMETRIC here"),
+            ExprNode::Variadic { .. } => self.unsupported(span, "VARIADIC here"),
+            ExprNode::DistinctGrouping { .. } => self.unsupported(span, "DISTINCT here"),
+            ExprNode::CurrentOf { .. } | ExprNode::CurrentRow { .. } => self.unsupported(span, "CURRENT OF here"),
+            ExprNode::RowKey => Err(SqlError::internal("a row key outside a select list")),
+        }
     }
 
     fn prefix_operator(&mut self, name: &str, expr: &ast::Expr, span: Span) -> Result<Expr> {

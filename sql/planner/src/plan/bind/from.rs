@@ -14,7 +14,7 @@ use super::{Binder, MAX_VIEW_DEPTH, partition};
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::sample;
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::Sample;
 use crate::plan::SystemTable;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
@@ -398,16 +398,18 @@ impl Binder<'_> {
 
     /// `TABLESAMPLE method (percentage) REPEATABLE (seed)`
     fn sampled(&mut self, item: FromItem, sample: &ast::TableSample, span: Span) -> Result<FromItem> {
-        let Some((method, seed)) = ours::as_sample(sample) else { return Err(SqlError::internal("a sample without a method")) };
+        let Some(Sample { method, arguments, seed }) = Sample::of(sample) else {
+            return Err(SqlError::internal("a sample without a method"));
+        };
         let Some((relation, cols)) = item.entries.first().and_then(|e| e.table.clone()) else {
             let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
             return self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, message);
         };
-        let (place, name) = (name_span(&method.name), shown(&method.name));
+        let (place, name) = (name_span(method), shown(method));
         if !matches!(name.as_str(), "bernoulli" | "system") {
             return self.fail(place, SqlState::UNDEFINED_OBJECT, format!("tablesample method {name} does not exist"));
         }
-        let ast::FunctionArguments::List(list) = &method.args else { return Err(SqlError::internal("a sample without arguments")) };
+        let ast::FunctionArguments::List(list) = &*arguments else { return Err(SqlError::internal("a sample without arguments")) };
         let args = self.args(&list.args, place)?;
         let [percentage] = args.exprs[..] else {
             let message = format!("tablesample method {name} requires 1 argument, not {}", args.exprs.len());

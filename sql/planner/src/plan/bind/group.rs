@@ -7,7 +7,7 @@ use super::Binder;
 use super::scope::SetCall;
 use super::select::{Item, filter};
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::*;
@@ -32,7 +32,8 @@ impl Binder<'_> {
         if exprs.is_empty() {
             return Ok(None);
         }
-        let distinct = exprs.first().and_then(ours::as_distinct_group);
+        let distinct =
+            if let Some(ExprNode::DistinctGrouping { first }) = exprs.first().and_then(ExprNode::of) { Some(first) } else { None };
         let exprs: Vec<&ast::Expr> = distinct.into_iter().chain(exprs.iter().skip(usize::from(distinct.is_some()))).collect();
         let special = exprs.iter().any(|e| is_special(e) || matches!(e, ast::Expr::Tuple(t) if t.is_empty()));
         let mut groups: Vec<Expr> = Vec::new();

@@ -1,6 +1,6 @@
 //! INSERT.
 
-use sqlparser::ast::{self, ConflictTarget, OnConflictAction, OnInsert, SetExpr, Spanned, TableObject};
+use sqlparser::ast::{self, OnConflictAction, OnInsert, SetExpr, Spanned, TableObject};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
@@ -12,7 +12,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::partition::serves;
 use crate::catalog::table_locks::Wanted;
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ours::{self, Step};
+use crate::grammar::ast_extensions::{Arbiter, Step};
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{ConflictUpdate, OnConflict};
@@ -329,9 +329,9 @@ impl Binder<'_> {
         alias: &str,
     ) -> Result<(Vec<ColId>, Option<OnConflict>)> {
         let relation = &named.relation;
-        let arbiters = match &on.conflict_target {
+        let arbiters = match on.conflict_target.as_ref().map(Arbiter::of) {
             None => Vec::new(),
-            Some(ConflictTarget::OnConstraint(name)) => {
+            Some(Arbiter::Constraint { name }) => {
                 let wanted = super::scope::shown(name);
                 let found = table.all_indexes().find(|i| i.name == wanted && i.constraint.is_some());
                 match found {
@@ -349,15 +349,12 @@ impl Binder<'_> {
                     }
                 }
             }
-            Some(target @ ConflictTarget::Columns { columns, predicate }) => {
+            Some(Arbiter::Index { elements, predicate }) => {
                 let mut ids = Vec::new();
-                let expressions = ours::conflict_expressions(target);
-                let predicate = expressions.map_or(predicate.as_ref(), |(_, predicate)| predicate);
-                let elements = expressions.map_or(&[][..], |(elements, _)| elements);
                 for element in elements.iter().filter(|e| plain_column(e).is_none()) {
                     ids.push(self.expression_column(named, new_row, element)?.ok_or_else(no_arbiter)?);
                 }
-                for ident in columns.iter().chain(elements.iter().filter_map(plain_column)) {
+                for ident in elements.iter().filter_map(plain_column) {
                     ids.push(match table.column_named(&ident.value) {
                         Some(column) => column.id,
                         None => {

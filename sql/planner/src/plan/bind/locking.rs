@@ -12,7 +12,7 @@ use super::Binder;
 use super::scope::{RelEntry, RelKind};
 use crate::catalog::table_locks::{Mode, Wanted};
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ours::{self, Strength};
+use crate::grammar::ast_extensions::{Locking, Strength};
 use crate::plan::logical::{ColSet, LockRel, Rel};
 use crate::plan::node::RowLock;
 use crate::rights::Privileges;
@@ -53,19 +53,19 @@ impl LockingClause {
 }
 
 fn read(clause: &ast::LockClause) -> LockingClause {
-    let (strength, names) = ours::as_locking(clause);
+    let Locking { strength, relation, nonblock } = Locking::of(clause);
     let strength = match strength {
         Strength::Share => LockStrength::Share,
         Strength::KeyShare => LockStrength::KeyShare,
         Strength::NoKeyUpdate => LockStrength::NoKeyUpdate,
         Strength::Update => LockStrength::Update,
     };
-    let wait = match clause.nonblock {
+    let wait = match nonblock {
         None => LockWait::Block(None),
         Some(ast::NonBlock::Nowait) => LockWait::NoWait,
         Some(ast::NonBlock::SkipLocked) => LockWait::SkipLocked,
     };
-    LockingClause { lock: RowLock { strength, wait }, names: names.into_iter().cloned().collect(), pushed: false }
+    LockingClause { lock: RowLock { strength, wait }, names: relation.into_iter().cloned().collect(), pushed: false }
 }
 
 /// Locked by two clauses: the stronger lock; not to wait wins over skipping, and that over waiting.

@@ -17,7 +17,7 @@ use super::target::is_default;
 use super::view_target::Access;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::MergeOverriding;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, MergeAction, MergeClause};
@@ -176,7 +176,7 @@ impl Binder<'_> {
         if explicit && values.len() < targets.len() {
             return self.fail(place, SqlState::SYNTAX_ERROR, "INSERT has more target columns than expressions");
         }
-        let overriding = ours::merge_overriding(insert);
+        let overriding = MergeOverriding::of(insert).map(|clause| clause.kind);
         let mut out = Vec::with_capacity(table.columns.len());
         for column in &table.columns {
             let given = targets.iter().position(|t| *t == column.id).and_then(|at| values.get(at)).filter(|e| !is_default(e));

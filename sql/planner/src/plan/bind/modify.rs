@@ -16,7 +16,7 @@ use super::{Binder, partition};
 use crate::catalog::descriptor::*;
 use crate::catalog::table_locks::Wanted;
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, RowLock};
@@ -203,11 +203,10 @@ impl Binder<'_> {
 
     fn modify_where(&mut self, rel: Rel, selection: Option<&ast::Expr>) -> Result<Rel> {
         let Some(e) = selection else { return Ok(rel) };
-        if let Some(cursor) = ours::as_current_of(e) {
-            return self.unsupported(cursor.span, "WHERE CURRENT OF here");
-        }
-        if let Some((cursor, table, key)) = ours::as_current_row(e) {
-            return self.at_key(rel, cursor, table, &key);
+        match ExprNode::of(e) {
+            Some(ExprNode::CurrentOf { cursor }) => return self.unsupported(cursor.span, "WHERE CURRENT OF here"),
+            Some(ExprNode::CurrentRow { cursor, table, key }) => return self.at_key(rel, cursor, table, &key),
+            _ => {}
         }
         let pred = self.limited("WHERE", |b| {
             let bound = b.expr(e)?;

@@ -8,7 +8,7 @@ use super::target::is_default;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::assign;
-use crate::grammar::ours::Step;
+use crate::grammar::ast_extensions::Step;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::ColId;
 use crate::types::casts::CastContext;
@@ -22,15 +22,15 @@ pub(super) struct Assigned {
 
 fn subscript_of(step: &Step<'_>) -> Option<Subscript> {
     match step {
-        Step::Field(_) => None,
-        Step::Element(index) => Some(Subscript::Index { index: (*index).clone() }),
-        Step::Slice(lower, upper) => Some(Subscript::Slice { lower_bound: lower.cloned(), upper_bound: upper.cloned(), stride: None }),
+        Step::Field { .. } => None,
+        Step::Element { index } => Some(Subscript::Index { index: (*index).clone() }),
+        Step::Slice { lower, upper } => Some(Subscript::Slice { lower_bound: lower.cloned(), upper_bound: upper.cloned(), stride: None }),
     }
 }
 
 /// The steps before the first field, the field, and what leads on from there.
 fn at_field<'s, 'a>(steps: &'s [Step<'a>]) -> Option<(&'s [Step<'a>], &'a ast::Ident, &'s [Step<'a>])> {
-    let field = |step: &Step<'a>| if let Step::Field(field) = step { Some(*field) } else { None };
+    let field = |step: &Step<'a>| if let Step::Field { name } = step { Some(*name) } else { None };
     let (at, field) = steps.iter().enumerate().find_map(|(at, step)| Some((at, field(step)?)))?;
     Some((&steps[..at], field, &steps[at + 1..]))
 }
@@ -91,7 +91,7 @@ impl Binder<'_> {
             return Ok(DataType::JSONB);
         }
         match column.ty.base().element() {
-            Some(_) if steps.iter().any(|s| matches!(s, Step::Slice(..))) => Ok(column.ty),
+            Some(_) if steps.iter().any(|s| matches!(s, Step::Slice { .. })) => Ok(column.ty),
             Some(element) => Ok(element),
             None => {
                 let message = format!("cannot subscript type {} because it does not support subscripting", column.ty.name());
@@ -102,7 +102,7 @@ impl Binder<'_> {
 
     fn part_value(&mut self, column: &ColumnDescriptor, steps: &[Step<'_>], value: &ast::Expr) -> Result<Expr> {
         if is_default(value) {
-            let what = if matches!(steps.last(), Some(Step::Field(_))) { "a subfield" } else { "an array element" };
+            let what = if matches!(steps.last(), Some(Step::Field { .. })) { "a subfield" } else { "an array element" };
             return self.fail(value.span(), SqlState::FEATURE_NOT_SUPPORTED, format!("cannot set {what} to DEFAULT"));
         }
         let ty = self.part_type(column, steps, value.span())?;
@@ -151,7 +151,9 @@ impl Binder<'_> {
         let (function, mut args) = (FunctionRef, vec![base, value]);
         if column.ty == DataType::JSONB {
             let number = match steps.first() {
-                Some(Step::Element(e)) => self.expr(e)?.ty() != DataType::UNKNOWN && !matches!(self.expr(e)?.ty(), DataType::TEXT),
+                Some(Step::Element { index }) => {
+                    self.expr(index)?.ty() != DataType::UNKNOWN && !matches!(self.expr(index)?.ty(), DataType::TEXT)
+                }
                 _ => false,
             };
             args.push(self.jsonb_path(&subscripts)?);

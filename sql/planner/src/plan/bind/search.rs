@@ -16,7 +16,7 @@ use super::query::Tail;
 use super::scope::idents;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Statement;
-use crate::grammar::ours::{self, Cycle, Search};
+use crate::grammar::ast_extensions::{Cycle, MarkValues, Search, SearchOrder};
 
 /// A name in quotes, whatever it is.
 fn quoted(name: &str) -> String {
@@ -61,7 +61,7 @@ impl Clauses {
     /// The values of the mark for a row that closes a cycle, and for others.
     fn marks(&self) -> (String, String) {
         match self.cycle.as_ref().and_then(|c| c.values.as_ref()) {
-            Some((yes, no)) => (yes.to_string(), no.to_string()),
+            Some(MarkValues { cycle, default }) => (cycle.to_string(), default.to_string()),
             None => ("true".into(), "false".into()),
         }
     }
@@ -70,7 +70,10 @@ impl Clauses {
         let mut items = vec![of("l", columns)];
         if let Some(s) = &self.search {
             let row = of("l", &s.by);
-            items.push(if s.breadth { format!("ROW(0::bigint, {row})") } else { format!("ARRAY[ROW({row})]") });
+            items.push(match s.order {
+                SearchOrder::BreadthFirst => format!("ROW(0::bigint, {row})"),
+                SearchOrder::DepthFirst => format!("ARRAY[ROW({row})]"),
+            });
         }
         if let Some(c) = &self.cycle {
             items.extend([self.marks().1, format!("ARRAY[ROW({})]", of("l", &c.columns))]);
@@ -83,7 +86,10 @@ impl Clauses {
         let mut items = vec![of("r", columns)];
         if let Some(s) = &self.search {
             let (set, row) = (format!("r.{}", quoted(&s.set.value)), of("r", &s.by));
-            items.push(if s.breadth { format!("ROW(({set}).f1 + 1, {row})") } else { format!("{set} || ROW({row})") });
+            items.push(match s.order {
+                SearchOrder::BreadthFirst => format!("ROW(({set}).f1 + 1, {row})"),
+                SearchOrder::DepthFirst => format!("{set} || ROW({row})"),
+            });
         }
         let mut condition = String::new();
         if let Some(c) = &self.cycle {
@@ -107,9 +113,9 @@ impl Clauses {
 impl Binder<'_> {
     /// A CTE with the columns of its SEARCH and CYCLE clauses. `None`: it has neither.
     pub(super) fn searched(&mut self, cte: &ast::Cte, recursive: bool) -> Result<Option<ast::Cte>> {
-        let (search, cycle) = (ours::search(&cte.query), ours::cycle(&cte.query));
-        let places = (search.as_ref().map_or(Span::empty(), |s| s.1), cycle.as_ref().map_or(Span::empty(), |c| c.1));
-        let clauses = Clauses { search: search.map(|s| s.0), cycle: cycle.map(|c| c.0), places };
+        let (search, cycle) = (Search::of(&cte.query), Cycle::of(&cte.query));
+        let places = (search.as_ref().map_or(Span::empty(), |s| s.span), cycle.as_ref().map_or(Span::empty(), |c| c.span));
+        let clauses = Clauses { search, cycle, places };
         let name = &cte.alias.name;
         if clauses.added().is_empty() {
             return Ok(None);
@@ -124,9 +130,9 @@ impl Binder<'_> {
         let SetExpr::Select(step) = &**right else { return self.fail(name.span, SqlState::FEATURE_NOT_SUPPORTED, side("right")) };
         let columns = self.names_of(left, &cte.alias)?;
         self.check_clauses(&clauses, &columns)?;
-        if let Some((yes, no)) = clauses.cycle.as_ref().and_then(|c| c.values.as_ref()) {
-            let values = vec![self.expr(yes)?, self.expr(no)?];
-            self.unify(values, "CYCLE", &[yes.span(), no.span()])?;
+        if let Some(MarkValues { cycle, default }) = clauses.cycle.as_ref().and_then(|c| c.values.as_ref()) {
+            let values = vec![self.expr(cycle)?, self.expr(default)?];
+            self.unify(values, "CYCLE", &[cycle.span(), default.span()])?;
         }
         let Some(reference) = step
             .from

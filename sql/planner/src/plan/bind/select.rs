@@ -15,7 +15,7 @@ use super::query::{Output, Tail};
 use super::scope::{Scope, SetCall};
 use super::{Binder, MAX_COLUMNS};
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::{ExprNode, ROW_KEY_COLUMN};
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::*;
@@ -312,7 +312,7 @@ impl Binder<'_> {
         let mut items = Vec::new();
         for item in projection {
             match item {
-                item if ours::is_row_key(item) => items.extend(self.row_key()?),
+                SelectItem::UnnamedExpr(e) if matches!(ExprNode::of(e), Some(ExprNode::RowKey)) => items.extend(self.row_key()?),
                 SelectItem::UnnamedExpr(e) => {
                     let expr = self.expr(e)?;
                     let expr = self.typed_row(e, expr)?;
@@ -384,7 +384,7 @@ impl Binder<'_> {
         let Some((relation, cols)) = table else { return Ok(Vec::new()) };
         let keys = relation.table().map_or(&[][..], |t| &t.primary.keys).iter();
         let ids = keys.filter_map(|k| cols.iter().find(|c| c.1 == k.column)).map(|c| c.0);
-        Ok(ids.map(|id| Item { expr: self.column_expr(id), name: ours::ROW_KEY.to_owned() }).collect())
+        Ok(ids.map(|id| Item { expr: self.column_expr(id), name: ROW_KEY_COLUMN.to_owned() }).collect())
     }
 
     fn note_star(&mut self, options: &ast::WildcardAdditionalOptions, cols: &[super::scope::ScopeCol]) {

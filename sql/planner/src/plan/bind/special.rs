@@ -11,7 +11,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
 use crate::functions::collation::COLLATED;
 use crate::functions::resolve::resolve_operator;
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::*;
 use crate::types::{DataType, Datum};
@@ -159,7 +159,10 @@ impl Binder<'_> {
 
     pub(super) fn between(&mut self, expr: &ast::Expr, negated: bool, low: &ast::Expr, high: &ast::Expr) -> Result<Expr> {
         let subject = self.expr(expr)?;
-        let (low, symmetric) = ours::as_symmetric(low).map_or((low, false), |low| (low, true));
+        let (low, symmetric) = match ExprNode::of(low) {
+            Some(ExprNode::SymmetricBound { low }) => (low, true),
+            _ => (low, false),
+        };
         let lower = self.expr(low)?;
         let upper = self.expr(high)?;
         let span = expr.span();

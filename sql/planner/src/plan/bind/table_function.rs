@@ -11,7 +11,7 @@ use super::scope::{RelEntry, RelKind, ScopeCol, idents, name_span, shown};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
 use crate::functions::{FunctionBody, ORDINALITY, output_columns};
-use crate::grammar::ours;
+use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::types::DataType;
@@ -42,9 +42,11 @@ impl Binder<'_> {
         alias: Option<&ast::TableAlias>,
     ) -> Result<FromItem> {
         let span = name_span(name);
+        if let Some(rows_from) = RowsFrom::of(name, args) {
+            return self.rows_from(rows_from, ordinality, alias, span);
+        }
         let parts = idents(name);
         let function = match parts[..] {
-            _ if ours::is_rows_from(name) => return self.rows_from(args, ordinality, alias, span),
             [f] if !in_information_schema("information_schema", &f.value) => f.value.clone(),
             [schema, f] if schema.value == "pg_catalog" || in_information_schema(&schema.value, &f.value) => f.value.clone(),
             _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(name))),
@@ -106,10 +108,9 @@ impl Binder<'_> {
     }
 
     /// `ROWS FROM (f(…), g(…))`: the functions' columns side by side, the shorter ones padded with NULL.
-    fn rows_from(&mut self, args: &[ast::FunctionArg], ordinality: bool, alias: Option<&ast::TableAlias>, span: Span) -> Result<FromItem> {
+    fn rows_from(&mut self, node: RowsFrom<'_>, ordinality: bool, alias: Option<&ast::TableAlias>, span: Span) -> Result<FromItem> {
         let mut calls: Vec<(String, Vec<Expr>)> = Vec::new();
-        for arg in self.args(args, span)?.exprs {
-            let (arg, columns) = ours::as_with_columns(arg);
+        for RowsFromFunction { call: arg, columns } in node.functions {
             let ast::Expr::Function(f) = arg else { return Err(self.source.near("syntax error", &arg.to_string(), arg.span().start)) };
             let name = match idents(&f.name)[..] {
                 [name] => name.value.clone(),

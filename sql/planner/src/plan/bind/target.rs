@@ -10,7 +10,7 @@ use super::part::Assigned;
 use super::scope::{RelEntry, Scope, ScopeCol, name_span};
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ours::{self, Step};
+use crate::grammar::ast_extensions::{AssignmentPath, Step};
 use crate::plan::expr::Expr;
 use crate::plan::logical::ColId;
 use crate::plan::node::RowChecks;
@@ -29,8 +29,8 @@ impl Binder<'_> {
         table: &'t TableDescriptor,
         name: &'a ast::ObjectName,
     ) -> Result<(&'t ColumnDescriptor, Vec<Step<'a>>)> {
-        match ours::target(name) {
-            Some((column, steps)) => Ok((self.column_of(relation, table, &column.value, column.span)?, steps)),
+        match AssignmentPath::of(name) {
+            Some(AssignmentPath { name: column, steps }) => Ok((self.column_of(relation, table, &column.value, column.span)?, steps)),
             None => Err(SqlError::internal("a target without a name")),
         }
     }

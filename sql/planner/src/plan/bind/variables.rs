@@ -11,7 +11,7 @@ use super::Binder;
 use crate::catalog::descriptor::ColumnDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::variables::{Conflict, Meaning, Variables};
-use crate::grammar::ours::{self, Step};
+use crate::grammar::ast_extensions::{AssignmentPath, Step};
 use crate::plan::expr::Expr;
 use crate::types::{DataType, NO_TYPMOD};
 
@@ -108,10 +108,10 @@ impl Binder<'_> {
     /// The value of a variable with another one in a part of it: `a[2] := …`.
     pub(super) fn assigned_variable(&mut self, target: &ast::ObjectName, value: &ast::Expr) -> Result<Expr> {
         let span = target.span();
-        let (Some(variables), Some((first, steps))) = (self.variables_here(), ours::target(target)) else {
+        let (Some(variables), Some(AssignmentPath { name: first, steps })) = (self.variables_here(), AssignmentPath::of(target)) else {
             return self.unsupported(span, "an assignment here");
         };
-        let names = steps.iter().map_while(|step| if let Step::Field(field) = step { Some(field.value.as_str()) } else { None });
+        let names = steps.iter().map_while(|step| if let Step::Field { name } = step { Some(name.value.as_str()) } else { None });
         let names: Vec<&str> = std::iter::once(first.value.as_str()).chain(names).collect();
         let found = variables.beginning(&names)?;
         let Some((Meaning::Value(index, ty, typmod), taken)) = found else {

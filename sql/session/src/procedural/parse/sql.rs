@@ -8,7 +8,7 @@ use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 use super::Parser;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{self, Ast, Parsed, Statement};
-use crate::grammar::{self, ours};
+use crate::grammar::{self, ast_extensions::ExprNode};
 use crate::procedural::code::{Form, IntoClause, Receiver, Sql, SqlId, Target, VariableType};
 
 /// What ends a piece of SQL.
@@ -325,13 +325,13 @@ impl Parser<'_> {
             self.at -= 1;
             return self.syntax_error();
         }
-        let at = ast::helpers::attached_token::AttachedToken(tokens[0].clone());
+        let span = tokens[0].span;
         let id = self.tokens_as(value, As::Expression, None)?;
         self.is_assignment(id, &tokens);
         let sql = &mut self.sql[id.0];
         if let Ok(parsed) = &mut sql.parsed {
             let assigned = match &parsed.statement {
-                Statement::Query { ast: tree, as_of: None } => assigned_query(tree, target, at),
+                Statement::Query { ast: tree, as_of: None } => assigned_query(tree, target, span),
                 _ => None,
             };
             match assigned {
@@ -344,16 +344,12 @@ impl Parser<'_> {
 }
 
 /// `SELECT value …` with the value put into the target.
-fn assigned_query(
-    tree: &ast::Statement,
-    target: ast::ObjectName,
-    at: ast::helpers::attached_token::AttachedToken,
-) -> Option<ast::Statement> {
+fn assigned_query(tree: &ast::Statement, target: ast::ObjectName, span: Span) -> Option<ast::Statement> {
     let ast::Statement::Query(query) = tree else { return None };
     let mut query = query.clone();
     let ast::SetExpr::Select(select) = &mut *query.body else { return None };
     let [ast::SelectItem::UnnamedExpr(value)] = &mut select.projection[..] else { return None };
     let given = std::mem::replace(value, ast::Expr::Value(ast::Value::Null.with_empty_span()));
-    *value = ours::assigned(target, given, at);
+    *value = ExprNode::Assignment { target: std::borrow::Cow::Owned(target), value: given }.into_expr(span);
     Some(ast::Statement::Query(query))
 }
