@@ -3,6 +3,9 @@
 //! SQL hands over keys, opaque row values in the storage row format, and opaque scan programs that it registered an
 //! evaluator for; nothing below names a SQL type.
 
+mod lock_mode;
+mod object_locks;
+
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
@@ -19,11 +22,13 @@ use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{ActiveVersion, Key, Span, Version};
 pub use meridian_txn_error::{KvError, ProgramError, RetryCause};
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
 use tokio::sync::watch;
 
-pub use crate::coordinator::object_locks::{LockCover, LockMode, ObjectLock, ObjectLockInfo, ObjectLocks, Queueing};
+pub use self::lock_mode::{LockMode, ObjectLock};
+pub(crate) use self::object_locks::ObjectLockHolder;
+pub use self::object_locks::{LockCover, ObjectLockInfo, ObjectLocks, Queueing};
 pub use crate::counter::{CountRule, CountState, Numbers};
+pub use crate::digest::Columns;
 use crate::digest::{self, Digest};
 
 /// How isolated a transaction is. Each gives at least what PostgreSQL documents for it.
@@ -49,22 +54,6 @@ pub struct TxnOptions {
     pub as_of: Option<Timestamp>,
     /// The session that the transaction belongs to.
     pub session: SessionId,
-}
-
-/// Which columns of a row a read depends on: validation by value compares only these (C3).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Columns {
-    /// The whole value.
-    #[default]
-    All,
-    /// Only whether the row is there.
-    Existence,
-    /// These column ids of the storage row format.
-    Some(SmallVec<[u32; 8]>),
-    /// For validation only (R1): whether the row is there, and that no other transaction holds it against `KEY SHARE`. From [`LOCK_CHECKS`] on.
-    Referenced,
-    /// For validation only (R1): nothing of the row, but that the reader has held its lock without a break since this time. From [`LOCK_CHECKS`] on.
-    LockedSince(Timestamp),
 }
 
 /// The cluster version from which leaseholders check locks at the commit (R1), release them by span and list them.
@@ -334,6 +323,11 @@ pub fn who(attempt: AttemptId) -> (NodeId, Timestamp) {
 
 /// Locks of sessions live below this prefix (see `coordinator::session_locks`), as storage's map of the key space has it.
 pub const SESSION_LOCK_PREFIX: u8 = meridian_storage::key::SESSION_PREFIX;
+
+/// The name of a session's lock by its key in the lock table.
+pub(crate) fn lock_name(key: &[u8]) -> Option<&[u8]> {
+    key.strip_prefix(&[SESSION_LOCK_PREFIX, b'k'])
+}
 
 /// A session of a node: transactions of one session, and the locks it holds beside them, count as one in the search for deadlocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,9 +1,8 @@
 //! How a counter counts, and the row that says how far. Who hands out its numbers is `leaseholder::counters`.
 
 use bytes::Bytes;
+use meridian_txn_error::KvError;
 use serde::{Deserialize, Serialize};
-
-use crate::api::KvError;
 
 /// The numbers of a counter: SQL's sequences have these parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,11 +4,26 @@
 //! has a chance of about 2⁻¹²⁸ per validation that would otherwise fail. The function is part of the wire protocol.
 
 use bytes::Bytes;
-
+use meridian_clock::Timestamp;
 use meridian_storage::row::{ColumnValue, RowReader};
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::api::Columns;
+/// Which columns of a row a read depends on: validation by value compares only these (C3).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Columns {
+    /// The whole value.
+    #[default]
+    All,
+    /// Only whether the row is there.
+    Existence,
+    /// These column ids of the storage row format.
+    Some(SmallVec<[u32; 8]>),
+    /// For validation only (R1): whether the row is there, and that no other transaction holds it against `KEY SHARE`. From [`crate::api::LOCK_CHECKS`] on.
+    Referenced,
+    /// For validation only (R1): nothing of the row, but that the reader has held its lock without a break since this time. From [`crate::api::LOCK_CHECKS`] on.
+    LockedSince(Timestamp),
+}
 
 /// The digest of something read.
 pub type Digest = u128;

@@ -3,6 +3,7 @@
 //! ```text
 //!   api            what SQL sees: `Kv`, `KvTxn`, requests, errors, scan programs
 //!   node           the assembly of one node
+//!   config         limits and periods
 //!   coordinator    one transaction at its gateway: buffer, savepoints, read set, commit, the reply rule (T1, T3, C1–C11)
 //!   router         range cache; batches grouped by range; local call or one RPC
 //!   counter        numbers in order, for SQL's sequences: the rule and the row
@@ -15,11 +16,14 @@
 //!   system         cluster state for the control plane
 //!   solo           a whole store in one process, without Raft, for tests and embedded use
 //! ```
+//! No two of these modules import each other, directly or through others (`layering`).
+//!
 //! The protocol is that of `ARCHITECTURE.md`, section "Transactions"; its rules T1–T3 and C1–C11 are named where the code upholds them.
 
 pub mod api;
 mod attempt;
 mod borders;
+mod config;
 mod coordinator;
 mod counter;
 mod digest;
@@ -27,6 +31,8 @@ mod digest;
 #[path = "../../storage/src/forms.rs"]
 mod forms;
 mod home;
+#[cfg(test)]
+mod layering;
 mod leaseholder;
 mod node;
 mod others;
@@ -39,8 +45,9 @@ mod system;
 
 pub use attempt::coordinator;
 pub use borders::{forget_borders, keep_border, release_borders, split_for_good};
+pub use config::{CacheKind, Config};
 pub use home::prepare;
-pub use leaseholder::{CacheKind, Leaseholders};
-pub use node::{Config, Foundation, Node};
+pub use leaseholder::Leaseholders;
+pub use node::{Foundation, Node};
 pub use record::staged_at;
 pub use system::System;

@@ -23,71 +23,18 @@ use crate::api::{
     CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, LockInfo, NodeInfo, ObjectLockInfo, ObjectLocks, ProgramEvaluator,
     RangeInfo, SessionId, SessionLocks, Standing, TxnOptions,
 };
-use crate::coordinator::{Gateway, Locks, OwnersLease, Registry, Txn, Waits, counters, fill, object_locks};
-use crate::leaseholder::{CacheKind, Leaseholders};
+use crate::config::Config;
+use crate::coordinator::object_locks::{GatewayLocks, LockStack};
+use crate::coordinator::{Gateway, Locks, OwnersLease, Txn, Waits, counters, fill, object_locks};
+use crate::leaseholder::Leaseholders;
 use crate::others::Others;
 use crate::protect::{Protection, Rules};
 use crate::request::{Request, Response};
-use crate::router::{Parts, Router, unexpected};
+use crate::router::{Parts, Registry, Router, unexpected};
 use crate::system::System;
 
 /// How long the news of a closed timestamp may take to a far replica.
 const FOLLOWER_READ_SLACK: Duration = Duration::from_secs(1);
-
-/// Limits and periods of the transactional layer.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// Bytes that one transaction may buffer.
-    pub buffer_bytes_max: usize,
-    /// Bytes of writes that one proposal carries at most. A transaction with more lays intents, also where all of them are in one range.
-    pub proposal_bytes_max: usize,
-    /// Old versions are kept at least this long. The same on all nodes.
-    pub gc_ttl: Duration,
-    /// An open transaction keeps the versions that it reads beyond that, until its snapshot is so old. Not above `gc_ttl`: it does not.
-    pub snapshot_age_max: Duration,
-    /// Versions below may have been collected under a shorter `gc_ttl`: reads there are refused.
-    pub collected_below: Timestamp,
-    /// How often old versions are collected.
-    pub gc_period: Duration,
-    /// Tasks that read one large table at the same time, each its part of it.
-    pub scan_tasks: usize,
-    /// Memory for the newest versions of rows, of all ranges together.
-    pub row_cache_bytes: usize,
-    /// Memory for rows in columns, which aggregations read again and again, of all ranges together.
-    pub column_cache_bytes: usize,
-    /// Caches of rows that this node does without.
-    pub unused_caches: Vec<CacheKind>,
-    /// Rows that are kept in columns together, and forgotten together when one of them changes.
-    pub column_block_rows: usize,
-    /// Writes of one request from which on their leaseholder looks at locks, latches and intents of all of them together.
-    pub many_writes: usize,
-    /// How far ahead of the present timestamps are closed where that is wished. An entry must be committed and applied by the farthest replica, and the next one too, before
-    /// it has run out: over three continents that takes 0.4 s.
-    pub closed_lead: Duration,
-    /// A row that has not changed for so long is worked with as a replica nearby has it, where it would have to be fetched from another region and the commit looks at it anyway.
-    pub settled_after: Duration,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Config {
-            buffer_bytes_max: 512 << 20,
-            proposal_bytes_max: 4 << 20,
-            gc_ttl: Duration::from_secs(4 * 3600),
-            snapshot_age_max: Duration::from_secs(24 * 3600),
-            collected_below: Timestamp::ZERO,
-            gc_period: Duration::from_secs(300),
-            scan_tasks: 2,
-            row_cache_bytes: 16 << 20,
-            column_cache_bytes: 16 << 20,
-            unused_caches: Vec::new(),
-            column_block_rows: 8192,
-            many_writes: 64,
-            closed_lead: Duration::from_millis(500),
-            settled_after: Duration::from_secs(1),
-        }
-    }
-}
 
 /// What a node's transactional layer stands on.
 pub struct Foundation {
@@ -130,15 +77,12 @@ impl Node {
         };
         let router = Router::new(parts, &on.entropy);
         registry.attach(Arc::downgrade(&router));
-        leaseholders.attach(on.host, Arc::downgrade(&router), &config);
-        on.transport.serve(Service::Kv, Arc::new(KvService { router: router.clone() }));
-        on.tasks.spawn(leaseholders.clone().sweep_locks());
-        on.tasks.spawn(leaseholders.clone().tend_row_caches());
+        leaseholders.attach(on.host, Arc::<Router>::downgrade(&router), &config);
         let counter = AtomicU32::new(on.entropy.fork("attempts").rng().random());
         let (owners, lease) = (AtomicU32::new(0), Arc::new(OwnersLease::default()));
         let protection = Protection::new(Rules { ttl: config.gc_ttl, age_max: config.snapshot_age_max }, config.collected_below);
         let (id, period, clock) = (router.node, config.gc_period, on.clock.clone());
-        let gateway = Gateway {
+        let gateway = Arc::new(Gateway {
             router,
             clock: on.clock,
             config,
@@ -146,11 +90,15 @@ impl Node {
             counter,
             owners,
             lease,
+            object_locks: GatewayLocks::default(),
             waits: Waits::default(),
             unknown_commits: Default::default(),
             resolved: Default::default(),
-        };
-        let node = Arc::new(Node { gateway: Arc::new(gateway), version, others });
+        });
+        on.transport.serve(Service::Kv, Arc::new(KvService { gateway: gateway.clone() }));
+        on.tasks.spawn(leaseholders.clone().sweep_locks());
+        on.tasks.spawn(leaseholders.clone().tend_row_caches());
+        let node = Arc::new(Node { gateway, version, others });
         let system = System::new(node.clone());
         on.tasks.spawn(leaseholders.clone().collect_garbage(period, protection.clone(), system.clone()));
         on.tasks.spawn(protection.keep(id, system, clock));
@@ -296,11 +244,11 @@ impl Kv for Node {
     }
 
     fn object_locks(&self, session: SessionId) -> ObjectLocks {
-        ObjectLocks::new(self.gateway.clone(), session)
+        ObjectLocks::new(LockStack::new(self.gateway.clone(), session))
     }
 
     async fn list_object_locks(&self) -> Vec<ObjectLockInfo> {
-        object_locks::list(&self.gateway.router).await
+        object_locks::list(&self.gateway).await
     }
 
     fn set_deadlock_timeout(&self, session: SessionId, timeout: Duration) {
@@ -309,12 +257,12 @@ impl Kv for Node {
     }
 
     fn watch(&self, key: Key) -> tokio::sync::watch::Receiver<u64> {
-        self.gateway.router.object_locks.watch(key)
+        self.gateway.object_locks.watch(key)
     }
 
     fn watched_at(&self, at: Timestamp) -> Option<Bytes> {
         object_locks::start(&self.gateway);
-        self.gateway.router.object_locks.cached(at)
+        self.gateway.object_locks.cached(at)
     }
 
     fn node(&self) -> NodeId {
@@ -352,16 +300,16 @@ impl Kv for Node {
 
 /// The receiving side of `Service::Kv`.
 struct KvService {
-    router: Arc<Router>,
+    gateway: Arc<Gateway>,
 }
 
 #[async_trait]
 impl Handler for KvService {
     fn message(&self, _from: NodeId, body: Bytes) {
-        self.router.hear(&body);
+        self.gateway.router.hear(&body, &*self.gateway);
     }
 
     async fn call(&self, _from: NodeId, body: Bytes) -> Result<Bytes, String> {
-        self.router.serve(&body).await
+        self.gateway.router.serve(&body, &*self.gateway).await
     }
 }

@@ -30,8 +30,9 @@ use parking_lot::{Mutex, RwLock};
 use rand::Rng as _;
 
 use crate::api::{Expect, Kv, TxnOptions};
+use crate::config::Config;
 use crate::leaseholder::Leaseholders;
-use crate::node::{Config, Foundation, Node};
+use crate::node::{Foundation, Node};
 
 /// The regions of the nodes, in turn.
 pub const REGIONS: [&str; 3] = ["us-east", "eu-west", "ap-south"];

@@ -17,7 +17,6 @@
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
 //! | `presume`, `guess` | what is taken for granted while it is being looked at; rows as a nearby replica has them |
 //! | `ways` | the trips that the transaction waits for |
-//! | `registry` | the node's live attempts, and the search for deadlocks |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
 //! | `object_locks` | the gateway's lease, and locks on tables |
@@ -37,7 +36,6 @@ pub(crate) mod object_locks;
 mod pages;
 mod presume;
 mod reads;
-mod registry;
 mod row_locks;
 mod session_locks;
 mod snapshot_reads;
@@ -65,17 +63,16 @@ use crate::api::{
     TxnOptions, TxnStats, View,
 };
 use crate::attempt;
-use crate::node::Config;
+use crate::config::Config;
 use crate::protect::{Open, Protection};
 use crate::request::Header;
-use crate::router::{Route, Router};
+use crate::router::{Live, Route, Router};
 use buffer::WriteBuffer;
 use bulk::Bulk;
 use fetch::LockedRows;
+use object_locks::GatewayLocks;
 use presume::Presumed;
 use reads::ReadSet;
-pub(crate) use registry::{Live, Registry};
-pub use session_locks::lock_name;
 pub(crate) use session_locks::{Locks, OwnersLease};
 use snapshot_reads::SnapshotReads;
 
@@ -128,6 +125,7 @@ pub(crate) struct Gateway {
     /// Sessions that hold locks, or have.
     pub owners: AtomicU32,
     pub lease: Arc<OwnersLease>,
+    pub object_locks: GatewayLocks,
     pub waits: Waits,
     /// Commits that ended with [`KvError::Ambiguous`].
     pub unknown_commits: AtomicU64,

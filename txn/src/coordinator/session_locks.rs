@@ -36,7 +36,6 @@ use meridian_storage::{Key, Span};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
-use super::registry::Live;
 use super::{Gateway, Txn, next_attempt};
 use crate::api::{
     Columns, Expect, Get, Got, KvError, KvTxn, LockStrength, LockWait, Locking, SESSION_LOCK_PREFIX, Scan, SessionId, SessionLocks,
@@ -45,7 +44,7 @@ use crate::api::{
 use crate::attempt;
 use crate::leaseholder::conflicts;
 use crate::request::{Header, PointGet, Request, Response};
-use crate::router::{Backoff, SendError, unexpected};
+use crate::router::{Backoff, Live, SendError, unexpected};
 
 /// How long a node's owners live without a word from it.
 const LEASE: Duration = Duration::from_secs(12);
@@ -68,11 +67,6 @@ fn named(kind: u8, name: &[u8]) -> Vec<u8> {
 /// The key of the lock table.
 fn lock_key(name: &[u8]) -> Key {
     named(b'k', name).into()
-}
-
-/// The name of a lock by its key in the lock table.
-pub fn lock_name(key: &[u8]) -> Option<&[u8]> {
-    key.strip_prefix(&[SESSION_LOCK_PREFIX, b'k'])
 }
 
 /// The prefix of a lock's holders. Names are of one length for each first byte (SQL's are), so none is another's prefix.

@@ -21,11 +21,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::locks::Queued;
 use super::range::{Blocked, RangeState};
-use super::{Known, Leaseholders};
+use super::{Cluster, Known, Leaseholders};
 use crate::api::{KvError, LockWait, RetryCause};
 use crate::attempt::NOBODY;
 use crate::request::{Fate, Header, Refusal};
-use crate::router::Router;
 
 /// How long a wait lasts before anybody asks questions.
 const FIRST_LOOK: Duration = crate::api::DEADLOCK_TIMEOUT;
@@ -91,7 +90,7 @@ enum Coordinator {
 }
 
 impl Suspicion {
-    async fn look(&mut self, router: &Router, attempt: AttemptId) -> Coordinator {
+    async fn look(&mut self, router: &dyn Cluster, attempt: AttemptId) -> Coordinator {
         match router.alive(attempt).await {
             Some(true) => {
                 self.unreached_since = None;
@@ -187,7 +186,7 @@ impl Leaseholders {
                         suspicion.len() - 1
                     }
                 };
-                if suspicion[at].1.look(&router, other).await != Coordinator::Alive {
+                if suspicion[at].1.look(&*router, other).await != Coordinator::Alive {
                     state.revoke(other, self.clock.now().latest);
                 }
             }
@@ -231,7 +230,7 @@ impl Leaseholders {
             if begun.elapsed() > FIRST_LOOK && header.attempt != NOBODY {
                 router.report_wait(header.attempt, vec![target], key).await;
             }
-            let coordinator = suspicion.look(&router, target).await;
+            let coordinator = suspicion.look(&*router, target).await;
             let (force, suspect) = (coordinator == Coordinator::Gone, coordinator == Coordinator::Suspect);
             let settling = tokio::time::timeout(OUT_OF_REACH, router.settle(target, &intent.anchor, push_to, force, suspect)).await;
             match settling.unwrap_or_else(|_| Err(KvError::Unavailable("the record does not answer".into()))) {

@@ -437,8 +437,8 @@ impl Leaseholders {
 
     /// Writes the row of a busy counter on, behind the caller's back.
     fn extend_counter(&self, state: &Arc<RangeState>, key: &Key) {
-        let Some(router) = self.router() else { return state.lock().counters.extended(key) };
-        let (me, state, key) = (router.leaseholders().clone(), state.clone(), key.clone());
+        let Some(me) = self.router().and(self.this.upgrade()) else { return state.lock().counters.extended(key) };
+        let (state, key) = (state.clone(), key.clone());
         self.tasks.spawn(async move {
             if let Err(error) = me.propose_loop(&state, &mut || me.try_extend(&state, &key)).await {
                 tracing::debug!(range = %state.id, ?error, "the row of a busy counter is written when it has to be");

@@ -12,9 +12,8 @@ use meridian_storage::mvcc::{self, AttemptId};
 use tokio::time::{Instant, sleep};
 
 use super::Leaseholders;
-use crate::api::{LOCKS_SHOWN_MAX, LockInfo, LockStrength, SessionId};
+use crate::api::{LOCKS_SHOWN_MAX, LockInfo, LockStrength, SessionId, lock_name};
 use crate::attempt::{self, NOBODY};
-use crate::coordinator::lock_name;
 
 /// How often holders are asked after.
 const SWEEP_EVERY: Duration = Duration::from_secs(3);

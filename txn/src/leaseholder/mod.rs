@@ -30,6 +30,7 @@
 
 mod ahead;
 mod cache;
+mod cluster;
 mod column_scan;
 mod contention;
 mod counters;
@@ -77,10 +78,8 @@ use tokio::time::Instant;
 
 use crate::api::{KvError, LOCK_CHECKS, Program, ProgramEvaluator};
 use crate::attempt;
-use crate::node::Config;
+use crate::config::Config;
 use crate::request::{Header, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
-use crate::router::Router;
-pub use cache::CacheKind;
 use cache::{Cache, Memory};
 use counters::{Carried, Counters};
 use latches::LatchSpec;
@@ -90,6 +89,7 @@ use range::{After, Blocked, OnItsWay};
 use tscache::TimestampCache;
 use write::{Evaluated, Outcome};
 
+pub(crate) use cluster::Cluster;
 pub(crate) use locks::conflicts;
 pub(crate) use range::RangeState;
 pub(crate) use read::raw_columns;
@@ -135,7 +135,9 @@ pub struct Leaseholders {
     tasks: TaskGroup,
     host: OnceLock<Arc<dyn RangeHost>>,
     engine: OnceLock<Paced>,
-    router: OnceLock<Weak<Router>>,
+    router: OnceLock<Weak<dyn Cluster>>,
+    /// For the tasks that a request leaves behind.
+    this: Weak<Leaseholders>,
     gc_ttl: OnceLock<Duration>,
     closed_lead: OnceLock<Duration>,
     programs: RwLock<Option<Arc<dyn ProgramEvaluator>>>,
@@ -185,12 +187,13 @@ const HANDED_LOCK_EPOCHS: u32 = 2;
 impl Leaseholders {
     /// Serves nothing yet; hand it to replication as its `RangeEvents`, then to [`crate::Node::start`].
     pub fn new(clock: Clock, tasks: TaskGroup, entropy: &Entropy) -> Arc<Self> {
-        Arc::new(Leaseholders {
+        Arc::new_cyclic(|this| Leaseholders {
             clock,
             tasks,
             host: OnceLock::new(),
             engine: OnceLock::new(),
             router: OnceLock::new(),
+            this: this.clone(),
             gc_ttl: OnceLock::new(),
             closed_lead: OnceLock::new(),
             programs: RwLock::new(None),
@@ -205,7 +208,7 @@ impl Leaseholders {
         })
     }
 
-    pub(crate) fn attach(&self, host: Arc<dyn RangeHost>, router: Weak<Router>, config: &Config) {
+    pub(crate) fn attach(&self, host: Arc<dyn RangeHost>, router: Weak<dyn Cluster>, config: &Config) {
         let _ = self.gc_ttl.set(config.gc_ttl);
         let _ = self.closed_lead.set(config.closed_lead);
         self.memory.rows.set(config.row_cache_bytes);
@@ -232,7 +235,7 @@ impl Leaseholders {
         evaluator.start(program).map_err(|e| KvError::Internal(format!("scan program: {e}")))
     }
 
-    fn router(&self) -> Option<Arc<Router>> {
+    fn router(&self) -> Option<Arc<dyn Cluster>> {
         self.router.get().and_then(Weak::upgrade)
     }
 

@@ -21,6 +21,7 @@ mod links;
 mod meta;
 mod moved;
 mod near;
+mod registry;
 mod renew;
 mod serve;
 mod settle;
@@ -42,14 +43,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::api::{KvError, Trips};
 use crate::attempt::{self, NOBODY};
-use crate::coordinator::Registry;
-use crate::coordinator::object_locks::GatewayLocks;
 use crate::leaseholder::{Leaseholders, RangeState, span_of};
 use crate::request::{Batch, Envelope, Header, NodeMessage, Refusal, Request, Response};
 use cache::RangeCache;
 use gone::Lost;
 use links::Links;
 use near::Reminder;
+pub(crate) use registry::{Live, Registry};
+pub(crate) use serve::ObjectLockService;
 
 /// How long a call may take that waits for nobody.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -159,7 +160,6 @@ pub struct Router {
     pub(crate) clock: Clock,
     pub(crate) tasks: TaskGroup,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) object_locks: GatewayLocks,
     leaseholders: Arc<Leaseholders>,
     host: Arc<dyn RangeHost>,
     directory: Arc<dyn Directory>,
@@ -207,7 +207,6 @@ impl Router {
             clock: parts.clock,
             tasks: parts.tasks,
             registry: parts.registry,
-            object_locks: GatewayLocks::default(),
             leaseholders: parts.leaseholders,
             host: parts.host,
             directory: parts.directory,

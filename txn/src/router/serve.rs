@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use meridian_clock::heavy;
@@ -12,16 +13,24 @@ use tokio::time::{Instant, sleep};
 use super::{ELECTION_PATIENCE, NEWS_CHECK, Router, SendError, near};
 use crate::api::{LockInfo, SessionId};
 use crate::attempt;
-use crate::coordinator::object_locks;
 use crate::leaseholder::RangeState;
 use crate::request::{Batch, Envelope, ONE_PHASE_REACH, Refusal, Request, Response};
 
 /// How often a commit that is pushed is tried again where it has come to. Beyond that it lays intents, which keep their place (C9).
 const PUSHES_HERE: u32 = 2;
 
+/// The receiver of [`Envelope::ObjectLocks`], whose body the router does not decode.
+#[async_trait]
+pub(crate) trait ObjectLockService: Sync {
+    /// Answers another gateway.
+    async fn serve(&self, body: &[u8]) -> postcard::Result<Vec<u8>>;
+    /// Takes a one-way message.
+    fn hear(&self, body: &[u8]);
+}
+
 impl Router {
     /// Serves what came over the wire.
-    pub(crate) async fn serve(&self, body: &[u8]) -> Result<Bytes, String> {
+    pub(crate) async fn serve(&self, body: &[u8], object_locks: &dyn ObjectLockService) -> Result<Bytes, String> {
         let envelope: Envelope = postcard::from_bytes(body).map_err(|e| format!("malformed KV request: {e}"))?;
         let answer = match envelope {
             Envelope::Batch(batch) => postcard::to_stdvec(&self.serve_batch(batch).await),
@@ -32,7 +41,7 @@ impl Router {
                 postcard::to_stdvec(&self.read_nearby(&batch.header, &batch.request).and_then(Result::ok))
             }
             Envelope::Alive(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.is_alive(*a)).collect::<Vec<_>>()),
-            Envelope::ObjectLocks(body) => object_locks::serve(self, &body).await,
+            Envelope::ObjectLocks(body) => object_locks.serve(&body).await,
             Envelope::Locks => postcard::to_stdvec(&self.leaseholders.inventory()),
             Envelope::Sessions(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.session_of(*a)).collect::<Vec<_>>()),
             Envelope::Relay { to, body } => postcard::to_stdvec(&self.links.pass_on(to, body).await),
@@ -119,11 +128,11 @@ impl Router {
     }
 
     /// One-way messages.
-    pub(crate) fn hear(&self, body: &[u8]) {
+    pub(crate) fn hear(&self, body: &[u8], object_locks: &dyn ObjectLockService) {
         match postcard::from_bytes::<Envelope>(body) {
             Ok(Envelope::Node(message)) => self.registry.hear(message, self),
             Ok(Envelope::Relay { to, body }) => self.links.pass_on_message(to, body),
-            Ok(Envelope::ObjectLocks(body)) => object_locks::hear(self, &body),
+            Ok(Envelope::ObjectLocks(body)) => object_locks.hear(&body),
             Ok(_) => tracing::warn!("a KV request came as a one-way message"),
             Err(e) => tracing::warn!(error = %e, "malformed KV message"),
         }

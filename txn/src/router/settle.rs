@@ -2,13 +2,14 @@
 
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
-use meridian_replication::api::NodeId;
+use meridian_replication::api::{NodeId, NodeInfo};
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 
 use super::{Route, Router, unexpected};
 use crate::api::KvError;
 use crate::attempt::{self, NOBODY};
+use crate::leaseholder::Cluster;
 use crate::request::{Envelope, Fate, Header, Request, Response};
 
 impl Router {
@@ -106,5 +107,34 @@ impl Router {
         let body = postcard::to_stdvec(envelope).ok()?;
         let answer = self.links.question(node, body.into()).await?;
         postcard::from_bytes(&answer).ok()
+    }
+}
+
+impl Cluster for Router {
+    fn nodes(&self) -> Vec<NodeInfo> {
+        Router::nodes(self)
+    }
+
+    fn alive(&self, attempt: AttemptId) -> BoxFuture<'_, Option<bool>> {
+        Box::pin(Router::alive(self, attempt))
+    }
+
+    fn all_alive<'a>(&'a self, node: NodeId, attempts: &'a [AttemptId]) -> BoxFuture<'a, Option<Vec<bool>>> {
+        Box::pin(Router::all_alive(self, node, attempts))
+    }
+
+    fn report_wait<'a>(&'a self, waiter: AttemptId, holders: Vec<AttemptId>, key: &'a Key) -> BoxFuture<'a, ()> {
+        Box::pin(Router::report_wait(self, waiter, holders, key))
+    }
+
+    fn settle<'a>(
+        &'a self,
+        target: AttemptId,
+        anchor: &'a Key,
+        to: Option<Timestamp>,
+        force: bool,
+        suspect: bool,
+    ) -> BoxFuture<'a, Result<Fate, KvError>> {
+        Router::settle(self, target, anchor, to, force, suspect)
     }
 }

@@ -18,14 +18,14 @@ use meridian_storage::mvcc::AttemptId;
 use tokio::time::Instant;
 
 use super::cover::lease_lost;
-use super::handle::ObjectLocks;
+use super::handle::LockStack;
 use super::lease::ask_or_fence;
 use super::members::Member;
 use super::messages::{Answer, POLL_MAX, Question, poll, shared_state};
-use super::mode::ObjectLock;
 use super::table::{Blocker, Progress, Request};
-use crate::api::{KvError, LockWait};
-use crate::coordinator::{Gateway, Live};
+use crate::api::{KvError, LockWait, ObjectLock, ObjectLockHolder, Queueing};
+use crate::coordinator::Gateway;
+use crate::router::Live;
 
 /// How long a request queues before it first gives way.
 const FIRST_PATIENCE: Duration = Duration::from_millis(50);
@@ -34,24 +34,9 @@ const YIELD_AGAIN: Duration = Duration::from_secs(1);
 /// Locks that one transaction may hold.
 const HELD_MAX: usize = 200_000;
 
-/// How a waiting request treats the requests that come after it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Queueing {
-    /// They queue behind it, as in PostgreSQL.
-    Fair,
-    /// They pass it while it waits for a long transaction.
-    Online,
-}
-
-impl ObjectLocks {
-    /// Takes all of these locks, or none. Answers when conflicting locks were last released: a snapshot below that timestamp may lack what their holders
-    /// wrote. Dropping the future withdraws the request.
-    ///
-    /// # Errors
-    /// [`KvError::LockNotAvailable`], [`KvError::LockTimeout`] and [`KvError::Deadlock`] name an object. [`KvError::Retry`]: this gateway was evicted, and
-    /// the locks that the transaction held are lost.
-    pub async fn acquire(&mut self, locks: &[ObjectLock], wait: LockWait, queueing: Queueing) -> Result<Timestamp, KvError> {
-        let Some(gateway) = self.gateway.clone() else { return Ok(Timestamp::ZERO) };
+impl LockStack {
+    pub(super) async fn wait_for_locks(&mut self, locks: &[ObjectLock], wait: LockWait, queueing: Queueing) -> Result<Timestamp, KvError> {
+        let gateway = self.gateway.clone();
         if self.count() + locks.len() > HELD_MAX {
             return Err(KvError::LimitExceeded(format!("a transaction may hold at most {HELD_MAX} locks on tables and other objects")));
         }
@@ -76,7 +61,7 @@ impl ObjectLocks {
 
 /// One request, from its first message to its confirmation.
 struct Acquisition<'a> {
-    locks: &'a mut ObjectLocks,
+    locks: &'a mut LockStack,
     gateway: &'a Arc<Gateway>,
     holder: AttemptId,
     live: Arc<Live>,
@@ -90,14 +75,14 @@ struct Acquisition<'a> {
 
 impl<'a> Acquisition<'a> {
     /// Queues the request at this gateway. `None`: the transaction holds all of these locks.
-    fn begin(locks: &'a mut ObjectLocks, gateway: &'a Arc<Gateway>, wanted: &[ObjectLock]) -> Result<Option<Self>, KvError> {
-        let (router, ticket) = (&gateway.router, gateway.clock.now().latest);
-        let mut state = router.object_locks.state.lock();
+    fn begin(locks: &'a mut LockStack, gateway: &'a Arc<Gateway>, wanted: &[ObjectLock]) -> Result<Option<Self>, KvError> {
+        let ticket = gateway.clock.now().latest;
+        let mut state = gateway.object_locks.state.lock();
         let holder = locks.enter(gateway, &mut state, ticket)?;
         let new: BTreeSet<&ObjectLock> = wanted.iter().filter(|lock| !state.table.holds(holder, lock)).collect();
         let Some(entry) = state.table.holder_mut(holder).filter(|_| !new.is_empty()) else { return Ok(None) };
         entry.registered = true;
-        let live = router.registry.enter(holder, entry.session);
+        let live = gateway.router.registry.enter(holder, entry.session);
         let request = Request { locks: new.into_iter().cloned().collect(), ticket, passive: false };
         locks.set_state_in(gateway, &mut state, locks.count(), Vec::new(), Some(request.clone()));
         let (granted, yielded_to) = Default::default();
@@ -154,7 +139,7 @@ impl<'a> Acquisition<'a> {
 
     /// Asks every gateway that has not granted the request; each answers when it does, or after `wait`. Answers the blockers.
     async fn round(&mut self, wait: Duration) -> Result<Vec<Blocker>, KvError> {
-        let missing = self.missing(self.gateway.router.object_locks.state.lock().members.unfenced());
+        let missing = self.missing(self.gateway.object_locks.state.lock().members.unfenced());
         let answers = tokio::select! {
             biased;
             verdict = self.live.condemned() => return Err(verdict),
@@ -171,15 +156,15 @@ impl<'a> Acquisition<'a> {
     }
 
     async fn ask(&self, member: Option<Member>, wait: Duration) -> Result<Progress, KvError> {
-        let router = &self.gateway.router;
-        let Some(member) = member else { return poll(router, self.holder, wait).await.ok_or_else(lease_lost) };
+        let gateway = self.gateway;
+        let Some(member) = member else { return poll(gateway, self.holder, wait).await.ok_or_else(lease_lost) };
         let mut keep = self.locks.count();
         loop {
             let update = {
-                let state = router.object_locks.state.lock();
+                let state = gateway.object_locks.state.lock();
                 let own = state.members.serving().map(|(epoch, _)| epoch);
                 let holder = state.table.holder(self.holder).filter(|holder| Some(holder.epoch) == own).ok_or_else(lease_lost)?;
-                shared_state(router, self.holder, holder, keep)
+                shared_state(gateway, self.holder, holder, keep)
             };
             match ask_or_fence(self.gateway, member, &Question::Update { update, wait }).await? {
                 Some(Answer::Progress(progress)) => return Ok(progress),
@@ -192,7 +177,7 @@ impl<'a> Acquisition<'a> {
     /// Confirms the request if every member has granted it. A member that joins later is sent the confirmed locks.
     fn confirm(&mut self) -> Result<Option<Timestamp>, KvError> {
         let now = self.gateway.clock.now().latest;
-        let mut state = self.gateway.router.object_locks.state.lock();
+        let mut state = self.gateway.object_locks.state.lock();
         if state.members.serving().map(|(epoch, _)| epoch) != state.table.holder(self.holder).map(|holder| holder.epoch) {
             return Err(lease_lost());
         }
@@ -218,16 +203,16 @@ impl<'a> Acquisition<'a> {
 
     /// Tells the search for deadlocks about confirmed locks that are in the way, and `pg_blocking_pids` about all.
     async fn report(&self, blockers: &[Blocker]) {
-        let router = &self.gateway.router;
-        if let Some(holder) = router.object_locks.state.lock().table.holder_mut(self.holder) {
-            let remote = blockers.iter().filter(|blocker| crate::attempt::coordinator(blocker.holder) != router.node);
+        let gateway = self.gateway;
+        if let Some(holder) = gateway.object_locks.state.lock().table.holder_mut(self.holder) {
+            let remote = blockers.iter().filter(|blocker| crate::attempt::coordinator(blocker.holder) != gateway.router.node);
             holder.blocked_by = remote.map(|blocker| blocker.session).collect();
         }
         let confirmed = || blockers.iter().filter(|blocker| blocker.ticket.is_none());
         let holders: BTreeSet<AttemptId> = confirmed().map(|blocker| blocker.holder).collect();
         match confirmed().next() {
-            Some(first) => router.report_wait(self.holder, holders.into_iter().collect(), &Key::clone(&first.object)).await,
-            None => router.registry.goes_on(self.holder),
+            Some(first) => gateway.router.report_wait(self.holder, holders.into_iter().collect(), &Key::clone(&first.object)).await,
+            None => gateway.router.registry.goes_on(self.holder),
         }
     }
 

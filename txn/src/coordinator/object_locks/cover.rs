@@ -7,24 +7,11 @@ use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
 use meridian_storage::Key;
 
-use super::acquire::Queueing;
-use super::handle::{NO_EPOCH, ObjectLocks};
+use super::handle::{LockStack, NO_EPOCH};
 use super::lease::{is_active, wait_for_lease};
 use super::members::{LIVE, switch_key};
-use super::mode::ObjectLock;
-use crate::api::{Fingerprint, Known, KvError, KvTxn, LockWait, RetryCause, SessionId};
+use crate::api::{Fingerprint, Known, KvError, KvTxn, LockCover, LockWait, ObjectLock, ObjectLockHolder, Queueing, RetryCause, SessionId};
 use crate::coordinator::Txn;
-
-/// The conditions under which a transaction with object locks may commit.
-#[derive(Clone, Debug)]
-pub struct LockCover {
-    /// The epoch in which the locks were taken.
-    epoch: u64,
-    /// What must be so at the commit timestamp.
-    row: Known,
-    /// The commit lies above this timestamp.
-    floor: Timestamp,
-}
 
 /// The error of a transaction whose locks are lost.
 pub(super) fn lease_lost() -> KvError {
@@ -38,24 +25,17 @@ impl LockCover {
     }
 }
 
-impl ObjectLocks {
-    /// Commits `txn` under these locks. They stay until they are released.
-    ///
-    /// `unlocked`: the transaction began before the cluster's version allowed strong locks, and has done work that needs them. It cannot commit after
-    /// the switch.
-    ///
-    /// # Errors
-    /// Those of [`KvTxn::commit`], and [`KvError::Retry`] if the locks were lost.
-    pub async fn commit(&mut self, txn: &mut dyn KvTxn, unlocked: bool) -> Result<Timestamp, KvError> {
-        let Some(gateway) = self.gateway.clone().filter(|_| self.count() > 0 || unlocked) else { return txn.commit().await };
-        let Some(watched) = gateway.router.object_locks.watched.get() else { return txn.commit().await };
+impl LockStack {
+    pub(super) async fn commit_covered(&mut self, txn: &mut dyn KvTxn, unlocked: bool) -> Result<Timestamp, KvError> {
+        let gateway = self.gateway.clone();
+        let Some(watched) = gateway.object_locks.watched.get() else { return txn.commit().await };
         let cover = if !self.is_active() {
             LockCover::before_leases(watched)
         } else if unlocked {
             return Err(lease_lost());
         } else {
             // A commit without writes validates nothing, so the lease itself must show that the locks were held until now.
-            if !txn.has_writes() || gateway.router.object_locks.state.lock().members.serving().is_none() {
+            if !txn.has_writes() || gateway.object_locks.state.lock().members.serving().is_none() {
                 Box::pin(wait_for_lease(&gateway)).await?;
             }
             self.cover()?
@@ -69,8 +49,8 @@ impl ObjectLocks {
     }
 
     fn cover(&mut self) -> Result<LockCover, KvError> {
-        let gateway = self.gateway.clone().ok_or_else(lease_lost)?;
-        let mut state = gateway.router.object_locks.state.lock();
+        let gateway = self.gateway.clone();
+        let mut state = gateway.object_locks.state.lock();
         if !controls::off(Control::GatewayLease) {
             self.enter(&gateway, &mut state, gateway.clock.now().latest)?;
         }
@@ -87,7 +67,7 @@ impl Txn {
         self.lease_epoch = Some(cover.epoch);
         self.commit_floor = self.commit_floor.max(cover.floor.next());
         // A gateway that has read the catalog at a timestamp above the switch has heard of the cluster's version with it (U2).
-        let with_catalog = cover.epoch == NO_EPOCH && !is_active(&self.gateway.router);
+        let with_catalog = cover.epoch == NO_EPOCH && !is_active(&self.gateway);
         if !controls::off(Control::GatewayLease) {
             self.reads.rely_on_lease(&cover.row, with_catalog);
         }
@@ -97,7 +77,7 @@ impl Txn {
     /// G3: the gateway's row is valid at `at` if its lease covers that timestamp.
     pub(in crate::coordinator) fn renew_lease(&mut self, at: Timestamp) {
         let Some(epoch) = self.lease_epoch.filter(|epoch| *epoch != NO_EPOCH) else { return };
-        let state = self.gateway.router.object_locks.state.lock();
+        let state = self.gateway.object_locks.state.lock();
         if state.members.covers(at) && state.members.serving().is_some_and(|(serving, _)| serving == epoch) {
             self.reads.renew_lease(at);
         }
@@ -105,27 +85,27 @@ impl Txn {
 
     /// The catalog was read at `at` on this node. If the version has not risen by then, no gateway has registered.
     pub(in crate::coordinator) fn renew_before_leases(&mut self, at: Timestamp) {
-        if self.lease_epoch == Some(NO_EPOCH) && !is_active(&self.gateway.router) {
+        if self.lease_epoch == Some(NO_EPOCH) && !is_active(&self.gateway) {
             self.reads.renew_lease(at);
         }
     }
 
     /// Whether the gateway's cache says that `known` is so at `at`.
     pub(in crate::coordinator) fn is_cached(&self, known: &Known, at: Timestamp) -> bool {
-        let locks = &self.gateway.router.object_locks;
+        let locks = &self.gateway.object_locks;
         locks.watched.get() == Some(&known.key) && locks.cached(at).is_some_and(|value| known.value == Some(Fingerprint::of(Some(&value))))
     }
 
     /// Whether the commit writes the watched key.
     pub(in crate::coordinator) fn writes_watched(&self) -> bool {
-        self.gateway.router.object_locks.watched.get().is_some_and(|watched| self.buffer.writes(watched))
+        self.gateway.object_locks.watched.get().is_some_and(|watched| self.buffer.writes(watched))
     }
 
     /// G5: announces a write of the watched key to all gateways. The announcement must be kept until the commit timestamp is past.
-    pub(in crate::coordinator) async fn announce(&mut self) -> Result<ObjectLocks, KvError> {
-        let mut announcement = ObjectLocks::new(self.gateway.clone(), SessionId::NONE);
+    pub(in crate::coordinator) async fn announce(&mut self) -> Result<LockStack, KvError> {
+        let mut announcement = LockStack::new(self.gateway.clone(), SessionId::NONE);
         if !announcement.is_active() {
-            let watched = self.gateway.router.object_locks.watched.get().cloned().unwrap_or_default();
+            let watched = self.gateway.object_locks.watched.get().cloned().unwrap_or_default();
             self.take_cover(LockCover::before_leases(&watched))?;
         } else if !controls::off(Control::CatalogAnnouncement) {
             announcement.acquire(&[ObjectLock::announcement()], LockWait::Block(None), Queueing::Fair).await?;
@@ -137,6 +117,6 @@ impl Txn {
 }
 
 /// Ends an announcement after the commit that it was made for.
-pub(in crate::coordinator) fn end_announcement(mut announcement: ObjectLocks, outcome: &Result<Timestamp, KvError>) {
+pub(in crate::coordinator) fn end_announcement(mut announcement: LockStack, outcome: &Result<Timestamp, KvError>) {
     announcement.in_doubt = matches!(outcome, Err(KvError::Ambiguous(_)));
 }

@@ -18,7 +18,7 @@ use super::messages::{Answer, Question, ask, install};
 use crate::api::{Columns, Expect, Get, Got, Isolation, KvError, KvTxn, LockStrength, LockWait, Locking, Scan, TxnOptions};
 use crate::attempt;
 use crate::coordinator::{Gateway, Txn};
-use crate::router::{Router, UNREACHABLE_AFTER};
+use crate::router::UNREACHABLE_AFTER;
 
 /// How often a gateway renews its lease.
 const RENEW_EVERY: Duration = Duration::from_millis(200);
@@ -31,7 +31,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 /// Starts the background tasks, once.
 pub(crate) fn start(gateway: &Arc<Gateway>) {
-    let locks = &gateway.router.object_locks;
+    let locks = &gateway.object_locks;
     let Some(watched) = locks.watched.get() else { return };
     if !locks.started.load(Ordering::Relaxed) && !locks.started.swap(true, Ordering::AcqRel) {
         gateway.router.tasks.spawn(keep_lease(gateway.clone(), watched.clone()));
@@ -40,14 +40,14 @@ pub(crate) fn start(gateway: &Arc<Gateway>) {
 }
 
 /// Whether the cluster's version allows leases.
-pub(super) fn is_active(router: &Router) -> bool {
-    router.all_know(Version::GATEWAY_LEASES) && router.object_locks.watched.get().is_some()
+pub(super) fn is_active(gateway: &Gateway) -> bool {
+    gateway.router.all_know(Version::GATEWAY_LEASES) && gateway.object_locks.watched.get().is_some()
 }
 
 /// Waits until this gateway serves under a lease that reaches the present.
 pub(super) async fn wait_for_lease(gateway: &Arc<Gateway>) -> Result<(), KvError> {
     start(gateway);
-    let locks = &gateway.router.object_locks;
+    let locks = &gateway.object_locks;
     let (now, deadline) = (gateway.clock.now().latest, Instant::now() + UNREACHABLE_AFTER);
     loop {
         // Created before the test, so that it misses no renewal.
@@ -74,12 +74,12 @@ fn background(gateway: &Arc<Gateway>, options: TxnOptions) -> Txn {
 }
 
 async fn keep_lease(gateway: Arc<Gateway>, watched: Key) {
-    let locks = &gateway.router.object_locks;
+    let locks = &gateway.object_locks;
     // No earlier epoch of this node renews after this timestamp.
     let mut last_renewal = gateway.clock.now().latest;
     loop {
         let next = Instant::now() + RENEW_EVERY;
-        if is_active(&gateway.router) {
+        if is_active(&gateway) {
             let outcome = renew(&gateway, &watched, &mut last_renewal).await;
             if let Err(error) = &outcome {
                 tracing::debug!(%error, "the gateway's lease was not renewed");
@@ -97,7 +97,7 @@ async fn keep_lease(gateway: Arc<Gateway>, watched: Key) {
 }
 
 async fn renew(gateway: &Arc<Gateway>, watched: &Key, last_renewal: &mut Timestamp) -> Result<(), KvError> {
-    let stage = || gateway.router.object_locks.state.lock().members.stage;
+    let stage = || gateway.object_locks.state.lock().members.stage;
     if stage() == Stage::Unregistered {
         register(gateway, watched).await?;
     }
@@ -116,21 +116,21 @@ async fn renew(gateway: &Arc<Gateway>, watched: &Key, last_renewal: &mut Timesta
 
 /// Writes the row of a new epoch. An epoch is written once: a second write could undo its eviction.
 async fn register(gateway: &Arc<Gateway>, watched: &Key) -> Result<(), KvError> {
-    let (router, now) = (&gateway.router, gateway.clock.now().latest);
+    let now = gateway.clock.now().latest;
     let own = {
-        let mut state = router.object_locks.state.lock();
+        let mut state = gateway.object_locks.state.lock();
         let epoch = now.as_raw().max(state.members.own().map_or(0, |own| own.epoch + 1));
-        let own = Member { node: router.node, epoch };
+        let own = Member { node: gateway.router.node, epoch };
         state.members.begin_epoch(own, watched);
         // The owners send their locks again.
-        drop_holders(router, &mut state, now, |holder, _| attempt::coordinator(holder) != router.node);
+        drop_holders(gateway, &mut state, now, |holder, _| attempt::coordinator(holder) != gateway.router.node);
         own
     };
     let mut txn = background(gateway, TxnOptions::default());
     txn.put(switch_key(watched), Bytes::new(), Expect::AsRead)?;
     txn.put(own.key(watched), LIVE, Expect::AsRead)?;
     txn.commit().await?;
-    router.object_locks.state.lock().members.stage = Stage::Registered;
+    gateway.object_locks.state.lock().members.stage = Stage::Registered;
     Ok(())
 }
 
@@ -139,7 +139,7 @@ async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp
     let mut txn = background(gateway, TxnOptions { read_only: true, ..TxnOptions::default() });
     txn.only_reads();
     let mut span = Span::prefix(watched.clone());
-    if gateway.router.object_locks.state.lock().table.is_announced() {
+    if gateway.object_locks.state.lock().table.is_announced() {
         // The value is about to change, and reading it would push that commit.
         span.start = switch_key(watched);
     }
@@ -158,10 +158,10 @@ async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp
     }
     // T3: statements that use the cached value do not wait for its timestamp.
     let at = txn.commit().await?;
-    let (router, locks) = (&gateway.router, &gateway.router.object_locks);
+    let locks = &gateway.object_locks;
     let mut state = locks.state.lock();
     for member in state.members.read(&rows, at) {
-        drop_locks_of(router, &mut state, member);
+        drop_locks_of(gateway, &mut state, member);
     }
     if value.is_some_and(|value| state.members.cache(value, at)) {
         locks.changes.send_modify(|changes| *changes += 1);
@@ -171,15 +171,15 @@ async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp
 
 /// G2: fetches the strong locks of every other member, or waits until it is fenced.
 async fn join(gateway: &Arc<Gateway>, last_renewal: Timestamp) -> Result<(), KvError> {
-    let (router, locks) = (&gateway.router, &gateway.router.object_locks);
+    let locks = &gateway.object_locks;
     let others: Vec<Member> = locks.state.lock().members.unfenced().collect();
     let fetch = async |member: Member| {
-        if member.node == router.node {
+        if member.node == gateway.router.node {
             evict(gateway, member).await?;
             locks.state.lock().members.evicted(member, last_renewal.plus(LEASE));
         }
         if let Some(Answer::Holders(updates)) = ask_or_fence(gateway, member, &Question::Join).await? {
-            updates.into_iter().for_each(|update| _ = install(router, update));
+            updates.into_iter().for_each(|update| _ = install(gateway, update));
         }
         Ok::<(), KvError>(())
     };
@@ -194,19 +194,19 @@ async fn join(gateway: &Arc<Gateway>, last_renewal: Timestamp) -> Result<(), KvE
 
 /// Asks a member until it answers. If it does not, evicts it, waits until it is fenced, and answers `None`.
 pub(super) async fn ask_or_fence(gateway: &Arc<Gateway>, member: Member, question: &Question) -> Result<Option<Answer>, KvError> {
-    let (router, since) = (&gateway.router, Instant::now());
+    let since = Instant::now();
     loop {
-        let standing = router.object_locks.state.lock().members.standing(member);
+        let standing = gateway.object_locks.state.lock().members.standing(member);
         match standing {
             Standing::Fenced => return Ok(None),
             Standing::Evicted(fenced_at) => {
                 gateway.clock.wait_until_past(fenced_at).await;
-                fence(router, member);
+                fence(gateway, member);
             }
-            Standing::Live(_) => match ask(router, member, question).await {
+            Standing::Live(_) => match ask(gateway, member, question).await {
                 Some(Answer::OtherEpoch) => evict(gateway, member).await?,
                 Some(answer) => return Ok(Some(answer)),
-                None if router.looks_dead(member.node) || since.elapsed() > SILENT_MAX => evict(gateway, member).await?,
+                None if gateway.router.looks_dead(member.node) || since.elapsed() > SILENT_MAX => evict(gateway, member).await?,
                 None => sleep(ASK_AGAIN).await,
             },
         }
@@ -215,7 +215,7 @@ pub(super) async fn ask_or_fence(gateway: &Arc<Gateway>, member: Member, questio
 
 /// Marks the row of a member as evicted (G1).
 async fn evict(gateway: &Arc<Gateway>, member: Member) -> Result<(), KvError> {
-    let locks = &gateway.router.object_locks;
+    let locks = &gateway.object_locks;
     let Some(key) = locks.watched.get().map(|watched| member.key(watched)) else { return Ok(()) };
     let mut txn = background(gateway, TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() });
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -248,25 +248,25 @@ async fn evict(gateway: &Arc<Gateway>, member: Member) -> Result<(), KvError> {
     Ok(())
 }
 
-fn fence(router: &Router, member: Member) {
-    let mut state = router.object_locks.state.lock();
+fn fence(gateway: &Gateway, member: Member) {
+    let mut state = gateway.object_locks.state.lock();
     if state.members.fence(member) {
-        drop_locks_of(router, &mut state, member);
+        drop_locks_of(gateway, &mut state, member);
     }
 }
 
 /// A fenced member's transactions may have committed until now, under any lock (G4).
-fn drop_locks_of(router: &Router, state: &mut State, member: Member) {
-    let now = router.clock.now().latest;
+fn drop_locks_of(gateway: &Gateway, state: &mut State, member: Member) {
+    let now = gateway.clock.now().latest;
     state.table.raise_low_water(now);
-    let of_member = |holder, epoch| member.node != router.node && Member { node: attempt::coordinator(holder), epoch } == member;
-    drop_holders(router, state, now, of_member);
+    let of_member = |holder, epoch| member.node != gateway.router.node && Member { node: attempt::coordinator(holder), epoch } == member;
+    drop_holders(gateway, state, now, of_member);
 }
 
-fn drop_holders(router: &Router, state: &mut State, now: Timestamp, which: impl Fn(AttemptId, u64) -> bool) {
+fn drop_holders(gateway: &Gateway, state: &mut State, now: Timestamp, which: impl Fn(AttemptId, u64) -> bool) {
     let holders: Vec<AttemptId> = state.table.holders().filter(|(id, holder)| which(*id, holder.epoch)).map(|(id, _)| id).collect();
     holders.into_iter().for_each(|holder| drop(state.table.remove(holder, now)));
-    router.object_locks.notify(&mut state.table);
+    gateway.object_locks.notify(&mut state.table);
 }
 
 /// Confirmations and releases are one-way messages, and a holder's gateway may die. This task repairs both, and deletes the rows of fenced members.
@@ -276,7 +276,7 @@ async fn repair_locks(gateway: Arc<Gateway>) {
         sleep(REPAIR_EVERY).await;
         let mut unchanged: BTreeMap<Member, Vec<AttemptId>> = BTreeMap::new();
         let members = {
-            let state = gateway.router.object_locks.state.lock();
+            let state = gateway.object_locks.state.lock();
             let remote = || state.table.holders().filter(|(id, _)| attempt::coordinator(*id) != gateway.router.node);
             for (id, holder) in remote().filter(|(id, holder)| before.get(id) == Some(&holder.sequence)) {
                 unchanged.entry(Member { node: attempt::coordinator(id), epoch: holder.epoch }).or_default().push(id);
@@ -293,21 +293,20 @@ async fn repair_locks(gateway: Arc<Gateway>) {
 }
 
 async fn repair(gateway: &Arc<Gateway>, member: Member, holders: Vec<AttemptId>) -> Result<(), KvError> {
-    let router = &gateway.router;
     let updates = match ask_or_fence(gateway, member, &Question::Holders(holders.clone())).await? {
         Some(Answer::Holders(updates)) => updates,
         Some(_) => return Ok(()),
         None => Vec::new(),
     };
     let gone = |holder, _| holders.contains(&holder) && !updates.iter().any(|update| update.holder == holder);
-    drop_holders(router, &mut router.object_locks.state.lock(), gateway.clock.now().latest, gone);
-    updates.into_iter().for_each(|update| _ = install(router, update));
+    drop_holders(gateway, &mut gateway.object_locks.state.lock(), gateway.clock.now().latest, gone);
+    updates.into_iter().for_each(|update| _ = install(gateway, update));
     Ok(())
 }
 
 async fn remove_if_fenced(gateway: &Arc<Gateway>, member: Member, standing: Standing) -> Result<(), KvError> {
-    match (standing, gateway.router.object_locks.watched.get()) {
-        (Standing::Evicted(fenced_at), _) if gateway.clock.now().earliest > fenced_at => fence(&gateway.router, member),
+    match (standing, gateway.object_locks.watched.get()) {
+        (Standing::Evicted(fenced_at), _) if gateway.clock.now().earliest > fenced_at => fence(gateway, member),
         (Standing::Fenced, Some(watched)) => {
             let mut txn = background(gateway, TxnOptions::default());
             txn.delete(member.key(watched))?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::future::join_all;
 use meridian_replication::api::NodeId;
 use meridian_storage::mvcc::AttemptId;
@@ -11,12 +12,12 @@ use tokio::time::{Instant, timeout_at};
 use super::State;
 use super::lease::is_active;
 use super::members::Member;
-use super::mode::ObjectLock;
 use super::table::{Holder, Progress, Request, Update};
-use crate::api::{LOCKS_SHOWN_MAX, SessionId};
+use crate::api::{LOCKS_SHOWN_MAX, ObjectLock, ObjectLockInfo};
 use crate::attempt;
+use crate::coordinator::Gateway;
 use crate::request::Envelope;
-use crate::router::Router;
+use crate::router::ObjectLockService;
 
 /// The longest time for which an answer is held back. A question to a node times out after 700 ms.
 pub(super) const POLL_MAX: Duration = Duration::from_millis(100);
@@ -51,57 +52,42 @@ enum Message {
     List,
 }
 
-/// A lock on an object that is held or waited for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ObjectLockInfo {
-    /// The object and the mode.
-    pub lock: ObjectLock,
-    /// Identifies the locks of one transaction.
-    pub holder: AttemptId,
-    /// Its session.
-    pub session: SessionId,
-    /// Held rather than waited for.
-    pub granted: bool,
-    /// The sessions that a waiter waits for.
-    pub blocked_by: Vec<SessionId>,
-}
-
 fn envelope(message: &Message) -> Option<Envelope> {
     postcard::to_stdvec(message).ok().map(Envelope::ObjectLocks)
 }
 
 /// Asks a member once; `None`: no answer.
-pub(super) async fn ask(router: &Router, to: Member, question: &Question) -> Option<Answer> {
-    let from = router.object_locks.state.lock().members.registered()?;
-    router.question(to.node, &envelope(&Message::Question { from, to, question: question.clone() })?).await
+pub(super) async fn ask(gateway: &Gateway, to: Member, question: &Question) -> Option<Answer> {
+    let from = gateway.object_locks.state.lock().members.registered()?;
+    gateway.router.question(to.node, &envelope(&Message::Question { from, to, question: question.clone() })?).await
 }
 
 /// Sends the next state of a holder to every member, without waiting.
-pub(super) fn broadcast(router: &Router, state: &State, update: &Update) {
+pub(super) fn broadcast(gateway: &Gateway, state: &State, update: &Update) {
     let Some(from) = state.members.own().filter(|own| own.epoch == update.epoch) else { return };
-    for to in state.members.unfenced().filter(|to| to.node != router.node) {
+    for to in state.members.unfenced().filter(|to| to.node != gateway.router.node) {
         let question = Question::Update { update: update.clone(), wait: Duration::ZERO };
-        envelope(&Message::Question { from, to, question }).inspect(|envelope| router.tell_node(to.node, envelope));
+        envelope(&Message::Question { from, to, question }).inspect(|envelope| gateway.router.tell_node(to.node, envelope));
     }
 }
 
 /// Applies the state of another gateway's holder. `false`: an earlier update is missing.
-pub(super) fn install(router: &Router, update: Update) -> bool {
-    install_in(router, &mut router.object_locks.state.lock(), update)
+pub(super) fn install(gateway: &Gateway, update: Update) -> bool {
+    install_in(gateway, &mut gateway.object_locks.state.lock(), update)
 }
 
-fn install_in(router: &Router, state: &mut State, update: Update) -> bool {
+fn install_in(gateway: &Gateway, state: &mut State, update: Update) -> bool {
     let (id, at) = (update.holder, update.at);
     let applied = state.table.apply(update);
     if state.table.holder(id).is_some_and(|holder| holder.held.is_empty() && holder.request().is_none()) {
         state.table.remove(id, at);
     }
-    router.object_locks.notify(&mut state.table);
+    gateway.object_locks.notify(&mut state.table);
     applied
 }
 
 /// The state of one of this gateway's holders for the other gateways, which know its first `keep` confirmed locks already.
-pub(super) fn shared_state(router: &Router, id: AttemptId, holder: &Holder, keep: usize) -> Update {
+pub(super) fn shared_state(gateway: &Gateway, id: AttemptId, holder: &Holder, keep: usize) -> Update {
     let global = |locks: &[ObjectLock]| locks.iter().filter(|lock| lock.is_global()).cloned().collect::<Vec<_>>();
     let (kept, pushed) = holder.held.split_at(keep.min(holder.held.len()));
     let request = holder.request().map(|request| Request { locks: global(&request.locks), ..*request });
@@ -110,7 +96,7 @@ pub(super) fn shared_state(router: &Router, id: AttemptId, holder: &Holder, keep
         session: holder.session,
         epoch: holder.epoch,
         sequence: holder.sequence,
-        at: router.clock.now().latest,
+        at: gateway.clock.now().latest,
         keep: kept.iter().filter(|lock| lock.is_global()).count(),
         push: global(pushed),
         request: request.filter(|request| !request.locks.is_empty()),
@@ -118,15 +104,15 @@ pub(super) fn shared_state(router: &Router, id: AttemptId, holder: &Holder, keep
 }
 
 /// How the request of a holder stands at this gateway, when it is granted or after `wait`. `None`: it has no request here.
-pub(super) async fn poll(router: &Router, id: AttemptId, wait: Duration) -> Option<Progress> {
-    let (locks, deadline) = (&router.object_locks, Instant::now() + wait.min(POLL_MAX));
+pub(super) async fn poll(gateway: &Gateway, id: AttemptId, wait: Duration) -> Option<Progress> {
+    let (locks, deadline) = (&gateway.object_locks, Instant::now() + wait.min(POLL_MAX));
     loop {
         let changed = locks.lock_table_changed.notified();
         {
             let mut state = locks.state.lock();
             match state.table.progress(id)? {
                 Progress::Blocked(_) if Instant::now() < deadline => {}
-                progress => return Some(with_own_blockers(router, &mut state, progress)),
+                progress => return Some(with_own_blockers(gateway, &mut state, progress)),
             }
         }
         let _ = timeout_at(deadline, changed).await;
@@ -134,32 +120,32 @@ pub(super) async fn poll(router: &Router, id: AttemptId, wait: Duration) -> Opti
 }
 
 /// Registers this gateway's blockers for the search for deadlocks, and notes which of them wait.
-fn with_own_blockers(router: &Router, state: &mut State, mut progress: Progress) -> Progress {
+fn with_own_blockers(gateway: &Gateway, state: &mut State, mut progress: Progress) -> Progress {
     let Progress::Blocked(blockers) = &mut progress else { return progress };
-    let is_own = |id| attempt::coordinator(id) == router.node;
+    let is_own = |id| attempt::coordinator(id) == gateway.router.node;
     for blocker in blockers.iter_mut().filter(|blocker| is_own(blocker.holder)) {
         if let Some(holder) = state.table.holder_mut(blocker.holder).filter(|holder| !holder.registered) {
             holder.registered = true;
-            router.registry.enter(blocker.holder, holder.session);
+            gateway.router.registry.enter(blocker.holder, holder.session);
         }
         blocker.waits = blocker.ticket.is_none()
-            && (!router.registry.waits_of(blocker.holder).is_empty()
+            && (!gateway.router.registry.waits_of(blocker.holder).is_empty()
                 || state.table.holders().any(|(id, other)| other.session == blocker.session && is_own(id) && other.request().is_some()));
     }
     progress
 }
 
 /// Does what a question asks for. `None`: it is an update that was applied, and the answer is the progress of its request.
-fn receive(router: &Router, from: Member, to: Member, question: Question) -> Option<Answer> {
-    let mut state = router.object_locks.state.lock();
+fn receive(gateway: &Gateway, from: Member, to: Member, question: Question) -> Option<Answer> {
+    let mut state = gateway.object_locks.state.lock();
     if state.members.own() != Some(to) {
         return Some(Answer::OtherEpoch);
     }
-    state.members.heard(from, router.clock.now().latest);
-    let own = |id, holder: &Holder| attempt::coordinator(id) == router.node && holder.epoch == to.epoch;
-    let whole = |(id, holder)| own(id, holder).then(|| shared_state(router, id, holder, 0));
+    state.members.heard(from, gateway.clock.now().latest);
+    let own = |id, holder: &Holder| attempt::coordinator(id) == gateway.router.node && holder.epoch == to.epoch;
+    let whole = |(id, holder)| own(id, holder).then(|| shared_state(gateway, id, holder, 0));
     match question {
-        Question::Update { update, .. } => (!install_in(router, &mut state, update)).then_some(Answer::Incomplete),
+        Question::Update { update, .. } => (!install_in(gateway, &mut state, update)).then_some(Answer::Incomplete),
         Question::Join => {
             let all = state.table.holders().filter_map(whole);
             Some(Answer::Holders(all.filter(|update| !update.push.is_empty() || update.request.is_some()).collect()))
@@ -170,35 +156,36 @@ fn receive(router: &Router, from: Member, to: Member, question: Question) -> Opt
     }
 }
 
-/// Answers another gateway.
-pub(crate) async fn serve(router: &Router, body: &[u8]) -> postcard::Result<Vec<u8>> {
-    let Message::Question { from, to, question } = postcard::from_bytes(body)? else {
-        return postcard::to_stdvec(&list_own(router));
-    };
-    let polled = match &question {
-        Question::Update { update, wait } => Some((update.holder, *wait)),
-        Question::Join | Question::Holders(_) => None,
-    };
-    let answer = match (receive(router, from, to, question), polled) {
-        (Some(answer), _) => answer,
-        (None, Some((holder, wait))) => poll(router, holder, wait).await.map_or(Answer::Incomplete, Answer::Progress),
-        (None, None) => Answer::Incomplete,
-    };
-    postcard::to_stdvec(&answer)
-}
+#[async_trait]
+impl ObjectLockService for Gateway {
+    async fn serve(&self, body: &[u8]) -> postcard::Result<Vec<u8>> {
+        let Message::Question { from, to, question } = postcard::from_bytes(body)? else {
+            return postcard::to_stdvec(&list_own(self));
+        };
+        let polled = match &question {
+            Question::Update { update, wait } => Some((update.holder, *wait)),
+            Question::Join | Question::Holders(_) => None,
+        };
+        let answer = match (receive(self, from, to, question), polled) {
+            (Some(answer), _) => answer,
+            (None, Some((holder, wait))) => poll(self, holder, wait).await.map_or(Answer::Incomplete, Answer::Progress),
+            (None, None) => Answer::Incomplete,
+        };
+        postcard::to_stdvec(&answer)
+    }
 
-/// Takes a one-way message.
-pub(crate) fn hear(router: &Router, body: &[u8]) {
-    match postcard::from_bytes(body) {
-        Ok(Message::Question { from, to, question }) => drop(receive(router, from, to, question)),
-        Ok(Message::List) | Err(_) => tracing::warn!("a malformed message about table locks"),
+    fn hear(&self, body: &[u8]) {
+        match postcard::from_bytes(body) {
+            Ok(Message::Question { from, to, question }) => drop(receive(self, from, to, question)),
+            Ok(Message::List) | Err(_) => tracing::warn!("a malformed message about table locks"),
+        }
     }
 }
 
-fn list_own(router: &Router) -> Vec<ObjectLockInfo> {
-    let state = router.object_locks.state.lock();
+fn list_own(gateway: &Gateway) -> Vec<ObjectLockInfo> {
+    let state = gateway.object_locks.state.lock();
     let mut all = Vec::new();
-    for (id, holder) in state.table.holders().filter(|(id, _)| attempt::coordinator(*id) == router.node) {
+    for (id, holder) in state.table.holders().filter(|(id, _)| attempt::coordinator(*id) == gateway.router.node) {
         let mut blocked_by = holder.blocked_by.clone();
         if let Some(Progress::Blocked(blockers)) = state.table.progress(id) {
             blocked_by.extend(blockers.iter().map(|blocker| blocker.session));
@@ -216,11 +203,12 @@ fn list_own(router: &Router) -> Vec<ObjectLockInfo> {
 }
 
 /// The object locks of all gateways that answer.
-pub(crate) async fn list(router: &Router) -> Vec<ObjectLockInfo> {
-    let mut all = list_own(router);
-    let Some(question) = envelope(&Message::List).filter(|_| is_active(router)) else { return all };
-    let others: Vec<NodeId> = router.nodes().iter().filter(|node| node.live && node.id != router.node).map(|node| node.id).collect();
-    let answers = join_all(others.iter().map(|node| router.question::<Vec<ObjectLockInfo>>(*node, &question))).await;
+pub(crate) async fn list(gateway: &Gateway) -> Vec<ObjectLockInfo> {
+    let mut all = list_own(gateway);
+    let Some(question) = envelope(&Message::List).filter(|_| is_active(gateway)) else { return all };
+    let others: Vec<NodeId> =
+        gateway.router.nodes().iter().filter(|node| node.live && node.id != gateway.router.node).map(|node| node.id).collect();
+    let answers = join_all(others.iter().map(|node| gateway.router.question::<Vec<ObjectLockInfo>>(*node, &question))).await;
     all.extend(answers.into_iter().flatten().flatten());
     all
 }

@@ -21,7 +21,6 @@
 //!
 //! | | |
 //! |---|---|
-//! | `mode` | lock modes and their conflicts |
 //! | `table` | the lock table: a state machine without I/O |
 //! | `members` | this gateway's lease and the other members: a state machine without I/O |
 //! | `lease` | joining, renewal, eviction |
@@ -36,7 +35,6 @@ mod handle;
 mod lease;
 mod members;
 mod messages;
-mod mode;
 mod table;
 
 use std::sync::OnceLock;
@@ -48,15 +46,11 @@ use meridian_storage::Key;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-pub use self::acquire::Queueing;
-pub use self::cover::LockCover;
 pub(super) use self::cover::end_announcement;
-pub use self::handle::ObjectLocks;
+pub(crate) use self::handle::LockStack;
 pub(crate) use self::lease::start;
 use self::members::Members;
-pub use self::messages::ObjectLockInfo;
-pub(crate) use self::messages::{hear, list, serve};
-pub use self::mode::{LockMode, ObjectLock};
+pub(crate) use self::messages::list;
 use self::table::LockTable;
 use crate::api::KvError;
 
@@ -64,7 +58,7 @@ use crate::api::KvError;
 #[derive(Debug, Default)]
 pub(crate) struct GatewayLocks {
     watched: OnceLock<Key>,
-    /// Taken before the lock of the coordinator's registry.
+    /// Taken before the lock of the router's registry.
     state: Mutex<State>,
     /// The background tasks run.
     started: AtomicBool,

@@ -14,8 +14,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::mode::{LockMode, ObjectLock};
-use crate::api::SessionId;
+use crate::api::{LockMode, ObjectLock, SessionId};
 
 /// Objects without locks whose release times are remembered. Beyond that, one low-water mark stands for all of them.
 const IDLE_OBJECTS_MAX: usize = 50_000;

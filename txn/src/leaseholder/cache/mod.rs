@@ -28,7 +28,6 @@ pub mod dead;
 pub mod rows;
 pub mod runs;
 
-use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 
 use meridian_clock::Timestamp;
@@ -40,36 +39,10 @@ use self::columns::Columns;
 use self::dead::DeadSpans;
 use self::rows::{RowCache, Ticket};
 use self::runs::Runs;
+use crate::config::CacheKind;
 
 /// Up to this many bytes are freed at once, though others may wait for the mutex that is held meanwhile. More is freed on a thread of its own.
 pub(super) const FREED_HERE_BYTES: usize = 256 << 10;
-
-/// One of the four caches. A node can run without some of them, to measure what each is worth.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CacheKind {
-    /// Single rows.
-    Rows,
-    /// Neighbouring rows.
-    Runs,
-    /// Spans of deleted rows.
-    Dead,
-    /// Blocks of columns.
-    Columns,
-}
-
-impl FromStr for CacheKind {
-    type Err = &'static str;
-
-    fn from_str(name: &str) -> Result<Self, Self::Err> {
-        match name {
-            "rows" => Ok(CacheKind::Rows),
-            "runs" => Ok(CacheKind::Runs),
-            "dead" => Ok(CacheKind::Dead),
-            "columns" => Ok(CacheKind::Columns),
-            _ => Err("the caches are rows, runs, dead and columns"),
-        }
-    }
-}
 
 /// The memory of all caches of a node.
 #[derive(Clone, Debug)]

@@ -24,10 +24,10 @@ use smallvec::SmallVec;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::Router;
 use crate::api::{KvError, SessionId};
 use crate::attempt;
 use crate::request::NodeMessage;
-use crate::router::Router;
 
 /// A wait that was not reported again for so long is over.
 const WAIT_STALE: Duration = Duration::from_secs(1);
@@ -235,7 +235,7 @@ impl Registry {
     }
 
     /// The attempts for which this one waits, and those for which other attempts of its session wait: the session keeps its locks until these waits are over.
-    pub(super) fn waits_of(&self, attempt: AttemptId) -> Vec<AttemptId> {
+    pub(crate) fn waits_of(&self, attempt: AttemptId) -> Vec<AttemptId> {
         let attempts = self.attempts.lock();
         let waits = attempts.one_session(attempt).flat_map(|entry| entry.waits.values());
         let mut all: Vec<AttemptId> =

@@ -72,16 +72,16 @@ pub struct ObjectLock {
 
 impl ObjectLock {
     /// The announcement of a write of the watched key (G5). It conflicts with nothing.
-    pub(super) fn announcement() -> Self {
+    pub(crate) fn announcement() -> Self {
         ObjectLock { object: Key::new(), mode: LockMode::AccessShare }
     }
 
-    pub(super) fn is_announcement(&self) -> bool {
+    pub(crate) fn is_announcement(&self) -> bool {
         self.object.is_empty()
     }
 
     /// Whether it is taken at every gateway.
-    pub(super) fn is_global(&self) -> bool {
+    pub(crate) fn is_global(&self) -> bool {
         self.mode.is_strong() || self.is_announcement()
     }
 }
