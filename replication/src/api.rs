@@ -11,9 +11,9 @@ use meridian_storage::{Batch, Engine, Key, Span, StorageError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-use crate::placement::Wishes;
-use crate::placement::load_pattern::{LoadPattern, Touched};
-use crate::store::HotRange;
+use crate::load_pattern::{LoadPattern, Touched};
+pub use crate::locality::Locality;
+use crate::span_config::Wishes;
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident, $inner:ty, $prefix:literal) => {
@@ -45,17 +45,6 @@ id!(/// An index in a Raft log.
     LogIndex, u64, "i");
 id!(/// A proposal, unique in the cluster; a retried one is applied once.
     RequestId, u128, "q");
-
-/// Where a node is: ordered tiers such as `region=eu-west,zone=b`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Locality(pub Vec<(String, String)>);
-
-impl Locality {
-    /// The value of a tier, such as `region`.
-    pub fn tier(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(k, _)| k == name).map(|(_, v)| v.as_str())
-    }
-}
 
 /// What a replica may do in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -119,6 +108,9 @@ impl RangeDescriptor {
     }
 }
 
+/// The Raft term of the log position at which every range starts.
+pub(crate) const INITIAL_TERM: u64 = 5;
+
 /// The right to serve a range, as its holder sees it now. Copied out once per request; its term binds what is proposed under it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
@@ -135,7 +127,7 @@ pub struct Lease {
 impl Lease {
     /// Whether this is the first term of the range, so that no other replica can have served it before.
     pub fn is_first(&self) -> bool {
-        self.term.0 <= crate::store::INITIAL_TERM + 1
+        self.term.0 <= INITIAL_TERM + 1
     }
 }
 
@@ -221,7 +213,7 @@ pub trait RangeReplica: Send + Sync + fmt::Debug {
         Timestamp::ZERO
     }
     /// Whether timestamps are to be closed ahead of the present here, so that every replica answers strict reads by itself and writers wait instead
-    /// ([`crate::placement::span_config::SpanConfig::closed_ahead`]). Only the leaseholder acts on it, and it may change at any time.
+    /// ([`crate::span_config::SpanConfig::closed_ahead`]). Only the leaseholder acts on it, and it may change at any time.
     fn closes_ahead(&self) -> bool {
         false
     }
@@ -239,6 +231,19 @@ pub trait RangeReplica: Send + Sync + fmt::Debug {
     async fn split(&self, key: Key) -> Result<(), AdminError>;
     /// Moves the lease to the replica on `to`, handing over locks and timestamp cache (L3).
     async fn transfer_lease(&self, to: NodeId) -> Result<(), AdminError>;
+}
+
+/// A range that is asked for much.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HotRange {
+    /// The range.
+    pub range: RangeId,
+    /// Its keys.
+    pub span: Span,
+    /// Requests a second lately.
+    pub requests: u64,
+    /// What they are like, if there are enough of them to tell.
+    pub shape: Option<LoadPattern>,
 }
 
 /// The replicas of this node.
@@ -292,7 +297,7 @@ pub trait RangeAdmin: Send + Sync + fmt::Debug {
     /// The requests since the last call ([`RangeReplica::asked_by`]), by range and gateway, for ranges that had any. Gateways too many to be told apart
     /// are node 0.
     fn take_requests(&self) -> Vec<(RangeId, Vec<(NodeId, u64)>)>;
-    /// What the load of a range is like lately ([`crate::placement::load_pattern`]); `None`: too little is known of it.
+    /// What the load of a range is like lately ([`crate::load_pattern`]); `None`: too little is known of it.
     fn load_shape(&self, _range: RangeId) -> Option<LoadPattern> {
         None
     }

@@ -39,7 +39,6 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::api::{NodeId, RangeId};
-use crate::liveness::{Peers, quorum_end};
 
 /// Changes in one delta. What is beyond goes with the next message.
 const CHANGES_MAX: usize = 4096;
@@ -181,13 +180,10 @@ impl Feed {
     }
 
     /// Moves every group up to `lag` before now, as far as its leases reach.
-    pub(crate) fn advance(&self, now: ClockInterval, lag: Duration, peers: &Peers) {
+    pub(crate) fn advance(&self, now: ClockInterval, lag: Duration, lease_end: impl Fn(&Basis) -> Timestamp) {
         let target = now.earliest.minus(lag);
         for group in self.state.lock().groups.values_mut() {
-            // The leader itself promises without end.
-            let promised = group.basis.iter().map(|(node, epoch)| peers.peer(*node).promised(*epoch));
-            let end = quorum_end(std::iter::once(Timestamp::MAX).chain(promised).collect());
-            group.closed = group.closed.max(target.min(end.prev()));
+            group.closed = group.closed.max(target.min(lease_end(&group.basis).prev()));
         }
     }
 

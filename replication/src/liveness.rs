@@ -69,7 +69,7 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::api::NodeId;
-use crate::closed::{Closed, Delta};
+use crate::closed::{Basis, Closed, Delta};
 use crate::reach::Reach;
 
 /// Epochs of one peer that may still matter: two would do, as a promise lasts a few intervals.
@@ -325,6 +325,13 @@ impl Peers {
             })
         };
         peers.entry(node).or_insert_with(new).clone()
+    }
+
+    /// The end of the leases that rest on the promises in `basis`.
+    pub(crate) fn lease_end(&self, basis: &Basis) -> Timestamp {
+        // The leader itself promises without end.
+        let promised = basis.iter().map(|(node, epoch)| self.peer(*node).promised(*epoch));
+        quorum_end(std::iter::once(Timestamp::MAX).chain(promised).collect())
     }
 
     /// What to tell `node` now.

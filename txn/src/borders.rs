@@ -1,7 +1,7 @@
 //! Borders between ranges that somebody asks for. They are noted first: ranges become one where they are small and quiet, but not there.
 
 use bytes::Bytes;
-use meridian_replication::placement::borders::{border_key, border_rows};
+use meridian_replication::span_config::borders::{border_key, border_rows};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 

@@ -168,6 +168,11 @@ fn assert_no_cycle(package: &str) {
 }
 
 #[test]
+fn replication_has_no_import_cycle() {
+    assert_no_cycle("replication");
+}
+
+#[test]
 fn txn_has_no_import_cycle() {
     assert_no_cycle("txn");
 }

@@ -23,7 +23,7 @@ use meridian_replication::api::{
     RangeEvents, RangeHost, RangeId, RangeReplica, ReplicaDescriptor, ReplicaId, ReplicaRole, Term,
 };
 use meridian_replication::placement::Wishes;
-use meridian_replication::placement::span_config::{SpanConfig, span_config_key};
+use meridian_replication::span_config::{SpanConfig, span_config_key};
 use meridian_replication::transport::{Handler, Service, TrafficClass, Transport, TransportError};
 use meridian_storage::{Engine, Key, Span};
 use parking_lot::{Mutex, RwLock};

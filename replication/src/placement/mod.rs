@@ -1,7 +1,7 @@
 //! Which node holds which replica.
 //!
 //! There is one way for a replica to come to be: a range begins with one replica, and its leaseholder adds others, one step at a time, as
-//! nodes join; it replaces those of nodes that stay dead in the same way. Nothing is planned centrally. [`allocator`] is the decision, a pure
+//! nodes join; it replaces those of nodes that stay dead in the same way. Nothing is planned centrally. [`crate::allocator`] is the decision, a pure
 //! function of a range and of what is known of the nodes; [`ReplicateQueue`] asks it for every range whose lease its node holds and carries
 //! the answer out through [`crate::api::RangeAdmin`].
 //!
@@ -19,35 +19,51 @@
 //!  11. lease    move it to a voter whose node has clearly less to do, unless the load would fetch it back
 //! ```
 //! Before that, a range is split where the tables above want different things on both sides ([`Wishes`]), and one that is asked for much more than its share is split where
-//! that halves its load ([`load_pattern`]). When nothing is to be done, ranges that are small and quiet become one, save at [`borders`] that somebody asked for.
+//! that halves its load ([`crate::load_pattern`]). When nothing is to be done, ranges that are small and quiet become one, save at [`crate::span_config::borders`] that somebody asked for.
 
-pub mod allocator;
-pub mod borders;
-pub mod demand;
-mod fit;
-pub mod load_pattern;
 mod queue;
-pub mod span_config;
-mod spare;
 #[cfg(test)]
 mod tests;
-mod wishes;
 
-pub use allocator::{Action, Candidate, Policy};
-pub use load_pattern::{LoadPattern, classify_load};
-pub use queue::{PlacementStatus, QueueOptions, ReplicateQueue, SPLIT_REQUESTS};
-pub use spare::can_spare;
-pub use wishes::Wishes;
+pub use queue::{PlacementStatus, QueueOptions, ReplicateQueue};
+
+pub use crate::allocator::{Action, Candidate, Policy, can_spare};
+pub use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS, classify_load};
+pub use crate::span_config::Wishes;
 
 /// The former name of [`LoadPattern`].
 #[deprecated(note = "renamed to `LoadPattern`")]
 pub type Shape = LoadPattern;
 
 #[doc(hidden)]
-pub use load_pattern::classify_load as shape;
+pub use crate::load_pattern::classify_load as shape;
 
-/// The former name of [`load_pattern`].
+/// The former name of [`crate::load_pattern`].
 #[deprecated(note = "renamed to `load_pattern`")]
 pub mod shape {
-    pub use super::load_pattern::{LoadPattern as Shape, Touched, classify_load as shape};
+    pub use crate::load_pattern::{LoadPattern as Shape, Touched, classify_load as shape};
+}
+
+/// The former path of [`crate::allocator`].
+#[deprecated(note = "moved to `meridian_replication::allocator`")]
+pub mod allocator {
+    pub use crate::allocator::*;
+}
+
+/// The former path of [`crate::span_config::borders`].
+#[deprecated(note = "moved to `meridian_replication::span_config::borders`")]
+pub mod borders {
+    pub use crate::span_config::borders::*;
+}
+
+/// The former path of [`crate::allocator::demand`].
+#[deprecated(note = "moved to `meridian_replication::allocator::demand`")]
+pub mod demand {
+    pub use crate::allocator::demand::*;
+}
+
+/// The former path of [`crate::span_config`].
+#[deprecated(note = "moved to `meridian_replication::span_config`")]
+pub mod span_config {
+    pub use crate::span_config::*;
 }

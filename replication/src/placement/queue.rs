@@ -9,7 +9,7 @@
 //! The queue also reads what tables want of their ranges, every few seconds and whenever it is told to, and tells the store.
 //!
 //! **Splits by load.** A range that is asked for more than [`QueueOptions::split_requests`] for [`QueueOptions::split_after`] is split where that halves its load
-//! ([`super::load_pattern`]), and balance then parts the halves. Not where there is nobody to part them with, and not where one gateway asks for nearly all: its node leads the range, or
+//! ([`crate::load_pattern`]), and balance then parts the halves. Not where there is nobody to part them with, and not where one gateway asks for nearly all: its node leads the range, or
 //! soon will, and transactions over two ranges cost more than those over one.
 //!
 //! **Merges.** A range that is small and has been quiet for long ([`RangeAdmin::wants_merge`]) becomes a part of the range to its left, if that is, too, and if nobody wants the border
@@ -32,18 +32,14 @@ use rand::Rng as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::allocator::{Action, Candidate, Policy, Why, burden, fullness, next_action};
-use super::borders::border_rows;
-use super::demand::{Demand, Workload};
-use super::fit::{Misfit, Wanted};
-use super::load_pattern::LoadPattern;
-use super::span_config::span_config_rows;
-use super::wishes::Wishes;
+use crate::allocator::demand::{Demand, Workload};
+use crate::allocator::fit::{Misfit, Wanted};
+use crate::allocator::{Action, Candidate, Policy, Why, burden, fullness, next_action};
 use crate::api::{AdminError, Locality, NodeId, RangeAdmin, RangeDescriptor, RangeId, ReplicaRole, SystemError};
+use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS};
 use crate::registry::{Duty, Health, NodeLoad, Registry};
-
-/// Requests a second beyond which a range is split by load: about what costs a leaseholder half a core.
-pub const SPLIT_REQUESTS: u64 = 20_000;
+use crate::span_config::borders::border_rows;
+use crate::span_config::{Wishes, span_config_rows};
 
 /// A range that has asked its neighbour in vain does so again after so many looks for ranges to merge.
 const MERGE_AGAIN: u32 = 24;

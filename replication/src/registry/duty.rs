@@ -9,7 +9,7 @@
 //!                                └──recommission──▶ Serving
 //! ```
 //! Placement does the work. No lease or replica goes to a node that does not serve, and those of a node that leaves go elsewhere
-//! (`placement::allocator`). If the command is interrupted, that goes on. The same command, given again, continues where the first one was.
+//! (`allocator`). If the command is interrupted, that goes on. The same command, given again, continues where the first one was.
 
 use std::collections::BTreeMap;
 
@@ -18,38 +18,12 @@ use meridian_storage::{Span, Version};
 use serde::{Deserialize, Serialize};
 
 use super::records::{Abilities, Addresses, Answer, Call, Gossip, NodeRecord, Question, decode, encode, node_key};
-use super::{CALL_DEADLINE, Health, RACES_MAX, Registry, RegistryError};
+use super::{CALL_DEADLINE, Duty, Health, RACES_MAX, Registry, RegistryError};
 use crate::addressing::decode_descriptor;
+use crate::allocator::can_spare;
 use crate::api::{Locality, NodeId, SystemError};
-use crate::placement::span_config::span_config_rows;
-use crate::placement::{Wishes, can_spare};
+use crate::span_config::{Wishes, span_config_rows};
 use crate::transport::{Service, Transport};
-
-/// What is wanted of a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Duty {
-    /// To hold replicas and leases, and to serve clients.
-    #[default]
-    Serving,
-    /// To give its leases away and to send its clients away. Its replicas stay: it will be back.
-    Draining,
-    /// The leases and clients of a draining node are gone.
-    Drained,
-    /// To give all that it has to the others, and to go.
-    Leaving,
-}
-
-impl Duty {
-    /// In a word, for lists.
-    pub fn word(self) -> &'static str {
-        match self {
-            Duty::Serving => "serving",
-            Duty::Draining => "draining",
-            Duty::Drained => "drained",
-            Duty::Leaving => "leaving",
-        }
-    }
-}
 
 /// What an operator can order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

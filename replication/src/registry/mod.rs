@@ -45,18 +45,16 @@ use rand::Rng as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::allocator::Policy;
 use crate::api::{Directory, Locality, NodeId, NodeInfo, RangeDescriptor, RangeHost, SystemError, SystemKv};
-use crate::placement::Policy;
+pub use crate::node_status::{Duty, Health, NodeLoad, NodeStatus};
 use crate::transport::{Service, Transport, TransportError};
-pub use duty::{Duty, Member, Order, manage};
+pub use duty::{Member, Order, manage};
 use founding::Founding;
 pub use init::{Initialised, SET_ASIDE_META_KEY, init};
 use records::{Abilities, Answer, Call, Knowledge, Question, VERSION, decode, encode};
-pub use records::{
-    Addresses, ClusterRecord, Identity, NodeLoad, NodeRecord, UpgradeStatus, cluster_key, last_node_key, node_key, node_span,
-};
+pub use records::{Addresses, ClusterRecord, Identity, NodeRecord, UpgradeStatus, cluster_key, last_node_key, node_key, node_span};
 use rounds::{heartbeats, jittered, refreshes};
-pub use table::Health;
 use table::Table;
 pub use upgrade::upgrade;
 
@@ -156,23 +154,6 @@ pub enum Standing {
     Removed,
     /// It hears nobody of its cluster, and members of another one at its join addresses: it must not serve. Why, in a sentence.
     AmongStrangers(String),
-}
-
-/// A node, as placement and status pages look at it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeStatus {
-    /// The node.
-    pub id: NodeId,
-    /// Where it stands.
-    pub locality: Locality,
-    /// How it does.
-    pub health: Health,
-    /// What it holds, by its last heartbeat.
-    pub load: NodeLoad,
-    /// Requests a second that it answers as leaseholder, likewise.
-    pub requests: u64,
-    /// What an operator wants of it.
-    pub duty: Duty,
 }
 
 /// One node's registry.

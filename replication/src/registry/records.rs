@@ -18,8 +18,9 @@ use meridian_storage::{Key, Span, Version};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::duty::{Duty, Member, Order};
+use super::duty::{Member, Order};
 use crate::api::{Locality, NodeId, RangeDescriptor};
+use crate::node_status::{Duty, NodeLoad};
 
 /// The version of what is in this file.
 pub(super) const VERSION: u32 = 1;
@@ -128,15 +129,6 @@ impl NodeRecord {
         let (record, mut fields) = read::<NodeRecord>(bytes)?;
         Ok((record, Abilities { newest: field(&mut fields, 1)?, gc_ttl_ms: field(&mut fields, 2)?, duty: field(&mut fields, 3)? }))
     }
-}
-
-/// How much a node holds, for balance.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeLoad {
-    /// Replicas of whatever role.
-    pub replicas: u64,
-    /// Leases.
-    pub leases: u64,
 }
 
 /// All that a node knows of the cluster.

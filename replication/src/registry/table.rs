@@ -4,23 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::duty::Duty;
-use super::records::{Knowledge, NODES_MAX, NodeLoad, NodeRecord};
+use super::records::{Knowledge, NODES_MAX, NodeRecord};
 use crate::api::{NodeId, RangeDescriptor};
-
-/// How a node does, seen from here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Health {
-    /// Heard of within the liveness window.
-    Live,
-    /// Silent, but not for long enough to give up on it.
-    Suspect,
-    /// Silent for longer than `dead_after`, or removed: its replicas are to be replaced.
-    Dead,
-}
+use crate::node_status::{Duty, Health, NodeLoad};
 
 #[derive(Debug)]
 struct Entry {

@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Store;
 use super::codec::{from_bytes, to_bytes};
-use super::heat::HotRange;
 use super::merge::steps::{self, Neighbour};
-use crate::api::{AdminError, NodeId, NotLeaseholder, ProposeError, RangeAdmin as _, RangeDescriptor, RangeHost as _, RangeId};
+use crate::api::{AdminError, HotRange, NodeId, NotLeaseholder, ProposeError, RangeAdmin as _, RangeDescriptor, RangeHost as _, RangeId};
 use crate::consistency::ChecksumReport;
 use crate::transport::{Handler, Service, TrafficClass, Transport, TransportError};
 

@@ -17,7 +17,7 @@ use super::layout;
 use super::merge::Stage;
 use super::raft_log::Position;
 use super::replica::{Born, Effects, Pending, Replica, Waiter};
-use crate::api::{AdminError, Applied, LogIndex, RangeDescriptor, RangeReplica};
+use crate::api::{AdminError, Applied, INITIAL_TERM, LogIndex, RangeDescriptor, RangeReplica};
 
 /// A round of applying that the engine has yet to take.
 #[derive(Default)]
@@ -189,7 +189,7 @@ impl Replica {
                 layout::put_record(&mut staged.batch, self.id, &right);
                 let mut applied = layout::Applied {
                     index: layout::INITIAL_INDEX,
-                    term: layout::INITIAL_TERM,
+                    term: INITIAL_TERM,
                     closed: self.applied.closed,
                     ..layout::Applied::default()
                 };

@@ -113,7 +113,7 @@ async fn heartbeats(ctx: Arc<Context>) {
                 known = version;
                 peers = shared_with(&ctx);
             }
-            ctx.closed.feed.advance(ctx.clock.now(), ctx.config.closed_lag, &ctx.peers);
+            ctx.closed.feed.advance(ctx.clock.now(), ctx.config.closed_lag, |basis| ctx.peers.lease_end(basis));
             for node in &peers {
                 let message = ctx.peers.message(*node, now, &ctx.closed, ctx.transport.clock_refused(*node));
                 let body = codec::to_bytes(&message).into();

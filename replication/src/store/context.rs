@@ -21,7 +21,8 @@ use crate::addressing::AddressPublisher;
 use crate::api::{NodeId, RangeEvents, RangeId, RangeReplica, ReplicaId, SystemKv};
 use crate::closed::Closed;
 use crate::liveness::{LivenessConfig, Peers};
-use crate::placement::{SPLIT_REQUESTS, Wishes};
+use crate::load_pattern::SPLIT_REQUESTS;
+use crate::span_config::Wishes;
 use crate::transport::Transport;
 
 /// How far closed timestamps trail the present: reads in the past at least this old are served by any replica, and a transaction that has run longer has its

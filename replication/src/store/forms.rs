@@ -12,7 +12,7 @@ use super::snapshot::{Mark, SnapshotMessage};
 use crate::api::ReplicaRole;
 use crate::forms::Shapes;
 use crate::liveness::LivenessMessage;
-use crate::placement::LoadPattern;
+use crate::load_pattern::LoadPattern;
 
 #[test]
 fn the_release_before_reads_messages_entries_and_stored_state() {

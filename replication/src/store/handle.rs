@@ -26,7 +26,7 @@ use crate::api::{
 };
 use crate::closed::Closed;
 use crate::liveness::{Peer, quorum_end, solo_ahead};
-use crate::placement::load_pattern::Touched;
+use crate::load_pattern::Touched;
 
 /// Largest command, in encoded bytes. The transport and the log bound what one message may be.
 pub const MAX_COMMAND_BYTES: usize = 32 << 20;

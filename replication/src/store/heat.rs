@@ -1,4 +1,4 @@
-//! How much a range is asked for, and where in it: what splits by load are decided by (`placement::load_pattern`), and what people see as hot.
+//! How much a range is asked for, and where in it: what splits by load are decided by (`load_pattern`), and what people see as hot.
 //!
 //! Of a range that is asked for little nothing is noted. Of a busy one the keys of some requests are, about [`NOTED`] a second, whatever its load: each costs a copy of
 //! two keys. Which ones is left to a hash of the request's number, so that what comes in a regular order is not noted always at the same place of it.
@@ -7,14 +7,10 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use meridian_storage::Span;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::api::RangeId;
-use crate::placement::LoadPattern;
-use crate::placement::load_pattern::Touched;
+use crate::load_pattern::Touched;
 
 /// Requests whose keys are noted in a second, about.
 const NOTED: u64 = 48;
@@ -25,19 +21,6 @@ const KEPT: usize = 192;
 
 /// Ranges that a node names when it is asked for hot ones.
 pub(super) const NAMED: usize = 20;
-
-/// A range that is asked for much.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HotRange {
-    /// The range.
-    pub range: RangeId,
-    /// Its keys.
-    pub span: Span,
-    /// Requests a second lately.
-    pub requests: u64,
-    /// What they are like, if there are enough of them to tell.
-    pub shape: Option<LoadPattern>,
-}
 
 /// The load of one range.
 #[derive(Debug, Default)]

@@ -105,8 +105,6 @@ pub(crate) struct Applied {
 
 /// The log position at which a range starts: below it there are no entries anywhere, so a replica that has nothing needs a snapshot.
 pub(crate) const INITIAL_INDEX: u64 = 10;
-/// The term of [`INITIAL_INDEX`].
-pub(crate) const INITIAL_TERM: u64 = 5;
 
 fn meta(kind: u8, range: RangeId, rest: &[u8]) -> Bytes {
     let mut key = BytesMut::with_capacity(9 + rest.len());

@@ -89,7 +89,7 @@ mod tests {
         for _ in 0..2 {
             let term = |range| {
                 let bytes = engine.get(Space::Log, &layout::hard_state_key(range, ReplicaId(1))).unwrap();
-                bytes.map_or(layout::INITIAL_TERM, |bytes| HardState::parse(&bytes, "").unwrap().term)
+                bytes.map_or(crate::api::INITIAL_TERM, |bytes| HardState::parse(&bytes, "").unwrap().term)
             };
             let before: Vec<u64> = replicas.iter().map(|(_, d)| term(d.id)).collect();
             go_on(&engine).unwrap();

@@ -25,6 +25,7 @@ mod apply;
 mod arrivals;
 mod background;
 pub(crate) mod codec;
+mod consistency;
 mod context;
 mod election;
 #[cfg(test)]
@@ -73,19 +74,19 @@ pub use admin::{AdminCallError, AdminReply, AdminRequest, call as admin_call, ho
 pub(crate) use context::Context;
 pub use context::{CLOSED_LAG, MERGE_REQUESTS_PART, StoreConfig};
 pub use handle::{MAX_COMMAND_BYTES, ReplicaHandle};
-pub use heat::HotRange;
-pub(crate) use layout::INITIAL_TERM;
 pub use layout::StoreIdent;
 pub use remembered::time_mark;
 
 use crate::addressing::AddressPublisher;
+pub use crate::api::HotRange;
 use crate::api::{
-    AdminError, NodeId, NotLeaseholder, RangeAdmin, RangeDescriptor, RangeEvents, RangeHost, RangeId, RangeReplica, ReplicaDescriptor,
-    ReplicaId, ReplicaRole, RequestId, SystemKv,
+    AdminError, INITIAL_TERM, NodeId, NotLeaseholder, RangeAdmin, RangeDescriptor, RangeEvents, RangeHost, RangeId, RangeReplica,
+    ReplicaDescriptor, ReplicaId, ReplicaRole, RequestId, SystemKv,
 };
-use crate::consistency::{self, ChecksumReport};
+use crate::consistency::ChecksumReport;
 use crate::liveness::Peers;
-use crate::placement::{LoadPattern, Wishes, classify_load};
+use crate::load_pattern::{LoadPattern, classify_load};
+use crate::span_config::Wishes;
 use crate::transport::Transport;
 use arrivals::Arrivals;
 use context::{RangeIds, ReplicaMap};
@@ -143,7 +144,7 @@ impl Store {
         }
         let mut batch = Batch::new();
         StoreIdent::new(cluster, node).write(&mut batch);
-        let start = layout::Applied { index: layout::INITIAL_INDEX, term: layout::INITIAL_TERM, ..layout::Applied::default() };
+        let start = layout::Applied { index: layout::INITIAL_INDEX, term: INITIAL_TERM, ..layout::Applied::default() };
         for descriptor in first_ranges(node) {
             layout::put_record(&mut batch, ReplicaId(1), &descriptor);
             layout::put_applied(&mut batch, descriptor.id, &start);

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::codec::{self, AdminCommand, Release};
 use super::replica::{Replica, Waiter};
-use crate::api::{AdminError, RangeId, Term};
+use crate::api::{AdminError, INITIAL_TERM, RangeId, Term};
 
 impl Replica {
     pub(super) fn propose_split(&mut self, key: Key, right: RangeId, done: oneshot::Sender<Result<(), AdminError>>) {
@@ -52,11 +52,11 @@ impl Replica {
 
     /// The right half of a split, on the node that led the left: it leads here too, with everything in memory.
     pub(crate) fn lead_after_split(&mut self) {
-        if self.term() > super::layout::INITIAL_TERM {
+        if self.term() > INITIAL_TERM {
             return;
         }
         let handover = self.ctx.events.hand_over(self.range);
-        self.leadership.gift = Some((Release { leader: self.id, term: super::layout::INITIAL_TERM }, handover));
+        self.leadership.gift = Some((Release { leader: self.id, term: INITIAL_TERM }, handover));
         self.campaign_released();
     }
 }

@@ -1,4 +1,4 @@
-//! Counts the requests to one range by the gateway that they come from, so that the lease can follow them (`placement::demand`).
+//! Counts the requests to one range by the gateway that they come from, so that the lease can follow them (`allocator::demand`).
 //!
 //! Each request costs one relaxed addition, in a cache line of the range's own. The slots are emptied whenever the counts are taken, so that a gateway
 //! that asks now finds a free one. A request that is counted at that very moment may be lost.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meridian_replication::api::{RangeAdmin as _, RangeHost as _};
 use meridian_replication::placement::Wishes;
-use meridian_replication::placement::span_config::{SpanConfig, span_config_key};
+use meridian_replication::span_config::{SpanConfig, span_config_key};
 use meridian_storage::Span;
 use meridian_txn::api::{Kv, KvError};
 use tokio::time::sleep;

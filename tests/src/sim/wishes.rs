@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_clock::{Entropy, Rng};
 use meridian_replication::api::SystemKv;
-use meridian_replication::placement::span_config::{Constraint, Demanded, Share, SpanConfig, span_config_key, span_config_rows};
+use meridian_replication::span_config::{Constraint, Demanded, Share, SpanConfig, span_config_key, span_config_rows};
 use meridian_txn::System;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;

@@ -1,7 +1,7 @@
-//! Which keys a request is about. Splits by load are decided by that (`meridian_replication::placement::load_pattern`).
+//! Which keys a request is about. Splits by load are decided by that (`meridian_replication::load_pattern`).
 
 use meridian_replication::api::NodeId;
-use meridian_replication::placement::load_pattern::Touched;
+use meridian_replication::load_pattern::Touched;
 use meridian_storage::Key;
 use meridian_storage::mvcc::Direction;
 

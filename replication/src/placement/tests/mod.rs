@@ -9,12 +9,12 @@ use std::fmt::Write as _;
 use meridian_storage::Span;
 use proptest::prelude::*;
 
-use super::allocator::{Action, Candidate, Policy, attainable, next_action};
-use super::demand::Demand;
-use super::fit::{Misfit, Wanted};
-use super::span_config::{Constraint, Demanded, Share, SpanConfig};
+use crate::allocator::demand::Demand;
+use crate::allocator::fit::{Misfit, Wanted};
+use crate::allocator::{Action, Candidate, Policy, attainable, next_action};
 use crate::api::{Locality, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole};
 use crate::registry::{Duty, Health, NodeLoad};
+use crate::span_config::{Constraint, Demanded, Share, SpanConfig};
 
 fn range_of(voters: &[NodeId]) -> RangeDescriptor {
     let replica = |node: &NodeId| ReplicaDescriptor { node: *node, id: ReplicaId(u64::from(node.0)), role: ReplicaRole::Voter };

@@ -13,14 +13,14 @@ use meridian_storage::engine::Engine;
 use meridian_storage::{Key, LogWriter, LogWriterMode, MemoryEngine, Span};
 use parking_lot::Mutex;
 
-use super::super::load_pattern::Touched;
-use super::super::span_config::{SpanConfig, span_config_key};
 use super::super::{LoadPattern, QueueOptions, ReplicateQueue};
 use super::cluster::eventually;
 use crate::api::{
     Directory, Lease, Locality, NodeId, RangeAdmin, RangeEvents, RangeHost, RangeId, RangeReplica, ReplicaRole, SystemError, SystemKv,
 };
+use crate::load_pattern::Touched;
 use crate::registry::{Addresses, Identity, Registry, RegistryOptions};
+use crate::span_config::{SpanConfig, span_config_key};
 use crate::transport::Transport;
 use crate::transport::simulated::{SimulatedNetwork, SimulatedOptions, SimulatedTime};
 use crate::{Store, StoreConfig};

@@ -1,21 +1,26 @@
 //! Decides what to do next about one range. It is a pure function: same inputs, same answer; ties go to the lower node id.
 //!
-//! **Wishes** ([`super::span_config`]) come before diversity, and diversity before balance. Where nothing is wanted, every node fits ([`super::fit`]).
+//! **Wishes** ([`crate::span_config`]) come before diversity, and diversity before balance. Where nothing is wanted, every node fits (`fit`).
 //!
 //! **Diversity.** Two replicas are worth more the earlier their localities differ: regions before zones before the tiers after them. The worth of a set
 //! is the sum over its pairs. The weights are so far apart that no number of different zones outweighs one different region.
 //!
 //! **No thrashing.** Surplus is removed only above the replication factor, never because nodes became fewer. A move for balance needs a difference that
 //! the move itself cannot turn round ([`Policy::slack`]), and nothing is balanced while a node of the range is silent. A lease that follows its load asks
-//! only that its new holder is live. [`super::demand`] says why that ends too, and when a replica goes ahead of the lease.
+//! only that its new holder is live. [`demand`] says why that ends too, and when a replica goes ahead of the lease.
+
+pub mod demand;
+pub(crate) mod fit;
+mod spare;
 
 use std::cmp::Reverse;
 
-use super::demand::{Afar, Demand};
-use super::fit::{Misfit, Wanted};
-use super::span_config::SpanConfig;
+use self::demand::{Afar, Demand};
+use self::fit::{Misfit, Wanted};
+pub use self::spare::can_spare;
 use crate::api::{Locality, NodeId, RangeDescriptor, ReplicaRole};
-use crate::registry::{Duty, Health, NodeStatus};
+use crate::node_status::{Duty, Health, NodeStatus};
+use crate::span_config::SpanConfig;
 
 /// Tiers of a locality that count; later ones weigh like the last.
 const TIERS: usize = 4;
@@ -153,7 +158,7 @@ pub fn attainable(wanted: usize, nodes: usize) -> usize {
 }
 
 /// What a range would have if it were placed anew: its voters, its other replicas, and what stands against them.
-pub(super) fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> (usize, usize, Misfit) {
+fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> (usize, usize, Misfit) {
     let wanted = Wanted::new(policy, wish);
     let mut view = View { policy, wanted, nodes, us: NodeId(0), demand: None, voters: Vec::new(), silent: Vec::new() };
     let possible = nodes.iter().filter(|candidate| view.takes_replicas(candidate)).count();
@@ -171,12 +176,12 @@ pub(super) fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> 
 }
 
 /// Replicas on a node, and what it has to do beside them.
-pub(super) fn fullness(node: &Candidate) -> u64 {
+pub(crate) fn fullness(node: &Candidate) -> u64 {
     node.load.replicas + node.requests / REQUESTS_A_REPLICA
 }
 
 /// Leases on a node, with their load.
-pub(super) fn burden(node: &Candidate) -> u64 {
+pub(crate) fn burden(node: &Candidate) -> u64 {
     node.load.leases + node.requests / REQUESTS_A_LEASE
 }
 

@@ -4,12 +4,15 @@
 //!   0x02 ‖ 's' ‖ start key   → SpanConfig (postcard, and what was added later behind it)
 //! ```
 //! Schema changes write these rows in their own transaction, so a table and its wishes change at one moment. The spans do not overlap. What none covers
-//! has [`SpanConfig::default`]. Leaseholders read them ([`super::Wishes`]), split ranges at their borders, and place replicas and leases accordingly.
+//! has [`SpanConfig::default`]. Leaseholders read them ([`Wishes`]), split ranges at their borders, and place replicas and leases accordingly.
 //! Rows are written once the cluster is at `Version::NEGOTIATED`: older nodes do not know them and would place by other rules.
 //!
 //! **What cannot be met.** A share of [`SpanConfig::placed`] for *every* replica is a ban on all other places. If too few nodes meet it, there are fewer
 //! replicas, and none elsewhere. Everything else is met as far as nodes allow and never costs a replica: if five voters are wanted in a region with two
 //! nodes, two stand there and the others elsewhere.
+
+pub mod borders;
+mod wishes;
 
 use std::fmt;
 
@@ -18,7 +21,8 @@ use meridian_storage::key::CLUSTER_PREFIX;
 use meridian_storage::{Key, Span, grown};
 use serde::{Deserialize, Serialize};
 
-use crate::api::Locality;
+pub use self::wishes::Wishes;
+use crate::locality::Locality;
 
 /// Whether replicas are wanted where a tier of the locality has a value, or must not be there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! How well nodes meet what is wanted of a range.
 
-use super::allocator::Policy;
-use super::span_config::{Constraint, Share, SpanConfig};
+use super::Policy;
 use crate::api::Locality;
+use crate::span_config::{Constraint, Share, SpanConfig};
 
 /// What stands against a set of replicas, the worst first: less is better. Nothing does where nothing is wanted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,6 @@
 //! What tables want of their ranges, as a node knows it.
 //!
-//! Every node reads the rows of [`super::span_config`] every few seconds ([`super::ReplicateQueue`]) and keeps them here, for all who decide something about a
+//! Every node reads the rows of [`crate::span_config`] every few seconds ([`crate::placement::ReplicateQueue`]) and keeps them here, for all who decide something about a
 //! range: where it is split, where its replicas and its lease go, how large it may become. Where there are none, everything is as the cluster's own defaults say.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use meridian_storage::{Key, Span};
 
 use super::borders::border_of;
-use super::span_config::{SpanConfig, span_config_rows};
+use super::{SpanConfig, span_config_rows};
 
 /// All wishes. Spans do not overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,8 +94,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::placement::borders::{border_key, border_rows};
-    use crate::placement::span_config::span_config_key;
+    use crate::span_config::borders::{border_key, border_rows};
+    use crate::span_config::span_config_key;
 
     fn wishes(spans: &[(&'static str, &'static str, u32)]) -> Wishes {
         let row = |(start, end, voters): &(&str, &str, u32)| {

@@ -1,10 +1,9 @@
 //! Whether nodes can be spared: the others must be able to hold what they hold, as well as now.
 
-use super::Wishes;
-use super::allocator::{Candidate, Policy, ideal};
-use super::span_config::{Share, SpanConfig};
+use super::{Candidate, Policy, ideal};
 use crate::api::NodeId;
-use crate::registry::{Duty, Health};
+use crate::node_status::{Duty, Health};
+use crate::span_config::{Share, SpanConfig, Wishes};
 
 /// Whether ranges could have as many replicas, in as good places, without `leaving`. `Err` says what they would lack.
 pub fn can_spare(nodes: &[Candidate], leaving: &[NodeId], policy: &Policy, wishes: &Wishes) -> Result<(), String> {
@@ -47,8 +46,8 @@ fn places(wish: &SpanConfig) -> String {
 mod tests {
     use super::*;
     use crate::api::Locality;
-    use crate::placement::span_config::{Constraint, span_config_key};
-    use crate::registry::NodeLoad;
+    use crate::node_status::NodeLoad;
+    use crate::span_config::{Constraint, span_config_key};
 
     fn node(id: u32, region: &str, health: Health) -> Candidate {
         let locality = Locality(vec![("region".into(), region.into())]);

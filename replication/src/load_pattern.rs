@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
 
+/// Requests a second beyond which a range is split by load: about what costs a leaseholder half a core.
+pub const SPLIT_REQUESTS: u64 = 20_000;
 /// Fewer requests than this tell nothing.
 const SAMPLES_MIN: usize = 48;
 

@@ -89,7 +89,7 @@ struct Recent {
 
 /// The load of the ranges whose lease this node holds.
 #[derive(Debug)]
-pub(super) struct Workload {
+pub(crate) struct Workload {
     /// When counts were last taken.
     taken: Instant,
     held: Vec<RangeId>,
