@@ -9,9 +9,9 @@
 //!   counter        numbers in order, for SQL's sequences: the rule and the row
 //!   request        what coordinators and leaseholders say to each other
 //!   leaseholder    latches, lock table, timestamp cache, evaluation, one proposal (T2)
-//!   others         what is asked of all nodes: hot ranges, a look at what tables want
+//!   broadcast      requests to all nodes: hot ranges, a reload of span configurations
 //!   borders        where ranges begin because somebody asked for it
-//!   home           ranges for tables whose rows may not be everywhere
+//!   residency      ranges for tables whose rows may not be everywhere
 //!   protect        open transactions keep what they read: protected timestamps, the horizon of collection
 //!   system         cluster state for the control plane
 //!   solo           a whole store in one process, without Raft, for tests and embedded use
@@ -23,6 +23,7 @@
 pub mod api;
 mod attempt;
 mod borders;
+mod broadcast;
 mod config;
 mod coordinator;
 mod counter;
@@ -30,15 +31,14 @@ mod digest;
 #[cfg(test)]
 #[path = "../../storage/src/forms.rs"]
 mod forms;
-mod home;
 #[cfg(test)]
 mod layering;
 mod leaseholder;
 mod node;
-mod others;
 mod protect;
 mod record;
 mod request;
+mod residency;
 mod router;
 pub mod solo;
 mod system;
@@ -46,8 +46,8 @@ mod system;
 pub use attempt::coordinator;
 pub use borders::{forget_borders, keep_border, release_borders, split_for_good};
 pub use config::{CacheKind, Config};
-pub use home::prepare;
 pub use leaseholder::Leaseholders;
 pub use node::{Foundation, Node};
 pub use record::staged_at;
+pub use residency::prepare;
 pub use system::System;

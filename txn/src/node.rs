@@ -23,11 +23,11 @@ use crate::api::{
     CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, LockInfo, NodeInfo, ObjectLockInfo, ObjectLocks, ProgramEvaluator,
     RangeInfo, SessionId, SessionLocks, Standing, TxnOptions,
 };
+use crate::broadcast::Broadcast;
 use crate::config::Config;
 use crate::coordinator::object_locks::{GatewayLocks, LockStack};
 use crate::coordinator::{Gateway, Locks, OwnersLease, Txn, Waits, counters, fill, object_locks};
 use crate::leaseholder::Leaseholders;
-use crate::others::Others;
 use crate::protect::{Protection, Rules};
 use crate::request::{Request, Response};
 use crate::router::{Parts, Registry, Router, unexpected};
@@ -57,7 +57,7 @@ pub struct Foundation {
 pub struct Node {
     pub(crate) gateway: Arc<Gateway>,
     version: ActiveVersion,
-    others: Others,
+    broadcast: Broadcast,
 }
 
 impl Node {
@@ -65,7 +65,7 @@ impl Node {
     pub fn start(leaseholders: &Arc<Leaseholders>, on: Foundation, config: Config) -> Arc<Node> {
         let registry = Arc::new(Registry::default());
         let version = on.transport.version();
-        let others = Others { host: on.host.clone(), transport: on.transport.clone(), directory: on.directory.clone() };
+        let broadcast = Broadcast { host: on.host.clone(), transport: on.transport.clone(), directory: on.directory.clone() };
         let parts = Parts {
             clock: on.clock.clone(),
             tasks: on.tasks.clone(),
@@ -97,8 +97,8 @@ impl Node {
         });
         on.transport.serve(Service::Kv, Arc::new(KvService { gateway: gateway.clone() }));
         on.tasks.spawn(leaseholders.clone().sweep_locks());
-        on.tasks.spawn(leaseholders.clone().tend_row_caches());
-        let node = Arc::new(Node { gateway, version, others });
+        on.tasks.spawn(leaseholders.clone().run_cache_eviction());
+        let node = Arc::new(Node { gateway, version, broadcast });
         let system = System::new(node.clone());
         on.tasks.spawn(leaseholders.clone().collect_garbage(period, protection.clone(), system.clone()));
         on.tasks.spawn(protection.keep(id, system, clock));
@@ -208,11 +208,11 @@ impl Kv for Node {
     }
 
     async fn hot_ranges(&self) -> Vec<(NodeId, HotRange)> {
-        self.others.hot_ranges().await
+        self.broadcast.hot_ranges().await
     }
 
     async fn tell_of_wishes(&self) -> bool {
-        self.others.have_all_look().await
+        self.broadcast.have_all_look().await
     }
 
     fn cuts(&self, span: &Span, parts: usize) -> Vec<Key> {

@@ -9,15 +9,15 @@
 //! the move itself cannot turn round ([`Policy::slack`]), and nothing is balanced while a node of the range is silent. A lease that follows its load asks
 //! only that its new holder is live. [`demand`] says why that ends too, and when a replica goes ahead of the lease.
 
+mod decommission;
 pub mod demand;
 pub(crate) mod fit;
-mod spare;
 
 use std::cmp::Reverse;
 
+pub use self::decommission::can_spare;
 use self::demand::{Afar, Demand};
 use self::fit::{Misfit, Wanted};
-pub use self::spare::can_spare;
 use crate::api::{Locality, NodeId, RangeDescriptor, ReplicaRole};
 use crate::node_status::{Duty, Health, NodeStatus};
 use crate::span_config::SpanConfig;

@@ -21,12 +21,12 @@
 //! is told so by everyone it speaks to, and stands down ([`Registry::standing`]). One that is to leave is emptied first (`duty`).
 
 mod duty;
+mod foreign_cluster;
 mod founding;
 mod init;
 mod messages;
 mod records;
 mod rounds;
-mod strangers;
 mod table;
 #[cfg(test)]
 mod tests;

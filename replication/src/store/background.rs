@@ -123,7 +123,7 @@ async fn heartbeats(ctx: Arc<Context>) {
             }
             bound.look(&ctx);
             remember_reach(&ctx, now);
-            super::remembered::renew(&ctx);
+            super::time_mark::renew(&ctx);
             judge_own_clock(&ctx, &peers, now, &mut suspected);
         }
         count += 1;

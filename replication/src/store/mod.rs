@@ -40,7 +40,6 @@ mod membership;
 mod merge;
 mod quiet;
 mod raft_log;
-mod remembered;
 mod removal;
 mod replica;
 mod requests;
@@ -50,6 +49,7 @@ mod split;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod time_mark;
 mod transfer;
 mod votes;
 mod worker;
@@ -75,7 +75,7 @@ pub(crate) use context::Context;
 pub use context::{CLOSED_LAG, MERGE_REQUESTS_PART, StoreConfig};
 pub use handle::{MAX_COMMAND_BYTES, ReplicaHandle};
 pub use layout::StoreIdent;
-pub use remembered::time_mark;
+pub use time_mark::time_mark;
 
 use crate::addressing::AddressPublisher;
 pub use crate::api::HotRange;
@@ -213,7 +213,7 @@ impl Store {
             clock_verdict: tokio::sync::watch::Sender::new(None),
             logger: slog::Logger::root(slog::Discard, slog::o!()),
         });
-        remembered::begin(&*ctx.engine, &ctx.clock);
+        time_mark::begin(&*ctx.engine, &ctx.clock);
         let mut workers: Vec<Worker> = senders
             .iter()
             .zip(receivers)

@@ -16,11 +16,11 @@ use crate::api::NodeId;
 pub mod certificate;
 #[cfg(test)]
 mod conformance;
+mod connection_errors;
 pub mod grpc;
 mod inbox;
 mod latency;
 pub mod simulated;
-mod troubles;
 
 pub use inbox::TransportCounters;
 pub use latency::{LatencyMatrix, LatencyMatrixError, ROUND_TRIP_MAX};

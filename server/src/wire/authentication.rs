@@ -11,7 +11,7 @@ use pgwire::messages::startup::Authentication;
 use super::backend;
 use super::frontend::{Body, Frontend, decode, violation};
 use super::io::ClientIo;
-use super::lobby::Place;
+use super::login_slots::LoginSlot;
 
 /// SASL messages may be as long as PostgreSQL allows.
 const MAX_AUTH_BYTES: usize = 65_535;
@@ -19,7 +19,7 @@ const MECHANISM: &str = "SCRAM-SHA-256";
 
 /// Proves the client's knowledge of the password whose `verifier` (PostgreSQL's `SCRAM-SHA-256$…` form) is given. A user without one
 /// goes through the same exchange with a made-up verifier, so that names cannot be probed, and fails at its end.
-pub async fn authenticate(io: &mut ClientIo, place: &Place, user: &str, verifier: Option<&str>, secret: &LoginSecret) -> Result<()> {
+pub async fn authenticate(io: &mut ClientIo, place: &LoginSlot, user: &str, verifier: Option<&str>, secret: &LoginSecret) -> Result<()> {
     io.set_max_message_bytes(MAX_AUTH_BYTES);
     backend::put(&mut io.output, &Authentication::SASL(vec![MECHANISM.into()]));
     io.flush().await?;
@@ -56,7 +56,7 @@ pub async fn authenticate(io: &mut ClientIo, place: &Place, user: &str, verifier
 }
 
 /// The exchange from before SCRAM, for a user of whose password the MD5 `hash` is stored.
-pub async fn by_md5(io: &mut ClientIo, place: &Place, user: &str, hash: &str, salt: [u8; 4]) -> Result<()> {
+pub async fn by_md5(io: &mut ClientIo, place: &LoginSlot, user: &str, hash: &str, salt: [u8; 4]) -> Result<()> {
     io.set_max_message_bytes(MAX_AUTH_BYTES);
     backend::put(&mut io.output, &Authentication::MD5Password(salt.to_vec()));
     io.flush().await?;
@@ -68,7 +68,7 @@ pub async fn by_md5(io: &mut ClientIo, place: &Place, user: &str, hash: &str, sa
     Err(SqlError::new(SqlState::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\"")))
 }
 
-async fn password_message(io: &mut ClientIo, place: &Place) -> Result<Bytes> {
+async fn password_message(io: &mut ClientIo, place: &LoginSlot) -> Result<Bytes> {
     let Some((tag, body)) = io.message().await? else {
         return Err(SqlError::new(SqlState::CONNECTION_FAILURE, "the client left during authentication"));
     };

@@ -25,7 +25,7 @@ use tokio::sync::{OnceCell, watch};
 
 use super::connection::{self, Phase};
 use super::io::ClientIo;
-use super::lobby::{Lobby, Place};
+use super::login_slots::{LoginSlot, LoginSlots};
 use super::sessions::{Sessions, Work};
 use super::socket::Stream;
 use super::{authentication, backend, socket_watchdog, startup};
@@ -89,7 +89,7 @@ pub struct SqlListener {
     config: WireConfig,
     /// Figures for metrics.
     pub counters: WireCounters,
-    lobby: Arc<Lobby>,
+    lobby: Arc<LoginSlots>,
     sessions: Sessions,
     phase: watch::Sender<Phase>,
     login_secret: OnceCell<LoginSecret>,
@@ -108,7 +108,7 @@ impl SqlListener {
     /// A port that serves `database`.
     pub fn new(database: Arc<Database>, config: WireConfig) -> Arc<Self> {
         Arc::new(SqlListener {
-            lobby: Lobby::new(config.lobby_places),
+            lobby: LoginSlots::new(config.lobby_places),
             sessions: Sessions::new(database.kv().node().0),
             database,
             config,
@@ -174,7 +174,7 @@ impl SqlListener {
         tokio::spawn(heavy::movable(polls::watched("a SQL client", async move { this.client(stream, place, ends).await })));
     }
 
-    async fn client(&self, stream: Stream, place: Place, ends: Ends) {
+    async fn client(&self, stream: Stream, place: LoginSlot, ends: Ends) {
         let connected = tokio::select! {
             biased;
             connected = tokio::time::timeout(AUTHENTICATION_TIMEOUT, self.open(stream, &place, ends)) => connected.ok().flatten(),
@@ -199,7 +199,7 @@ impl SqlListener {
         session.close().await;
     }
 
-    async fn open(&self, stream: Stream, place: &Place, ends: Ends) -> Option<Connected<'_>> {
+    async fn open(&self, stream: Stream, place: &LoginSlot, ends: Ends) -> Option<Connected<'_>> {
         let peer = ends.from;
         let material = self.config.keys.as_ref().map(|keys| keys.now());
         // If there are rules, they decide who may come without TLS.
@@ -248,7 +248,7 @@ impl SqlListener {
     async fn log_in(
         &self,
         io: &mut ClientIo,
-        place: &Place,
+        place: &LoginSlot,
         mut start: SessionStart,
         ends: Ends,
     ) -> Result<(RequiredAuth, Session, Seat<'_>)> {
@@ -276,7 +276,7 @@ impl SqlListener {
     }
 
     /// Authenticates a client as the login rules require.
-    async fn admit(&self, io: &mut ClientIo, place: &Place, start: &SessionStart, ends: Ends) -> Result<RequiredAuth> {
+    async fn admit(&self, io: &mut ClientIo, place: &LoginSlot, start: &SessionStart, ends: Ends) -> Result<RequiredAuth> {
         let door = &self.config.door;
         if !door.asks() {
             return Ok(RequiredAuth::Trust);

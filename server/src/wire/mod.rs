@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   listener         accepts clients, gives them places, drains on shutdown
-//!   lobby            clients that have not logged in: places of their own
+//!   login_slots      limits the clients that have not logged in
 //!   startup          TLS, cancel requests, start-up packet
 //!   authentication   SCRAM-SHA-256
 //!   socket_watchdog  keeps sockets polled while a thread is blocked on the disk
@@ -22,7 +22,7 @@ pub mod connection;
 pub mod frontend;
 pub mod io;
 pub mod listener;
-pub mod lobby;
+pub mod login_slots;
 pub mod sessions;
 pub mod sink;
 pub mod socket;
@@ -33,4 +33,10 @@ pub mod startup;
 #[deprecated(note = "renamed to `socket_watchdog`")]
 pub mod attendant {
     pub use super::socket_watchdog::*;
+}
+
+/// The former name of [`login_slots`].
+#[deprecated(note = "renamed to `login_slots`")]
+pub mod lobby {
+    pub use super::login_slots::{LoginSlot as Place, LoginSlots as Lobby};
 }

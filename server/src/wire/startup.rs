@@ -10,7 +10,7 @@ use tokio_rustls::TlsAcceptor;
 use super::backend;
 use super::frontend::{Body, violation};
 use super::io::{ClientIo, MAX_STARTUP_BYTES};
-use super::lobby::Place;
+use super::login_slots::LoginSlot;
 use super::socket::{Socket, Stream};
 
 const SSL_REQUEST: u32 = 80_877_103;
@@ -30,7 +30,7 @@ pub enum Opening {
 }
 
 /// Answers TLS and GSS requests until a start-up or cancel packet comes.
-pub async fn open(stream: Stream, place: &Place, tls: Option<&TlsAcceptor>, require_tls: bool) -> Result<Opening> {
+pub async fn open(stream: Stream, place: &LoginSlot, tls: Option<&TlsAcceptor>, require_tls: bool) -> Result<Opening> {
     let mut io = Box::new(ClientIo::new(Socket::plain(stream), MAX_STARTUP_BYTES));
     // Each request may be made once: more is a client playing games.
     for _ in 0..3 {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::Txn;
 use super::row_locks::LockCheck;
-use super::ways::{Ways, send_read, send_validation};
+use super::trips::{ParallelTrips, send_read, send_validation};
 use crate::api::{Columns, Fingerprint, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Page, RetryCause, Scan};
 use crate::digest::{self, UNTOUCHED};
 use crate::leaseholder::{covered, raw_columns, rest, span_of};
@@ -95,7 +95,7 @@ impl Txn {
                 }
             }
             let (header, past) = (self.header(), self.options.as_of.is_some());
-            let ways = Ways::default();
+            let parallel = ParallelTrips::default();
             let router = self.gateway.router.clone();
             let requests: Vec<(Route, Request)> = groups
                 .iter()
@@ -108,16 +108,16 @@ impl Txn {
                     if requests.len() == 1
                         && let Some((route, request)) = requests.pop()
                     {
-                        return Ok(vec![send_read(&router, past, &route, &header, request, &ways).await]);
+                        return Ok(vec![send_read(&router, past, &route, &header, request, &parallel).await]);
                     }
                     Ok(join_all(requests.into_iter().map(|(route, request)| {
-                        let (router, ways) = (&router, &ways);
-                        async move { send_read(router, past, &route, &header, request, ways).await }
+                        let (router, parallel) = (&router, &parallel);
+                        async move { send_read(router, past, &route, &header, request, parallel).await }
                     }))
                     .await)
                 }))
                 .await?;
-            self.count_ways(&ways);
+            self.count_parallel_trips(&parallel);
             let mut again: Vec<bool> = vec![false; wanted.len()];
             for ((_, at), answer) in groups.iter().zip(answers) {
                 match answer {
@@ -338,14 +338,14 @@ impl Txn {
                 }
                 batches.push((route, part));
             }
-            let (header, ways) = (self.header(), Ways::default());
+            let (header, parallel) = (self.header(), ParallelTrips::default());
             let router = self.gateway.router.clone();
             let answers = self
                 .guarded(pin!(async {
-                    Ok(join_all(batches.iter().map(|(route, part)| send_validation(&router, route, &header, part, at, &ways))).await)
+                    Ok(join_all(batches.iter().map(|(route, part)| send_validation(&router, route, &header, part, at, &parallel))).await)
                 }))
                 .await?;
-            self.count_ways(&ways);
+            self.count_parallel_trips(&parallel);
             pending = Reads { points: Vec::new(), spans: behind };
             let mut unanswered = false;
             for ((_, part), answer) in batches.into_iter().zip(answers) {
@@ -480,9 +480,9 @@ impl Txn {
                     self.may_hold_locks(&route);
                 }
                 let (header, past) = (self.header(), self.options.as_of.is_some());
-                let (sent, ways) = (Request::Scan(request.clone()), Ways::default());
-                let answer = self.guarded(pin!(async { Ok(send_read(&router, past, &route, &header, sent, &ways).await) })).await?;
-                self.count_ways(&ways);
+                let (sent, parallel) = (Request::Scan(request.clone()), ParallelTrips::default());
+                let answer = self.guarded(pin!(async { Ok(send_read(&router, past, &route, &header, sent, &parallel).await) })).await?;
+                self.count_parallel_trips(&parallel);
                 match answer {
                     Ok(Response::Page(reply)) => return Ok((request, reply)),
                     Ok(other) => return Err(unexpected(&other)),

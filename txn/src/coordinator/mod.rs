@@ -13,10 +13,10 @@
 //! |---|---|
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
-//! | `insisted` | reads that are validated at every isolation level |
+//! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
-//! | `presume`, `guess` | what is taken for granted while it is being looked at; rows as a nearby replica has them |
-//! | `ways` | the trips that the transaction waits for |
+//! | `optimistic_check`, `optimistic_read` | values that are used while they are verified; rows as a nearby replica has them |
+//! | `trips` | the trips that the transaction waits for |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
 //! | `object_locks` | the gateway's lease, and locks on tables |
@@ -26,20 +26,20 @@ mod buffer;
 mod bulk;
 mod changed_rows;
 mod commit;
+mod constraint_reads;
 pub(crate) mod counters;
 mod fetch;
 pub(crate) mod fill;
 mod forget;
-mod guess;
-mod insisted;
 pub(crate) mod object_locks;
+mod optimistic_check;
+mod optimistic_read;
 mod pages;
-mod presume;
 mod reads;
 mod row_locks;
 mod session_locks;
 mod snapshot_reads;
-mod ways;
+mod trips;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -71,7 +71,7 @@ use buffer::WriteBuffer;
 use bulk::Bulk;
 use fetch::LockedRows;
 use object_locks::GatewayLocks;
-use presume::Presumed;
+use optimistic_check::PendingCheck;
 use reads::ReadSet;
 pub(crate) use session_locks::{Locks, OwnersLease};
 use snapshot_reads::SnapshotReads;
@@ -179,7 +179,7 @@ pub(crate) struct Txn {
     /// G3: the epoch of the gateway in which the transaction must commit.
     lease_epoch: Option<u64>,
     /// [`KvTxn::presume`].
-    presumed: Option<Presumed>,
+    presumed: Option<PendingCheck>,
     /// Something that was presumed in this attempt has turned out to be wrong.
     presumed_wrongly: bool,
     /// [`KvTxn::guess`].

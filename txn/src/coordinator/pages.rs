@@ -18,7 +18,7 @@ use meridian_storage::Span;
 use super::Txn;
 use super::fetch::{LockedRows, PAGE_BYTES, range_scan};
 use super::row_locks::LockCheck;
-use super::ways::{Ways, send_read};
+use super::trips::{ParallelTrips, send_read};
 use crate::api::{KvError, Page, Scan};
 use crate::leaseholder::{covered, span_of};
 use crate::request::{RangeScan, Request, Response, ScanReply};
@@ -179,17 +179,17 @@ impl Txn {
         // What travels leaves first: a request to this node is evaluated as soon as it is sent.
         groups.sort_by_key(|(route, _)| route.is_local());
         while !groups.is_empty() {
-            let (router, header, ways) = (self.gateway.router.clone(), self.header(), Ways::default());
+            let (router, header, parallel) = (self.gateway.router.clone(), self.header(), ParallelTrips::default());
             groups.iter().for_each(|(route, _)| self.count(route));
             let first =
                 |group: &[(usize, RangeScan)]| Request::Scans { scans: group.iter().take(SCANS_MAX).map(|(_, s)| s.clone()).collect() };
             let sent = groups.iter().map(|(route, group)| (route, first(group)));
             let answers = self
                 .guarded(pin!(async {
-                    Ok(join_all(sent.map(|(route, request)| send_read(&router, false, route, &header, request, &ways))).await)
+                    Ok(join_all(sent.map(|(route, request)| send_read(&router, false, route, &header, request, &parallel))).await)
                 }))
                 .await?;
-            self.count_ways(&ways);
+            self.count_parallel_trips(&parallel);
             let mut left = Vec::new();
             for ((route, mut group), answer) in groups.into_iter().zip(answers) {
                 match answer {

@@ -15,7 +15,7 @@ use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{Key, Span};
 use rustc_hash::FxHashMap;
 
-use super::insisted::Insisted;
+use super::constraint_reads::ConstraintReads;
 use super::row_locks::{LockCheck, RowLock};
 use crate::api::{Columns, Known, LockStrength};
 use crate::digest::{self, Digest, UNTOUCHED};
@@ -68,7 +68,7 @@ impl Point {
         row.map(read).into_iter().chain(lock.map(read))
     }
 
-    /// It was read where it may have been old (`guess`), and nobody has confirmed it.
+    /// It was read where it may have been old (`optimistic_read`), and nobody has confirmed it.
     pub fn is_guess(&self) -> bool {
         !self.is_locked() && self.valid_at == Timestamp::ZERO
     }
@@ -99,7 +99,7 @@ pub struct ReadSet {
     whole: Option<Known>,
     spans: Vec<SpanRead>,
     /// Those that must hold at every level of isolation, and for longer than their statement.
-    pub insisted: Insisted,
+    pub insisted: ConstraintReads,
 }
 
 impl ReadSet {

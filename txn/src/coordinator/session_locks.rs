@@ -12,7 +12,7 @@
 //! To acquire a lock, a session takes the first and then writes the second. To release it, it goes the other way round. If a leaseholder dies, the queue
 //! is lost and the rows are not. Whoever comes first in the new queue finds the row, and looks at it again and again until it is gone.
 //!
-//! **Whose row counts.** An owner is an attempt like any other (`registry`), so its node answers whether it lives.
+//! **Whose row counts.** An owner is an attempt like any other (`router::registry`), so its node answers whether it lives.
 //!
 //! * Others believe that an unreachable node keeps its owners until its lease has certainly run out (`now().earliest` beyond it).
 //! * The node itself counts its owners' locks as lost as soon as the lease may have run out (`now().latest`), and when a renewal finds that it had run

@@ -6,7 +6,7 @@
 //!   proof (C4). An intent of a dead one is settled through its record: push or recovery (C6, C7).
 //! * If this node cannot reach the record, because a link is cut, it sends the waiter away to settle the intent itself ([`Refusal::Unsettled`]).
 //! * It tells the waiter's coordinator which transaction is waited for. That one sends a probe along the chain of waits. A probe that comes back has
-//!   found a deadlock, and the youngest member gives up (`coordinator::registry`).
+//!   found a deadlock, and the youngest member gives up (`router::registry`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 //! span must not change for longer than one look; for plain reads the timestamp cache is enough (C2).
 //!
 //! A request that finds a conflict waits for the very set that it met, and tries again. Waiters are woken in the order of their arrival. One that needs whole spans
-//! may have later writers wait for it (`turn`).
+//! may have later writers wait for it (`span_claims`).
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

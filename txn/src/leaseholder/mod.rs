@@ -34,8 +34,10 @@ mod cluster;
 mod column_scan;
 mod contention;
 mod counters;
+mod eviction;
 mod fill;
 mod gc;
+mod intent_free;
 mod inventory;
 mod latches;
 mod lock_checks;
@@ -47,14 +49,12 @@ mod read;
 mod recent;
 mod records;
 mod scan;
-mod settled;
+mod span_claims;
 mod stretch;
-mod tending;
 #[cfg(test)]
 mod tests;
 mod touched;
 mod tscache;
-mod turn;
 mod write;
 
 use std::collections::{BTreeMap, VecDeque};

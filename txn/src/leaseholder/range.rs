@@ -27,12 +27,12 @@ use tokio::sync::oneshot;
 use super::ahead::Readers;
 use super::cache::Cache;
 use super::counters::{Counters, Says};
+use super::intent_free::IntentFreeSpan;
 use super::latches::{LatchId, LatchSpec, Latches};
 use super::locks::{LockTable, Queued};
 use super::recent::RecentWrites;
-use super::settled::Settled;
+use super::span_claims::{Writers, writers_in};
 use super::tscache::TimestampCache;
-use super::turn::{Writers, writers_in};
 use crate::api::{KvError, LockWait};
 use crate::request::{Refusal, storage_error};
 
@@ -87,7 +87,7 @@ pub struct Inner {
     /// What is known of rows without the engine.
     pub cache: Cache,
     /// Where no intent lies.
-    pub settled: Settled,
+    pub settled: IntentFreeSpan,
     /// What was written lately.
     pub recent: RecentWrites,
     /// Counters whose numbers are given out from memory.
@@ -140,7 +140,7 @@ impl RangeState {
                 locks,
                 tscache,
                 cache,
-                settled: Settled::default(),
+                settled: IntentFreeSpan::default(),
                 recent: RecentWrites::default(),
                 counters: Counters::default(),
                 // A1.
@@ -250,7 +250,7 @@ impl RangeState {
         Err(writers.unwrap_or_else(|| Blocked::Latch(inner.latches.wait(other))))
     }
 
-    /// Keeps later writers out of `spans`. See `turn`.
+    /// Keeps later writers out of `spans`. See `span_claims`.
     pub fn claim(self: &Arc<Self>, id: LatchId, spans: Vec<Span>) -> LatchGuard {
         self.lock().latches.claim(id, spans);
         LatchGuard { state: self.clone(), id, flight: None }

@@ -13,8 +13,8 @@ use super::latches::LatchSpec;
 use super::lock_checks::least_hint;
 use super::range::{Blocked, Inner, RangeState};
 use super::read::take_lock;
+use super::span_claims::writers_in;
 use super::stretch::{Portion, Source, Stretch, Verdict, after, before, covered, from, run};
-use super::turn::writers_in;
 use crate::api::{KvError, LockWait, Locking, RetryCause};
 use crate::digest::Hasher;
 use crate::request::{Header, LockedRow, RangeScan, ScanReply};
@@ -276,7 +276,7 @@ impl Leaseholders {
         Ok(scan_reply(stretch, valid_at, locked, hint))
     }
 
-    /// Locks rows that a scan has read and still holds a latch over. Where no intent is among them (`settled`) the locks keep what was read. Answers the least
+    /// Locks rows that a scan has read and still holds a latch over. Where no intent is among them (`intent_free`) the locks keep what was read. Answers the least
     /// timestamp at which all of them could be written, as far as reads go.
     fn lock_rows(
         &self,

@@ -57,7 +57,7 @@ impl RangeCache {
     }
 
     /// Learns what somebody near has heard of a range, and who leads it if he knows, unless that has led nowhere before.
-    pub fn believe(&mut self, descriptor: &RangeDescriptor, leader: Option<NodeId>) {
+    pub fn insert_hint(&mut self, descriptor: &RangeDescriptor, leader: Option<NodeId>) {
         if self.refuted.get(&descriptor.id).is_some_and(|generation| *generation >= descriptor.generation) {
             return;
         }
@@ -72,13 +72,13 @@ impl RangeCache {
         let is_news = descriptor.span.contains(key) && self.get(key).is_some_and(|old| old.descriptor.generation < descriptor.generation);
         if is_news {
             self.insert(descriptor);
-            self.suppose(descriptor.id, likely);
+            self.guess_leader(descriptor.id, likely);
         }
         is_news
     }
 
     /// Notes which node probably leads a range, until an answer confirms or corrects it.
-    pub fn suppose(&mut self, range: RangeId, likely: Option<NodeId>) {
+    pub fn guess_leader(&mut self, range: RangeId, likely: Option<NodeId>) {
         if let Some(cached) = self.of_range(range).filter(|cached| cached.tries == 0) {
             cached.likely = likely;
         }
@@ -192,19 +192,19 @@ mod tests {
     }
 
     #[test]
-    fn hearsay_is_believed_until_it_leads_nowhere() {
+    fn a_hint_is_used_until_it_fails() {
         let mut cache = RangeCache::default();
         let target = |cache: &RangeCache| cache.get(b"q").and_then(|c| c.target());
-        cache.believe(&range(1, "a", "z", 3), None);
+        cache.insert_hint(&range(1, "a", "z", 3), None);
         assert!(cache.is_guess(RangeId(1)));
-        cache.suppose(RangeId(1), Some(NodeId(3)));
+        cache.guess_leader(RangeId(1), Some(NodeId(3)));
         assert_eq!(target(&cache), Some(NodeId(3)));
         cache.redirect(RangeId(1), Some(NodeId(2)));
         assert_eq!((target(&cache), cache.is_guess(RangeId(1))), (Some(NodeId(2)), false));
         cache.evict(b"q");
-        cache.believe(&range(1, "a", "z", 3), Some(NodeId(2)));
+        cache.insert_hint(&range(1, "a", "z", 3), Some(NodeId(2)));
         assert!(cache.get(b"q").is_none(), "it was refuted");
-        cache.believe(&range(1, "a", "z", 4), Some(NodeId(1)));
+        cache.insert_hint(&range(1, "a", "z", 4), Some(NodeId(1)));
         assert_eq!(target(&cache), Some(NodeId(1)));
         cache.evict(b"q");
         cache.insert(&range(1, "a", "z", 4));

@@ -4,7 +4,7 @@
 //!   route(key)   served on this node?  ── yes ──▶ local
 //!                    │ no
 //!                    ▼
-//!                range cache ── miss ──▶ what is known here and nearby (`hearsay`)
+//!                range cache ── miss ──▶ what is known here and nearby (`range_hints`)
 //!                                   └──▶ range addressing (itself in ranges; the first range comes from the directory)
 //!   send(route)  local: a call on the caller's own task, nothing serialized
 //!                remote: one RPC; through another replica if the leaseholder cannot be reached from here (`links`)
@@ -15,16 +15,16 @@
 //! Callers must be able to send a request again: every request may be repeated (see `request`).
 
 mod cache;
-mod gone;
-mod hearsay;
 mod links;
 mod meta;
 mod moved;
 mod near;
+mod range_hints;
 mod registry;
 mod renew;
 mod serve;
 mod settle;
+mod unavailable;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -46,11 +46,11 @@ use crate::attempt::{self, NOBODY};
 use crate::leaseholder::{Leaseholders, RangeState, span_of};
 use crate::request::{Batch, Envelope, Header, NodeMessage, Refusal, Request, Response};
 use cache::RangeCache;
-use gone::Lost;
 use links::Links;
 use near::Reminder;
 pub(crate) use registry::{Live, Registry};
 pub(crate) use serve::ObjectLockService;
+use unavailable::Lost;
 
 /// How long a call may take that waits for nobody.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -132,7 +132,7 @@ impl Backoff {
     /// The same for a request about `key`. If a replica on this node takes part in the range and has lost its leader, there is nobody to ask: it
     /// will be among the first to know the next one, and the pause ends when it does.
     pub async fn pause_at(&mut self, router: &Router, key: &[u8], what: &str) -> Result<(), KvError> {
-        if let Some(gone) = router.gone(key).filter(|gone| gone.for_long || Instant::now() >= self.deadline) {
+        if let Some(gone) = router.quorum_loss(key).filter(|gone| gone.for_long || Instant::now() >= self.deadline) {
             return Err(KvError::Unavailable(gone.words));
         }
         let Some(replica) = router.host.replica_for_key(key).filter(|_| router.leaseholders.serving(key).is_none()) else {
@@ -277,7 +277,7 @@ impl Router {
     }
 
     async fn look_up_route(&self, key: &[u8]) -> Result<Route, KvError> {
-        let (mut backoff, mut looked_up) = (Backoff::new(), self.hear_of(key).await);
+        let (mut backoff, mut looked_up) = (Backoff::new(), self.load_range_hint(key).await);
         if let Some(route) = self.route_now(key) {
             return Ok(Route { looked_up, ..route });
         }
@@ -288,7 +288,7 @@ impl Router {
                     let likely = self.likely_leader(&descriptor);
                     let mut cache = self.cache.lock();
                     cache.insert(&descriptor);
-                    cache.suppose(descriptor.id, likely);
+                    cache.guess_leader(descriptor.id, likely);
                 }
                 Ok(None) => {}
                 Err(e) => tracing::debug!(error = %e, "range lookup"),

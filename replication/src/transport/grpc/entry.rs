@@ -23,7 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 
-use super::super::troubles::Troubles;
+use super::super::connection_errors::ConnectionErrors;
 use super::tls::{Keys, Shown};
 
 /// A connection must have become one within this.
@@ -114,7 +114,7 @@ impl AsyncWrite for Connection {
 pub(super) fn connections(
     listener: TcpListener,
     keys: Option<Arc<Keys>>,
-    troubles: Arc<Troubles>,
+    troubles: Arc<ConnectionErrors>,
     tasks: &TaskGroup,
     shutdown: CancellationToken,
 ) -> ReceiverStream<io::Result<Connection>> {

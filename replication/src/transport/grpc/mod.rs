@@ -37,8 +37,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::Request;
 use tonic::transport::Server;
 
+use super::connection_errors::ConnectionErrors;
 use super::inbox::{Inbox, Pending, TransportCounters};
-use super::troubles::Troubles;
 use super::{BODY_BYTES_MAX, Handler, LatencyMatrix, NOBODY, Service, TrafficClass, Transport, TransportError};
 use crate::api::NodeId;
 use hello::{Hello, Speaks};
@@ -147,8 +147,8 @@ struct Core {
     entropy: Entropy,
     gc_ttl: Option<Duration>,
     /// Peers that cannot be reached, and peers that cannot come in, until an operator puts something right.
-    unreached: Troubles,
-    turned_away: Arc<Troubles>,
+    unreached: ConnectionErrors,
+    turned_away: Arc<ConnectionErrors>,
     shutdown: CancellationToken,
     links: RwLock<BTreeMap<(NodeId, TrafficClass), Arc<Link>>>,
     blocked: RwLock<Blocked>,
@@ -234,7 +234,7 @@ impl GrpcTransport {
             keys,
             entropy: entropy.fork("transport"),
             gc_ttl: config.gc_ttl,
-            unreached: Troubles::default(),
+            unreached: ConnectionErrors::default(),
             turned_away: Arc::default(),
             shutdown: CancellationToken::new(),
             links: RwLock::default(),

@@ -70,12 +70,12 @@ pub struct Environment {
     /// The same for whoever meets a type that a user has made.
     pub types: Seen,
     encoding: Arc<ClientEncoding>,
-    told: Told,
+    told: ReportedSettings,
 }
 
 /// The reported settings as the client knows them, and of which revision that is.
 #[derive(Default)]
-struct Told {
+struct ReportedSettings {
     revision: u64,
     parameters: Vec<(String, String)>,
 }
@@ -105,7 +105,7 @@ impl Environment {
             names: Mutex::default(),
             types: Seen::default(),
             encoding: Arc::default(),
-            told: Told::default(),
+            told: ReportedSettings::default(),
         };
         env.refresh();
         env

@@ -12,7 +12,7 @@
 //!   one_phase                                intents, then finish               progress: what is known meanwhile
 //! ```
 //! **Reads in other ranges** are validated before a one-phase commit. Two kinds can be looked at on the way instead: the schema that a statement has
-//! presumed (`presume`), and rows that it has guessed (`guess`). If the node that leads the writes' range also leads the ranges of these reads, it
+//! presumed (`optimistic_check`), and rows that it has guessed (`optimistic_read`). If the node that leads the writes' range also leads the ranges of these reads, it
 //! validates them first, and the whole commit is one trip. It is the same validation in the same order, at another place.
 //!
 //! **Ranges that close timestamps ahead of the present** (`leaseholder/ahead`) accept writes only in the future, and that border moves on all the time.

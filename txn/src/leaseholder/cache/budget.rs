@@ -5,7 +5,7 @@
 //!   ├── used ──▶   reserve   ◀───────── borrowed ────┼────── used ────────┤
 //! ```
 //! Columns may borrow what rows do not use, but for a reserve. Rows grow into the reserve, and then columns are beyond their limit and give memory back
-//! (`tending`). So rows get all of their share in the end, and both together never take more than both shares.
+//! (`eviction`). So rows get all of their share in the end, and both together never take more than both shares.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -33,7 +33,7 @@ const UNREAD_MAX: u8 = 30;
 /// What columns give up when memory is short, from the least loss to the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spare {
-    /// Stretches that nobody has read between two calls of [`Columns::tend`].
+    /// Stretches that nobody has read between two calls of [`Columns::sweep`].
     Unread,
     /// The rows that blocks keep beside their columns.
     Rows,
@@ -247,7 +247,7 @@ impl Columns {
     }
 
     /// Forgets what nobody has read for long, and claims of scans that never began.
-    pub fn tend(&mut self) {
+    pub fn sweep(&mut self) {
         self.claims.clear();
         self.stretches.values_mut().for_each(|stretch| stretch.unread += 1);
         self.remove_until(0, |stretch| stretch.unread > UNREAD_MAX);
@@ -351,7 +351,7 @@ mod tests {
         Keep(u8),
         Write(u8),
         WriteSpan(u8, u8),
-        Tend,
+        Sweep,
         Shed(Spare, usize),
     }
 
@@ -361,7 +361,7 @@ mod tests {
             3 => (0..8_u8).prop_map(Step::Keep),
             2 => (0..KEYS).prop_map(Step::Write),
             1 => (0..KEYS, 0..8_u8).prop_map(|(a, n)| Step::WriteSpan(a, a.saturating_add(n))),
-            1 => Just(Step::Tend),
+            1 => Just(Step::Sweep),
             1 => (proptest::sample::select(&[Spare::Unread, Spare::Rows, Spare::Anything][..]), 0..3000_usize)
                 .prop_map(|(spare, enough)| Step::Shed(spare, enough)),
         ]
@@ -418,7 +418,7 @@ mod tests {
                         columns.forget(&[], Some(&span(a, b)));
                         (a..b.min(KEYS)).for_each(|n| { truth.insert(n, now); });
                     }
-                    Step::Tend => columns.tend(),
+                    Step::Sweep => columns.sweep(),
                     Step::Shed(spare, enough) => {
                         let (stretches, read) = (columns.stretches.len(), columns.stretches.values().filter(|s| s.unread <= 1).count());
                         columns.shed(spare, enough);

@@ -153,9 +153,9 @@ impl Cache {
     }
 
     /// Lets columns grow older. Answers how often rows were looked for since this was last called, and the bytes that they take.
-    pub fn tend(&mut self) -> (u64, usize) {
-        self.columns.tend();
-        let ((looks, of_rows), (hits, of_runs)) = (self.rows.tend(), self.runs.tend());
+    pub fn sweep(&mut self) -> (u64, usize) {
+        self.columns.sweep();
+        let ((looks, of_rows), (hits, of_runs)) = (self.rows.sweep(), self.runs.sweep());
         (looks + hits, of_rows + of_runs)
     }
 }

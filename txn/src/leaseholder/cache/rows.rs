@@ -256,7 +256,7 @@ impl RowCache {
     }
 
     /// Looks since this was last asked, and bytes taken.
-    pub fn tend(&mut self) -> (u64, usize) {
+    pub fn sweep(&mut self) -> (u64, usize) {
         (std::mem::take(&mut self.looks), self.bytes)
     }
 

@@ -431,7 +431,7 @@ impl Runs {
     }
 
     /// Hits since this was last asked, and bytes taken.
-    pub fn tend(&mut self) -> (u64, usize) {
+    pub fn sweep(&mut self) -> (u64, usize) {
         (std::mem::take(&mut self.hits), self.bytes)
     }
 

@@ -140,12 +140,12 @@ pub struct HashJoin {
 }
 
 /// What of the node does not change.
-struct Shape<'p> {
+struct JoinSpec<'p> {
     join: Join<'p>,
     suspends: bool,
 }
 
-impl<'p> std::ops::Deref for Shape<'p> {
+impl<'p> std::ops::Deref for JoinSpec<'p> {
     type Target = Join<'p>;
     fn deref(&self) -> &Join<'p> {
         &self.join
@@ -179,14 +179,14 @@ impl HashJoin {
         }
     }
 
-    async fn next_left(&mut self, shape: &Shape<'_>, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+    async fn next_left(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         match self.ahead.pop_front() {
             Some(batch) => Ok(Some(batch.into_rows())),
             None => self.left.next(shape.left, cx).await,
         }
     }
 
-    async fn next_right(&mut self, shape: &Shape<'_>, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+    async fn next_right(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         if let Some(rows) = self.rest.take() {
             return Ok(Some(rows));
         }
@@ -199,7 +199,7 @@ impl HashJoin {
 
     /// Where the right side reads a system table by a key, and the left one is thought to be no larger: reads the left side first, and if it is short,
     /// has the right one make only what matches.
-    async fn narrow_right(&mut self, shape: &Shape<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn narrow_right(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
         let told = system_key(shape.right, &shape.right_keys);
         let Some((at, column)) = told.filter(|_| shape.kind != JoinKind::Full && shape.left.rows <= shape.right.rows) else {
             return Ok(());
@@ -219,7 +219,7 @@ impl HashJoin {
     }
 
     /// The same the other way, once the right side is known and the left one has not begun.
-    fn narrow_left(&mut self, shape: &Shape<'_>) {
+    fn narrow_left(&mut self, shape: &JoinSpec<'_>) {
         let (Some(table), JoinKind::Inner | JoinKind::Semi) = (&self.table, shape.kind) else { return };
         if table.keys.len() > KEYS_TOLD_MAX || !self.ahead.is_empty() {
             return;
@@ -231,7 +231,7 @@ impl HashJoin {
     }
 
     /// Builds the table; if it does not fit, splits both sides.
-    async fn build(&mut self, shape: &Shape<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn build(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
         let (key_width, width) = (shape.right_keys.len(), shape.right.columns.len());
         let suspends = walk::any_suspends(shape.right_keys.iter().copied());
         let mut table = JoinTable::new(key_width, width, cx);
@@ -271,7 +271,7 @@ impl HashJoin {
     }
 
     /// Moves a table's rows into parts.
-    async fn spill_table(table: &mut JoinTable, shape: &Shape<'_>, level: u32, cx: &mut ExecContext<'_>) -> Result<Partitions> {
+    async fn spill_table(table: &mut JoinTable, shape: &JoinSpec<'_>, level: u32, cx: &mut ExecContext<'_>) -> Result<Partitions> {
         let mut parts = Partitions::new(shape.right_keys.len() + table.rows.width, level, &cx.spill)?;
         let suspends = walk::any_suspends(shape.right_keys.iter().copied());
         let keys = subquery::project(&shape.right_keys, suspends, &table.rows, cx).await?;
@@ -282,7 +282,7 @@ impl HashJoin {
         Ok(parts)
     }
 
-    async fn split_left(&mut self, shape: &Shape<'_>, level: u32, cx: &mut ExecContext<'_>) -> Result<Partitions> {
+    async fn split_left(&mut self, shape: &JoinSpec<'_>, level: u32, cx: &mut ExecContext<'_>) -> Result<Partitions> {
         let mut parts = Partitions::new(shape.left_keys.len() + shape.left.columns.len(), level, &cx.spill)?;
         let suspends = walk::any_suspends(shape.left_keys.iter().copied());
         while let Some(batch) = self.next_left(shape, cx).await? {
@@ -296,7 +296,7 @@ impl HashJoin {
     }
 
     /// Takes the next pair of parts; answers whether there was one.
-    async fn next_parts(&mut self, shape: &Shape<'_>, cx: &mut ExecContext<'_>) -> Result<bool> {
+    async fn next_parts(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<bool> {
         let Some(Parts { left, right, level }) = self.parts.pop() else { return Ok(false) };
         let (key_width, width) = (shape.right_keys.len(), shape.right.columns.len());
         let mut table = JoinTable::new(key_width, width, cx);
@@ -340,7 +340,7 @@ impl HashJoin {
         Ok(true)
     }
 
-    async fn next_probe(&mut self, shape: &Shape<'_>, cx: &mut ExecContext<'_>) -> Result<Option<Probe>> {
+    async fn next_probe(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<Option<Probe>> {
         match &mut self.source {
             LeftSource::Operator => {
                 let Some(rows) = self.next_left(shape, cx).await? else { return Ok(None) };
@@ -362,7 +362,7 @@ impl HashJoin {
     }
 
     /// Probes until the output is full or the left rows at hand are through.
-    async fn run_probe(&mut self, shape: &Shape<'_>, probe: &mut Probe, out: &mut RowBatch, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn run_probe(&mut self, shape: &JoinSpec<'_>, probe: &mut Probe, out: &mut RowBatch, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(table) = &mut self.table else { return Ok(()) };
         let right_width = shape.right.columns.len();
         let pairs = matches!(shape.kind, JoinKind::Inner | JoinKind::Left | JoinKind::Full);
@@ -412,7 +412,7 @@ impl HashJoin {
         Ok(())
     }
 
-    fn run_unmatched(&mut self, shape: &Shape<'_>, out: &mut RowBatch) {
+    fn run_unmatched(&mut self, shape: &JoinSpec<'_>, out: &mut RowBatch) {
         let (Some(table), Some(at)) = (&self.table, &mut self.unmatched) else { return };
         while *at < table.rows.len && !out.is_full() {
             if !table.matched[*at] {
@@ -443,7 +443,7 @@ pub async fn passes(condition: &Expr, suspends: bool, row: &[Datum], cx: &mut Ex
 }
 
 /// What of a node does not change.
-fn shape(plan: &Plan) -> Result<Shape<'_>> {
+fn shape(plan: &Plan) -> Result<JoinSpec<'_>> {
     let Node::HashJoin { left, right, kind, left_keys, right_keys, residual } = &plan.node else { return Err(mismatch()) };
     let join = Join {
         kind: *kind,
@@ -453,12 +453,12 @@ fn shape(plan: &Plan) -> Result<Shape<'_>> {
         right_keys: right_keys.iter().collect(),
         residual: residual.as_ref(),
     };
-    Ok(Shape { join, suspends: residual.as_ref().is_some_and(walk::suspends) })
+    Ok(JoinSpec { join, suspends: residual.as_ref().is_some_and(walk::suspends) })
 }
 
 impl HashJoin {
     /// Reads the right side. `joined`: rows of the join, as the planner thinks.
-    async fn start(&mut self, shape: &Shape<'_>, joined: f64, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn start(&mut self, shape: &JoinSpec<'_>, joined: f64, cx: &mut ExecContext<'_>) -> Result<()> {
         self.started = true;
         self.narrow_right(shape, cx).await?;
         // A system table on the left makes only the rows that have one of the right side's keys. That needs the join row by row.
@@ -489,7 +489,7 @@ impl HashJoin {
     }
 
     /// The next rows, joined one by one.
-    async fn join_rows(&mut self, shape: &Shape<'_>, width: usize, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+    async fn join_rows(&mut self, shape: &JoinSpec<'_>, width: usize, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let mut out = RowBatch::new(width);
         loop {
             cx.cancel.go_on().await?;

@@ -249,7 +249,7 @@ pub struct RunningWindow {
 }
 
 /// What does not change while a window is computed.
-struct Shape<'p> {
+struct WindowLayout<'p> {
     layout: Layout<'p>,
     orders: Vec<Order>,
     calls: Vec<Running<'p>>,
@@ -262,7 +262,7 @@ struct Shape<'p> {
     late: usize,
 }
 
-impl<'p> Shape<'p> {
+impl<'p> WindowLayout<'p> {
     fn new(plan: &'p Plan) -> Result<(Self, &'p Plan)> {
         let Node::Window { input, partition, order, calls } = &plan.node else { return Err(mismatch()) };
         let layout = layout(partition, order, calls);
@@ -275,7 +275,7 @@ impl<'p> Shape<'p> {
         let (to_peers, to_partition) = (ends(End::Peers), ends(End::Partition));
         let late = calls.iter().map(|call| if let Way::Lead(rows) = call.way { rows } else { 0 }).max().unwrap_or(0);
         let orders = order.iter().map(Order::of).collect();
-        let shape = Shape { orders, width: input.columns.len(), to_peers, to_partition, late, layout, calls };
+        let shape = WindowLayout { orders, width: input.columns.len(), to_peers, to_partition, late, layout, calls };
         Ok((shape, &**input))
     }
 
@@ -328,7 +328,7 @@ impl RunningWindow {
     }
 
     /// Goes on with rows until they are through, a partition is over, or enough are complete.
-    fn take(&mut self, (rows, computed, mut at): Ahead, shape: &Shape<'_>, cx: &ExecContext<'_>) -> Result<()> {
+    fn take(&mut self, (rows, computed, mut at): Ahead, shape: &WindowLayout<'_>, cx: &ExecContext<'_>) -> Result<()> {
         let of_partition = shape.layout.partition;
         let of_keys = of_partition + shape.orders.len();
         while at < rows.len {
@@ -377,7 +377,7 @@ impl RunningWindow {
     }
 
     /// Gives a row's values to the rows before it that look ahead to it.
-    fn look_back(&mut self, row: &[Datum], shape: &Shape<'_>) {
+    fn look_back(&mut self, row: &[Datum], shape: &WindowLayout<'_>) {
         for (number, call) in shape.calls.iter().enumerate() {
             if let Way::Lead(rows @ 1..) = call.way
                 && let Some(before) = self.open.len.checked_sub(rows)
@@ -388,7 +388,7 @@ impl RunningWindow {
     }
 
     /// Hands on the open rows, but the last ones that are to `stay`.
-    fn pass_on(&mut self, stay: usize, shape: &Shape<'_>, cx: &ExecContext<'_>) -> Result<()> {
+    fn pass_on(&mut self, stay: usize, shape: &WindowLayout<'_>, cx: &ExecContext<'_>) -> Result<()> {
         let to = if shape.to_partition { &mut self.waiting } else { &mut self.out };
         let rows = self.open.len.saturating_sub(stay);
         to.datums.extend(self.open.datums.drain(..rows * self.open.width));
@@ -401,7 +401,7 @@ impl RunningWindow {
         Ok(())
     }
 
-    fn end_peers(&mut self, shape: &Shape<'_>, cx: &ExecContext<'_>) -> Result<()> {
+    fn end_peers(&mut self, shape: &WindowLayout<'_>, cx: &ExecContext<'_>) -> Result<()> {
         if self.open.is_empty() {
             return Ok(());
         }
@@ -412,7 +412,7 @@ impl RunningWindow {
         self.pass_on(0, shape, cx)
     }
 
-    fn end_partition(&mut self, shape: &Shape<'_>, cx: &ExecContext<'_>) -> Result<()> {
+    fn end_partition(&mut self, shape: &WindowLayout<'_>, cx: &ExecContext<'_>) -> Result<()> {
         self.end_peers(shape, cx)?;
         self.last = None;
         let states = std::mem::take(&mut self.states);
@@ -440,7 +440,7 @@ impl RunningWindow {
 #[async_trait]
 impl Operator for RunningWindow {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        let (shape, input) = Shape::new(plan)?;
+        let (shape, input) = WindowLayout::new(plan)?;
         let suspends = walk::any_suspends(shape.layout.exprs.iter().copied());
         let enough = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).clamp(1, BATCH_ROWS);
         loop {

@@ -167,10 +167,10 @@ mod tests {
     use crate::exec::{Operator, open_node};
 
     /// A scan that has been told a bound.
-    struct Told(Box<dyn Operator>, Option<Bound>);
+    struct BoundedScan(Box<dyn Operator>, Option<Bound>);
 
     #[async_trait]
-    impl Operator for Told {
+    impl Operator for BoundedScan {
         async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
             if let Some(bound) = self.1.take() {
                 cx.state.bounds.insert(node_id(plan), bound);
@@ -198,7 +198,7 @@ mod tests {
             let scan = Plan { rows: 1e6, ..scan_plan(scan(&f.table("t"), 1, vec![], None)) };
             let order = Order { descending, nulls_first, blank_padded: false };
             let bound = Bound { column: 1, ty: INT4, wanted: Wanted::UpTo(order, Datum::Int4(2)) };
-            let told = Told(open_node(&scan, false), Some(bound));
+            let told = BoundedScan(open_node(&scan, false), Some(bound));
             let found = f.operate(scan, Box::new(told)).await.expect("it runs");
             assert_eq!(found.iter().map(|row| shown(&[vec![row[0].clone()]]).remove(0)).collect::<Vec<_>>(), left);
         }
@@ -211,7 +211,7 @@ mod tests {
         f.run(plan(Node::Insert(Box::new(insert(&f.table("t"), source))), &[])).await.expect("inserts");
         let scan = Plan { rows: 1e6, ..scan_plan(scan(&f.table("t"), 1, vec![], None)) };
         let bound = Bound { column: 1, ty: INT4, wanted: Wanted::Among(vec![Datum::Int4(2), Datum::Int4(7)]) };
-        let told = Told(open_node(&scan, false), Some(bound));
+        let told = BoundedScan(open_node(&scan, false), Some(bound));
         let found = f.operate(scan, Box::new(told)).await.expect("it runs");
         assert_eq!(shown(&found), ["2 2 2", "5 2 5", "8 2 8"]);
     }

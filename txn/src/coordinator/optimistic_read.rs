@@ -1,4 +1,4 @@
-//! Works with a row as a nearby replica has it, before its leaseholder has confirmed it.
+//! Optimistic reads: the transaction uses a row as a nearby replica has it, and the commit validates it at the leaseholder.
 //!
 //! An UPDATE by key at a gateway far from its row would wait for two trips: one to read the row and one to write it. But the commit asks in any case
 //! whether all that was read is still the same. So it does not matter where the row came from:

@@ -1,6 +1,6 @@
-//! Ranges that nobody can lead, since most of their voters are on nodes that are gone: a region was lost, and its rows outlive only a zone.
+//! Fails requests fast for ranges that have lost their quorum, for example with a region.
 //!
-//! Who asks for such a range waits as for any other that does not answer, in case the nodes come back. Once somebody has done so in vain, everybody else hears at once which nodes are missing:
+//! The first request to such a range waits as usual, in case the nodes come back. After it has timed out, later requests fail at once and name the missing nodes:
 //! an application must not fill all of its connections with waits for one region.
 
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl Lost {
 }
 
 /// Why a range cannot answer.
-pub(super) struct Gone {
+pub(super) struct QuorumLoss {
     /// Which nodes are missing.
     pub words: String,
     /// It has been waited for long enough.
@@ -51,7 +51,7 @@ pub(super) struct Gone {
 
 impl Router {
     /// What is missing of the range of `key`, if too much is to elect a leader.
-    pub(super) fn gone(&self, key: &[u8]) -> Option<Gone> {
+    pub(super) fn quorum_loss(&self, key: &[u8]) -> Option<QuorumLoss> {
         let here = self.host.replica_for_key(key).map(|replica| replica.descriptor());
         let descriptor = here.or_else(|| Some(self.cache.lock().get(key)?.descriptor))?;
         let (voters, nodes) = (voters(&descriptor), self.directory.nodes());
@@ -68,6 +68,6 @@ impl Router {
         let for_long = self.lost.note(descriptor.id) >= UNREACHABLE_AFTER;
         let words =
             format!("{} of the {} nodes that vote on these rows do not answer: {}", missing.len(), voters.len(), missing.join(", "));
-        Some(Gone { words, for_long })
+        Some(QuorumLoss { words, for_long })
     }
 }

@@ -1,4 +1,4 @@
-//! The turn of a request that needs whole spans free of writers: a scan, a validation, the resolution of a bulk load.
+//! Prevents writers from starving a request that needs whole spans free of them: a scan, a validation, the resolution of a bulk load.
 //!
 //! A write holds its latch until it is replicated. Where writes overlap in time, some latch is always held, and the moment that such a request waits for never
 //! comes. So it looks for that moment for a short while only. Then it *claims* its spans: later writers wait, and those under way end. It gives the claim up
@@ -16,7 +16,7 @@ use super::latches::Latches;
 use super::range::{Blocked, RangeState};
 
 /// A request that is older claims its spans.
-const PATIENCE: Duration = Duration::from_millis(10);
+const CLAIM_AFTER: Duration = Duration::from_millis(10);
 
 /// What such a request waits for.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Leaseholders {
     /// Waits until a request that has begun at `since` may try again.
     pub(super) async fn wait_for_turn(&self, state: &Arc<RangeState>, writers: Writers, since: Instant) {
         let Writers { first, spans } = writers;
-        if since.elapsed() < PATIENCE {
+        if since.elapsed() < CLAIM_AFTER {
             let _ = first.await;
             return;
         }

@@ -1,4 +1,4 @@
-//! Ranges for tables whose rows must stay in a region. They are in their places before the first row is written.
+//! Data residency: places the ranges of a table whose rows must stay in a region, before the first row is written.
 //!
 //! A new table begins in a range that it shares with others, and that range has replicas anywhere. So a schema change after which there may be such rows
 //! prepares the table's ranges first:

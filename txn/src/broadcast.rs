@@ -1,4 +1,4 @@
-//! What a gateway asks of all other nodes: which ranges are hot, and to look at what tables want.
+//! Requests that a gateway sends to all other nodes: for their hot ranges, and to reload the span configurations.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -14,19 +14,19 @@ use meridian_replication::transport::Transport;
 const ANSWER_WITHIN: Duration = Duration::from_millis(700);
 
 /// The nodes of the cluster, for questions to all of them.
-pub(crate) struct Others {
+pub(crate) struct Broadcast {
     pub host: Arc<dyn RangeHost>,
     pub transport: Arc<dyn Transport>,
     pub directory: Arc<dyn Directory>,
 }
 
-impl fmt::Debug for Others {
+impl fmt::Debug for Broadcast {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Others")
+        f.write_str("Broadcast")
     }
 }
 
-impl Others {
+impl Broadcast {
     /// Those that are up.
     fn live(&self) -> Vec<NodeId> {
         let here = self.host.node();

@@ -1,4 +1,4 @@
-//! Counts the trips between nodes that a transaction waits for, and chooses the way of a read.
+//! Counts the trips between nodes that a transaction waits for, and chooses the replica that answers a read.
 //!
 //! Requests that leave together count as one trip, the longest of them. A request that waits for their answers begins the next.
 
@@ -12,16 +12,16 @@ use crate::api::Trips;
 use crate::request::{Header, Reads, Request, Response};
 use crate::router::{Route, Router, SendError};
 
-/// Ways that requests take at the same time.
+/// The trips of requests that are sent together.
 #[derive(Debug, Default)]
-pub(super) struct Ways {
+pub(super) struct ParallelTrips {
     /// Meant for other nodes, and answered by a replica here.
     here: AtomicU64,
     nodes: AtomicU32,
     regions: AtomicU32,
 }
 
-impl Ways {
+impl ParallelTrips {
     fn took(&self, trips: Trips) {
         self.nodes.fetch_max(trips.nodes, Ordering::Relaxed);
         self.regions.fetch_max(trips.regions, Ordering::Relaxed);
@@ -30,11 +30,11 @@ impl Ways {
 
 impl Txn {
     /// The answers are here.
-    pub(super) fn count_ways(&mut self, ways: &Ways) {
-        let here = ways.here.load(Ordering::Relaxed);
+    pub(super) fn count_parallel_trips(&mut self, parallel: &ParallelTrips) {
+        let here = parallel.here.load(Ordering::Relaxed);
         self.stats.remote_batches -= here;
         self.stats.local_batches += here;
-        self.waited(Trips { nodes: ways.nodes.load(Ordering::Relaxed), regions: ways.regions.load(Ordering::Relaxed) });
+        self.waited(Trips { nodes: parallel.nodes.load(Ordering::Relaxed), regions: parallel.regions.load(Ordering::Relaxed) });
     }
 
     /// Requests have gone along these routes at the same time.
@@ -62,7 +62,7 @@ pub(super) async fn send_read(
     route: &Route,
     header: &Header,
     request: Request,
-    ways: &Ways,
+    parallel: &ParallelTrips,
 ) -> Result<Response, SendError> {
     if !route.is_local() && (past || router.may_be_near(route, header, &request)) {
         let mut stay = Stay::default();
@@ -70,15 +70,15 @@ pub(super) async fn send_read(
             stay.begin().await;
         }
         if let Some(answer) = router.read_nearby(header, &request) {
-            ways.here.fetch_add(1, Ordering::Relaxed);
+            parallel.here.fetch_add(1, Ordering::Relaxed);
             return answer.map_err(SendError::Kv);
         }
         if let Some(response) = Box::pin(router.read_in_region(route, header, &request)).await {
-            ways.took(Trips { nodes: 1, regions: 0 });
+            parallel.took(Trips { nodes: 1, regions: 0 });
             return Ok(response);
         }
     }
-    ways.took(router.distance(route));
+    parallel.took(router.distance(route));
     router.send(route, header, request).await
 }
 
@@ -89,20 +89,20 @@ pub(super) async fn send_validation(
     header: &Header,
     reads: &Reads,
     at: Timestamp,
-    ways: &Ways,
+    parallel: &ParallelTrips,
 ) -> Result<Response, SendError> {
     if !route.is_local()
         && let Some(newest) = router.valid_near(reads, at)
     {
-        ways.here.fetch_add(1, Ordering::Relaxed);
+        parallel.here.fetch_add(1, Ordering::Relaxed);
         return Ok(Response::Valid(newest));
     }
     if router.closes_ahead(route)
         && let Some(newest) = Box::pin(router.valid_in_region(route, header, reads, at)).await
     {
-        ways.took(Trips { nodes: 1, regions: 0 });
+        parallel.took(Trips { nodes: 1, regions: 0 });
         return Ok(Response::Valid(newest));
     }
-    ways.took(router.distance(route));
+    parallel.took(router.distance(route));
     router.send(route, header, Request::Validate { reads: reads.clone(), at }).await
 }

@@ -1,4 +1,4 @@
-//! What keeps a node from others, for its log and for the answer to why it is not ready.
+//! Recent errors of connections to other nodes, for the log and for the readiness check.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const MEMORY: Duration = Duration::from_secs(10);
 const PARTIES_MAX: usize = 64;
 
 #[derive(Debug)]
-struct Trouble {
+struct ConnectionError {
     why: String,
     met: Instant,
     logged: Instant,
@@ -22,9 +22,9 @@ struct Trouble {
 
 /// The last trouble with each party, by its name or address.
 #[derive(Debug, Default)]
-pub(crate) struct Troubles(Mutex<BTreeMap<String, Trouble>>);
+pub(crate) struct ConnectionErrors(Mutex<BTreeMap<String, ConnectionError>>);
 
-impl Troubles {
+impl ConnectionErrors {
     /// Something that an operator has to put right stands between this node and `party`.
     pub fn note(&self, party: &str, why: &str) {
         let now = Instant::now();
@@ -38,10 +38,10 @@ impl Troubles {
         if known.is_none() {
             tracing::warn!(peer = party, "cannot live together: {why}");
         }
-        all.insert(party.to_owned(), Trouble { why: why.to_owned(), met: now, logged });
+        all.insert(party.to_owned(), ConnectionError { why: why.to_owned(), met: now, logged });
     }
 
-    /// The troubles of the last seconds, one a party.
+    /// The errors of the last seconds, one a party.
     pub fn recent(&self) -> Vec<String> {
         let now = Instant::now();
         self.0
@@ -59,15 +59,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_trouble_is_over_when_it_is_not_met_any_more() {
-        let troubles = Troubles::default();
-        troubles.note("a:1", "no TLS");
-        troubles.note("a:1", "another authority");
-        assert_eq!(troubles.recent(), ["a:1: another authority"]);
+        let errors = ConnectionErrors::default();
+        errors.note("a:1", "no TLS");
+        errors.note("a:1", "another authority");
+        assert_eq!(errors.recent(), ["a:1: another authority"]);
         tokio::time::advance(MEMORY).await;
-        assert!(troubles.recent().is_empty());
+        assert!(errors.recent().is_empty());
         for n in 0..2 * PARTIES_MAX {
-            troubles.note(&format!("b:{n}"), "no TLS");
+            errors.note(&format!("b:{n}"), "no TLS");
         }
-        assert!(troubles.recent().len() <= PARTIES_MAX);
+        assert!(errors.recent().len() <= PARTIES_MAX);
     }
 }

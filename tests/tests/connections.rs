@@ -1,5 +1,5 @@
-//! Clients at the door: encodings, protocol versions and settings as in PostgreSQL 15, asked the same at the same time; clients that leave in the middle of a statement;
-//! who gets in when places and files are rare; and how everybody is sent home.
+//! Client connections: encodings, protocol versions and settings as in PostgreSQL 15, asked the same at the same time; clients that leave in the middle of a statement;
+//! admission when connection slots and file descriptors run out; and draining at shutdown.
 
 use std::time::{Duration, Instant};
 
@@ -266,7 +266,7 @@ fn session_of(port: u16, user: &str) -> Result<Raw> {
 
 #[test]
 fn neither_silent_clients_nor_many_keep_an_administrator_out() -> Result<()> {
-    let scratch = Scratch::new("door-places")?;
+    let scratch = Scratch::new("connections-places")?;
     let port = port(330);
     let _server = Server::start_ready(ServerOptions::single(scratch.path(), port).flag("--max-connections", "20"))?;
     ok(&mut Raw::connect(port)?, "CREATE ROLE app LOGIN")?;
@@ -289,7 +289,7 @@ fn neither_silent_clients_nor_many_keep_an_administrator_out() -> Result<()> {
 
 #[test]
 fn clients_are_refused_before_files_run_out() -> Result<()> {
-    let scratch = Scratch::new("door-files")?;
+    let scratch = Scratch::new("connections-files")?;
     let port = port(332);
     let mut options = ServerOptions::single(scratch.path(), port);
     options.open_files = Some(420);
@@ -316,7 +316,7 @@ fn clients_are_refused_before_files_run_out() -> Result<()> {
 
 #[test]
 fn when_the_time_for_finishing_is_over_statements_are_cancelled() -> Result<()> {
-    let scratch = Scratch::new("door-drain")?;
+    let scratch = Scratch::new("connections-drain")?;
     let port = port(334);
     let mut server = Server::start_ready(ServerOptions::single(scratch.path(), port).flag("--drain-time", "1s"))?;
     let (mut busy, mut idle) = (Raw::connect(port)?, Raw::connect(port)?);

@@ -18,12 +18,12 @@ const POINTS_MAX: usize = 200_000;
 
 /// The reads, each with the position of the write buffer at which it was made.
 #[derive(Debug, Default)]
-pub struct Insisted {
+pub struct ConstraintReads {
     points: Vec<(u64, PointRead)>,
     spans: Vec<(u64, SpanRead)>,
 }
 
-impl Insisted {
+impl ConstraintReads {
     /// Records a point read.
     pub fn add_point(&mut self, position: u64, read: PointRead) {
         if self.points.len() >= POINTS_MAX {

@@ -1,4 +1,4 @@
-//! Takes something for granted while it is being looked at. SQL does so with the version of the catalog.
+//! Optimistic checks: the transaction goes on with a known value while its leaseholder verifies it. SQL does so with the version of the catalog.
 //!
 //! A statement at a gateway far from the catalog's range would wait for two trips: one to learn that the catalog has not changed, and one to do its work.
 //! Instead both go at once:
@@ -25,7 +25,7 @@ use crate::router::unexpected;
 
 /// Something that is being looked at.
 #[derive(Debug)]
-pub(super) struct Presumed {
+pub(super) struct PendingCheck {
     pub key: Key,
     value: Option<Fingerprint>,
     at: Timestamp,
@@ -55,7 +55,8 @@ impl Txn {
             let trips = asking.distance(&route);
             asking.ask(&key, &header, &get).await.map(|response| (response, trips))
         });
-        self.presumed = Some(Presumed { key: known.key.clone(), value: known.value, at: self.read_ts, answer, before: self.stats.trips });
+        self.presumed =
+            Some(PendingCheck { key: known.key.clone(), value: known.value, at: self.read_ts, answer, before: self.stats.trips });
         true
     }
 

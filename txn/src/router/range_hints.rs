@@ -1,15 +1,15 @@
-//! Where a range is, as this node and its neighbours have heard: asked before range addressing, which may be far away.
+//! Range hints: possibly stale descriptors from this node or its region. The router tries them before range addressing, which may be far away.
 //!
 //! ```text
-//!   a replica of the range here                       has its descriptor, and follows somebody
+//!   a replica of the range on this node               has its descriptor, and knows the leader
 //!   a replica of range addressing, here or nearby     has the descriptor as it was some seconds ago
 //! ```
-//! Either may be outdated, as what the cache holds may be: that costs a redirect, never an answer. A descriptor that has led nowhere is not believed again
-//! ([`RangeCache::believe`]), so who was misled once asks the leaseholder of range addressing.
+//! An outdated hint costs a redirect, never a wrong answer. The cache refuses a hint that has failed before ([`RangeCache::insert_hint`]), so the next
+//! lookup goes to the leaseholder of range addressing.
 //!
-//! An address does not say who leads. As long as that is a guess, the voter that is asked passes on what only looks, and the guess is made good behind the caller's back.
+//! An address does not name the leader. Until the router has found it in the background, the voter that it asks forwards plain reads.
 //!
-//! [`RangeCache::believe`]: super::cache::RangeCache::believe
+//! [`RangeCache::insert_hint`]: super::cache::RangeCache::insert_hint
 
 use std::time::Duration;
 
@@ -22,23 +22,23 @@ use crate::api::Trips;
 use crate::attempt::NOBODY;
 use crate::request::{Batch, Header, Refusal, Request, Response};
 
-/// What is so old is closed at every replica.
-const CLOSED_SINCE: Duration = CLOSED_LAG.saturating_add(Duration::from_secs(1));
+/// A timestamp of this age is closed at every replica.
+const FOLLOWER_READ_AGE: Duration = CLOSED_LAG.saturating_add(Duration::from_secs(1));
 
 impl Router {
-    /// Has the cache know the range of `key`, if anybody near does. Answers what that has taken.
-    pub(super) async fn hear_of(&self, key: &[u8]) -> Trips {
+    /// Puts the range of `key` into the cache, if a nearby replica knows it. Returns the trips that this took.
+    pub(super) async fn load_range_hint(&self, key: &[u8]) -> Trips {
         if let Some(replica) = self.host.replica_for_key(key)
             && let Some(leader) = self.leader_of(&*replica).filter(|leader| *leader != self.node)
         {
-            self.cache.lock().believe(&replica.descriptor(), Some(leader));
+            self.cache.lock().insert_hint(&replica.descriptor(), Some(leader));
             return Trips::default();
         }
         let Some((descriptor, taken)) = self.addressed_nearby(key).await else { return Trips::default() };
         let likely = self.likely_leader(&descriptor);
         let mut cache = self.cache.lock();
-        cache.believe(&descriptor, None);
-        cache.suppose(descriptor.id, likely);
+        cache.insert_hint(&descriptor, None);
+        cache.guess_leader(descriptor.id, likely);
         taken
     }
 
@@ -47,7 +47,7 @@ impl Router {
         let span = addressing_from(key);
         // Where it is led it is as good as new.
         let route = self.addressing_route(&span).filter(|route| !route.is_local())?;
-        let header = Header { attempt: NOBODY, read_ts: self.clock.now().earliest.minus(CLOSED_SINCE) };
+        let header = Header { attempt: NOBODY, read_ts: self.clock.now().earliest.minus(FOLLOWER_READ_AGE) };
         let request = Request::Scan(first_entry(span.intersect(&route.span)?));
         let (answer, taken) = match self.read_nearby(&header, &request) {
             Some(answer) => (answer.ok()?, Trips::default()),

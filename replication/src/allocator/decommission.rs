@@ -1,4 +1,4 @@
-//! Whether nodes can be spared: the others must be able to hold what they hold, as well as now.
+//! Checks before a decommission that the remaining nodes can hold as many replicas, in places that are as good.
 
 use super::{Candidate, Policy, ideal};
 use crate::api::NodeId;

@@ -9,7 +9,7 @@ use meridian_storage::Span;
 
 /// The stretch of one range that is known to be free.
 #[derive(Debug, Default)]
-pub struct Settled {
+pub struct IntentFreeSpan {
     free: Option<Span>,
     /// Times that intents have appeared.
     laid: u64,
@@ -19,7 +19,7 @@ pub struct Settled {
 #[derive(Clone, Copy, Debug)]
 pub struct Since(u64);
 
-impl Settled {
+impl IntentFreeSpan {
     /// Intents are about to appear.
     pub fn lays(&mut self) {
         self.laid += 1;
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn what_is_laid_meanwhile_is_not_overlooked() {
         let span = |start: &'static str, end: &'static str| Span::new(start, end);
-        let mut settled = Settled::default();
+        let mut settled = IntentFreeSpan::default();
         assert!(!settled.is_free(&span("a", "b")));
         let since = settled.since();
         settled.note(since, &span("a", "c"));
