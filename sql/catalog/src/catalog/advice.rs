@@ -42,6 +42,6 @@ impl ReplicaIdentity {
 impl IndexDescriptor {
     /// INCLUDE, also of the key whose index holds the rows.
     pub fn included(&self) -> impl Iterator<Item = u32> {
-        self.include.iter().chain(&self.more.beside).copied()
+        self.include.iter().chain(&self.beside).copied()
     }
 }

@@ -134,7 +134,7 @@ impl CatalogChanges {
             name: format!("pg_temp_{id}"),
             owner: ROOT_ROLE_OID,
             comment: None,
-            more: SchemaMore::default(),
+            ..SchemaDescriptor::default()
         };
         self.snapshot.begin_temporary(Arc::new(schema), store.home);
         Ok(id)
@@ -228,7 +228,7 @@ impl CatalogChanges {
             parts.extend(table.all_indexes().map(|index| index.oid));
             parts.extend(constraints(table).map(|constraint| constraint.oid()));
         }
-        if let Some(of) = &relation.more.partition {
+        if let Some(of) = &relation.partition {
             parts.extend(of.indexes.values().flat_map(|own| std::iter::once(own.oid).chain(own.constraint)));
             parts.extend(of.constraints.values());
         }

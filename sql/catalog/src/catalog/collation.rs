@@ -100,7 +100,7 @@ pub fn built_in_name(oid: Oid) -> Option<String> {
 
 /// A collation by its OID or by its name, if a user has made it.
 pub fn own(catalog: &CatalogSnapshot, database: Oid, wanted: impl Fn(&CollationDescriptor) -> bool) -> Option<CollationDescriptor> {
-    catalog.databases.get(&database)?.more.collations.iter().find(|c| wanted(c)).cloned()
+    catalog.databases.get(&database)?.collations.iter().find(|c| wanted(c)).cloned()
 }
 
 /// The OID of a collation, by the name that a column remembers.
@@ -120,7 +120,7 @@ pub fn order(catalog: &CatalogSnapshot, database: Oid, name: &str) -> Option<Arc
 /// Whether a column of the relation is ordered by other things than its bytes.
 pub fn is_ordered_by_icu(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> bool {
     let columns = relation.table().map_or(&[][..], |table| &table.columns[..]);
-    columns.iter().filter_map(|c| c.more.collation.as_deref()).any(|name| order(catalog, relation.database, name).is_some())
+    columns.iter().filter_map(|c| c.collation.as_deref()).any(|name| order(catalog, relation.database, name).is_some())
 }
 
 #[cfg(test)]

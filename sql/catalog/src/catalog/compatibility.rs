@@ -53,8 +53,8 @@ impl CatalogSnapshot {
 
 fn has_same_rows(old: &RelationDescriptor, new: &RelationDescriptor) -> bool {
     let parts = |relation: &RelationDescriptor| {
-        let leaves = relation.more.partitioned.as_ref().map(|partitioned| partitioned.leaves().into_iter().map(|(number, _)| number));
-        (leaves.map(Iterator::collect::<Vec<_>>), relation.more.heirs.clone(), relation.more.partition.as_ref().map(|of| of.table))
+        let leaves = relation.partitioned.as_ref().map(|partitioned| partitioned.leaves().into_iter().map(|(number, _)| number));
+        (leaves.map(Iterator::collect::<Vec<_>>), relation.heirs.clone(), relation.partition.as_ref().map(|of| of.table))
     };
     let same_kind = match (&old.kind, &new.kind) {
         (RelationKind::Table(old), RelationKind::Table(new)) => has_same_storage(old, new),

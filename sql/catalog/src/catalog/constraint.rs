@@ -25,7 +25,7 @@ impl<'a> Constraint<'a> {
     /// Whether SET CONSTRAINTS can put it off.
     pub fn is_deferrable(&self) -> bool {
         match self {
-            Constraint::Key(_, index, _) => index.more.deferrable.is_some(),
+            Constraint::Key(_, index, _) => index.deferrable.is_some(),
             Constraint::Check(_) => false,
             Constraint::Foreign(f) => f.deferrable,
         }
@@ -42,9 +42,7 @@ impl<'a> Constraint<'a> {
 
 /// The indexes of a table that are shown.
 pub fn shown_indexes(table: &TableDescriptor) -> impl Iterator<Item = &IndexDescriptor> {
-    table
-        .all_indexes()
-        .filter(|i| i.declared().iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden || c.more.index_expression)))
+    table.all_indexes().filter(|i| i.declared().iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden || c.index_expression)))
 }
 
 /// The constraints of a table: keys, checks, foreign keys.

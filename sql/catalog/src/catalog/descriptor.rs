@@ -1,21 +1,26 @@
-//! Descriptors: what the catalog says of each object.
+//! Descriptors: the catalog's definition of each object.
 //!
 //! Expressions (defaults, checks, views, generated columns) are stored as SQL text, fully qualified, and bound when used:
 //! text survives changes of the plan format.
 //!
-//! Descriptors are stored as postcard, which has no names: a struct here keeps its fields, in their order, for ever, and an enum only grows at its end. What a
-//! release adds goes into a new kind of descriptor ([`CommentDescriptor`]), or behind the old bytes, into the parts called `more`: see [`super::additions`].
+//! `codec.rs` defines how databases, schemas, roles, relations, columns and indexes are stored, so the order of their fields here does not
+//! matter. A type that derives `Serialize` is stored as postcard, which has no names: such a struct keeps its fields, in their order,
+//! and such an enum only grows at its end.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use super::additions::{
-    ColumnMore, DatabaseMore, Deferrable, Division, Exclusion, ExtensionDescriptor, IndexMore, MaterializedQuery, OnCommit, OnlyOf,
-    OwnIndex, Part, PartRows, PartitionBound, PartitionBy, PartitionOf, Partitioned, RangeBound, RelationMore, RoleMore, SchemaMore,
-    StorageOption,
-};
+use super::advice::{ColumnAdvice, ReplicaIdentity};
+use super::collation::CollationDescriptor;
+#[allow(deprecated)]
+pub use super::deprecated::{ColumnMore, DatabaseMore, IndexMore, RelationMore, RoleMore, SchemaMore};
+use super::locality::{Regions, TableLocality, Zone};
+pub use super::partition::descriptor::{Division, OnlyOf, OwnIndex, Part, PartRows, PartitionBound, PartitionOf, Partitioned, RangeBound};
+pub use crate::front::statement::{OnCommit, PartitionBy};
 pub use crate::privileges::ROOT_ROLE_OID;
+use crate::privileges::{AclItem, DefaultGrants, Grants, Membership, Policy, RowSecurity, StoredSetting};
 use crate::types::DataType;
 pub use crate::types::{FIRST_USER_OID, Oid};
 
@@ -37,7 +42,7 @@ pub const DEFAULT_DATABASE_OID: Oid = 5;
 pub const POSTGRES_DATABASE_OID: Oid = 6;
 
 /// A database.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DatabaseDescriptor {
     /// OID.
     pub id: Oid,
@@ -47,13 +52,49 @@ pub struct DatabaseDescriptor {
     pub owner: Oid,
     /// `COMMENT ON`.
     pub comment: Option<String>,
-    /// What later releases know of it.
-    #[serde(skip)]
-    pub more: DatabaseMore,
+    /// Extensions that were created in it.
+    pub extensions: Vec<ExtensionDescriptor>,
+    /// The access control list of the object.
+    pub grants: Grants,
+    /// `CONNECTION LIMIT`
+    pub connection_limit: Option<i32>,
+    /// `ALTER DATABASE … SET`
+    pub settings: Vec<StoredSetting>,
+    /// `ALTER DEFAULT PRIVILEGES`
+    pub default_grants: Vec<DefaultGrants>,
+    /// Privileges on functions that were granted or revoked, by the functions' OIDs.
+    pub functions: BTreeMap<Oid, Vec<AclItem>>,
+    /// Privileges on system relations that were granted or revoked, by OID.
+    pub system: BTreeMap<Oid, Vec<AclItem>>,
+    /// The regions that it is spread over.
+    pub regions: Option<Regions>,
+    /// `CONFIGURE ZONE`
+    pub zone: Option<Box<Zone>>,
+    /// Privileges on columns of system relations, by relation and column number.
+    pub system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
+    /// `CREATE COLLATION`
+    pub collations: Vec<CollationDescriptor>,
+}
+
+/// An extension. What it brings is built in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtensionDescriptor {
+    /// OID.
+    pub id: Oid,
+    /// Name.
+    pub name: String,
+    /// The schema that it was created in.
+    pub schema: Oid,
+    /// Owning role.
+    pub owner: Oid,
+    /// Version.
+    pub version: String,
+    /// `COMMENT ON`.
+    pub comment: Option<String>,
 }
 
 /// A schema.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchemaDescriptor {
     /// OID.
     pub id: Oid,
@@ -65,13 +106,12 @@ pub struct SchemaDescriptor {
     pub owner: Oid,
     /// `COMMENT ON`.
     pub comment: Option<String>,
-    /// What later releases know of it.
-    #[serde(skip)]
-    pub more: SchemaMore,
+    /// The access control list of the object.
+    pub grants: Grants,
 }
 
 /// A role.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleDescriptor {
     /// OID.
     pub id: Oid,
@@ -89,9 +129,46 @@ pub struct RoleDescriptor {
     pub verifier: Option<String>,
     /// `CONNECTION LIMIT`, −1 for none.
     pub connection_limit: i32,
-    /// What later releases know of it.
-    #[serde(skip)]
-    pub more: RoleMore,
+    /// `NOINHERIT`
+    pub no_inherit: bool,
+    /// `REPLICATION`
+    pub replication: bool,
+    /// `BYPASSRLS`
+    pub bypass_rls: bool,
+    /// `VALID UNTIL`, in microseconds since 2000-01-01 UTC.
+    pub valid_until: Option<i64>,
+    /// The roles that it is a member of.
+    pub memberships: Vec<Membership>,
+    /// `ALTER ROLE … SET`
+    pub settings: Vec<StoredSetting>,
+    /// `ALTER ROLE ALL SET`: stored with the role `root`, which always exists.
+    pub settings_of_all: Vec<StoredSetting>,
+    /// `ALTER SYSTEM SET`: also stored with the role `root`.
+    pub settings_of_system: Vec<StoredSetting>,
+}
+
+impl Default for RoleDescriptor {
+    /// A role without attributes and without a connection limit.
+    fn default() -> Self {
+        Self {
+            id: 0,
+            name: String::new(),
+            superuser: false,
+            create_db: false,
+            create_role: false,
+            login: false,
+            verifier: None,
+            connection_limit: -1,
+            no_inherit: false,
+            replication: false,
+            bypass_rls: false,
+            valid_until: None,
+            memberships: Vec::new(),
+            settings: Vec::new(),
+            settings_of_all: Vec::new(),
+            settings_of_system: Vec::new(),
+        }
+    }
 }
 
 /// `COMMENT ON` what is part of another object, or has no place for it in its own descriptor. Exists since version 7.
@@ -117,7 +194,7 @@ pub enum Commented {
 }
 
 /// Something in a schema: what `pg_class` has a row for.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RelationDescriptor {
     /// OID.
     pub id: Oid,
@@ -135,9 +212,115 @@ pub struct RelationDescriptor {
     pub comment: Option<String>,
     /// What it is.
     pub kind: RelationKind,
-    /// What later releases know of it.
-    #[serde(skip)]
-    pub more: RelationMore,
+    /// `UNLOGGED`: only shown, since every row is as durable as any other.
+    pub unlogged: bool,
+    /// Writers take the table's locks first ([`super::table_locks`]).
+    pub lockable: bool,
+    /// `CREATE TABLE … OF`: the composite type that the columns are from.
+    pub of_type: Option<Oid>,
+    /// `WITH (…)`: of tables only shown; of views also `check_option`, `security_barrier`, `security_invoker`.
+    pub options: Vec<StorageOption>,
+    /// The table holds the rows of a materialized view.
+    pub materialized: Option<MaterializedQuery>,
+    /// `PARTITION BY`
+    pub partitioned: Option<Partitioned>,
+    /// `PARTITION OF`: the relation is a window on the rows of another, and has none of its own.
+    pub partition: Option<PartitionOf>,
+    /// The numbers that rows may have, where the table stands for one of its partitions ([`super::partition::with_rows`]). Never stored.
+    pub within: Vec<i32>,
+    /// The access control list of the object.
+    pub grants: Grants,
+    /// `ROW LEVEL SECURITY`
+    pub row_security: RowSecurity,
+    /// `CREATE POLICY`
+    pub policies: Vec<Policy>,
+    /// `ON DELETE SET NULL (columns)` and `SET DEFAULT (columns)`, by the OIDs of foreign keys that do not set all of their columns.
+    pub set_on_delete: BTreeMap<Oid, Vec<u32>>,
+    /// `CREATE STATISTICS`
+    pub statistics: Vec<StatisticsObject>,
+    /// `INHERITS`: the tables that it has columns and checks of.
+    pub parents: Vec<Oid>,
+    /// The tables that inherit from it.
+    pub heirs: Vec<Oid>,
+    /// Checks that are `NO INHERIT`, by OID.
+    pub private_checks: Vec<Oid>,
+    /// `LOCALITY`
+    pub locality: Option<TableLocality>,
+    /// `CONFIGURE ZONE`
+    pub zone: Option<Box<Zone>>,
+    /// `REPLICA IDENTITY`: only shown.
+    pub replica_identity: ReplicaIdentity,
+    /// `ON COMMIT` of a temporary table. Never stored, like the table itself.
+    pub on_commit: OnCommit,
+}
+
+impl Default for RelationDescriptor {
+    /// An unnamed view without columns.
+    fn default() -> Self {
+        Self {
+            id: 0,
+            database: 0,
+            schema: 0,
+            name: String::new(),
+            owner: 0,
+            version: 0,
+            comment: None,
+            kind: RelationKind::View(ViewDescriptor::default()),
+            unlogged: false,
+            lockable: false,
+            of_type: None,
+            options: Vec::new(),
+            materialized: None,
+            partitioned: None,
+            partition: None,
+            grants: Grants::default(),
+            row_security: RowSecurity::default(),
+            policies: Vec::new(),
+            set_on_delete: BTreeMap::new(),
+            statistics: Vec::new(),
+            parents: Vec::new(),
+            heirs: Vec::new(),
+            private_checks: Vec::new(),
+            locality: None,
+            zone: None,
+            replica_identity: ReplicaIdentity::default(),
+            within: Vec::new(),
+            on_commit: OnCommit::default(),
+        }
+    }
+}
+
+/// A parameter in `WITH (…)`: name and value.
+pub type StorageOption = (String, String);
+
+/// Extended statistics of a table: what ANALYZE is to look at together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StatisticsObject {
+    /// OID.
+    pub id: Oid,
+    /// The schema of its name.
+    pub schema: Oid,
+    /// Name.
+    pub name: String,
+    /// `d` for ndistinct, `f` for dependencies, `m` for mcv, `e` for expressions.
+    pub kinds: String,
+    /// Columns.
+    pub columns: Vec<u32>,
+    /// Expressions as text.
+    pub expressions: Vec<String>,
+    /// `SET STATISTICS`
+    pub target: i32,
+}
+
+/// What a materialized view is made from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MaterializedQuery {
+    /// The query, as views have it.
+    pub query: String,
+    /// Relations it reads.
+    pub depends_on: Vec<Oid>,
+    /// Whether it has been run: `WITH NO DATA` leaves that to REFRESH.
+    pub populated: bool,
 }
 
 /// The kinds of relation. Most are tables, so that there is little to gain from keeping those elsewhere.
@@ -177,7 +360,7 @@ pub struct TableDescriptor {
 }
 
 /// A column.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnDescriptor {
     /// `attnum`; also the column id in the stored row.
     pub id: u32,
@@ -203,9 +386,50 @@ pub struct ColumnDescriptor {
     pub hidden: bool,
     /// `COMMENT ON COLUMN`.
     pub comment: Option<String>,
-    /// What later releases know of it.
-    #[serde(skip)]
-    pub more: ColumnMore,
+    /// The column is an expression that an index has as a key: hidden, computed (`generated`) whenever an entry is written, and never stored in the row.
+    pub index_expression: bool,
+    /// The column is an expression in a partition key.
+    pub partition_key: bool,
+    /// `COLLATE`, if it was given.
+    pub collation: Option<String>,
+    /// Privileges on this column alone.
+    pub grants: Vec<AclItem>,
+    /// The column is inherited, and declared for this table too.
+    pub declared: bool,
+    /// A hidden column whose values come from users, who can name it: the region of a row.
+    pub unlisted: bool,
+    /// `SET STATISTICS`: how many values ANALYZE remembers of the column.
+    pub statistics_target: Option<u16>,
+    /// `SET STORAGE` and the like: only shown.
+    pub advice: ColumnAdvice,
+}
+
+impl Default for ColumnDescriptor {
+    /// An unnamed, nullable column of type `text`.
+    fn default() -> Self {
+        Self {
+            id: 0,
+            name: String::new(),
+            ty: DataType::TEXT,
+            typmod: -1,
+            not_null: false,
+            default: None,
+            identity: None,
+            generated: None,
+            owned_sequence: None,
+            missing_value: None,
+            hidden: false,
+            comment: None,
+            index_expression: false,
+            partition_key: false,
+            collation: None,
+            grants: Vec::new(),
+            declared: false,
+            unlisted: false,
+            statistics_target: None,
+            advice: ColumnAdvice::default(),
+        }
+    }
 }
 
 /// `GENERATED … AS IDENTITY`
@@ -218,7 +442,7 @@ pub enum Identity {
 }
 
 /// An index. The primary index holds the rows: its value is all columns that its key does not hold exactly.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexDescriptor {
     /// Number within the table; part of the key.
     pub id: u32,
@@ -238,9 +462,85 @@ pub struct IndexDescriptor {
     pub state: IndexState,
     /// The constraint it implements.
     pub constraint: Option<ConstraintKind>,
-    /// What later releases know of it.
-    #[serde(skip)]
-    pub more: IndexMore,
+    /// `NULLS NOT DISTINCT`
+    pub nulls_not_distinct: bool,
+    /// Operator classes other than the default, by place in the key. They are for show: keys are in byte order, which all of them ask for.
+    pub classes: BTreeMap<u32, String>,
+    /// `COLLATE`, by place in the key.
+    pub collations: BTreeMap<u32, String>,
+    /// `USING`, if it is not `btree`.
+    pub method: Option<String>,
+    /// `WITH (…)`, which is only shown.
+    pub options: Vec<StorageOption>,
+    /// The index is of a unique constraint that may be violated for a while: its entries are those of an index that is not unique, and `unique` is not set.
+    pub deferrable: Option<Deferrable>,
+    /// `ON ONLY` a partitioned table: it counts as invalid until an index of each partition is attached.
+    pub alone: bool,
+    /// The index is of one partition only.
+    pub only: Option<OnlyOf>,
+    /// A row has an entry for each term of each key ([`crate::functions::terms`]). `gin` indexes from before there were such entries have none until REINDEX.
+    pub inverted: bool,
+    /// The index is of an exclusion constraint: an ordinary one, whatever its method is called. `constraint` says `Unique` then, and `unique` is not set.
+    pub exclusion: Option<Exclusion>,
+    /// `CONFIGURE ZONE`
+    pub zone: Option<Box<Zone>>,
+    /// INCLUDE, of the key whose index holds the rows: only shown.
+    pub beside: Vec<u32>,
+    /// `CLUSTER ON`: only shown.
+    pub clustered: bool,
+}
+
+impl Default for IndexDescriptor {
+    /// An unnamed, public B-tree index without keys.
+    fn default() -> Self {
+        Self {
+            id: 0,
+            oid: 0,
+            name: String::new(),
+            unique: false,
+            keys: Vec::new(),
+            include: Vec::new(),
+            predicate: None,
+            state: IndexState::Public,
+            constraint: None,
+            nulls_not_distinct: false,
+            classes: BTreeMap::new(),
+            collations: BTreeMap::new(),
+            method: None,
+            options: Vec::new(),
+            deferrable: None,
+            alone: false,
+            only: None,
+            inverted: false,
+            exclusion: None,
+            zone: None,
+            beside: Vec::new(),
+            clustered: false,
+        }
+    }
+}
+
+/// `EXCLUDE`: no two rows may have keys that all operators find true of each other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exclusion {
+    /// By place in the key: symbol, and OID in `pg_operator`.
+    pub operators: Vec<(String, Oid)>,
+    /// Columns of the key whose type has no order (`circle`): entries have them as values.
+    pub beside: Vec<u32>,
+}
+
+impl Exclusion {
+    /// Whether the operator of a key is an equality.
+    pub fn is_equal(&self, place: usize) -> bool {
+        self.operators.get(place).is_some_and(|(symbol, _)| symbol == "=")
+    }
+}
+
+/// `DEFERRABLE`
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deferrable {
+    /// `INITIALLY DEFERRED`
+    pub initially_deferred: bool,
 }
 
 /// One key column of an index.
@@ -268,7 +568,7 @@ pub enum IndexState {
 pub enum ConstraintKind {
     /// PRIMARY KEY, with the constraint's OID.
     Primary(Oid),
-    /// UNIQUE, with the constraint's OID; or EXCLUDE, if [`IndexMore::exclusion`] says so.
+    /// UNIQUE, with the constraint's OID; or EXCLUDE, if [`IndexDescriptor::exclusion`] says so.
     Unique(Oid),
 }
 
@@ -328,7 +628,7 @@ pub enum ReferentialAction {
 }
 
 /// A view.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ViewDescriptor {
     /// Column names and types (`ColumnDescriptor` with neither default nor constraint).
     pub columns: Vec<ColumnDescriptor>,
@@ -381,15 +681,20 @@ impl RelationDescriptor {
 
     /// What stands before its name in queries of the server that are about no rows but its own.
     pub fn only(&self) -> &'static str {
-        if self.more.heirs.is_empty() { "" } else { "ONLY " }
+        if self.heirs.is_empty() { "" } else { "ONLY " }
     }
 }
 
 impl IndexDescriptor {
+    /// Whether the index is only noted: it has no entries, and no query reads it.
+    pub fn is_noted(&self) -> bool {
+        !self.inverted && self.exclusion.is_none() && matches!(self.method.as_deref(), Some("gin" | "gist" | "spgist"))
+    }
+
     /// Its keys in the order in which entries have them. Of an exclusion constraint those come first that must be equal, so that rows which may be in each other's way lie together; keys without an
     /// order are no part of it.
     pub fn stored_keys(&self) -> Cow<'_, [IndexKey]> {
-        let Some(exclusion) = &self.more.exclusion else { return Cow::Borrowed(&self.keys) };
+        let Some(exclusion) = &self.exclusion else { return Cow::Borrowed(&self.keys) };
         let equal = |wanted: bool| {
             let keys = self.keys.iter().enumerate();
             let keys = keys.filter(move |(place, key)| exclusion.is_equal(*place) == wanted && !exclusion.beside.contains(&key.column));
@@ -406,7 +711,7 @@ impl ColumnDescriptor {
     }
     /// Whether statements can name it.
     pub fn has_name(&self) -> bool {
-        !self.hidden || self.more.unlisted
+        !self.hidden || self.unlisted
     }
 }
 
@@ -423,7 +728,7 @@ impl IndexDescriptor {
 impl TableDescriptor {
     /// The index of the primary key, if there is one. It holds the rows, unless the key can be put off: those lie under hidden keys then.
     pub fn primary_key(&self) -> Option<&IndexDescriptor> {
-        self.all_indexes().find(|i| matches!(i.constraint, Some(ConstraintKind::Primary(_))) && i.more.only.is_none())
+        self.all_indexes().find(|i| matches!(i.constraint, Some(ConstraintKind::Primary(_))) && i.only.is_none())
     }
     /// A column by id.
     pub fn column(&self, id: u32) -> Option<&ColumnDescriptor> {
@@ -435,17 +740,15 @@ impl TableDescriptor {
     }
     /// The indexes that have entries: all but those that are only noted.
     pub fn kept_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
-        self.all_indexes().filter(|i| !i.more.is_noted())
+        self.all_indexes().filter(|i| !i.is_noted())
     }
     /// Those of them whose entries are in the order of their keys, so that rows are found by the values of leading keys.
     pub fn ordered_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
-        self.kept_indexes().filter(|i| !i.more.inverted)
+        self.kept_indexes().filter(|i| !i.inverted)
     }
     /// Whether writers compute a generated column: that of an index's expression only for an index with entries.
     pub fn computes(&self, column: &ColumnDescriptor) -> bool {
-        !column.more.index_expression
-            || column.more.partition_key
-            || self.kept_indexes().any(|i| i.keys.iter().any(|k| k.column == column.id))
+        !column.index_expression || column.partition_key || self.kept_indexes().any(|i| i.keys.iter().any(|k| k.column == column.id))
     }
     /// The primary index and the secondary ones.
     pub fn all_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {

@@ -271,7 +271,7 @@ mod tests {
             name: name.into(),
             owner: ROOT_ROLE_OID,
             comment: None,
-            more: Default::default(),
+            ..SchemaDescriptor::default()
         })
     }
 

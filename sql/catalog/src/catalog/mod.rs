@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   descriptor     what an object is: databases, schemas, tables with columns, indexes and constraints, views, sequences, roles
-//!   additions      what descriptors say beyond their first structs
+//!   codec          the stored form of descriptors, by cluster version
 //!   snapshot       all descriptors at one moment, immutable, shared by every statement planned at that moment
 //!   constraint     the constraints of a table, of whatever kind
 //!   names          names that PostgreSQL makes up, and names in stored expressions
@@ -29,12 +29,13 @@
 //!   types          types that users make
 //! ```
 
-pub mod additions;
 pub mod advice;
 pub mod changes;
+mod codec;
 pub mod collation;
 mod compatibility;
 pub mod constraint;
+mod deprecated;
 pub mod descriptor;
 pub mod distribution;
 mod follow;
@@ -58,3 +59,9 @@ pub mod temporary;
 pub mod terms;
 pub mod types;
 pub mod uses;
+
+/// The former module of some descriptor types.
+#[deprecated(note = "moved to `descriptor`")]
+pub mod additions {
+    pub use super::deprecated::*;
+}

@@ -180,7 +180,7 @@ impl<'a> ChangeLocks<'a> {
                 (Kind::Type, _, Some(_)) | (_, true, _) => self.object(kind, oid, LockMode::AccessExclusive),
                 _ => {}
             }
-            let memberships = |catalog: &CatalogSnapshot| uses::unnoted(|| Some(catalog.roles.get(&oid)?.more.memberships.len()));
+            let memberships = |catalog: &CatalogSnapshot| uses::unnoted(|| Some(catalog.roles.get(&oid)?.memberships.len()));
             if kind == Kind::Role && memberships(self.changes.snapshot()) > memberships(self.before) {
                 self.locks.insert(Lockable::Memberships.lock(LockMode::Exclusive));
             }
@@ -212,7 +212,6 @@ impl<'a> ChangeLocks<'a> {
 }
 
 fn is_restricted(before: &DatabaseDescriptor, after: &DatabaseDescriptor) -> bool {
-    let (before, after) = (&before.more, &after.more);
     let has_extension = |id: Oid| after.extensions.iter().any(|extension| extension.id == id);
     (&before.regions, &before.zone) != (&after.regions, &after.zone)
         || !before.collations.iter().all(|collation| after.collations.contains(collation))

@@ -333,7 +333,7 @@ mod tests {
     use crate::catalog::uses::Use;
 
     fn schema(id: Oid, name: &str) -> Arc<SchemaDescriptor> {
-        Arc::new(SchemaDescriptor { id, database: 5, name: name.into(), owner: 10, comment: None, more: Default::default() })
+        Arc::new(SchemaDescriptor { id, database: 5, name: name.into(), owner: 10, comment: None, ..SchemaDescriptor::default() })
     }
 
     #[test]

@@ -150,12 +150,12 @@ fn is_inverted<'k>(method: Option<&str>, mut keys: impl Iterator<Item = (Option<
 
 /// The same of an index that is there. That of an exclusion constraint is an ordinary one.
 pub fn has_terms(table: &TableDescriptor, index: &IndexDescriptor) -> bool {
-    if index.more.exclusion.is_some() {
+    if index.exclusion.is_some() {
         return false;
     }
     let declared = index.declared().iter().filter_map(|key| table.column(key.column));
-    let classes = &index.more.classes;
-    is_inverted(index.more.method.as_deref(), (0..).zip(declared).map(|(place, c)| (classes.get(&place).map(String::as_str), c.ty)))
+    let classes = &index.classes;
+    is_inverted(index.method.as_deref(), (0..).zip(declared).map(|(place, c)| (classes.get(&place).map(String::as_str), c.ty)))
 }
 
 impl Class {

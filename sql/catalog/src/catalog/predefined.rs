@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use super::descriptor::{Oid, ROOT_ROLE_OID, RoleDescriptor, RoleMore};
+use super::descriptor::{Oid, ROOT_ROLE_OID, RoleDescriptor};
 use crate::privileges::Membership;
 
 /// The owner of the current database is its one member.
@@ -42,7 +42,8 @@ static ROLES: LazyLock<Vec<Arc<RoleDescriptor>>> = LazyLock::new(|| {
             login: false,
             verifier: None,
             connection_limit: -1,
-            more: RoleMore { memberships: of.iter().map(membership).collect(), ..RoleMore::default() },
+            memberships: of.iter().map(membership).collect(),
+            ..RoleDescriptor::default()
         })
     };
     vec![

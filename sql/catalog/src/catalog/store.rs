@@ -16,7 +16,7 @@
 //!   CATALOG ‖ 'g' ‖ be32 storage id [‖ be32 index id]   → rows nobody refers to any more, to be deleted (`garbage`)
 //! ```
 //! **Forms.** A descriptor is written in a form that every node of the cluster keeps: what a release adds is refused until the cluster's active version is there
-//! ([`Descriptor::to_stored`]).
+//! (`codec.rs`).
 //!
 //! **Following.** A transaction looks at the version at its own snapshot, which the gateway's lease answers without a message. If it is another than the gateway
 //! has, the gateway reads what changed since, once for all sessions.
@@ -28,13 +28,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use meridian_storage::grown::{self, TooEarly, Writer};
 use meridian_storage::{Key, Span, Version};
 use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, Kv, KvError, KvTxn, LockWait, TxnOptions};
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
-use super::additions;
 pub use super::changes::CatalogChanges;
 use super::descriptor::*;
 use super::follow::Cache;
@@ -101,33 +99,6 @@ impl Descriptor {
             Descriptor::Type(d) => Some(d.owner),
             Descriptor::Role(_) | Descriptor::Comment(_) => None,
         }
-    }
-
-    /// The version since which this kind exists.
-    fn since(&self) -> Version {
-        match self {
-            Descriptor::Comment(_) | Descriptor::Type(_) => Version::NEGOTIATED,
-            _ => Version::OLDEST,
-        }
-    }
-
-    /// The bytes that are stored, in a cluster at version `active`: the descriptor, and behind it what later releases know ([`additions`]).
-    pub(super) fn to_stored(&self, active: Version) -> Result<Bytes> {
-        let too_early = |early: TooEarly| SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, early.to_string());
-        if self.since() > active {
-            return Err(too_early(TooEarly { active, needed: self.since() }));
-        }
-        let mut writer = Writer::new(self, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
-        additions::write(self, &mut writer).map_err(too_early)?;
-        Ok(writer.finish().into())
-    }
-
-    fn from_stored(bytes: &[u8]) -> Result<Self> {
-        let damaged = |what: String| SqlError::new(SqlState::DATA_CORRUPTED, format!("stored descriptor does not decode: {what}"));
-        let (mut descriptor, mut fields) = grown::read::<Descriptor>(bytes).map_err(|e| damaged(e.to_string()))?;
-        additions::read(&mut descriptor, &mut fields).map_err(|e| damaged(e.to_string()))?;
-        // Writing it back without a field would lose that; no member of the cluster writes one that others do not know.
-        if fields.all_taken() { Ok(descriptor) } else { Err(damaged("it has fields of a newer release".into())) }
     }
 }
 
@@ -358,12 +329,12 @@ pub(super) async fn read(txn: &mut dyn KvTxn, key: Key) -> Result<Option<Bytes>>
 /// What there is at first. `rights`: every node knows privileges, so that these objects begin with PostgreSQL's defaults.
 fn initial_descriptors(rights: bool) -> Vec<Descriptor> {
     let database = |id, name: &str| {
-        let more = DatabaseMore { grants: if rights { Grants::Standard } else { Grants::Everybody }, ..DatabaseMore::default() };
-        Descriptor::Database(DatabaseDescriptor { id, name: name.into(), owner: ROOT_ROLE_OID, comment: None, more })
+        let grants = if rights { Grants::Standard } else { Grants::Everybody };
+        Descriptor::Database(DatabaseDescriptor { id, name: name.into(), owner: ROOT_ROLE_OID, grants, ..DatabaseDescriptor::default() })
     };
     let schema = |id, database, name: &str, comment: &str| {
-        let (owner, more) = if rights { public_schema() } else { (ROOT_ROLE_OID, SchemaMore::default()) };
-        Descriptor::Schema(SchemaDescriptor { id, database, name: name.into(), owner, comment: Some(comment.into()), more })
+        let (owner, grants) = if rights { public_schema_access() } else { (ROOT_ROLE_OID, Grants::Everybody) };
+        Descriptor::Schema(SchemaDescriptor { id, database, name: name.into(), owner, comment: Some(comment.into()), grants })
     };
     vec![
         database(DEFAULT_DATABASE_OID, "defaultdb"),
@@ -379,17 +350,24 @@ fn initial_descriptors(rights: bool) -> Vec<Descriptor> {
             login: true,
             verifier: None,
             connection_limit: -1,
-            more: RoleMore::default(),
+            ..RoleDescriptor::default()
         }),
     ]
 }
 
-/// Owner and privileges of a new `public`: whoever owns the database creates there, and everybody looks.
-pub fn public_schema() -> (Oid, SchemaMore) {
+/// Owner and privileges of a new schema `public`: the database's owner has CREATE, and every role has USAGE.
+pub fn public_schema_access() -> (Oid, Grants) {
     let owner = predefined::DATABASE_OWNER;
     let item = |grantee, held| AclItem { grantee, grantor: owner, held, grantable: Privileges::NONE };
     let items = vec![item(owner, Privileges::USAGE | Privileges::CREATE), item(PUBLIC, Privileges::USAGE)];
-    (owner, SchemaMore { grants: Grants::Listed(items) })
+    (owner, Grants::Listed(items))
+}
+
+/// [`public_schema_access`], with the privileges in an otherwise empty descriptor.
+#[deprecated(note = "use `public_schema_access`")]
+pub fn public_schema() -> (Oid, SchemaDescriptor) {
+    let (owner, grants) = public_schema_access();
+    (owner, SchemaDescriptor { owner, grants, ..SchemaDescriptor::default() })
 }
 
 impl CatalogSnapshot {
@@ -501,8 +479,8 @@ impl CatalogSnapshot {
 
 /// A relation's indexes: OID and name. Those of a partition are known to its own relation.
 fn indexes(relation: &RelationDescriptor) -> impl Iterator<Item = (Oid, &str)> {
-    let of_table = relation.table().into_iter().flat_map(|table| table.all_indexes()).filter(|index| index.more.only.is_none());
-    let of_partition = relation.more.partition.iter().flat_map(|of| of.indexes.values());
+    let of_table = relation.table().into_iter().flat_map(|table| table.all_indexes()).filter(|index| index.only.is_none());
+    let of_partition = relation.partition.iter().flat_map(|of| of.indexes.values());
     of_table.map(|index| (index.oid, index.name.as_str())).chain(of_partition.map(|index| (index.oid, index.name.as_str())))
 }
 
@@ -513,63 +491,4 @@ fn index_oids(relation: &RelationDescriptor) -> impl Iterator<Item = Oid> + '_ {
 /// Its own name, and those of its indexes.
 fn relation_names(relation: &RelationDescriptor) -> impl Iterator<Item = &str> {
     std::iter::once(relation.name.as_str()).chain(indexes(relation).map(|(_, name)| name))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::catalog::types::TypeKind;
-
-    #[test]
-    fn the_release_before_reads_the_catalog() {
-        crate::forms::Shapes::new()
-            .with::<Descriptor>()
-            .with::<RelationKind>()
-            .with::<Identity>()
-            .with::<IndexState>()
-            .with::<ConstraintKind>()
-            .with::<ReferentialAction>()
-            .with::<Commented>()
-            .with::<TypeKind>()
-            .with::<Grants>()
-            .with::<crate::catalog::snapshot::ColumnStatistics>()
-            .check(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/catalog/forms.txt"));
-    }
-
-    fn schema() -> SchemaDescriptor {
-        SchemaDescriptor { id: 16_400, database: 5, name: "s".into(), owner: 10, comment: None, more: Default::default() }
-    }
-
-    /// The stored catalog of binaries that know no versions, to the byte: what they wrote is read, and what is written until the cluster rises they read.
-    #[test]
-    fn descriptors_of_the_oldest_version_keep_their_bytes() {
-        let stored = Descriptor::Schema(schema()).to_stored(Version::OLDEST).unwrap();
-        assert_eq!(&stored[..], b"\x01\x90\x80\x01\x05\x01s\x0a\x00");
-        assert_eq!(Descriptor::from_stored(&stored).unwrap(), Descriptor::Schema(schema()));
-    }
-
-    #[test]
-    fn what_older_nodes_cannot_keep_waits_for_the_rise() {
-        let comment = Descriptor::Comment(CommentDescriptor { object: 10, on: Commented::Role, text: "the first".into() });
-        let early = comment.to_stored(Version::OLDEST).unwrap_err();
-        assert!(early.code == SqlState::FEATURE_NOT_SUPPORTED && early.message.contains("finish the upgrade"), "{early:?}");
-        assert_eq!(Descriptor::from_stored(&comment.to_stored(Version::NEGOTIATED).unwrap()).unwrap(), comment);
-    }
-
-    /// The next release gives schemas a default collation, in a field behind the descriptor.
-    #[test]
-    fn a_field_more_is_one_that_every_node_keeps_or_none() {
-        let next = Version(Version::NEWEST.0 + 1);
-        let write = |active: Version, collation: Option<&str>| {
-            let mut writer = Writer::new(&Descriptor::Schema(schema()), active).unwrap();
-            writer.field(next, 2, &collation.map(str::to_owned)).map(|()| writer.finish())
-        };
-        assert!(write(Version::NEWEST, Some("C")).is_err(), "not while this release is in the cluster");
-        let unused = write(Version::NEWEST, None).unwrap();
-        assert_eq!(Descriptor::from_stored(&unused).unwrap(), Descriptor::Schema(schema()));
-        let used = write(next, Some("C")).unwrap();
-        assert!(Descriptor::from_stored(&used).is_err(), "this release would write it back without the field");
-        let (_, mut fields) = grown::read::<Descriptor>(&used).unwrap();
-        assert_eq!(fields.take::<Option<String>>(2).unwrap().as_deref(), Some("C"));
-    }
 }

@@ -1,7 +1,7 @@
 //! Locks on whole tables in a cluster below version 8, whose nodes may not know [`super::object_locks`].
 //!
 //! These locks are kept at a leaseholder, and taking one with every write would cost a trip. So a table has locks only
-//! once somebody has locked it in such a mode. The first LOCK TABLE marks the table (`RelationMore::lockable`) in a transaction of its own. A writer
+//! once somebody has locked it in such a mode. The first LOCK TABLE marks the table (`RelationDescriptor::lockable`) in a transaction of its own. A writer
 //! whose plan is older than the mark relies on the unmarked table, and so cannot commit. A writer whose plan is newer takes the locks first. Plain reads
 //! take no lock and run beside every mode. Only a transaction that holds the strongest lock takes the mark away.
 //!
@@ -151,7 +151,7 @@ pub fn mode_shown(key: &[u8], strength: LockStrength) -> &'static str {
 /// The table that has the rows of a relation: a partition has none of its own.
 pub(super) fn with_rows(catalog: &CatalogSnapshot, relation: Oid) -> Option<&Arc<RelationDescriptor>> {
     let mut found = catalog.relations.get(&relation)?;
-    while let Some(partition) = &found.more.partition {
+    while let Some(partition) = &found.partition {
         found = catalog.relations.get(&partition.parent)?;
     }
     Some(found)
@@ -160,7 +160,7 @@ pub(super) fn with_rows(catalog: &CatalogSnapshot, relation: Oid) -> Option<&Arc
 /// The tables that LOCK TABLE means by a relation: of a view, those that it reads.
 pub fn meant(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Result<Vec<Oid>> {
     let refused = match &relation.kind {
-        RelationKind::Table(_) if relation.more.materialized.is_some() => Some("materialized views"),
+        RelationKind::Table(_) if relation.materialized.is_some() => Some("materialized views"),
         RelationKind::Sequence(_) => Some("sequences"),
         _ => None,
     };
@@ -172,9 +172,9 @@ pub fn meant(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Result
     while let Some(next) = rest.pop() {
         let Some(relation) = with_rows(catalog, next).filter(|relation| seen.insert(relation.id)) else { continue };
         match &relation.kind {
-            RelationKind::Table(_) if relation.more.materialized.is_none() => {
+            RelationKind::Table(_) if relation.materialized.is_none() => {
                 tables.push(relation.id);
-                rest.extend(relation.more.heirs.iter().rev());
+                rest.extend(relation.heirs.iter().rev());
             }
             RelationKind::View(view) => rest.extend(view.depends_on.iter().rev()),
             _ => {}
@@ -185,7 +185,7 @@ pub fn meant(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Result
 
 /// Whether those who write a table take its locks.
 pub fn is_lockable(catalog: &CatalogSnapshot, table: Oid) -> bool {
-    catalog.relations.get(&table).is_some_and(|table| table.more.lockable)
+    catalog.relations.get(&table).is_some_and(|table| table.lockable)
 }
 
 /// Whether the transaction that this catalog belongs to has changed the definition of a table that it did not make.
@@ -202,7 +202,7 @@ pub fn needed(catalog: &CatalogSnapshot, wanted: &[Wanted]) -> Arc<[Lock]> {
         if !seen.insert(Wanted { table: relation.id, ..wanted }) {
             continue;
         }
-        if relation.more.lockable {
+        if relation.lockable {
             for (key, strength) in wanted.mode.locks(relation.id) {
                 locks.entry(key).and_modify(|known| *known = strength.max(*known)).or_insert(strength);
             }
@@ -273,10 +273,10 @@ impl CatalogStore {
         let catalog = self.snapshot(txn).await?;
         let mut changes = CatalogChanges::new(&catalog);
         for table in tables {
-            if let Some(relation) = catalog.relations.get(table).filter(|relation| relation.more.lockable != lockable) {
+            if let Some(relation) = catalog.relations.get(table).filter(|relation| relation.lockable != lockable) {
                 let mut relation = relation.as_ref().clone();
                 partition::unlead(&mut relation);
-                relation.more.lockable = lockable;
+                relation.lockable = lockable;
                 changes.put_relation(relation);
             }
         }

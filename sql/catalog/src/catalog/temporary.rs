@@ -236,7 +236,7 @@ mod tests {
             predicate: None,
             state: IndexState::Public,
             constraint: None,
-            more: Default::default(),
+            ..IndexDescriptor::default()
         };
         let column = ColumnDescriptor {
             id: 1,
@@ -251,7 +251,7 @@ mod tests {
             missing_value: None,
             hidden: false,
             comment: None,
-            more: Default::default(),
+            ..ColumnDescriptor::default()
         };
         let kind = RelationKind::Table(TableDescriptor {
             columns: vec![column],
@@ -265,7 +265,17 @@ mod tests {
             storage_id: id,
         });
         let (database, owner) = (DEFAULT_DATABASE_OID, ROOT_ROLE_OID);
-        RelationDescriptor { id, database, schema, name: name.into(), owner, version: 0, comment: None, kind, more: Default::default() }
+        RelationDescriptor {
+            id,
+            database,
+            schema,
+            name: name.into(),
+            owner,
+            version: 0,
+            comment: None,
+            kind,
+            ..RelationDescriptor::default()
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,7 +24,7 @@ impl TermKey {
     pub fn of(table: &TableDescriptor, index: &IndexDescriptor) -> Result<Vec<TermKey>> {
         let key = |(place, key): (u8, &IndexKey)| {
             let ordinal = ordinal_of(table, key.column)?;
-            let class = index.more.classes.get(&u32::from(place)).map(String::as_str);
+            let class = index.classes.get(&u32::from(place)).map(String::as_str);
             Ok(TermKey { column: key.column, ordinal, place, class: TermClass::of(class, table.columns[ordinal].ty) })
         };
         (0..).zip(index.declared()).map(key).collect()

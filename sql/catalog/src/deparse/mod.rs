@@ -563,7 +563,7 @@ pub fn direction(options: &ast::OrderByOptions) -> Option<String> {
 /// A column's name; of one that stands for an expression in an index, that expression.
 pub fn column_text(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
     match &column.generated {
-        Some(text) if column.more.index_expression => {
+        Some(text) if column.index_expression => {
             let relation = |name: &str| name.to_owned();
             Printer::new(&table.columns, true, &relation).key(text)
         }

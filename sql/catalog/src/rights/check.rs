@@ -41,8 +41,8 @@ pub fn refused(message: impl Into<String>) -> SqlError {
 pub fn word(relation: &RelationDescriptor) -> &'static str {
     match &relation.kind {
         RelationKind::Sequence(_) => "sequence",
-        RelationKind::Table(_) if relation.more.materialized.is_some() => "materialized view",
-        RelationKind::View(_) if relation.more.partition.is_none() => "view",
+        RelationKind::Table(_) if relation.materialized.is_some() => "materialized view",
+        RelationKind::View(_) if relation.partition.is_none() => "view",
         _ => "table",
     }
 }
@@ -121,7 +121,7 @@ impl<'c> Rights<'c> {
         if self.is_superuser() {
             return asked;
         }
-        let mut found = self.held(&relation.more.grants.items(kind_of(relation), relation.owner), asked);
+        let mut found = self.held(&relation.grants.items(kind_of(relation), relation.owner), asked);
         if asked.has(P::SELECT) && !found.has(P::SELECT) && self.has(predefined::READ_ALL_DATA) {
             found |= P::SELECT;
         }
@@ -134,7 +134,7 @@ impl<'c> Rights<'c> {
 
     /// What of `asked` the role may do with a column beside what it may do with the relation.
     pub fn on_column(&self, relation: &RelationDescriptor, column: u32, asked: Privileges) -> Privileges {
-        let grants = columns(relation).iter().find(|c| c.id == column).map(|c| &c.more.grants);
+        let grants = columns(relation).iter().find(|c| c.id == column).map(|c| &c.grants);
         grants.filter(|grants| !grants.is_empty()).map_or(Privileges::NONE, |grants| self.held(grants, asked))
     }
 
@@ -160,7 +160,7 @@ impl<'c> Rights<'c> {
             return asked;
         }
         let Some(schema) = catalog.schemas.get(&schema) else { return P::NONE };
-        let mut found = self.held(&schema.more.grants.items(ObjectKind::Schema, schema.owner), asked);
+        let mut found = self.held(&schema.grants.items(ObjectKind::Schema, schema.owner), asked);
         if asked.has(P::USAGE) && !found.has(P::USAGE) && (self.has(predefined::READ_ALL_DATA) || self.has(predefined::WRITE_ALL_DATA)) {
             found |= P::USAGE;
         }
@@ -172,7 +172,7 @@ impl<'c> Rights<'c> {
         if self.is_superuser() {
             return asked;
         }
-        self.held(&database.more.grants.items(ObjectKind::Database, database.owner), asked)
+        self.held(&database.grants.items(ObjectKind::Database, database.owner), asked)
     }
 
     /// Whether the role may use a type.
@@ -186,14 +186,14 @@ impl<'c> Rights<'c> {
             return true;
         }
         let database = self.members.catalog.databases.get(&self.members.database);
-        let said = database.and_then(|database| database.more.functions.get(&function));
+        let said = database.and_then(|database| database.functions.get(&function));
         said.map_or(!is_check_function(function), |items| !self.held(items, Privileges::EXECUTE).is_empty())
     }
 
     /// What is granted on a relation of the system.
     pub fn system_items(&self, relation: &str) -> Vec<AclItem> {
         let database = self.members.catalog.databases.get(&self.members.database);
-        let said = database.zip(system_table(relation)).and_then(|(database, table)| database.more.system.get(&table.oid));
+        let said = database.zip(system_table(relation)).and_then(|(database, table)| database.system.get(&table.oid));
         said.cloned().unwrap_or_else(|| system_items_at_first(relation))
     }
 
@@ -209,7 +209,7 @@ impl<'c> Rights<'c> {
     pub fn on_system_columns(&self, relation: &str, columns: &BTreeSet<u32>) -> bool {
         let database = self.members.catalog.databases.get(&self.members.database);
         let Some((database, table)) = database.zip(system_table(relation)) else { return false };
-        let granted = &database.more.system_columns;
+        let granted = &database.system_columns;
         let may = |column: u32| granted.get(&(table.oid, column)).is_some_and(|items| !self.held(items, Privileges::SELECT).is_empty());
         if columns.is_empty() { (1..=table.columns.len() as u32).any(may) } else { columns.iter().all(|column| may(*column)) }
     }

@@ -36,11 +36,11 @@ impl<'c> Members<'c> {
         while let Some(role) = found.get(at).copied() {
             at += 1;
             let Some(descriptor) = self.role(role) else { continue };
-            if inherited && descriptor.more.no_inherit {
+            if inherited && descriptor.no_inherit {
                 continue;
             }
             let owns = self.catalog.databases.get(&self.database).is_some_and(|database| database.owner == role);
-            let above = descriptor.more.memberships.iter().map(|m| m.role).chain(owns.then_some(predefined::DATABASE_OWNER));
+            let above = descriptor.memberships.iter().map(|m| m.role).chain(owns.then_some(predefined::DATABASE_OWNER));
             for other in above.collect::<Vec<_>>() {
                 if !found.contains(&other) {
                     found.push(other);
@@ -70,7 +70,7 @@ impl<'c> Members<'c> {
         if self.is_superuser(member) {
             return true;
         }
-        let makes_admin = |above: &Oid| self.role(*above).is_some_and(|r| r.more.memberships.iter().any(|m| m.role == role && m.admin));
+        let makes_admin = |above: &Oid| self.role(*above).is_some_and(|r| r.memberships.iter().any(|m| m.role == role && m.admin));
         // A role is no admin of itself.
         member != role && self.roles_of(member, false).iter().any(makes_admin)
     }
@@ -79,7 +79,6 @@ impl<'c> Members<'c> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::catalog::descriptor::RoleMore;
     use crate::catalog::store::Descriptor;
     use crate::privileges::Membership;
 
@@ -95,7 +94,8 @@ pub(crate) mod tests {
             login: true,
             verifier: None,
             connection_limit: -1,
-            more: RoleMore { memberships: of.iter().map(membership).collect(), ..RoleMore::default() },
+            memberships: of.iter().map(membership).collect(),
+            ..RoleDescriptor::default()
         }
     }
 
@@ -109,9 +109,9 @@ pub(crate) mod tests {
     #[test]
     fn privileges_come_by_inheritance_and_membership_does_not_ask_for_it() {
         let mut closed = role(2, &[3]);
-        closed.more.no_inherit = true;
+        closed.no_inherit = true;
         let mut admin = role(5, &[]);
-        admin.more.memberships.push(Membership { role: 3, grantor: 10, admin: true });
+        admin.memberships.push(Membership { role: 3, grantor: 10, admin: true });
         let catalog = catalog(vec![role(1, &[2]), closed, role(3, &[]), RoleDescriptor { superuser: true, ..role(4, &[]) }, admin]);
         let members = Members { catalog: &catalog, database: 5 };
         assert_eq!((members.roles_of(1, false), members.roles_of(1, true)), (vec![1, 2, 3], vec![1, 2]));

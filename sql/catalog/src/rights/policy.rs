@@ -23,14 +23,14 @@ fn concerns(policy: &Policy, command: PolicyCommand, rights: &Rights<'_>) -> boo
 /// # Errors
 /// `42501` if they do and it is off.
 pub fn is_secured(relation: &RelationDescriptor, rights: &Rights<'_>, on: bool) -> Result<bool> {
-    if !relation.more.row_security.enabled {
+    if !relation.row_security.enabled {
         return Ok(false);
     }
-    if rights.is_superuser() || rights.members.role(rights.role).is_some_and(|role| role.more.bypass_rls) {
+    if rights.is_superuser() || rights.members.role(rights.role).is_some_and(|role| role.bypass_rls) {
         return Ok(false);
     }
     let owns = rights.has(relation.owner);
-    if owns && !relation.more.row_security.forced {
+    if owns && !relation.row_security.forced {
         return Ok(false);
     }
     if on {
@@ -43,7 +43,7 @@ pub fn is_secured(relation: &RelationDescriptor, rights: &Rights<'_>, on: bool) 
 
 /// The policies that concern a role's command: permissive ones, and restrictive ones by name.
 pub fn concerning<'r>(relation: &'r RelationDescriptor, rights: &Rights<'_>, command: PolicyCommand) -> (Vec<&'r Policy>, Vec<&'r Policy>) {
-    let all = relation.more.policies.iter().filter(|policy| concerns(policy, command, rights));
+    let all = relation.policies.iter().filter(|policy| concerns(policy, command, rights));
     let (permissive, mut restrictive): (Vec<_>, Vec<_>) = all.partition(|policy| policy.permissive);
     restrictive.sort_by(|a, b| a.name.cmp(&b.name));
     (permissive, restrictive)
@@ -84,9 +84,20 @@ mod tests {
 
     fn table(row_security: RowSecurity, policies: Vec<Policy>) -> RelationDescriptor {
         let view = ViewDescriptor { columns: vec![], query: String::new(), depends_on: vec![] };
-        let more = RelationMore { row_security, policies, ..RelationMore::default() };
         let kind = RelationKind::View(view);
-        RelationDescriptor { id: 20, database: 5, schema: 2200, name: "t".into(), owner: 1, version: 1, comment: None, kind, more }
+        RelationDescriptor {
+            id: 20,
+            database: 5,
+            schema: 2200,
+            name: "t".into(),
+            owner: 1,
+            version: 1,
+            comment: None,
+            kind,
+            row_security,
+            policies,
+            ..RelationDescriptor::default()
+        }
     }
 
     fn policy(name: &str, permissive: bool, command: PolicyCommand, to: Oid) -> Policy {

@@ -20,12 +20,12 @@ pub fn change(settings: &mut Vec<StoredSetting>, database: Option<Oid>, name: &s
 pub fn at_login(catalog: &CatalogSnapshot, role: Oid, database: Oid) -> Vec<(String, String)> {
     let mut found: Vec<&StoredSetting> = vec![];
     if let Some(root) = catalog.roles.get(&ROOT_ROLE_OID) {
-        found.extend(root.more.settings_of_system.iter().chain(&root.more.settings_of_all));
+        found.extend(root.settings_of_system.iter().chain(&root.settings_of_all));
     }
-    found.extend(catalog.databases.get(&database).into_iter().flat_map(|database| &database.more.settings));
+    found.extend(catalog.databases.get(&database).into_iter().flat_map(|database| &database.settings));
     if let Some(role) = catalog.role(role).filter(|role| !predefined::is_reserved(&role.name)) {
-        found.extend(role.more.settings.iter().filter(|s| s.database.is_none()));
-        found.extend(role.more.settings.iter().filter(|s| s.database == Some(database)));
+        found.extend(role.settings.iter().filter(|s| s.database.is_none()));
+        found.extend(role.settings.iter().filter(|s| s.database == Some(database)));
     }
     found.into_iter().map(|s| (s.name.clone(), s.value.clone())).collect()
 }

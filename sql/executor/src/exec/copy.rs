@@ -61,11 +61,10 @@ impl BulkWriter {
         let table = table_of(relation)?;
         // Checks at the end may read the rows again, those of keys to other tables only if they are put off or have to name a partition.
         // Where rows name their region, each is looked for in the others.
-        let checked = table.indexes.iter().any(|i| i.more.deferrable.is_some() || i.more.exclusion.is_some());
-        let reads =
-            |key: &ForeignKeyDescriptor| key.referenced_table == relation.id || key.deferrable || relation.more.partitioned.is_some();
-        let emptied = relation.more.on_commit == OnCommit::DeleteRows;
-        let keep = !alone || emptied || checked || relation.more.by_row().is_some() || table.foreign_keys.iter().any(reads);
+        let checked = table.indexes.iter().any(|i| i.deferrable.is_some() || i.exclusion.is_some());
+        let reads = |key: &ForeignKeyDescriptor| key.referenced_table == relation.id || key.deferrable || relation.partitioned.is_some();
+        let emptied = relation.on_commit == OnCommit::DeleteRows;
+        let keep = !alone || emptied || checked || relation.by_row().is_some() || table.foreign_keys.iter().any(reads);
         let spans = writer.layouts.iter().map(|l| Span::prefix(l.prefix.clone())).collect();
         let (lines, rows, recent) = (Vec::new(), Vec::new(), VecDeque::new());
         let packs = writer.layouts.iter().map(|_| PackWriter::default()).collect();

@@ -60,7 +60,7 @@ impl Gatherer<'_> {
     /// # Errors
     /// Those of the store; the statement is to stop.
     pub async fn table(&mut self, relation: &RelationDescriptor, table: &TableDescriptor) -> Result<TableStatistics> {
-        let target = |at: usize| match table.columns[at].more.statistics_target {
+        let target = |at: usize| match table.columns[at].statistics_target {
             Some(target) => target as usize,
             None => self.target,
         };
@@ -96,7 +96,7 @@ impl Gatherer<'_> {
             self.cancel.go_on().await?;
             let wanted = target(at);
             // Numbers of rows that nobody sees, and of partitions, whose rows are counted elsewhere.
-            let internal = descriptor.hidden && !descriptor.more.index_expression || descriptor.id == PARTITION_NUMBER;
+            let internal = descriptor.hidden && !descriptor.index_expression || descriptor.id == PARTITION_NUMBER;
             if internal || wanted == 0 {
                 continue;
             }
@@ -118,21 +118,21 @@ impl Gatherer<'_> {
 
 /// Expressions that indexes have as keys, by the place of the column that stands for each.
 fn computed(table: &TableDescriptor, expressions: &dyn TableExpressions, relation: &RelationDescriptor) -> Result<Vec<(usize, Expr)>> {
-    if !table.columns.iter().any(|column| column.more.index_expression) {
+    if !table.columns.iter().any(|column| column.index_expression) {
         return Ok(vec![]);
     }
     let checks = expressions.row_checks(relation)?;
-    let of_index = |(at, _): &&(usize, Expr)| table.columns.get(*at).is_some_and(|column| column.more.index_expression);
+    let of_index = |(at, _): &&(usize, Expr)| table.columns.get(*at).is_some_and(|column| column.index_expression);
     Ok(checks.generated.iter().filter(of_index).cloned().collect())
 }
 
 /// Where the rows of a relation are: a partition's lie behind its number.
 fn spans(relation: &RelationDescriptor, table: &TableDescriptor) -> Result<Vec<Span>> {
     let prefix = index_prefix(table.storage_id, table.primary.id);
-    if relation.more.within.is_empty() {
+    if relation.within.is_empty() {
         return Ok(vec![Span::prefix(prefix)]);
     }
-    let mut numbers = relation.more.within.clone();
+    let mut numbers = relation.within.clone();
     numbers.sort_unstable();
     let span = |number: &i32| {
         let mut key = prefix.clone();

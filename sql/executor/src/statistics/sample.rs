@@ -370,7 +370,7 @@ mod tests {
             missing_value: None,
             hidden: false,
             comment: None,
-            more: Default::default(),
+            ..ColumnDescriptor::default()
         };
         let primary = IndexDescriptor {
             id: 1,
@@ -382,7 +382,7 @@ mod tests {
             predicate: None,
             state: IndexState::Public,
             constraint: None,
-            more: Default::default(),
+            ..IndexDescriptor::default()
         };
         TableDescriptor {
             next_column: 3,

@@ -36,7 +36,7 @@ fn asked(relation: &RelationDescriptor, table: &TableDescriptor) -> Vec<Asked> {
             None => {}
         }
     };
-    for object in relation.more.statistics.iter().filter(|object| object.target != 0) {
+    for object in relation.statistics.iter().filter(|object| object.target != 0) {
         add(object.columns.clone(), object.kinds.contains('m'));
         // PostgreSQL knows all combinations of the columns. That one column decides another shows in how many there are.
         if object.columns.len() <= COMBINED_MAX {

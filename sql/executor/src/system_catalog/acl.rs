@@ -24,12 +24,12 @@ impl View {
 
     /// The access control list of a relation.
     pub fn relation_acl(&self, relation: &RelationDescriptor) -> Datum {
-        self.shown_acl(&relation.more.grants, kind_of(relation), relation.owner)
+        self.shown_acl(&relation.grants, kind_of(relation), relation.owner)
     }
 
     /// The access control list of a column.
     pub fn column_acl(&self, column: &ColumnDescriptor) -> Datum {
-        if column.more.grants.is_empty() { Datum::Null } else { self.acl(&column.more.grants) }
+        if column.grants.is_empty() { Datum::Null } else { self.acl(&column.grants) }
     }
 }
 

@@ -172,6 +172,6 @@ fn dependents(view: &View, on: Oid, found: &mut BTreeSet<Oid>) {
         }
     }
     found.extend(view.views().filter(|(_, v)| v.depends_on.contains(&on)).map(|(r, _)| r.id));
-    let reads = |r: &RelationDescriptor| r.more.policies.iter().any(|policy| policy.depends_on.contains(&on));
+    let reads = |r: &RelationDescriptor| r.policies.iter().any(|policy| policy.depends_on.contains(&on));
     found.extend(view.catalog.relations.values().filter(|r| reads(r)).map(|r| r.id));
 }

@@ -137,18 +137,18 @@ fn of_column<'a>(relation: Oid, number: u32, c: &'a ColumnDescriptor) -> Attribu
             None => NOTHING,
         },
         generated: if c.generated.is_some() { 's' } else { NOTHING },
-        collation: c.more.collation.as_deref().and_then(collation::built_in),
-        target: c.more.statistics_target.map_or(-1, i32::from),
+        collation: c.collation.as_deref().and_then(collation::built_in),
+        target: c.statistics_target.map_or(-1, i32::from),
         inherited: 0,
         local: true,
         acl: Datum::Null,
-        advice: c.more.advice.clone(),
+        advice: c.advice.clone(),
     }
 }
 
 fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
-    let granted = cx.view.catalog.databases.get(&cx.view.database).map(|database| &database.more.system_columns);
+    let granted = cx.view.catalog.databases.get(&cx.view.database).map(|database| &database.system_columns);
     for relation in cx.system_relations() {
         for (((name, ty), not_null), number) in relation.columns.iter().zip(&relation.not_null).zip(1..) {
             let attribute = Attribute {
@@ -177,8 +177,8 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
     for relation in cx.relations() {
         let of_relation = |c: &ColumnDescriptor| {
             let inherited = cx.view.inherited(relation, |parent| parent.column_named(&c.name).is_some_and(|above| !above.hidden));
-            let local = inherited == 0 || c.more.declared;
-            let collation = c.more.collation.as_deref().and_then(|name| collation::oid(&cx.view.catalog, cx.view.database, name));
+            let local = inherited == 0 || c.declared;
+            let collation = c.collation.as_deref().and_then(|name| collation::oid(&cx.view.catalog, cx.view.database, name));
             Attribute { inherited, local, collation, acl: cx.view.column_acl(c), ..of_column(relation.id, c.id, c) }.row()
         };
         out.extend(shown_columns(relation).iter().map(of_relation));
@@ -187,10 +187,10 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
             let columns = index.keys.iter().map(|k| k.column).chain(index.included()).filter_map(|id| table.column(id));
             out.extend(columns.zip(1..).map(|(column, number)| {
                 // Only expressions have statistics of the index's own.
-                let target = column.more.statistics_target.filter(|_| column.more.index_expression);
+                let target = column.statistics_target.filter(|_| column.index_expression);
                 let plain = Attribute {
                     target: target.map_or(-1, i32::from),
-                    advice: ColumnAdvice { compression: None, ..column.more.advice.clone() },
+                    advice: ColumnAdvice { compression: None, ..column.advice.clone() },
                     name: column.shown_name(),
                     not_null: false,
                     has_default: false,

@@ -52,12 +52,6 @@ struct ClassRow<'a> {
     has_rules: bool,
     has_triggers: bool,
     shared: bool,
-    /// `relpersistence`, `relispopulated`, `reloptions`.
-    more: ClassMore,
-}
-
-/// What few relations say of themselves.
-struct ClassMore {
     /// `reloftype`
     of_type: Oid,
     persistence: char,
@@ -72,16 +66,31 @@ struct ClassMore {
     identity: ReplicaIdentity,
 }
 
-impl Default for ClassMore {
+impl Default for ClassRow<'_> {
+    /// An empty, permanent table without a name.
     fn default() -> Self {
-        let (options, acl, row_security) = (Datum::Null, Datum::Null, RowSecurity::default());
-        ClassMore {
+        ClassRow {
+            oid: 0,
+            name: "",
+            schema: 0,
+            row_type: 0,
+            owner: 0,
+            kind: 'r',
+            method: 0,
+            storage: 0,
+            columns: 0,
+            checks: 0,
+            rows: Some(0),
+            has_index: false,
+            has_rules: false,
+            has_triggers: false,
+            shared: false,
             of_type: 0,
             persistence: 'p',
             populated: true,
-            options,
-            acl,
-            row_security,
+            options: Datum::Null,
+            acl: Datum::Null,
+            row_security: RowSecurity::default(),
             divided: false,
             partition: false,
             bound: None,
@@ -92,7 +101,7 @@ impl Default for ClassMore {
 
 /// The OID of an index's access method.
 fn method_oid(index: &IndexDescriptor) -> Oid {
-    super::extension_classes::method_oid(index.more.method.as_deref().unwrap_or("btree"))
+    super::extension_classes::method_oid(index.method.as_deref().unwrap_or("btree"))
 }
 
 /// `{fillfactor=70,…}`
@@ -106,7 +115,7 @@ fn options(options: &[StorageOption]) -> Datum {
 impl ClassRow<'_> {
     fn row(self) -> Row {
         // PostgreSQL: the old row's identity is the primary key, and only tables have one.
-        let identity = if matches!(self.kind, 'r' | 'm' | 'p') && self.oid >= FIRST_USER_OID { self.more.identity.letter() } else { 'n' };
+        let identity = if matches!(self.kind, 'r' | 'm' | 'p') && self.oid >= FIRST_USER_OID { self.identity.letter() } else { 'n' };
         let tuples = match (self.kind, self.rows) {
             ('r' | 'p', None) => -1.0,
             ('S', _) => 1.0,
@@ -117,7 +126,7 @@ impl ClassRow<'_> {
             self.name,
             self.schema,
             self.row_type,
-            self.more.of_type,
+            self.of_type,
             self.owner,
             self.method,
             self.storage,
@@ -129,24 +138,24 @@ impl ClassRow<'_> {
             0_u32,
             self.has_index,
             self.shared,
-            self.more.persistence,
+            self.persistence,
             self.kind,
             self.columns as i16,
             self.checks as i16,
             self.has_rules,
             self.has_triggers,
-            self.more.divided,
-            self.more.row_security.enabled,
-            self.more.row_security.forced,
-            self.more.populated,
+            self.divided,
+            self.row_security.enabled,
+            self.row_security.forced,
+            self.populated,
             identity,
-            self.more.partition,
+            self.partition,
             0_u32,
             0_u32,
             0_u32,
-            self.more.acl,
-            self.more.options,
-            self.more.bound
+            self.acl,
+            self.options,
+            self.bound
         ]
     }
 }
@@ -186,15 +195,11 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
         owner: ROOT_ROLE_OID,
         kind: r.kind,
         method: if r.kind == 'r' { HEAP } else { 0 },
-        storage: 0,
         columns: r.columns.len(),
-        checks: 0,
-        rows: Some(0),
-        has_index: false,
         has_rules: r.kind == 'v',
-        has_triggers: false,
         shared: SHARED.contains(&r.name),
-        more: ClassMore { acl: acl(rights.system_items(r.name)), ..ClassMore::default() },
+        acl: acl(rights.system_items(r.name)),
+        ..ClassRow::default()
     });
     let mut out: Vec<Row> = system.map(ClassRow::row).collect();
     out.extend(cx.view.composites().map(|(ty, composite)| {
@@ -205,16 +210,8 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
             row_type: ty.ty.0,
             owner: ty.owner,
             kind: 'c',
-            method: 0,
-            storage: 0,
             columns: composite.attributes.len(),
-            checks: 0,
-            rows: Some(0),
-            has_index: false,
-            has_rules: false,
-            has_triggers: false,
-            shared: false,
-            more: ClassMore::default(),
+            ..ClassRow::default()
         };
         class.row()
     }));
@@ -226,25 +223,17 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
                 oid: index.oid,
                 name: &index.name,
                 schema: relation.schema,
-                row_type: 0,
                 owner: relation.owner,
-                kind: if relation.more.partitioned.is_some() { 'I' } else { 'i' },
+                kind: if relation.partitioned.is_some() { 'I' } else { 'i' },
                 method: method_oid(index),
                 storage: index.oid,
                 columns: index.keys.len() + index.included().count(),
-                checks: 0,
                 rows: cx.view.catalog.row_counts.get(&relation.id).copied(),
-                has_index: false,
-                has_rules: false,
-                has_triggers: false,
-                shared: false,
-                more: ClassMore {
-                    options: options(&index.more.options),
-                    divided: relation.more.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty()),
-                    partition: cx.view.above(index.oid).is_some(),
-                    persistence: persistence(cx, relation),
-                    ..ClassMore::default()
-                },
+                options: options(&index.options),
+                divided: relation.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty()),
+                partition: cx.view.above(index.oid).is_some(),
+                persistence: persistence(cx, relation),
+                ..ClassRow::default()
             };
             out.push(row.row());
         }
@@ -256,7 +245,7 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
 fn persistence(cx: &Cx<'_>, relation: &RelationDescriptor) -> char {
     match cx.view.catalog.temporary().schema() {
         Some(schema) if schema.id == relation.schema => 't',
-        _ if relation.more.unlogged => 'u',
+        _ if relation.unlogged => 'u',
         _ => 'p',
     }
 }
@@ -279,18 +268,16 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
         has_rules: false,
         has_triggers: false,
         shared: false,
-        more: ClassMore {
-            of_type: relation.more.of_type.unwrap_or(0),
-            persistence: persistence(cx, relation),
-            populated: relation.more.materialized.as_ref().is_none_or(|m| m.populated),
-            options: options(&relation.more.options),
-            acl: cx.view.relation_acl(relation),
-            row_security: relation.more.row_security,
-            divided: relation.more.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty()) || !relation.more.heirs.is_empty(),
-            partition: relation.more.partition.is_some(),
-            bound: cx.view.partition_bound(relation.id),
-            identity: relation.more.replica_identity,
-        },
+        of_type: relation.of_type.unwrap_or(0),
+        persistence: persistence(cx, relation),
+        populated: relation.materialized.as_ref().is_none_or(|m| m.populated),
+        options: options(&relation.options),
+        acl: cx.view.relation_acl(relation),
+        row_security: relation.row_security,
+        divided: relation.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty()) || !relation.heirs.is_empty(),
+        partition: relation.partition.is_some(),
+        bound: cx.view.partition_bound(relation.id),
+        identity: relation.replica_identity,
     };
     match &relation.kind {
         RelationKind::Table(table) => {
@@ -299,10 +286,10 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
             row.has_index = shown_indexes(table).next().is_some();
             // Foreign keys are triggers in PostgreSQL: clients look for them only where there are some.
             row.has_triggers = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
-            if relation.more.materialized.is_some() {
+            if relation.materialized.is_some() {
                 (row.kind, row.has_rules) = ('m', true);
             }
-            if relation.more.partitioned.is_some() {
+            if relation.partitioned.is_some() {
                 (row.kind, row.method, row.storage) = ('p', 0, 0);
             }
         }
@@ -317,7 +304,7 @@ fn pg_index(cx: &Cx<'_>) -> Vec<Row> {
     for (relation, table) in cx.tables() {
         for index in shown_indexes(table) {
             let types: Vec<DataType> = index.keys.iter().filter_map(|k| table.column(k.column).map(|c| c.ty)).collect();
-            let expression = |id: u32| table.column(id).filter(|c| c.more.index_expression);
+            let expression = |id: u32| table.column(id).filter(|c| c.index_expression);
             // Expressions have no number.
             let number = |id: u32| if expression(id).is_some() { 0 } else { id };
             let all = index.keys.iter().map(|k| number(k.column)).chain(index.included());
@@ -328,7 +315,7 @@ fn pg_index(cx: &Cx<'_>) -> Vec<Row> {
             let expressions: Vec<String> = index.keys.iter().filter_map(|k| expression(k.column)).map(printed).collect();
             let expressions = (!expressions.is_empty()).then(|| expressions.join(", "));
             let class = |(place, ty): (u32, &DataType)| {
-                let chosen = index.more.classes.get(&place).and_then(|name| class_oid(method_oid(index), name));
+                let chosen = index.classes.get(&place).and_then(|name| class_oid(method_oid(index), name));
                 chosen.unwrap_or_else(|| default_class(method_oid(index), *ty))
             };
             let predicate = index.predicate.as_ref().map(|p| cx.view.print(&table.columns, false, |printer| printer.expression(p)));
@@ -337,17 +324,17 @@ fn pg_index(cx: &Cx<'_>) -> Vec<Row> {
                 relation.id,
                 (index.keys.len() + index.included().count()) as i16,
                 index.keys.len() as i16,
-                index.unique || index.more.deferrable.is_some() && index.more.exclusion.is_none(),
-                index.more.nulls_not_distinct,
+                index.unique || index.deferrable.is_some() && index.exclusion.is_none(),
+                index.nulls_not_distinct,
                 matches!(index.constraint, Some(ConstraintKind::Primary(_))),
-                index.more.exclusion.is_some(),
-                index.more.deferrable.is_none(),
-                index.more.clustered,
-                index.state == IndexState::Public && !index.more.alone,
+                index.exclusion.is_some(),
+                index.deferrable.is_none(),
+                index.clustered,
+                index.state == IndexState::Public && !index.alone,
                 false,
                 true,
                 true,
-                relation.more.replica_identity == ReplicaIdentity::Index(index.oid),
+                relation.replica_identity == ReplicaIdentity::Index(index.oid),
                 vector(DataType::INT2, all.map(|id| id as i16)),
                 vector(DataType::OID, types.iter().map(|t| t.info().map_or(0, |i| i.collation))),
                 vector(DataType::OID, (0..).zip(&types).map(class)),
@@ -393,10 +380,10 @@ fn pg_tables(cx: &Cx<'_>) -> Vec<Row> {
     let root = cx.view.role_name(ROOT_ROLE_OID);
     let system = cx.system_relations().filter(|r| r.kind == 'r');
     let system = system.map(|r| row![cx.view.schema_name(r.schema), r.name, root, (), false, false, false, false]);
-    let own = cx.tables().filter(|(r, _)| r.more.materialized.is_none()).map(|(r, t)| {
+    let own = cx.tables().filter(|(r, _)| r.materialized.is_none()).map(|(r, t)| {
         let class = relation_row(cx, r);
         let indexed = shown_indexes(t).next().is_some();
-        let (schema, owner, secured) = (cx.view.schema_name(r.schema), cx.view.role_name(r.owner), r.more.row_security.enabled);
+        let (schema, owner, secured) = (cx.view.schema_name(r.schema), cx.view.role_name(r.owner), r.row_security.enabled);
         row![schema, &r.name, owner, (), indexed, false, class.has_triggers, secured]
     });
     system.chain(own).collect()

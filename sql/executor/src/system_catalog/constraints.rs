@@ -57,14 +57,14 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
         match constraint {
             Constraint::Key(_, index, primary) => {
                 // Expressions have no number.
-                let number = |id: u32| if table.column(id).is_some_and(|c| c.more.index_expression) { 0 } else { id };
+                let number = |id: u32| if table.column(id).is_some_and(|c| c.index_expression) { 0 } else { id };
                 let keys: Vec<u32> = index.keys.iter().map(|k| number(k.column)).collect();
                 let mut cells = none();
                 (cells.3, cells.7) = (index.oid, column_numbers(&keys));
-                if let Some(deferrable) = index.more.deferrable {
+                if let Some(deferrable) = index.deferrable {
                     (cells.0, cells.1) = (true, deferrable.initially_deferred);
                 }
-                let kind = match (&index.more.exclusion, primary) {
+                let kind = match (&index.exclusion, primary) {
                     (Some(_), _) => 'x',
                     (None, true) => 'p',
                     (None, false) => 'u',
@@ -73,7 +73,7 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
             }
             Constraint::Check(check) => {
                 let mut cells = none();
-                (cells.2, cells.6) = (check.validated, relation.more.private_checks.contains(&check.oid));
+                (cells.2, cells.6) = (check.validated, relation.private_checks.contains(&check.oid));
                 cells.7 = column_numbers(&columns_used(&check.expression, &table.columns));
                 cells.10 = Datum::text(check_clause(&cx.view, table, check, false));
                 ('c', cells)
@@ -94,13 +94,13 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
     let above = cx.view.constraint_above(relation, constraint.oid());
     let parent = above.filter(|_| !matches!(constraint, Constraint::Check(_))).unwrap_or(0);
     let inherited = match constraint {
-        Constraint::Check(check) if relation.more.partition.is_none() => {
+        Constraint::Check(check) if relation.partition.is_none() => {
             cx.view.inherited(relation, |parent| parent.checks.iter().any(|other| other.name == check.name))
         }
         _ => i32::from(above.is_some()),
     };
     let excluding = match constraint {
-        Constraint::Key(_, IndexDescriptor { more: IndexMore { exclusion: Some(exclusion), .. }, .. }, _) => {
+        Constraint::Key(_, IndexDescriptor { exclusion: Some(exclusion), .. }, _) => {
             array(DataType::OID, exclusion.operators.iter().map(|(_, oid)| *oid))
         }
         _ => Datum::Null,
@@ -129,7 +129,7 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
         primary_foreign,
         primary_primary,
         foreign_foreign,
-        relation.more.set_on_delete.get(&constraint.oid()).map_or(Datum::Null, |set| column_numbers(set)),
+        relation.set_on_delete.get(&constraint.oid()).map_or(Datum::Null, |set| column_numbers(set)),
         excluding,
         expression
     ]
@@ -159,7 +159,7 @@ fn pg_depend(cx: &Cx<'_>) -> Vec<Row> {
     };
     for relation in cx.relations() {
         depends((pg_class, relation.id, 0), (pg_namespace, relation.schema, 0), 'n');
-        for policy in &relation.more.policies {
+        for policy in &relation.policies {
             depends((pg_policy, policy.id, 0), (pg_class, relation.id, 0), 'a');
             policy.depends_on.iter().for_each(|on| depends((pg_policy, policy.id, 0), (pg_class, *on, 0), 'n'));
         }
@@ -176,7 +176,7 @@ fn pg_depend(cx: &Cx<'_>) -> Vec<Row> {
                 v.depends_on.iter().for_each(|on| depends((pg_rewrite, relation.id, 0), (pg_class, *on, 0), 'n'));
             }
             RelationKind::Table(table) => {
-                if let Some(materialized) = &relation.more.materialized {
+                if let Some(materialized) = &relation.materialized {
                     depends((pg_rewrite, relation.id, 0), (pg_class, relation.id, 0), 'i');
                     materialized.depends_on.iter().for_each(|on| depends((pg_rewrite, relation.id, 0), (pg_class, *on, 0), 'n'));
                 }
@@ -197,7 +197,7 @@ fn pg_depend(cx: &Cx<'_>) -> Vec<Row> {
                         }
                         None => {
                             // An expression depends on the columns that it names.
-                            let columns = |id: u32| match table.column(id).filter(|c| c.more.index_expression) {
+                            let columns = |id: u32| match table.column(id).filter(|c| c.index_expression) {
                                 Some(column) => columns_used(column.generated.as_deref().unwrap_or_default(), &table.columns),
                                 None => vec![id],
                             };

@@ -44,7 +44,7 @@ pub fn definition(view: &View, what: &str, oid: Oid, column: i32) -> Option<Stri
 
 /// The query of a view or materialized view as PostgreSQL prints it: ` SELECT …;`.
 pub fn view_definition(view: &View, relation: &RelationDescriptor, pretty: bool) -> Option<String> {
-    let query = match (&relation.kind, &relation.more.materialized) {
+    let query = match (&relation.kind, &relation.materialized) {
         (RelationKind::View(v), _) => &v.query,
         (_, Some(materialized)) => &materialized.query,
         _ => return None,
@@ -76,10 +76,10 @@ pub fn index_definition(
     let class = Class::Relation(relation);
     let name = if pretty && view.is_visible(&class, relation.id) { quote_ident(&relation.name) } else { view.qualified_name(&class) };
     let keys = shown_keys(view, table, index, pretty, None);
-    let method = index.more.method.as_deref().unwrap_or("btree");
-    let unique = if index.unique || index.more.deferrable.is_some() && index.more.exclusion.is_none() { "UNIQUE " } else { "" };
+    let method = index.method.as_deref().unwrap_or("btree");
+    let unique = if index.unique || index.deferrable.is_some() && index.exclusion.is_none() { "UNIQUE " } else { "" };
     // Partitions say themselves which of their indexes belong to it.
-    let only = if relation.more.partitioned.is_some() { "ONLY " } else { "" };
+    let only = if relation.partitioned.is_some() { "ONLY " } else { "" };
     let text = format!("CREATE {unique}INDEX {} ON {only}{name} USING {method} ({keys})", quote_ident(&index.name));
     let predicate = index.predicate.as_ref().map(|predicate| view.print(&table.columns, pretty, |p| p.expression(predicate)));
     Some(text + &rest_of_index(table, index) + &predicate.map(|text| format!(" WHERE {text}")).unwrap_or_default())
@@ -94,8 +94,8 @@ fn shown_keys(view: &View, table: &TableDescriptor, index: &IndexDescriptor, pre
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
         };
-        let collation = index.more.collations.get(&place).map(|c| format!(" COLLATE {}", quote_ident(c))).unwrap_or_default();
-        let class = index.more.classes.get(&place).map(|c| format!(" {}", quote_ident(c))).unwrap_or_default();
+        let collation = index.collations.get(&place).map(|c| format!(" COLLATE {}", quote_ident(c))).unwrap_or_default();
+        let class = index.classes.get(&place).map(|c| format!(" {}", quote_ident(c))).unwrap_or_default();
         let operator = exclusion.and_then(|e| e.operators.get(place as usize)).map(|(symbol, _)| format!(" WITH {symbol}"));
         key_text(view, table, k.column, pretty) + &collation + &class + order + &operator.unwrap_or_default()
     });
@@ -105,12 +105,12 @@ fn shown_keys(view: &View, table: &TableDescriptor, index: &IndexDescriptor, pre
 /// What stands between the keys of an index and its predicate.
 fn rest_of_index(table: &TableDescriptor, index: &IndexDescriptor) -> String {
     let mut text = include(table, index);
-    if index.more.nulls_not_distinct {
+    if index.nulls_not_distinct {
         text += " NULLS NOT DISTINCT";
     }
-    if !index.more.options.is_empty() {
+    if !index.options.is_empty() {
         let value = |value: &String| if quote_ident(value) == *value { value.clone() } else { quote_literal(value) };
-        let options: Vec<String> = index.more.options.iter().map(|(name, set)| format!("{name}={}", value(set))).collect();
+        let options: Vec<String> = index.options.iter().map(|(name, set)| format!("{name}={}", value(set))).collect();
         text += &format!(" WITH ({})", options.join(", "));
     }
     text
@@ -118,7 +118,7 @@ fn rest_of_index(table: &TableDescriptor, index: &IndexDescriptor) -> String {
 
 /// A key of an index: a column's name, or an expression.
 pub(super) fn key_text(view: &View, table: &TableDescriptor, id: u32, pretty: bool) -> String {
-    let Some(column) = table.column(id).filter(|c| c.more.index_expression) else { return column_name(table, id) };
+    let Some(column) = table.column(id).filter(|c| c.index_expression) else { return column_name(table, id) };
     let text = column.generated.as_deref().unwrap_or_default();
     view.print(&table.columns, pretty, |p| p.key(text))
 }
@@ -145,7 +145,7 @@ pub fn action_words(action: ReferentialAction) -> &'static str {
 
 /// When the constraint of an index is looked at.
 fn timing(index: &IndexDescriptor) -> &'static str {
-    match index.more.deferrable {
+    match index.deferrable {
         Some(Deferrable { initially_deferred: true }) => " DEFERRABLE INITIALLY DEFERRED",
         Some(_) => " DEFERRABLE",
         None => "",
@@ -155,16 +155,16 @@ fn timing(index: &IndexDescriptor) -> &'static str {
 /// What stands after `CONSTRAINT name`.
 pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: Constraint<'_>, pretty: bool) -> String {
     match constraint {
-        Constraint::Key(_, index, _) if index.more.exclusion.is_some() => {
-            let method = index.more.method.as_deref().unwrap_or("btree");
-            let keys = shown_keys(view, table, index, pretty, index.more.exclusion.as_ref());
+        Constraint::Key(_, index, _) if index.exclusion.is_some() => {
+            let method = index.method.as_deref().unwrap_or("btree");
+            let keys = shown_keys(view, table, index, pretty, index.exclusion.as_ref());
             let predicate = index.predicate.as_ref().map(|predicate| view.print(&table.columns, pretty, |p| p.expression(predicate)));
             let predicate = predicate.map(|text| format!(" WHERE ({text})")).unwrap_or_default();
             format!("EXCLUDE USING {method} ({keys}){}{predicate}{}", rest_of_index(table, index), timing(index))
         }
         Constraint::Key(_, index, primary) => {
             let keys: Vec<u32> = index.keys.iter().map(|k| k.column).collect();
-            let kind = match (primary, index.more.nulls_not_distinct) {
+            let kind = match (primary, index.nulls_not_distinct) {
                 (true, _) => "PRIMARY KEY",
                 (false, true) => "UNIQUE NULLS NOT DISTINCT",
                 (false, false) => "UNIQUE",
@@ -173,7 +173,7 @@ pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: C
         }
         Constraint::Check(check) => {
             let text = check_clause(view, table, check, pretty);
-            let private = view.constraint(check.oid).is_some_and(|(relation, ..)| relation.more.private_checks.contains(&check.oid));
+            let private = view.constraint(check.oid).is_some_and(|(relation, ..)| relation.private_checks.contains(&check.oid));
             let inherit = if private { " NO INHERIT" } else { "" };
             format!("CHECK ({text}){inherit}{}", if check.validated { "" } else { " NOT VALID" })
         }
@@ -190,7 +190,7 @@ pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: C
                     text += &format!(" ON {event} {}", action_words(action));
                 }
             }
-            if let Some(set) = view.constraint(key.oid).and_then(|(relation, ..)| relation.more.set_on_delete.get(&key.oid)) {
+            if let Some(set) = view.constraint(key.oid).and_then(|(relation, ..)| relation.set_on_delete.get(&key.oid)) {
                 text += &format!(" ({})", names(table, set));
             }
             for (there, words) in

@@ -3,7 +3,7 @@
 use super::Cx;
 use super::cells::{Row, array, row, vector};
 use super::view::{View, column_name};
-use crate::catalog::additions::StatisticsObject;
+use crate::catalog::descriptor::StatisticsObject;
 use crate::catalog::descriptor::*;
 use crate::functions::quote_ident;
 use crate::types::{DataType, Datum};
@@ -21,7 +21,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 }
 
 fn objects_of(relation: &RelationDescriptor) -> impl Iterator<Item = &StatisticsObject> {
-    relation.more.statistics.iter()
+    relation.statistics.iter()
 }
 
 fn object_row(cx: &Cx<'_>, relation: &RelationDescriptor, object: &StatisticsObject) -> Row {

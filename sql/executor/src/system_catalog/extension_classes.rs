@@ -59,7 +59,7 @@ pub(super) fn is_class(oid: Oid) -> bool {
 
 /// What the extensions of a database add to a table.
 pub(super) fn rows(table: &str, database: &DatabaseDescriptor) -> Vec<Row> {
-    let created = |name: &str| database.more.extensions.iter().any(|extension| extension.name == name);
+    let created = |name: &str| database.extensions.iter().any(|extension| extension.name == name);
     let there = || classes().iter().filter(|class| created(class.extension));
     match table {
         "pg_am" if created("bloom") => vec![row![BLOOM, "bloom", 0_u32, 'i']],

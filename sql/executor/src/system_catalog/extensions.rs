@@ -15,7 +15,7 @@ fn database<'a>(cx: &'a Cx<'_>) -> Option<&'a DatabaseDescriptor> {
 /// Rows of `pg_extension`.
 pub fn extensions(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![row![PLPGSQL, "plpgsql", ROOT_ROLE_OID, PG_CATALOG_OID, false, "1.0", (), ()]];
-    let created = database(cx).into_iter().flat_map(|d| &d.more.extensions);
+    let created = database(cx).into_iter().flat_map(|d| &d.extensions);
     out.extend(created.map(|e| row![e.id, &e.name, e.owner, e.schema, true, &e.version, (), ()]));
     out
 }
@@ -23,6 +23,6 @@ pub fn extensions(cx: &Cx<'_>) -> Vec<Row> {
 /// Their rows in `pg_description`.
 pub fn comments(cx: &Cx<'_>) -> Vec<Row> {
     let class = fixed::relation_named("pg_extension").map_or(0, |r| r.oid);
-    let created = database(cx).into_iter().flat_map(|d| &d.more.extensions);
+    let created = database(cx).into_iter().flat_map(|d| &d.extensions);
     created.filter_map(|e| Some(row![e.id, class, 0, e.comment.as_ref()?])).collect()
 }

@@ -100,7 +100,7 @@ fn each(cx: &Cx<'_>, seen: bool, show: &mut dyn FnMut(Gathered<'_>)) {
         // An index has no privileges of its own: what it has is its owner's to see.
         for index in shown_indexes(table).filter(|_| !seen || rights.has(relation.owner)) {
             for (number, key) in (1..).zip(index.declared()) {
-                let expression = table.column(key.column).filter(|column| column.more.index_expression);
+                let expression = table.column(key.column).filter(|column| column.index_expression);
                 expression.into_iter().for_each(|column| one((index.oid, &index.name), number, column.shown_name(), column));
             }
         }

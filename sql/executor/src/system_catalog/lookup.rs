@@ -121,7 +121,7 @@ impl CatalogLookup for Lookup {
         Some(match name {
             "default_to_database_primary_region" => {
                 let database = self.view.catalog.databases.get(&self.view.database);
-                let regions = database.and_then(|database| database.more.regions.as_ref()).ok_or_else(without_regions);
+                let regions = database.and_then(|database| database.regions.as_ref()).ok_or_else(without_regions);
                 regions.map(|regions| Datum::text(regions.or_primary(text(0))))
             }
             "pg_table_is_visible" => Ok(match self.view.class(oid()) {
@@ -237,7 +237,7 @@ impl Lookup {
         let method = if name.starts_with("gin") { "gin" } else { "brin" };
         let refused = |name: &str, what: &str| Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not {what}")));
         match self.view.class(oid) {
-            Some(Class::Index(_, _, index)) if index.more.method.as_deref() == Some(method) => {}
+            Some(Class::Index(_, _, index)) if index.method.as_deref() == Some(method) => {}
             Some(Class::Index(_, _, index)) => return refused(&index.name, &format!("a {} index", method.to_uppercase())),
             Some(other) => return refused(other.name(), "an index"),
             None => return Err(SqlError::new(SqlState::UNDEFINED_TABLE, format!("could not open relation with OID {oid}"))),
@@ -416,7 +416,7 @@ impl Lookup {
                 let kind = match &found {
                     Class::Index(..) => "index",
                     Class::Relation(r) => match r.kind {
-                        RelationKind::Table(_) if r.more.materialized.is_some() => "materialized view",
+                        RelationKind::Table(_) if r.materialized.is_some() => "materialized view",
                         RelationKind::Table(_) => "table",
                         RelationKind::View(_) => "view",
                         RelationKind::Sequence(_) => "sequence",

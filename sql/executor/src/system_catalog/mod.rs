@@ -128,7 +128,7 @@ impl<'a> Cx<'a> {
 
     /// The materialized views among them.
     fn materialized(&self) -> impl Iterator<Item = (&RelationDescriptor, &MaterializedQuery)> {
-        self.relations().filter_map(|r| Some((r, r.more.materialized.as_ref()?)))
+        self.relations().filter_map(|r| Some((r, r.materialized.as_ref()?)))
     }
 
     /// The sequences among them.
@@ -181,7 +181,7 @@ impl SystemCatalog {
             if table == "pg_proc" {
                 let cx = Cx::new(catalog, session, &*self.extras);
                 let database = catalog.databases.get(&cx.view.database);
-                for (function, items) in database.iter().flat_map(|database| &database.more.functions) {
+                for (function, items) in database.iter().flat_map(|database| &database.functions) {
                     let row = rows.iter_mut().find(|row| row.first().and_then(Datum::as_oid) == Some(*function));
                     row.and_then(|row| row.last_mut()).into_iter().for_each(|acl| *acl = cx.view.acl(items));
                 }

@@ -27,7 +27,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     Some(match table {
         "pg_namespace" => {
             let granted = |oid: Oid| match cx.view.catalog.schemas.get(&oid) {
-                Some(schema) => cx.view.shown_acl(&schema.more.grants, ObjectKind::Schema, schema.owner),
+                Some(schema) => cx.view.shown_acl(&schema.grants, ObjectKind::Schema, schema.owner),
                 None => cx.view.acl(&system_schema_items()),
             };
             cx.view.schemas().into_iter().map(|(oid, name, owner, _)| row![oid, name, owner, granted(oid)]).collect()
@@ -71,7 +71,7 @@ fn class(name: &str) -> Oid {
 }
 
 fn database(cx: &Cx<'_>, d: &DatabaseDescriptor) -> Row {
-    let (limit, acl) = (d.more.connection_limit.unwrap_or(-1), cx.view.shown_acl(&d.more.grants, ObjectKind::Database, d.owner));
+    let (limit, acl) = (d.connection_limit.unwrap_or(-1), cx.view.shown_acl(&d.grants, ObjectKind::Database, d.owner));
     row![d.id, &d.name, d.owner, UTF8, 'c', false, true, limit, 0_u32, 0_u32, DEFAULT_TABLESPACE, "C", "C.UTF-8", (), (), acl]
 }
 
@@ -81,7 +81,7 @@ fn collations(cx: &Cx<'_>) -> Vec<Row> {
         row![oid, name, PG_CATALOG_OID, ROOT_ROLE_OID, provider, true, -1, locale, locale, (), ()]
     };
     let mut out = vec![bytes(100, "default", 'd', None), bytes(950, "C", 'c', Some("C")), bytes(951, "POSIX", 'c', Some("POSIX"))];
-    let of_columns = cx.relations().flat_map(shown_columns).filter_map(|c| c.more.collation);
+    let of_columns = cx.relations().flat_map(shown_columns).filter_map(|c| c.collation);
     let in_use = of_columns.filter(|name| name.ends_with("-x-icu")).filter_map(|name| Some((collation::built_in(&name)?, name)));
     let named: BTreeMap<Oid, String> = collation::languages().chain(in_use).collect();
     out.extend(
@@ -89,7 +89,7 @@ fn collations(cx: &Cx<'_>) -> Vec<Row> {
             .iter()
             .map(|(oid, name)| row![*oid, name, PG_CATALOG_OID, ROOT_ROLE_OID, 'i', true, -1, (), (), name.strip_suffix("-x-icu"), ()]),
     );
-    let own = cx.view.catalog.databases.get(&cx.view.database).into_iter().flat_map(|d| &d.more.collations);
+    let own = cx.view.catalog.databases.get(&cx.view.database).into_iter().flat_map(|d| &d.collations);
     out.extend(own.map(|c| match c.icu.as_deref() {
         None => row![c.id, &c.name, c.schema, c.owner, 'c', true, 6, "C", "C", (), ()],
         locale => row![c.id, &c.name, c.schema, c.owner, 'i', c.deterministic, -1, (), (), locale, ()],
@@ -133,10 +133,10 @@ fn pg_shdepend(cx: &Cx<'_>) -> Vec<Row> {
             out.extend(granted(database, class, object, owner, items));
         }
     };
-    catalog.databases.values().for_each(|d| note(0, class("pg_database"), d.id, d.owner, &d.more.grants));
-    catalog.schemas.values().for_each(|s| note(s.database, class("pg_namespace"), s.id, s.owner, &s.more.grants));
-    catalog.relations.values().for_each(|r| note(r.database, class("pg_class"), r.id, r.owner, &r.more.grants));
-    let policies = catalog.relations.values().flat_map(|r| r.more.policies.iter().map(move |policy| (r.database, policy)));
+    catalog.databases.values().for_each(|d| note(0, class("pg_database"), d.id, d.owner, &d.grants));
+    catalog.schemas.values().for_each(|s| note(s.database, class("pg_namespace"), s.id, s.owner, &s.grants));
+    catalog.relations.values().for_each(|r| note(r.database, class("pg_class"), r.id, r.owner, &r.grants));
+    let policies = catalog.relations.values().flat_map(|r| r.policies.iter().map(move |policy| (r.database, policy)));
     for (database, policy) in policies {
         let roles = policy.roles.iter().filter(|role| **role != PUBLIC);
         out.extend(roles.map(|role| row![database, class("pg_policy"), policy.id, 0, authid, *role, 'r']));

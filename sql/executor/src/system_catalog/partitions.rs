@@ -48,7 +48,7 @@ impl Shown {
 impl View {
     /// A relation as it is shown: partitions are tables, and no index begins with their numbers.
     pub fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
-        let made = match (&relation.more.partition, relation.more.divided()) {
+        let made = match (&relation.partition, relation.divided()) {
             (None, None) => return relation,
             (Some(of), _) => self.divided.get(relation.id, || partition::as_table(relation, self.catalog.relations.get(&of.table)?)),
             (None, Some(_)) => self.divided.get(relation.id, || Some(partition::as_declared(relation))),
@@ -58,19 +58,19 @@ impl View {
 
     /// How many of the tables that a relation inherits from have something, a partition's own table among them.
     pub fn inherited(&self, relation: &RelationDescriptor, has: impl Fn(&TableDescriptor) -> bool) -> i32 {
-        let parents = relation.more.parents.iter().filter_map(|parent| self.catalog.relations.get(parent)?.table());
-        parents.filter(|parent| has(parent)).count() as i32 + i32::from(relation.more.partition.is_some())
+        let parents = relation.parents.iter().filter_map(|parent| self.catalog.relations.get(parent)?.table());
+        parents.filter(|parent| has(parent)).count() as i32 + i32::from(relation.partition.is_some())
     }
 
     /// The table that has the rows of a partition.
     fn table_of(&self, partition: Oid) -> Option<&Arc<RelationDescriptor>> {
-        self.catalog.relations.get(&self.catalog.relations.get(&partition)?.more.partition.as_ref()?.table)
+        self.catalog.relations.get(&self.catalog.relations.get(&partition)?.partition.as_ref()?.table)
     }
 
     /// `RANGE (at)`
     pub fn partition_key(&self, oid: Oid) -> Option<String> {
         let Class::Relation(relation) = self.class(oid)? else { return None };
-        let (division, table) = (&relation.more.partitioned.as_ref()?.division, relation.table()?);
+        let (division, table) = (&relation.partitioned.as_ref()?.division, relation.table()?);
         let by = match division.by {
             PartitionBy::Range => "RANGE",
             PartitionBy::List => "LIST",
@@ -87,7 +87,7 @@ impl View {
     /// `FOR VALUES …`
     pub fn partition_bound(&self, oid: Oid) -> Option<String> {
         let table = self.table_of(oid)?;
-        let (division, part) = table.more.partitioned.as_ref()?.path(oid).pop()?;
+        let (division, part) = table.partitioned.as_ref()?.path(oid).pop()?;
         Some(partition::bound_definition(table.table()?, division, &part.bound))
     }
 
@@ -100,8 +100,8 @@ impl View {
 
     /// The constraint that one of a partition derives from, in what it is a partition of.
     pub fn constraint_above(&self, relation: &RelationDescriptor, oid: Oid) -> Option<Oid> {
-        let of = relation.more.partition.as_ref()?;
-        let above = self.catalog.relations.get(&of.parent)?.more.partition.as_ref();
+        let of = relation.partition.as_ref()?;
+        let above = self.catalog.relations.get(&of.parent)?.partition.as_ref();
         if let Some((there, _)) = of.constraints.iter().find(|(_, here)| **here == oid) {
             return Some(above.and_then(|above| above.constraints.get(there)).copied().unwrap_or(*there));
         }
@@ -110,7 +110,7 @@ impl View {
             return above.indexes.get(there)?.constraint;
         }
         let table = self.catalog.relations.get(&of.table)?.table()?;
-        let index = table.all_indexes().find(|i| i.oid == *there && i.more.only.is_none())?;
+        let index = table.all_indexes().find(|i| i.oid == *there && i.only.is_none())?;
         let (ConstraintKind::Primary(oid) | ConstraintKind::Unique(oid)) = index.constraint?;
         Some(oid)
     }
@@ -118,14 +118,14 @@ impl View {
     /// What a partition, or an index of one, is part of.
     pub fn above(&self, oid: Oid) -> Option<Oid> {
         match self.class(oid)? {
-            Class::Relation(relation) => Some(relation.more.partition.as_ref()?.parent),
+            Class::Relation(relation) => Some(relation.partition.as_ref()?.parent),
             Class::Index(relation, ..) => {
-                let of = relation.more.partition.as_ref()?;
+                let of = relation.partition.as_ref()?;
                 let (there, _) = of.indexes.iter().find(|(_, own)| own.oid == oid && !own.loose)?;
                 let parent = self.catalog.relations.get(&of.parent)?;
-                match &parent.more.partition {
+                match &parent.partition {
                     Some(above) => above.indexes.get(there).map(|own| own.oid),
-                    None => parent.table()?.all_indexes().find(|i| i.oid == *there && i.more.only.is_none()).map(|i| i.oid),
+                    None => parent.table()?.all_indexes().find(|i| i.oid == *there && i.only.is_none()).map(|i| i.oid),
                 }
             }
             Class::System(_) => None,
@@ -136,10 +136,10 @@ impl View {
     fn below(&self, oid: Oid) -> Option<Vec<Oid>> {
         let class = self.class(oid)?;
         let (Class::Relation(relation) | Class::Index(relation, ..)) = class else { return None };
-        let parts = relation.more.partitioned.as_ref()?.division.parts.iter().map(|part| part.relation);
+        let parts = relation.partitioned.as_ref()?.division.parts.iter().map(|part| part.relation);
         let mut found: Vec<Oid> = match class {
             Class::Index(..) => {
-                let indexes = parts.filter_map(|part| self.catalog.relations.get(&part)?.more.partition.as_ref());
+                let indexes = parts.filter_map(|part| self.catalog.relations.get(&part)?.partition.as_ref());
                 let indexes = indexes.flat_map(|of| of.indexes.values().map(|own| own.oid));
                 indexes.filter(|index| self.above(*index) == Some(oid)).collect()
             }
@@ -180,7 +180,7 @@ impl View {
                 array(DataType::RECORD, rows)
             }
             "partition_key_types" => match self.class(oid) {
-                Some(Class::Relation(relation)) => match (&relation.more.partitioned, relation.table()) {
+                Some(Class::Relation(relation)) => match (&relation.partitioned, relation.table()) {
                     (Some(partitioned), Some(table)) if partitioned.division.by == PartitionBy::Hash => {
                         array(DataType::OID, partitioned.division.columns(table).iter().map(|c| c.ty.0))
                     }
@@ -200,7 +200,7 @@ fn no_hash(name: &str) -> SqlError {
 
 fn pg_partitioned_table(cx: &Cx<'_>) -> Vec<Row> {
     let one = |(relation, table): (&RelationDescriptor, &TableDescriptor)| {
-        let division = &relation.more.partitioned.as_ref()?.division;
+        let division = &relation.partitioned.as_ref()?.division;
         let key = division.columns(table);
         let (strategy, method) = match division.by {
             PartitionBy::Range => ('r', BTREE),
@@ -211,15 +211,14 @@ fn pg_partitioned_table(cx: &Cx<'_>) -> Vec<Row> {
             let chosen = division.classes.get(&place).and_then(|name| class_oid(method, name));
             chosen.unwrap_or_else(|| default_class(method, column.ty))
         };
-        let expressions: Vec<String> =
-            key.iter().filter(|c| c.more.index_expression).map(|c| key_text(&cx.view, table, c.id, false)).collect();
+        let expressions: Vec<String> = key.iter().filter(|c| c.index_expression).map(|c| key_text(&cx.view, table, c.id, false)).collect();
         Some(row![
             relation.id,
             strategy,
             key.len() as i16,
             division.default_part().map_or(0, |part| part.relation),
             // Expressions have no number.
-            vector(DataType::INT2, key.iter().map(|c| if c.more.index_expression { 0 } else { c.id as i16 })),
+            vector(DataType::INT2, key.iter().map(|c| if c.index_expression { 0 } else { c.id as i16 })),
             vector(DataType::OID, (0..).zip(&key).map(class)),
             vector(DataType::OID, key.iter().map(|c| c.ty.info().map_or(0, |i| i.collation))),
             (!expressions.is_empty()).then(|| expressions.join(", "))
@@ -231,12 +230,12 @@ fn pg_partitioned_table(cx: &Cx<'_>) -> Vec<Row> {
 /// Partitions and their indexes, and what they are parts of.
 fn pg_inherits(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
-    for (relation, table) in cx.tables().filter(|(relation, _)| relation.more.partition.is_some()) {
+    for (relation, table) in cx.tables().filter(|(relation, _)| relation.partition.is_some()) {
         let all = std::iter::once(relation.id).chain(shown_indexes(table).map(|i| i.oid));
         out.extend(all.filter_map(|oid| Some(row![oid, cx.view.above(oid)?, 1, false])));
     }
     for relation in cx.relations() {
-        out.extend(relation.more.parents.iter().zip(1_i32..).map(|(parent, number)| row![relation.id, *parent, number, false]));
+        out.extend(relation.parents.iter().zip(1_i32..).map(|(parent, number)| row![relation.id, *parent, number, false]));
     }
     out
 }

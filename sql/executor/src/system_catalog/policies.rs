@@ -14,7 +14,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let each = |make: fn(&Cx<'_>, &RelationDescriptor, &Policy) -> Row| {
         let mut out = vec![];
         for relation in cx.relations() {
-            out.extend(relation.more.policies.iter().map(|policy| make(cx, relation, policy)));
+            out.extend(relation.policies.iter().map(|policy| make(cx, relation, policy)));
         }
         Some(out)
     };

@@ -172,7 +172,7 @@ fn by_role(rights: &Rights<'_>, function: &str, object: &Datum, asked: Asked) ->
 }
 
 fn on_relation(rights: &Rights<'_>, relation: &RelationDescriptor, asked: Asked) -> bool {
-    let items = relation.more.grants.items(kind_of(relation), relation.owner);
+    let items = relation.grants.items(kind_of(relation), relation.owner);
     !rights.on_relation(relation, asked.held).is_empty() || by_list(rights, &items, relation.owner, asked)
 }
 
@@ -195,7 +195,7 @@ fn on_columns(rights: &Rights<'_>, class: &Class<'_>, asked: Asked, column: Opti
     let Class::Relation(relation) = class else { return false };
     let wanted = |id: u32| column.is_none_or(|column| column == i64::from(id));
     let mut columns = shown_columns(relation).into_iter().filter(|c| wanted(c.id));
-    columns.any(|c| by_list(rights, &c.more.grants, relation.owner, asked))
+    columns.any(|c| by_list(rights, &c.grants, relation.owner, asked))
 }
 
 /// The number of a column by name (which must exist) or number.
@@ -225,7 +225,7 @@ fn items(lookup: &Lookup, rights: &Rights<'_>, function: &str, object: &Datum) -
     let built_in = |there: bool| if there { said(&Grants::Standard, ROOT_ROLE_OID) } else { None };
     let procedure = |oid: Oid| {
         let database = catalog.databases.get(&rights.members.database);
-        let items = database.and_then(|database| database.more.functions.get(&oid)).cloned();
+        let items = database.and_then(|database| database.functions.get(&oid)).cloned();
         let exists = fixed::proc_name(oid).is_some() || function_by_oid(oid).is_some();
         items.or_else(|| exists.then(|| function_items_at_first(oid))).map(|items| (items, ROOT_ROLE_OID))
     };
@@ -242,14 +242,14 @@ fn items(lookup: &Lookup, rights: &Rights<'_>, function: &str, object: &Datum) -
                 Datum::Text(name) => lookup.schema_oid(name).ok_or_else(|| missing(SqlState::INVALID_SCHEMA_NAME, "schema", name))?,
                 other => other.as_oid().unwrap_or(0),
             };
-            let own = catalog.schemas.get(&schema).and_then(|schema| said(&schema.more.grants, schema.owner));
+            let own = catalog.schemas.get(&schema).and_then(|schema| said(&schema.grants, schema.owner));
             own.or_else(|| built_in(lookup.view.schema_name(schema).is_some()))
         }
         ("has_database_privilege", Datum::Text(name)) => {
             let found = catalog.database_named(name).ok_or_else(|| missing(SqlState::INVALID_CATALOG_NAME, "database", name))?;
-            said(&found.more.grants, found.owner)
+            said(&found.grants, found.owner)
         }
-        ("has_database_privilege", Datum::Oid(oid)) => catalog.databases.get(oid).and_then(|d| said(&d.more.grants, d.owner)),
+        ("has_database_privilege", Datum::Oid(oid)) => catalog.databases.get(oid).and_then(|d| said(&d.grants, d.owner)),
         ("has_function_privilege", Datum::Text(name)) => match lookup.system_function("regprocedurein", std::slice::from_ref(object)) {
             Some(found) => found?.as_oid().and_then(procedure),
             None => return Err(missing(SqlState::UNDEFINED_FUNCTION, "function", name)),

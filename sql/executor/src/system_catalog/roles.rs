@@ -20,13 +20,13 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "pg_shadow" => login().map(|r| user(r, r.verifier.as_ref().map_or(Datum::Null, Datum::text))).collect(),
         "pg_group" => all().filter(|r| !r.login).map(|r| group(cx, r)).collect(),
         "pg_auth_members" => {
-            let of = |r: &RoleDescriptor| r.more.memberships.iter().map(|m| row![m.role, r.id, m.grantor, m.admin]).collect::<Vec<_>>();
+            let of = |r: &RoleDescriptor| r.memberships.iter().map(|m| row![m.role, r.id, m.grantor, m.admin]).collect::<Vec<_>>();
             all().flat_map(of).collect()
         }
         "pg_db_role_setting" => settings(cx),
         "pg_default_acl" => {
             let database = cx.view.catalog.databases.get(&cx.view.database);
-            let said = database.into_iter().flat_map(|database| &database.more.default_grants);
+            let said = database.into_iter().flat_map(|database| &database.default_grants);
             said.map(|d| row![d.id, d.role, d.schema.unwrap_or(0), d.kind.letter_of_defaults(), cx.view.acl(&d.items)]).collect()
         }
         _ => return None,
@@ -39,15 +39,15 @@ pub fn is_superuser(cx: &Cx<'_>) -> bool {
 }
 
 fn replication(r: &RoleDescriptor) -> bool {
-    r.id == ROOT_ROLE_OID || r.more.replication
+    r.id == ROOT_ROLE_OID || r.replication
 }
 
 fn bypasses(r: &RoleDescriptor) -> bool {
-    r.id == ROOT_ROLE_OID || r.more.bypass_rls
+    r.id == ROOT_ROLE_OID || r.bypass_rls
 }
 
 fn valid_until(r: &RoleDescriptor) -> Option<Datum> {
-    r.more.valid_until.map(Datum::TimestampTz)
+    r.valid_until.map(Datum::TimestampTz)
 }
 
 fn authid(r: &RoleDescriptor) -> Row {
@@ -55,7 +55,7 @@ fn authid(r: &RoleDescriptor) -> Row {
         r.id,
         &r.name,
         r.superuser,
-        !r.more.no_inherit,
+        !r.no_inherit,
         r.create_role,
         r.create_db,
         r.login,
@@ -71,7 +71,7 @@ fn role(r: &RoleDescriptor) -> Row {
     row![
         &r.name,
         r.superuser,
-        !r.more.no_inherit,
+        !r.no_inherit,
         r.create_role,
         r.create_db,
         r.login,
@@ -90,7 +90,7 @@ fn user(r: &RoleDescriptor, password: Datum) -> Row {
 }
 
 fn group(cx: &Cx<'_>, group: &RoleDescriptor) -> Row {
-    let members = cx.view.catalog.all_roles().filter(|r| r.more.memberships.iter().any(|m| m.role == group.id)).map(|r| r.id);
+    let members = cx.view.catalog.all_roles().filter(|r| r.memberships.iter().any(|m| m.role == group.id)).map(|r| r.id);
     row![&group.name, group.id, array(DataType::OID, members.collect::<Vec<Oid>>())]
 }
 
@@ -102,7 +102,7 @@ fn list<'s>(settings: impl IntoIterator<Item = &'s StoredSetting>) -> Option<Dat
 
 /// What a role's sessions begin with in every database.
 fn own_settings(r: &RoleDescriptor) -> Option<Datum> {
-    list(r.more.settings.iter().filter(|s| s.database.is_none()))
+    list(r.settings.iter().filter(|s| s.database.is_none()))
 }
 
 fn settings(cx: &Cx<'_>) -> Vec<Row> {
@@ -112,14 +112,14 @@ fn settings(cx: &Cx<'_>) -> Vec<Row> {
         out.extend(list(settings).map(|list| row![database, role, list]));
     };
     if let Some(root) = catalog.roles.get(&ROOT_ROLE_OID) {
-        add(0, 0, root.more.settings_of_all.iter().collect());
+        add(0, 0, root.settings_of_all.iter().collect());
     }
     for database in catalog.databases.values() {
-        add(database.id, 0, database.more.settings.iter().collect());
+        add(database.id, 0, database.settings.iter().collect());
     }
     for role in catalog.all_roles() {
         let mut by_database: BTreeMap<Oid, Vec<&StoredSetting>> = BTreeMap::new();
-        for setting in &role.more.settings {
+        for setting in &role.settings {
             by_database.entry(setting.database.unwrap_or(0)).or_default().push(setting);
         }
         by_database.into_iter().for_each(|(database, settings)| add(database, role.id, settings));

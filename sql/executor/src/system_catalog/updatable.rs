@@ -57,7 +57,7 @@ impl View {
 
     fn writable(&self, oid: Oid, depth: usize) -> Option<BTreeSet<String>> {
         let relation = match self.class(oid)? {
-            Class::Relation(relation) if relation.more.materialized.is_none() => relation,
+            Class::Relation(relation) if relation.materialized.is_none() => relation,
             Class::System(system) if system.kind == 'r' => {
                 return Some(system.columns.iter().map(|(name, _)| (*name).to_owned()).collect());
             }

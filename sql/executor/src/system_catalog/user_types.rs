@@ -332,7 +332,7 @@ fn value_column(domain: &DomainDescriptor) -> ColumnDescriptor {
         missing_value: None,
         hidden: false,
         comment: None,
-        more: Default::default(),
+        ..ColumnDescriptor::default()
     }
 }
 

@@ -88,7 +88,7 @@ pub fn shown_columns(relation: &RelationDescriptor) -> Vec<ColumnDescriptor> {
                 missing_value: None,
                 hidden: false,
                 comment: None,
-                more: Default::default(),
+                ..ColumnDescriptor::default()
             })
             .collect(),
     }

@@ -253,7 +253,7 @@ impl Asked {
             let rights = wanted.by.map_or(*now, |role| now.of(role));
             let before = Rights::new(then, now.members.database, rights.role);
             // The role may have had other attributes and memberships.
-            let same = (&present.more.policies, present.more.row_security) == (&past.more.policies, past.more.row_security)
+            let same = (&present.policies, present.row_security) == (&past.policies, past.row_security)
                 && is_secured(past, &before, true)? == is_secured(present, &rights, true)?
                 && concerning(past, &before, PolicyCommand::Select) == concerning(present, &rights, PolicyCommand::Select);
             if !same && is_secured(present, &rights, true)? {
@@ -307,7 +307,8 @@ mod tests {
             login: true,
             verifier: None,
             connection_limit: -1,
-            more: RoleMore { memberships: of.iter().map(membership).collect(), ..RoleMore::default() },
+            memberships: of.iter().map(membership).collect(),
+            ..RoleDescriptor::default()
         }
     }
 
@@ -333,10 +334,10 @@ mod tests {
             missing_value: None,
             hidden: false,
             comment: None,
-            more: ColumnMore { grants: if id == 1 { vec![item] } else { vec![] }, ..ColumnMore::default() },
+            grants: if id == 1 { vec![item] } else { vec![] },
+            ..ColumnDescriptor::default()
         };
         let view = ViewDescriptor { columns: vec![column(1), column(2)], query: String::new(), depends_on: vec![] };
-        let more = RelationMore { grants: Grants::Standard, ..RelationMore::default() };
         let kind = RelationKind::View(view);
         let name = format!("v{id}");
         Descriptor::Relation(Box::new(RelationDescriptor {
@@ -348,7 +349,8 @@ mod tests {
             version: 1,
             comment: None,
             kind,
-            more,
+            grants: Grants::Standard,
+            ..RelationDescriptor::default()
         }))
     }
 

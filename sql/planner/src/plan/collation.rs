@@ -150,7 +150,7 @@ impl Pass<'_> {
 
     fn note_table(&mut self, table: &RelationDescriptor, cols: impl Iterator<Item = (ColId, u32)>) {
         for (id, column) in cols {
-            let name = table.table().and_then(|t| t.column(column)).and_then(|c| c.more.collation.as_deref());
+            let name = table.table().and_then(|t| t.column(column)).and_then(|c| c.collation.as_deref());
             self.note(id, name.and_then(|name| order(self.cx.catalog, self.cx.database, name)));
         }
     }

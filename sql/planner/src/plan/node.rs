@@ -306,7 +306,7 @@ pub struct IndexRange {
 
 /// The same ranges in every partition or region, if the table has any: its indexes begin with their numbers.
 pub fn within_partitions(relation: &RelationDescriptor, ranges: Vec<IndexRange>) -> Vec<IndexRange> {
-    let Some(partitioned) = relation.more.divided() else { return ranges };
+    let Some(partitioned) = relation.divided() else { return ranges };
     let leaves = partitioned.leaves();
     let numbers: Vec<Expr> = leaves.iter().map(|(n, _)| Expr::Const { value: Datum::Int4(*n), ty: DataType::INT4 }).collect();
     let ranges = if ranges.is_empty() { vec![IndexRange::default()] } else { ranges };

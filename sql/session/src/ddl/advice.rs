@@ -18,7 +18,7 @@ impl DdlRun<'_> {
     pub(super) fn advise(&mut self, id: Oid, advice: &Advice) -> Result<()> {
         let mut relation = self.current(id)?;
         // The indexes of a partition are its table's.
-        let whole = relation.more.partition.is_none();
+        let whole = relation.partition.is_none();
         match &advice.kept {
             Kept::Cluster(index) if whole => cluster(&mut relation, index.as_deref())?,
             Kept::ReplicaIdentity(by) if whole || !matches!(by, Identifying::Index(_)) => self.identify(&mut relation, by)?,
@@ -73,13 +73,13 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::UNDEFINED_COLUMN, message));
         };
         let Some(column) = t.columns.iter_mut().find(|c| c.id == id) else { return Err(SqlError::internal("a key of no column")) };
-        if !column.more.index_expression {
+        if !column.index_expression {
             let what = if place < keys { "non-expression" } else { "included" };
             let message = format!("cannot alter statistics on {what} column \"{}\" of index \"{name}\"", column.name);
             let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message);
             return Err(if place < keys { error.hint("Alter statistics on table column instead.") } else { error });
         }
-        column.more.statistics_target = self.statistics_target(target)?;
+        column.statistics_target = self.statistics_target(target)?;
         self.changes.put_relation(relation);
         Ok(())
     }
@@ -98,7 +98,7 @@ impl DdlRun<'_> {
     }
 
     fn identify(&self, relation: &mut RelationDescriptor, by: &Identifying) -> Result<()> {
-        relation.more.replica_identity = match by {
+        relation.replica_identity = match by {
             Identifying::Default => ReplicaIdentity::Default,
             Identifying::Full => ReplicaIdentity::Full,
             Identifying::Nothing => ReplicaIdentity::Nothing,
@@ -130,15 +130,15 @@ fn undefined_index(name: &str, relation: &RelationDescriptor) -> SqlError {
 
 /// Marks the index by which the table would be clustered again, and no other.
 fn cluster(relation: &mut RelationDescriptor, index: Option<&str>) -> Result<()> {
-    if relation.more.partitioned.is_some() {
+    if relation.partitioned.is_some() {
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot mark index clustered in partitioned table"));
     }
     let missing = index.map(|name| undefined_index(name, relation));
     let RelationKind::Table(table) = &mut relation.kind else { return Err(super::alter::not_a_table(&relation.name)) };
     let mut marked = false;
     for known in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
-        known.more.clustered = index == Some(known.name.as_str());
-        marked |= known.more.clustered;
+        known.clustered = index == Some(known.name.as_str());
+        marked |= known.clustered;
     }
     missing.filter(|_| !marked).map_or(Ok(()), Err)
 }
@@ -147,14 +147,14 @@ fn cluster(relation: &mut RelationDescriptor, index: Option<&str>) -> Result<()>
 fn identifying(table: &TableDescriptor, index: &IndexDescriptor) -> Result<Oid> {
     let name = &index.name;
     let refuse = |code, words: &str| Err(SqlError::new(code, format!("cannot use {words} index \"{name}\" as replica identity")));
-    if !index.unique && index.more.deferrable.is_none() {
+    if !index.unique && index.deferrable.is_none() {
         return refuse(SqlState::WRONG_OBJECT_TYPE, "non-unique");
     }
-    if index.more.deferrable.is_some() {
+    if index.deferrable.is_some() {
         return refuse(SqlState::FEATURE_NOT_SUPPORTED, "non-immediate");
     }
     let keys: Vec<&ColumnDescriptor> = index.declared().iter().filter_map(|key| table.column(key.column)).collect();
-    if keys.iter().any(|column| column.more.index_expression) {
+    if keys.iter().any(|column| column.index_expression) {
         return refuse(SqlState::FEATURE_NOT_SUPPORTED, "expression");
     }
     if index.predicate.is_some() {
@@ -169,7 +169,7 @@ fn identifying(table: &TableDescriptor, index: &IndexDescriptor) -> Result<Oid> 
 
 /// Whether a column is in the index by which REPLICA IDENTITY says that rows are known.
 pub(super) fn identifies(relation: &RelationDescriptor, column: u32) -> bool {
-    let ReplicaIdentity::Index(oid) = relation.more.replica_identity else { return false };
+    let ReplicaIdentity::Index(oid) = relation.replica_identity else { return false };
     let index = relation.table().and_then(|table| table.all_indexes().find(|index| index.oid == oid));
     index.is_some_and(|index| index.keys.iter().any(|key| key.column == column))
 }
@@ -182,7 +182,7 @@ pub(super) fn note(column: &mut ColumnDescriptor, kept: &Kept) -> Result<()> {
         let message = format!("column data type {} {what}", format_type(ty, -1));
         Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message))
     };
-    let advice = &mut column.more.advice;
+    let advice = &mut column.advice;
     match kept {
         Kept::Storage(word) => {
             let Some((_, letter)) = STORAGES.iter().find(|known| known.0 == word.to_lowercase()) else {
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn advice_is_kept_where_it_says_something_new() {
         let mut column = plain_column("a".into(), DataType::TEXT, -1);
-        let mut told = |kept: Kept| note(&mut column, &kept).map_err(|e| e.message).map(|()| column.more.advice.clone());
+        let mut told = |kept: Kept| note(&mut column, &kept).map_err(|e| e.message).map(|()| column.advice.clone());
         assert_eq!(told(Kept::Storage("EXTERNAL".into())).unwrap().storage, Some('e'));
         assert_eq!(told(Kept::Storage("extended".into())).unwrap().storage, None);
         assert_eq!(told(Kept::Compression("pglz".into())).unwrap().compression, Some('p'));

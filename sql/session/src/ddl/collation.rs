@@ -68,7 +68,7 @@ impl DdlRun<'_> {
                 }
                 let mut database = self.current_database()?;
                 let id = self.store.allocate_oid().await?;
-                database.more.collations.push(CollationDescriptor { id, name: last, schema, owner: self.role, icu, deterministic });
+                database.collations.push(CollationDescriptor { id, name: last, schema, owner: self.role, icu, deterministic });
                 self.changes.put(Descriptor::Database(database));
                 Ok(())
             }
@@ -172,8 +172,8 @@ impl DdlRun<'_> {
 
     fn replace_collation(&mut self, id: Oid, new: Option<CollationDescriptor>) -> Result<()> {
         let mut database = self.current_database()?;
-        database.more.collations.retain(|c| c.id != id);
-        database.more.collations.extend(new);
+        database.collations.retain(|c| c.id != id);
+        database.collations.extend(new);
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }
@@ -203,10 +203,10 @@ impl DdlRun<'_> {
         let names = |text: &str| text.contains("COLLATE") && text.contains(&own.name);
         let column_of = |table: &TableDescriptor| {
             let texts = |c: &ColumnDescriptor| [&c.default, &c.generated].into_iter().flatten().any(|text| names(text));
-            table.columns.iter().find(|c| c.more.collation.as_ref() == Some(&own.name) || texts(c)).map(|c| c.name.clone())
+            table.columns.iter().find(|c| c.collation.as_ref() == Some(&own.name) || texts(c)).map(|c| c.name.clone())
         };
         let in_index =
-            |i: &IndexDescriptor| i.more.collations.values().any(|name| *name == own.name) || i.predicate.as_deref().is_some_and(names);
+            |i: &IndexDescriptor| i.collations.values().any(|name| *name == own.name) || i.predicate.as_deref().is_some_and(names);
         let user = |relation: &RelationDescriptor| match &relation.kind {
             RelationKind::Table(table) => match column_of(table) {
                 Some(column) => Some(format!("column {column} of table {}", relation.name)),
@@ -227,7 +227,7 @@ impl DdlRun<'_> {
     pub(super) fn collations_must_fit(&self) -> Result<()> {
         for relation in self.changes.changed_relations() {
             let Some(table) = relation.table() else { continue };
-            let order = |id: u32| collation::order(self.catalog(), self.database, table.column(id)?.more.collation.as_deref()?);
+            let order = |id: u32| collation::order(self.catalog(), self.database, table.column(id)?.collation.as_deref()?);
             if table.columns.iter().all(|c| order(c.id).is_none()) {
                 continue;
             }
@@ -240,7 +240,7 @@ impl DdlRun<'_> {
                 let what = "a key or a foreign key over texts whose collation is nondeterministic";
                 return Err(SqlError::unsupported(what).hint(hint));
             }
-            let Some(partitioned) = &relation.more.partitioned else { continue };
+            let Some(partitioned) = &relation.partitioned else { continue };
             if Partitioned::key(partitioned).iter().any(|id| order(*id).is_some()) {
                 return Err(SqlError::unsupported("PARTITION BY over texts that a language orders"));
             }

@@ -33,7 +33,7 @@ impl DdlRun<'_> {
     ) -> Result<u32> {
         let name = definition.name.clone();
         let mut column = plain_column(name.clone(), ty, typmod);
-        column.more.collation = definition.collation.as_ref().map(|c| self.collation(c, ty)).transpose()?.flatten();
+        column.collation = definition.collation.as_ref().map(|c| self.collation(c, ty)).transpose()?.flatten();
         let (mut sequence_options, mut null, mut not_null) = (None, false, false);
         let twice = |what: &str| {
             let message = format!("multiple {what} specified for column \"{name}\" of table \"{}\"", relation.name);
@@ -141,7 +141,7 @@ pub(super) fn plain_column(name: String, ty: DataType, typmod: i32) -> ColumnDes
         missing_value: None,
         hidden: false,
         comment: None,
-        more: ColumnMore::default(),
+        ..ColumnDescriptor::default()
     }
 }
 
@@ -157,7 +157,7 @@ pub(super) fn push_column(table_name: &str, table: &mut TableDescriptor, mut col
         let message = format!("column name \"{}\" conflicts with a system column name", column.name);
         return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));
     }
-    if !column.more.index_expression && table.column_named(&column.name).is_some() {
+    if !column.index_expression && table.column_named(&column.name).is_some() {
         let message = format!("column \"{}\" specified more than once", column.name);
         return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));
     }
@@ -187,20 +187,20 @@ pub(super) fn expression_column(
     ty: DataType,
     typmod: i32,
 ) -> Result<u32> {
-    let same = |c: &&ColumnDescriptor| c.more.index_expression && c.ty == ty && c.generated.as_deref() == Some(expression);
+    let same = |c: &&ColumnDescriptor| c.index_expression && c.ty == ty && c.generated.as_deref() == Some(expression);
     if let Some(column) = table.columns.iter().find(same) {
         return Ok(column.id);
     }
     // No user's name begins like this, so nobody can name it.
     let mut column = plain_column(format!("{MARKER}{name}"), ty, typmod);
-    (column.hidden, column.generated, column.more.index_expression) = (true, Some(expression.to_owned()), true);
+    (column.hidden, column.generated, column.index_expression) = (true, Some(expression.to_owned()), true);
     push_column(table_name, table, column)
 }
 
 /// Removes the expressions that no index has any more.
 pub(super) fn forget_unused_expressions(table: &mut TableDescriptor) {
     let used: Vec<u32> = table.all_indexes().flat_map(|i| i.keys.iter().map(|k| k.column)).collect();
-    table.columns.retain(|c| !c.more.index_expression || c.more.partition_key || used.contains(&c.id));
+    table.columns.retain(|c| !c.index_expression || c.partition_key || used.contains(&c.id));
 }
 
 /// A column that statements can name; `42703` if there is none.

@@ -41,7 +41,7 @@ impl DdlRun<'_> {
         key: &KeyDefinition,
     ) -> Result<u32> {
         let deferrable = deferral(constraint);
-        if deferrable.is_some() && relation.more.by_row().is_some() {
+        if deferrable.is_some() && relation.by_row().is_some() {
             return Err(beside_regions());
         }
         // A key that two rows may share for a while cannot hold them.
@@ -82,8 +82,7 @@ impl DdlRun<'_> {
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("a key of no table")) };
         let keys = ids.iter().map(|c| IndexKey { column: *c, descending: false, nulls_first: false }).collect();
         let kind = if key.primary { ConstraintKind::Primary(constraint_oid) } else { ConstraintKind::Unique(constraint_oid) };
-        let alone = self.only && relation.more.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty());
-        let more = IndexMore { nulls_not_distinct: key.nulls_not_distinct, options, deferrable, alone, ..IndexMore::default() };
+        let alone = self.only && relation.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty());
         let mut index = IndexDescriptor {
             id: 0,
             oid: index_oid,
@@ -94,7 +93,11 @@ impl DdlRun<'_> {
             predicate: None,
             state: IndexState::Public,
             constraint: Some(kind),
-            more,
+            nulls_not_distinct: key.nulls_not_distinct,
+            options,
+            deferrable,
+            alone,
+            ..IndexDescriptor::default()
         };
         if key.primary {
             table.columns.iter_mut().filter(|c| ids.contains(&c.id)).for_each(|column| column.not_null = true);
@@ -102,7 +105,7 @@ impl DdlRun<'_> {
         if holds_rows {
             index.id = table.primary.id;
             // The primary index holds whole rows.
-            index.more.beside = std::mem::take(&mut index.include);
+            index.beside = std::mem::take(&mut index.include);
             table.primary = index;
         } else {
             index.id = table.next_index;
@@ -171,7 +174,7 @@ impl DdlRun<'_> {
         let Some(relation) = self.catalog().relations.get(&table) else { return Err(SqlError::internal("a key of no table")) };
         let mut relation = relation.as_ref().clone();
         let (target, target_table) = self.table(&key.target)?;
-        if target.more.partition.is_some() {
+        if target.partition.is_some() {
             return Err(SqlError::unsupported(format!("a foreign key that refers to a partition, as \"{}\" is,", target.name)));
         }
         let own = relation.table().cloned().ok_or_else(|| SqlError::internal("a key of no table"))?;
@@ -221,7 +224,7 @@ impl DdlRun<'_> {
             self.jobs.extend(jobs);
         }
         if !set_on_delete.is_empty() {
-            relation.more.set_on_delete.insert(oid, set_on_delete);
+            relation.set_on_delete.insert(oid, set_on_delete);
         }
         if let RelationKind::Table(table) = &mut relation.kind {
             table.foreign_keys.push(descriptor);
@@ -251,7 +254,7 @@ impl DdlRun<'_> {
                     let message = format!("there is no primary key for referenced table \"{}\"", target.name);
                     Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message))
                 }
-                Some(key) if key.more.deferrable.is_some() => {
+                Some(key) if key.deferrable.is_some() => {
                     let message = format!("cannot use a deferrable primary key for referenced table \"{}\"", target.name);
                     Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
                 }
@@ -265,8 +268,8 @@ impl DdlRun<'_> {
         let ids = column_ids(table, &target.name, &key.referenced)?;
         let same_set = |index: &&IndexDescriptor| {
             index.predicate.is_none()
-                && index.more.only.is_none()
-                && index.more.exclusion.is_none()
+                && index.only.is_none()
+                && index.exclusion.is_none()
                 && index.state == IndexState::Public
                 && index.keys.len() == ids.len()
                 && index.keys.iter().all(|k| ids.contains(&k.column))
@@ -274,7 +277,7 @@ impl DdlRun<'_> {
         if table.all_indexes().filter(same_set).any(|i| i.unique) {
             return Ok(ids);
         }
-        if table.all_indexes().filter(same_set).any(|i| i.more.deferrable.is_some()) {
+        if table.all_indexes().filter(same_set).any(|i| i.deferrable.is_some()) {
             let message = format!("cannot use a deferrable unique constraint for referenced table \"{}\"", target.name);
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }

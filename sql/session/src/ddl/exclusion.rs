@@ -21,10 +21,10 @@ impl DdlRun<'_> {
         constraint: &ConstraintDefinition,
         exclusion: &ExclusionDefinition,
     ) -> Result<u32> {
-        if relation.more.partitioned.is_some() {
+        if relation.partitioned.is_some() {
             return Err(on_partitioned_table());
         }
-        if relation.more.by_row().is_some() {
+        if relation.by_row().is_some() {
             return Err(beside_regions());
         }
         let elements: Vec<&IndexElement> = exclusion.elements.iter().map(|(element, _)| element).collect();
@@ -69,13 +69,29 @@ impl DdlRun<'_> {
         self.tablespace(exclusion.tablespace.as_deref());
         let (oid, constraint_oid) = (self.store.allocate_oid().await?, self.store.allocate_oid().await?);
         let (deferrable, exclusion) = (deferral(constraint), Some(excluding));
-        let more = IndexMore { classes, collations, method, options, deferrable, exclusion, ..IndexMore::default() };
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("a constraint of no table")) };
         keys.iter().try_for_each(|key| must_be_indexable(table, key.column))?;
         let id = table.next_index;
         table.next_index += 1;
         let (state, constraint) = (IndexState::Public, Some(ConstraintKind::Unique(constraint_oid)));
-        table.indexes.push(IndexDescriptor { id, oid, name, unique: false, keys, include, predicate, state, constraint, more });
+        table.indexes.push(IndexDescriptor {
+            id,
+            oid,
+            name,
+            unique: false,
+            keys,
+            include,
+            predicate,
+            state,
+            constraint,
+            classes,
+            collations,
+            method,
+            options,
+            deferrable,
+            exclusion,
+            ..IndexDescriptor::default()
+        });
         Ok(id)
     }
 }

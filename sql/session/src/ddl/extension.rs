@@ -42,7 +42,7 @@ pub const EXTENSIONS: [BuiltInExtension; 11] = [
 impl DdlRun<'_> {
     pub(super) async fn create_extension(&mut self, create: &CreateExtension) -> Result<()> {
         let (name, mut database) = (&create.name, self.current_database()?);
-        if name == "plpgsql" || database.more.extensions.iter().any(|e| e.name == *name) {
+        if name == "plpgsql" || database.extensions.iter().any(|e| e.name == *name) {
             let message = format!("extension \"{name}\" already exists");
             if create.if_not_exists {
                 self.notice(SqlState::DUPLICATE_OBJECT, format!("{message}, skipping"));
@@ -64,7 +64,7 @@ impl DdlRun<'_> {
             None => self.creation_schema()?,
         };
         let id = self.store.allocate_oid().await?;
-        database.more.extensions.push(ExtensionDescriptor {
+        database.extensions.push(ExtensionDescriptor {
             id,
             name: name.clone(),
             schema,
@@ -79,7 +79,7 @@ impl DdlRun<'_> {
     /// There is one version of each, so UPDATE finds it installed.
     pub(super) fn alter_extension(&mut self, name: &str, action: &ExtensionAction) -> Result<()> {
         let mut database = self.current_database()?;
-        let at = database.more.extensions.iter().position(|e| e.name == name);
+        let at = database.extensions.iter().position(|e| e.name == name);
         let built_in = EXTENSIONS.iter().find(|e| e.name == name && (at.is_some() || name == "plpgsql"));
         let Some(built_in) = built_in else { return self.no_extension(name, false) };
         match (action, at) {
@@ -93,7 +93,7 @@ impl DdlRun<'_> {
                 self.notice(SqlState::SUCCESS, message);
             }
             (ExtensionAction::SetSchema(schema), Some(at)) => {
-                database.more.extensions[at].schema = self.schema_oid(schema)?;
+                database.extensions[at].schema = self.schema_oid(schema)?;
                 self.changes.put(Descriptor::Database(database));
             }
             (ExtensionAction::SetSchema(_), None) => {
@@ -106,17 +106,17 @@ impl DdlRun<'_> {
 
     pub(super) fn drop_extension(&mut self, name: &ast::ObjectName, if_exists: bool) -> Result<()> {
         let (name, mut database) = (display(name), self.current_database()?);
-        let Some(at) = database.more.extensions.iter().position(|e| e.name == name) else {
+        let Some(at) = database.extensions.iter().position(|e| e.name == name) else {
             return self.no_extension(&name, if_exists);
         };
-        database.more.extensions.remove(at);
+        database.extensions.remove(at);
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }
 
     pub(super) fn comment_on_extension(&mut self, name: &ast::ObjectName, comment: Option<String>) -> Result<()> {
         let (name, mut database) = (display(name), self.current_database()?);
-        match database.more.extensions.iter_mut().find(|e| e.name == name) {
+        match database.extensions.iter_mut().find(|e| e.name == name) {
             Some(extension) => extension.comment = comment,
             // Every database has it, and it says so everywhere.
             None if name == "plpgsql" => return Ok(()),

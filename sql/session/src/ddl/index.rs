@@ -29,7 +29,7 @@ pub(super) struct Keys {
 impl DdlRun<'_> {
     pub(super) async fn create_index(&mut self, create: &CreateIndex) -> Result<()> {
         let relation = self.relation(&create.table)?;
-        let partition = relation.more.partition.as_ref();
+        let partition = relation.partition.as_ref();
         let table = if let Some(of) = partition { self.current(of.table)? } else { relation.clone() };
         if create.concurrently && division(&table, relation.id).is_some() {
             let message = format!("cannot create index on partitioned table \"{}\" concurrently", relation.name);
@@ -87,15 +87,32 @@ impl DdlRun<'_> {
         table.next_index += 1;
         let nulls_not_distinct = create.nulls_not_distinct;
         let of = only.map(|(partition, _)| OnlyOf { relation: partition.id, predicate: None });
-        let more = IndexMore { nulls_not_distinct, classes, collations, method, options, alone, only: of, ..IndexMore::default() };
         let (unique, state, constraint) = (create.unique, IndexState::WriteOnly, only.and_then(|(_, constraint)| constraint));
-        let mut index = IndexDescriptor { id, oid, name, unique, keys, include, predicate, state, constraint, more };
-        index.more.inverted = has_terms(table, &index);
-        let noted = index.more.is_noted();
+        let mut index = IndexDescriptor {
+            id,
+            oid,
+            name,
+            unique,
+            keys,
+            include,
+            predicate,
+            state,
+            constraint,
+            nulls_not_distinct,
+            classes,
+            collations,
+            method,
+            options,
+            alone,
+            only: of,
+            ..IndexDescriptor::default()
+        };
+        index.inverted = has_terms(table, &index);
+        let noted = index.is_noted();
         if noted {
             index.state = IndexState::Public;
-            self.only_noted(index.more.method.as_deref().unwrap_or_default());
-        } else if !index.more.inverted {
+            self.only_noted(index.method.as_deref().unwrap_or_default());
+        } else if !index.inverted {
             index.keys.iter().try_for_each(|key| must_be_indexable(table, key.column))?;
         }
         table.indexes.push(index.clone());
@@ -200,7 +217,7 @@ impl DdlRun<'_> {
 /// Leaves the entries of an index to the garbage job, and the guards of one whose constraint has any.
 pub(super) fn discard(changes: &mut CatalogChanges, storage: Oid, index: &IndexDescriptor) {
     changes.discard_index(storage, index.id);
-    if index.more.deferrable.is_some() || index.more.exclusion.is_some() {
+    if index.deferrable.is_some() || index.exclusion.is_some() {
         changes.discard_index(storage, guard_index(index.id));
     }
 }

@@ -27,7 +27,7 @@ fn visible(relation: &RelationDescriptor) -> impl Iterator<Item = &ColumnDescrip
 /// The checks of a table that its heirs have too.
 fn inherited_checks(relation: &RelationDescriptor) -> impl Iterator<Item = &CheckDescriptor> {
     let checks = relation.table().into_iter().flat_map(|table| &table.checks);
-    checks.filter(move |check| !relation.more.private_checks.contains(&check.oid))
+    checks.filter(move |check| !relation.private_checks.contains(&check.oid))
 }
 
 fn column_named<'r>(relation: &'r RelationDescriptor, name: &str) -> Option<&'r ColumnDescriptor> {
@@ -57,7 +57,7 @@ pub(super) fn note_private(relation: &mut RelationDescriptor, constraint: &Const
     if let Some(check) = relation.table().and_then(|table| table.checks.last()).map(|check| check.oid)
         && constraint.no_inherit
     {
-        relation.more.private_checks.push(check);
+        relation.private_checks.push(check);
     }
 }
 
@@ -83,13 +83,13 @@ impl DdlRun<'_> {
 
     fn refuse_parent(&self, parent: &RelationDescriptor, temporary: bool) -> Result<()> {
         let name = &parent.name;
-        let message = if parent.more.partitioned.is_some() {
+        let message = if parent.partitioned.is_some() {
             format!("cannot inherit from partitioned table \"{name}\"")
-        } else if parent.more.partition.is_some() {
+        } else if parent.partition.is_some() {
             format!("cannot inherit from partition \"{name}\"")
-        } else if parent.table().is_none() || parent.more.materialized.is_some() {
+        } else if parent.table().is_none() || parent.materialized.is_some() {
             format!("inherited relation \"{name}\" is not a table or foreign table")
-        } else if parent.more.by_row().is_some() {
+        } else if parent.by_row().is_some() {
             format!("cannot inherit from table \"{name}\", which is REGIONAL BY ROW")
         } else if !temporary && self.is_temporary(parent) {
             format!("cannot inherit from temporary relation \"{name}\"")
@@ -108,7 +108,7 @@ impl DdlRun<'_> {
             copy.not_null = column.not_null;
             copy.generated.clone_from(&column.generated);
             copy.default = column.default.clone().filter(|_| column.identity.is_none());
-            copy.more.collation.clone_from(&column.more.collation);
+            copy.collation.clone_from(&column.collation);
             let Some(known) = table.columns.iter_mut().find(|known| known.name == copy.name) else {
                 push_column(&table_name, table, copy)?;
                 continue;
@@ -148,7 +148,7 @@ impl DdlRun<'_> {
         own.not_null |= from.not_null;
         inherit_generation(from, &mut own)?;
         own.default = own.default.or_else(|| from.default.clone().filter(|_| own.generated.is_none() && own.identity.is_none()));
-        own.more.declared = true;
+        own.declared = true;
         if own.owned_sequence.is_none() {
             own.id = from.id;
         }
@@ -178,7 +178,7 @@ impl DdlRun<'_> {
                     }
                 }
             }
-            relation.more.parents.push(parent.id);
+            relation.parents.push(parent.id);
         }
         Ok(())
     }
@@ -187,7 +187,7 @@ impl DdlRun<'_> {
     pub(super) fn tell_parents(&mut self, heir: Oid, parents: &[RelationDescriptor]) -> Result<()> {
         for parent in parents {
             let mut parent = self.current(parent.id)?;
-            parent.more.heirs.push(heir);
+            parent.heirs.push(heir);
             self.changes.put_relation(parent);
         }
         Ok(())
@@ -197,7 +197,7 @@ impl DdlRun<'_> {
     pub(super) fn start_inheriting(&mut self, id: Oid, from: &ast::ObjectName) -> Result<()> {
         let (mut heir, parent) = (self.current(id)?, self.relation(from)?);
         self.refuse_parent(&parent, self.is_temporary(&heir))?;
-        if heir.more.parents.contains(&parent.id) {
+        if heir.parents.contains(&parent.id) {
             return Err(inherited_twice(&parent));
         }
         if parent.id == id || self.heirs_below(id).contains(&parent.id) {
@@ -224,7 +224,7 @@ impl DdlRun<'_> {
                 }
                 _ => {}
             }
-            own.more.declared = true;
+            own.declared = true;
         }
         for check in inherited_checks(&parent) {
             let name = &check.name;
@@ -237,7 +237,7 @@ impl DdlRun<'_> {
                 Some(_) => {}
             }
         }
-        heir.more.parents.push(parent.id);
+        heir.parents.push(parent.id);
         self.changes.put_relation(heir);
         self.tell_parents(id, &[parent])
     }
@@ -245,11 +245,11 @@ impl DdlRun<'_> {
     /// `NO INHERIT`
     pub(super) fn stop_inheriting(&mut self, id: Oid, from: &ast::ObjectName) -> Result<()> {
         let (mut heir, parent) = (self.current(id)?, self.relation(from)?);
-        if !heir.more.parents.contains(&parent.id) {
+        if !heir.parents.contains(&parent.id) {
             let message = format!("relation \"{}\" is not a parent of relation \"{}\"", display(from), heir.name);
             return Err(SqlError::new(SqlState::UNDEFINED_TABLE, message));
         }
-        heir.more.parents.retain(|other| *other != parent.id);
+        heir.parents.retain(|other| *other != parent.id);
         self.changes.put_relation(heir);
         self.forget_heir(parent.id, id)
     }
@@ -257,7 +257,7 @@ impl DdlRun<'_> {
     /// An heir goes, or inherits no more.
     pub(super) fn forget_heir(&mut self, parent: Oid, heir: Oid) -> Result<()> {
         let mut parent = self.current(parent)?;
-        parent.more.heirs.retain(|other| *other != heir);
+        parent.heirs.retain(|other| *other != heir);
         self.changes.put_relation(parent);
         Ok(())
     }
@@ -278,13 +278,13 @@ impl DdlRun<'_> {
     /// Those that inherit from a table directly. Temporary ones of other sessions are not in sight.
     pub(super) fn heirs_of(&self, id: Oid) -> Vec<Oid> {
         let relations = &self.catalog().relations;
-        let heirs = relations.get(&id).map(|relation| relation.more.heirs.clone()).unwrap_or_default();
+        let heirs = relations.get(&id).map(|relation| relation.heirs.clone()).unwrap_or_default();
         heirs.into_iter().filter(|heir| relations.contains_key(heir)).collect()
     }
 
     /// Whether a table has a column, or a check, from one of its parents.
     fn inherits(&self, heir: &RelationDescriptor, has: impl Fn(&RelationDescriptor) -> bool) -> bool {
-        heir.more.parents.iter().filter_map(|parent| self.catalog().relations.get(parent)).any(|parent| has(parent))
+        heir.parents.iter().filter_map(|parent| self.catalog().relations.get(parent)).any(|parent| has(parent))
     }
 
     /// What PostgreSQL refuses to do to something inherited, or to a parent alone.
@@ -292,7 +292,7 @@ impl DdlRun<'_> {
         let relation = self.current(id)?;
         let column = |name: &str| self.inherits(&relation, |parent| column_named(parent, name).is_some());
         let check = |name: &str| self.inherits(&relation, |parent| inherited_checks(parent).any(|check| check.name == *name));
-        let alone = self.only && !relation.more.heirs.is_empty();
+        let alone = self.only && !relation.heirs.is_empty();
         let message = match action {
             AlterAction::DropColumn { name, .. } if column(name) => format!("cannot drop inherited column \"{name}\""),
             AlterAction::RenameColumn { from, .. } if column(from) => format!("cannot rename inherited column \"{from}\""),
@@ -321,7 +321,7 @@ impl DdlRun<'_> {
 
     /// What an action on a parent is for its heirs; `None`: nothing. `before`: the parent as it was.
     pub(super) fn for_heirs(&self, before: &RelationDescriptor, action: &AlterAction) -> Option<AlterAction> {
-        if before.more.heirs.is_empty() || self.only {
+        if before.heirs.is_empty() || self.only {
             return None;
         }
         let is_check = |name: &str| inherited_checks(before).any(|check| check.name == *name);
@@ -444,13 +444,13 @@ impl DdlRun<'_> {
                 if (own.ty, own.typmod) != (ty, typmod) {
                     return Err(wrong_type(format!("child table \"{name}\" has different type for column \"{}\"", column.name)));
                 }
-                own.more.declared = true;
+                own.declared = true;
                 self.notice(SqlState::SUCCESS, format!("merging definition of column \"{}\" for child \"{name}\"", column.name));
                 self.changes.put_relation(relation);
                 Ok(false)
             }
             AlterAction::DropColumn { name, .. } => {
-                let declared = column_named(&relation, name).is_none_or(|column| column.more.declared);
+                let declared = column_named(&relation, name).is_none_or(|column| column.declared);
                 Ok(!declared && !self.inherits(&relation, |parent| column_named(parent, name).is_some()))
             }
             AlterAction::AddConstraint(constraint) => {
@@ -489,7 +489,7 @@ fn inherit_generation(from: &ColumnDescriptor, own: &mut ColumnDescriptor) -> Re
 
 fn same_type(known: &ColumnDescriptor, given: &ColumnDescriptor, what: &str) -> Result<()> {
     if (known.ty, known.typmod) == (given.ty, given.typmod) {
-        let collation = |column: &ColumnDescriptor| column.more.collation.clone().unwrap_or_else(|| "default".into());
+        let collation = |column: &ColumnDescriptor| column.collation.clone().unwrap_or_else(|| "default".into());
         let (first, second) = (collation(known), collation(given));
         if first == second {
             return Ok(());

@@ -27,12 +27,12 @@ impl DdlRun<'_> {
             copy.generated = column.generated.filter(|_| like.includes("generated"));
             copy.default = column.default.filter(|_| like.includes("defaults") && column.identity.is_none());
             copy.identity = identity;
-            copy.more.collation = column.more.collation;
+            copy.collation = column.collation;
             if like.includes("storage") {
-                copy.more.advice.storage = column.more.advice.storage;
+                copy.advice.storage = column.advice.storage;
             }
             if like.includes("compression") {
-                copy.more.advice.compression = column.more.advice.compression;
+                copy.advice.compression = column.advice.compression;
             }
             let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("columns of no table")) };
             let id = push_column(&relation.name, table, copy)?;
@@ -54,8 +54,8 @@ impl DdlRun<'_> {
         if like.includes("constraints") {
             for check in &from.checks {
                 let oid = self.store.allocate_oid().await?;
-                if source.more.private_checks.contains(&check.oid) {
-                    relation.more.private_checks.push(oid);
+                if source.private_checks.contains(&check.oid) {
+                    relation.private_checks.push(oid);
                 }
                 if let RelationKind::Table(table) = &mut relation.kind {
                     table.checks.push(CheckDescriptor { oid, validated: true, ..check.clone() });
@@ -67,7 +67,7 @@ impl DdlRun<'_> {
         }
         for index in from.all_indexes() {
             let copied = match index.constraint {
-                Some(_) if index.more.exclusion.is_some() => self.like_index(relation, &from, index).await?,
+                Some(_) if index.exclusion.is_some() => self.like_index(relation, &from, index).await?,
                 Some(kind) => self.like_key(relation, &from, index, matches!(kind, ConstraintKind::Primary(_))).await?,
                 // The hidden key of a table without a primary key.
                 None if index.id == from.primary.id => continue,
@@ -105,12 +105,12 @@ impl DdlRun<'_> {
         let name = |id: u32| from.column(id).map(|c| c.name.clone()).unwrap_or_default();
         let key = KeyDefinition {
             primary,
-            nulls_not_distinct: index.more.nulls_not_distinct,
+            nulls_not_distinct: index.nulls_not_distinct,
             columns: index.keys.iter().map(|k| name(k.column)).collect(),
             include: index.included().map(name).collect(),
             ..KeyDefinition::default()
         };
-        let deferrable = index.more.deferrable;
+        let deferrable = index.deferrable;
         let constraint = ConstraintDefinition {
             name: None,
             rule: Rule::Key(key.clone()),
@@ -139,7 +139,7 @@ impl DdlRun<'_> {
         let table_name = relation.name.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("an index of no table")) };
         let mut own = |column: &ColumnDescriptor| match &column.generated {
-            Some(text) if column.more.index_expression => {
+            Some(text) if column.index_expression => {
                 expression_column(&table_name, table, column.shown_name(), text, column.ty, column.typmod)
             }
             _ => table.column_named(&column.name).map(|c| c.id).ok_or_else(|| SqlError::internal("a copied column is missing")),

@@ -3,9 +3,9 @@
 //! `hash` and `brin` serve purposes that an ordinary index serves as well, so they are ordinary indexes under their names. `gin`, `gist` and `spgist`
 //! search within values. Where terms can answer ([`crate::functions::terms`]), such an index is inverted. For other classes (addresses, shapes) the
 //! catalog only notes the index, so that schemas can be created and dropped whole, and a message at the level DEBUG says that queries read the table
-//! instead ([`IndexMore::is_noted`]). `bloom` finds equal values in any of its columns; terms do that, too.
+//! instead ([`IndexDescriptor::is_noted`]). `bloom` finds equal values in any of its columns; terms do that, too.
 //!
-//! [`IndexMore::is_noted`]: crate::catalog::descriptor::IndexMore::is_noted
+//! [`IndexDescriptor::is_noted`]: crate::catalog::descriptor::IndexDescriptor::is_noted
 
 use super::DdlRun;
 use crate::catalog::operator_class::{CLASSES, Class, scalar_class};
@@ -59,7 +59,7 @@ impl DdlRun<'_> {
     /// Whether the database has an extension.
     pub(super) fn has_extension(&self, extension: &str) -> bool {
         let database = self.catalog().databases.get(&self.database);
-        database.is_some_and(|d| d.more.extensions.iter().any(|e| e.name == extension))
+        database.is_some_and(|d| d.extensions.iter().any(|e| e.name == extension))
     }
 
     /// What an operator class says of an index with another access method; `None`: the type's own.

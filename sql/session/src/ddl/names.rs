@@ -145,7 +145,7 @@ impl DdlRun<'_> {
     /// A table by name, and its descriptor's parts.
     pub(super) fn table(&self, name: &ast::ObjectName) -> Result<(RelationDescriptor, TableDescriptor)> {
         let mut relation = self.relation(name)?;
-        if relation.more.partition.is_some() {
+        if relation.partition.is_some() {
             relation = self.as_shown(relation);
         }
         match relation.table().cloned() {

@@ -9,7 +9,7 @@ use super::names::{parts, quote};
 use super::remove::kind_word;
 use super::rename::{StoredName, sequence_text};
 use crate::catalog::descriptor::*;
-use crate::catalog::store::{Descriptor, public_schema};
+use crate::catalog::store::{Descriptor, public_schema_access};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateSchema, Ddl, NameAction};
 use crate::rights::{Grants, ObjectKind};
@@ -32,14 +32,14 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::DUPLICATE_SCHEMA, format!("schema \"{name}\" already exists")));
         }
         let id = self.store.allocate_oid().await?;
-        let more = SchemaMore { grants: self.initial_grants(ObjectKind::Schema, 0) };
+        let grants = self.initial_grants(ObjectKind::Schema, 0);
         self.changes.put(Descriptor::Schema(SchemaDescriptor {
             id,
             database: self.database,
             name: name.clone(),
             owner,
             comment: None,
-            more,
+            grants,
         }));
         // The schema comes first in the search path of what is created in it.
         let path: Vec<String> = std::iter::once(name).chain(self.search_path.iter().cloned()).collect();
@@ -128,16 +128,23 @@ impl DdlRun<'_> {
         // Some node may know no privileges yet.
         let rights = self.catalog().forms.allows(Version::NEGOTIATED);
         let grants = if rights { Grants::Standard } else { Grants::Everybody };
-        let more = DatabaseMore { grants, connection_limit, ..DatabaseMore::default() };
-        let (public_owner, public_more) = if rights { public_schema() } else { (owner, SchemaMore::default()) };
-        self.changes.put(Descriptor::Database(DatabaseDescriptor { id, name: name.to_owned(), owner, comment: None, more }));
+        let (public_owner, public_grants) = if rights { public_schema_access() } else { (owner, Grants::Everybody) };
+        self.changes.put(Descriptor::Database(DatabaseDescriptor {
+            id,
+            name: name.to_owned(),
+            owner,
+            comment: None,
+            grants,
+            connection_limit,
+            ..DatabaseDescriptor::default()
+        }));
         self.changes.put(Descriptor::Schema(SchemaDescriptor {
             id: public,
             database: id,
             name: "public".into(),
             owner: public_owner,
             comment: Some("standard public schema".into()),
-            more: public_more,
+            grants: public_grants,
         }));
         self.regions_of_new(name, options).await
     }

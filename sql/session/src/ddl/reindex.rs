@@ -22,7 +22,7 @@ impl DdlRun<'_> {
                 if self.current(owner)?.name == last {
                     return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{last}\" is not an index")));
                 }
-                match self.current(owner)?.more.partition {
+                match self.current(owner)?.partition {
                     // What a partition has of an index is rebuilt with the rest of it.
                     Some(of) => {
                         let whole = of.indexes.iter().find(|(_, own)| own.name == last).map(|(whole, _)| *whole);
@@ -60,7 +60,7 @@ impl DdlRun<'_> {
     }
 
     fn rebuild_all(&mut self, wanted: impl Fn(&RelationDescriptor) -> bool) -> Result<()> {
-        let tables = self.catalog().relations.values().filter(|r| r.table().is_some() && r.more.partition.is_none() && wanted(r));
+        let tables = self.catalog().relations.values().filter(|r| r.table().is_some() && r.partition.is_none() && wanted(r));
         let tables: Vec<Oid> = tables.map(|r| r.id).collect();
         tables.into_iter().try_for_each(|table| self.rebuild(table, |_| true))
     }
@@ -68,7 +68,7 @@ impl DdlRun<'_> {
     /// The primary index holds the rows themselves, so there is nothing that it could be made from.
     fn rebuild(&mut self, table: Oid, wanted: impl Fn(&IndexDescriptor) -> bool) -> Result<()> {
         let mut relation = self.current(table)?;
-        if let Some(of) = &relation.more.partition {
+        if let Some(of) = &relation.partition {
             relation = self.current(of.table)?;
         }
         let id = relation.id;
@@ -76,8 +76,8 @@ impl DdlRun<'_> {
         let frozen = table.clone();
         let mut jobs = vec![];
         for index in table.indexes.iter_mut().filter(|i| wanted(i)) {
-            index.more.inverted = has_terms(&frozen, index);
-            if index.more.is_noted() {
+            index.inverted = has_terms(&frozen, index);
+            if index.is_noted() {
                 continue;
             }
             discard(self.changes, frozen.storage_id, index);

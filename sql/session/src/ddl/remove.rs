@@ -127,9 +127,9 @@ impl DdlRun<'_> {
         // A view over views lists all they read: it is reached through the nearest one.
         let mut users: Vec<Oid> = viewers.iter().filter(|v| !viewers.iter().any(|w| w != *v && through(v, w))).copied().collect();
         users.extend(relation.table().map(|t| t.referenced_by.clone()).unwrap_or_default());
-        users.extend(&relation.more.heirs);
+        users.extend(&relation.heirs);
         // Rows of a partition are referred to through its table.
-        let referenced = relation.more.partition.as_ref().map_or(id, |of| of.table);
+        let referenced = relation.partition.as_ref().map_or(id, |of| of.table);
         if referenced != id && !found.gone.contains(&referenced) {
             users.extend(
                 self.catalog().relations.get(&referenced).and_then(|r| r.table()).map(|t| t.referenced_by.clone()).unwrap_or_default(),
@@ -140,8 +140,8 @@ impl DdlRun<'_> {
         for user in users.into_iter().rev().filter(|u| *u != id) {
             let Some(other) = self.catalog().relations.get(&user) else { continue };
             match &other.kind {
-                _ if other.more.partition.as_ref().is_some_and(|of| of.parent == id) => self.gather(user, Some(&own), false, found),
-                _ if reads(other).contains(&id) || other.more.parents.contains(&id) => {
+                _ if other.partition.as_ref().is_some_and(|of| of.parent == id) => self.gather(user, Some(&own), false, found),
+                _ if reads(other).contains(&id) || other.parents.contains(&id) => {
                     self.gather(user, Some(&own), !found.roots.contains(&user), found)
                 }
                 RelationKind::Table(table) if !found.roots.contains(&user) => {
@@ -170,7 +170,7 @@ impl DdlRun<'_> {
     /// Drops the foreign keys of tables that stay onto a table that goes.
     fn drop_keys_onto(&mut self, id: Oid, gone: &[Oid]) {
         let Some(relation) = self.catalog().relations.get(&id) else { return };
-        let id = relation.more.partition.as_ref().map(|of| of.table).filter(|table| !gone.contains(table)).unwrap_or(id);
+        let id = relation.partition.as_ref().map(|of| of.table).filter(|table| !gone.contains(table)).unwrap_or(id);
         let Some(table) = self.catalog().relations.get(&id).and_then(|r| r.table()) else { return };
         let staying: Vec<Oid> = table.referenced_by.iter().copied().filter(|other| !gone.contains(other)).collect();
         for other in staying {
@@ -190,10 +190,10 @@ impl DdlRun<'_> {
     fn drop_one(&mut self, id: Oid, cascade: bool, gone: &[Oid], what: &str) -> Result<()> {
         let Some(relation) = self.catalog().relations.get(&id).cloned() else { return Ok(()) };
         self.drop_row_type_users(&relation, cascade)?;
-        for parent in relation.more.parents.iter().filter(|parent| !gone.contains(parent)) {
+        for parent in relation.parents.iter().filter(|parent| !gone.contains(parent)) {
             self.forget_heir(*parent, id)?;
         }
-        if let Some(of) = &relation.more.partition {
+        if let Some(of) = &relation.partition {
             for sequence in self.sequences_owned_by(id) {
                 self.changes.drop_relation(sequence);
             }
@@ -436,7 +436,7 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{last}\" is not an index"))
                 .hint(format!("Use DROP {} to remove a {actual}.", actual.to_ascii_uppercase())));
         }
-        if relation.more.partition.is_some() {
+        if relation.partition.is_some() {
             return self.drop_partition_index(&relation, &last);
         }
         let mut relation = relation.as_ref().clone();
@@ -485,18 +485,18 @@ impl DdlRun<'_> {
         let (mut ids, mut partitions) = (vec![], vec![]);
         for (name, only) in truncate.tables.iter().zip(&truncate.only) {
             let relation = self.relation(name)?;
-            let table = relation.more.partition.as_ref().map_or(relation.id, |of| of.table);
+            let table = relation.partition.as_ref().map_or(relation.id, |of| of.table);
             if *only && division(&self.current(table)?, relation.id).is_some() {
                 let message = "cannot truncate only a partitioned table";
                 return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message)
                     .hint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly."));
             }
-            if let Some(of) = &relation.more.partition {
+            if let Some(of) = &relation.partition {
                 partitions.push((relation.clone(), of.clone()));
                 continue;
             }
             let (relation, _) = self.table(name)?;
-            if relation.more.materialized.is_some() {
+            if relation.materialized.is_some() {
                 return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", relation.name)));
             }
             ids.push(relation.id);
@@ -578,8 +578,8 @@ struct Dependents {
 /// What a relation is, in messages.
 pub(super) fn kind_word(relation: &RelationDescriptor) -> &'static str {
     match relation.kind {
-        RelationKind::View(_) if relation.more.partition.is_some() => "table",
-        RelationKind::Table(_) if relation.more.materialized.is_some() => "materialized view",
+        RelationKind::View(_) if relation.partition.is_some() => "table",
+        RelationKind::Table(_) if relation.materialized.is_some() => "materialized view",
         RelationKind::Table(_) => "table",
         RelationKind::View(_) => "view",
         RelationKind::Sequence(_) => "sequence",
@@ -590,7 +590,7 @@ pub(super) fn kind_word(relation: &RelationDescriptor) -> &'static str {
 pub(super) fn reads(relation: &RelationDescriptor) -> &[Oid] {
     match &relation.kind {
         RelationKind::View(view) => &view.depends_on,
-        _ => relation.more.materialized.as_ref().map(|m| &m.depends_on[..]).unwrap_or_default(),
+        _ => relation.materialized.as_ref().map(|m| &m.depends_on[..]).unwrap_or_default(),
     }
 }
 

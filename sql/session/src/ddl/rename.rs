@@ -109,7 +109,7 @@ impl DdlRun<'_> {
     fn adapt_queries(&mut self, id: Oid, relation: &StoredName, change: &Change<'_>) -> Result<()> {
         // Partitions have the table's columns, and queries may name them.
         if !matches!(change, Change::Named(_))
-            && let Some(partitioned) = self.current(id)?.more.partitioned
+            && let Some(partitioned) = self.current(id)?.partitioned
         {
             for part in crate::catalog::partition::parts(&partitioned.division) {
                 let partition = self.current(part.relation)?;
@@ -160,10 +160,10 @@ impl DdlRun<'_> {
                 *text = with_column_renamed(text, old, new)?;
             }
         }
-        for text in relation.more.statistics.iter_mut().flat_map(|object| &mut object.expressions) {
+        for text in relation.statistics.iter_mut().flat_map(|object| &mut object.expressions) {
             *text = with_column_renamed(text, old, new)?;
         }
-        if let Some(partitioned) = &mut relation.more.partitioned {
+        if let Some(partitioned) = &mut relation.partitioned {
             let mut outcome = Ok(());
             each_part(&mut partitioned.division, &mut |part| {
                 for text in part.checks.iter_mut().map(|c| &mut c.expression) {
@@ -207,9 +207,9 @@ impl DdlRun<'_> {
 /// The query that a view or materialized view was made from.
 pub(super) fn stored_query(relation: &mut RelationDescriptor) -> Option<&mut String> {
     match &mut relation.kind {
-        RelationKind::View(_) if relation.more.partition.is_some() => None,
+        RelationKind::View(_) if relation.partition.is_some() => None,
         RelationKind::View(view) => Some(&mut view.query),
-        _ => relation.more.materialized.as_mut().map(|m| &mut m.query),
+        _ => relation.materialized.as_mut().map(|m| &mut m.query),
     }
 }
 

@@ -5,7 +5,7 @@ use sqlparser::ast;
 use super::DdlRun;
 use super::constraint::undefined_column;
 use super::names::display;
-use crate::catalog::additions::StatisticsObject;
+use crate::catalog::descriptor::StatisticsObject;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{IndexTarget, StatisticsAction, StatisticsStatement};
@@ -41,7 +41,7 @@ impl DdlRun<'_> {
             StatisticsStatement::Drop { if_exists, names } => {
                 for name in names {
                     if let Some((mut table, at)) = self.statistics_object(name, *if_exists)? {
-                        table.more.statistics.remove(at);
+                        table.statistics.remove(at);
                         self.changes.put_relation(table);
                     }
                 }
@@ -59,7 +59,7 @@ impl DdlRun<'_> {
         };
         let place = |schema: &Oid| {
             self.catalog().relations.values().find_map(|relation| {
-                let at = relation.more.statistics.iter().position(|object| object.schema == *schema && object.name == last)?;
+                let at = relation.statistics.iter().position(|object| object.schema == *schema && object.name == last)?;
                 Some((relation.id, at))
             })
         };
@@ -80,7 +80,7 @@ impl DdlRun<'_> {
 
     fn statistics_named(&self, schema: Oid, name: &str) -> bool {
         let has = |object: &StatisticsObject| object.schema == schema && object.name == name;
-        self.catalog().relations.values().any(|relation| relation.more.statistics.iter().any(has))
+        self.catalog().relations.values().any(|relation| relation.statistics.iter().any(has))
     }
 
     async fn create_statistics(
@@ -119,7 +119,7 @@ impl DdlRun<'_> {
         }
         let kinds = letters_of(kinds, &columns, &expressions)?;
         let id = self.store.allocate_oid().await?;
-        relation.more.statistics.push(StatisticsObject { id, schema, name, kinds, columns, expressions, target: -1 });
+        relation.statistics.push(StatisticsObject { id, schema, name, kinds, columns, expressions, target: -1 });
         self.changes.put_relation(relation);
         Ok(())
     }
@@ -131,26 +131,26 @@ impl DdlRun<'_> {
         let parts: Vec<&str> = parts.chain(std::iter::repeat_n("expr", expressions)).collect();
         let base = format!("{}_{}_stat", relation.name, parts.join("_"));
         let taken =
-            |name: &str| self.statistics_named(relation.schema, name) || relation.more.statistics.iter().any(|object| object.name == name);
+            |name: &str| self.statistics_named(relation.schema, name) || relation.statistics.iter().any(|object| object.name == name);
         let numbered = (1..).map(|n| format!("{base}{n}"));
         std::iter::once(base.clone()).chain(numbered).find(|name| !taken(name)).unwrap_or_default()
     }
 
     /// The objects of `source` for a new table with its columns.
     pub(super) async fn like_statistics(&mut self, relation: &mut RelationDescriptor, source: &RelationDescriptor) -> Result<()> {
-        for object in &source.more.statistics {
+        for object in &source.statistics {
             let name_of = |id: &u32| source.table()?.column(*id).map(|column| column.name.clone());
             let names = object.columns.iter().filter_map(name_of);
             let columns: Vec<u32> = names.filter_map(|name| relation.table()?.column_named(&name).map(|column| column.id)).collect();
             let name = self.free_statistics_name(relation, &columns, object.expressions.len());
             let id = self.store.allocate_oid().await?;
-            relation.more.statistics.push(StatisticsObject { id, schema: relation.schema, name, columns, ..object.clone() });
+            relation.statistics.push(StatisticsObject { id, schema: relation.schema, name, columns, ..object.clone() });
         }
         Ok(())
     }
 
     fn alter_statistics(&mut self, mut table: RelationDescriptor, at: usize, action: &StatisticsAction) -> Result<()> {
-        let object = &mut table.more.statistics[at];
+        let object = &mut table.statistics[at];
         let (mut schema, mut name) = (object.schema, object.name.clone());
         match action {
             StatisticsAction::Rename(to) => name.clone_from(to),

@@ -49,10 +49,10 @@ impl DdlRun<'_> {
             }
         }
         if let Some(key) = &create.partition_key {
-            if relation.table().is_some_and(|t| t.indexes.iter().any(|i| i.more.exclusion.is_some())) {
+            if relation.table().is_some_and(|t| t.indexes.iter().any(|i| i.exclusion.is_some())) {
                 return Err(on_partitioned_table());
             }
-            if !relation.more.private_checks.is_empty() {
+            if !relation.private_checks.is_empty() {
                 return Err(no_private_check(&relation));
             }
             self.partition_table(&mut relation, key)?;
@@ -107,7 +107,7 @@ impl DdlRun<'_> {
         if create.materialized {
             let query = MaterializedQuery { query: shape.text, depends_on: shape.depends_on, populated: false };
             self.tell_tables_of_places(&query.query, &query.depends_on)?;
-            relation.more.materialized = Some(query);
+            relation.materialized = Some(query);
             self.changes.put_relation(relation.clone());
             if create.with_data {
                 self.fill_anew(relation, &insert).await?;
@@ -129,15 +129,15 @@ impl DdlRun<'_> {
         persistence: Persistence,
         options: &TableOptions,
     ) -> Result<()> {
-        relation.more.on_commit = options.on_commit.unwrap_or_default();
-        relation.more.unlogged = persistence == Persistence::Unlogged;
-        if relation.more.unlogged {
+        relation.on_commit = options.on_commit.unwrap_or_default();
+        relation.unlogged = persistence == Persistence::Unlogged;
+        if relation.unlogged {
             self.no_effect("UNLOGGED");
         }
         if let Some(method) = options.method.as_deref().filter(|m| *m != "heap") {
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("access method \"{method}\" does not exist")));
         }
-        relation.more.options = self.storage_options(&options.with, None)?;
+        relation.options = self.storage_options(&options.with, None)?;
         self.tablespace(options.tablespace.as_deref());
         Ok(())
     }
@@ -175,7 +175,7 @@ impl DdlRun<'_> {
             predicate: None,
             state: IndexState::Public,
             constraint: None,
-            more: IndexMore::default(),
+            ..IndexDescriptor::default()
         };
         let table = TableDescriptor {
             columns: vec![],
@@ -194,8 +194,18 @@ impl DdlRun<'_> {
     /// A relation of the current role, with nothing said about it.
     pub(super) fn new_relation(&self, id: Oid, schema: Oid, name: String, kind: RelationKind) -> RelationDescriptor {
         let object = if matches!(kind, RelationKind::Sequence(_)) { ObjectKind::Sequence } else { ObjectKind::Table };
-        let more = RelationMore { grants: self.initial_grants(object, schema), ..RelationMore::default() };
-        RelationDescriptor { id, database: self.database, schema, name, owner: self.role, version: 0, comment: None, kind, more }
+        RelationDescriptor {
+            id,
+            database: self.database,
+            schema,
+            name,
+            owner: self.role,
+            version: 0,
+            comment: None,
+            kind,
+            grants: self.initial_grants(object, schema),
+            ..RelationDescriptor::default()
+        }
     }
 
     /// Gives a table without a primary key its hidden one, and every index its OID.
@@ -218,7 +228,7 @@ impl DdlRun<'_> {
     fn bind_generated(&self, relation: &mut RelationDescriptor) -> Result<()> {
         let frozen = relation.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
-        for column in table.columns.iter_mut().filter(|c| !c.more.index_expression && c.id != PARTITION_NUMBER) {
+        for column in table.columns.iter_mut().filter(|c| !c.index_expression && c.id != PARTITION_NUMBER) {
             if let Some(text) = &column.generated {
                 let expr = crate::front::parse_expression(text)?.1;
                 let catalog = self.changes.snapshot();

@@ -41,7 +41,7 @@ impl DdlRun<'_> {
             let definition = said.iter().copied().find(|column| column.name == plain.name).unwrap_or(&plain);
             self.add_column_as(relation, definition, (attribute.ty, attribute.typmod), false).await?;
         }
-        relation.more.of_type = Some(ty.0);
+        relation.of_type = Some(ty.0);
         Ok(())
     }
 
@@ -54,7 +54,7 @@ impl DdlRun<'_> {
             AlterAction::AlterColumn { change: ColumnChange::Type { .. }, .. } => "alter column type of",
             _ => return Ok(()),
         };
-        if self.catalog().relations.get(&table).is_none_or(|relation| relation.more.of_type.is_none()) {
+        if self.catalog().relations.get(&table).is_none_or(|relation| relation.of_type.is_none()) {
             return Ok(());
         }
         Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot {what} typed table")))
@@ -62,7 +62,7 @@ impl DdlRun<'_> {
 
     /// Refuses to change the attributes of a type that tables are of.
     pub(super) fn must_have_no_tables(&self, ty: DataType, name: &str) -> Result<()> {
-        if self.catalog().relations.values().all(|relation| relation.more.of_type != Some(ty.0)) {
+        if self.catalog().relations.values().all(|relation| relation.of_type != Some(ty.0)) {
             return Ok(());
         }
         let message = format!("cannot alter type \"{name}\" because it is the type of a typed table");

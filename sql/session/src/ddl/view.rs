@@ -44,7 +44,7 @@ impl DdlRun<'_> {
         self.row_type_must_be_free(schema, &name)?;
         let id = self.store.allocate_oid().await?;
         let mut relation = self.new_relation(id, schema, name, RelationKind::View(view));
-        relation.more.options = options;
+        relation.options = options;
         self.changes.put_relation(relation);
         Ok(())
     }
@@ -69,14 +69,14 @@ impl DdlRun<'_> {
                 return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
             }
             (new.comment, new.default) = (old.comment.clone(), old.default.clone());
-            new.more.grants.clone_from(&old.more.grants);
+            new.grants.clone_from(&old.grants);
         }
         if view.depends_on.contains(&existing.id) {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", existing.name);
             return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
         let mut relation = existing.clone();
-        (relation.kind, relation.more.options) = (RelationKind::View(view), options);
+        (relation.kind, relation.options) = (RelationKind::View(view), options);
         self.changes.put_relation(relation);
         self.renew_viewers(existing.id)
     }
@@ -90,7 +90,7 @@ impl DdlRun<'_> {
             let Some(Ok(shape)) = parsed.map(|parsed| self.analyzer.query(self.catalog(), &parsed)) else { continue };
             if let RelationKind::View(view) = &mut viewer.kind {
                 view.depends_on = shape.depends_on;
-            } else if let Some(materialized) = &mut viewer.more.materialized {
+            } else if let Some(materialized) = &mut viewer.materialized {
                 materialized.depends_on = shape.depends_on;
             }
             self.changes.put_relation(viewer);
@@ -101,7 +101,7 @@ impl DdlRun<'_> {
     /// REFRESH MATERIALIZED VIEW: the rows are written beside the old ones, which readers see until the end.
     pub(super) async fn refresh(&mut self, refresh: &Refresh) -> Result<()> {
         let mut relation = self.relation(&refresh.name)?;
-        let Some(materialized) = relation.more.materialized.clone() else {
+        let Some(materialized) = relation.materialized.clone() else {
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("\"{}\" is not a materialized view", relation.name)));
         };
         if refresh.concurrently {
@@ -115,7 +115,7 @@ impl DdlRun<'_> {
         if let RelationKind::Table(table) = &mut relation.kind {
             self.changes.discard_storage(std::mem::replace(&mut table.storage_id, storage));
         }
-        relation.more.materialized = Some(MaterializedQuery { populated: false, ..materialized });
+        relation.materialized = Some(MaterializedQuery { populated: false, ..materialized });
         self.changes.put_relation(relation);
         Ok(())
     }

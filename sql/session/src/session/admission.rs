@@ -63,7 +63,7 @@ impl Database {
         let snapshot = self.catalog.snapshot(txn.as_mut()).await;
         txn.rollback().await;
         let Ok(catalog) = snapshot else { return };
-        let open = catalog.relations.values().filter(|r| r.more.grants == Grants::Everybody).count();
+        let open = catalog.relations.values().filter(|r| r.grants == Grants::Everybody).count();
         if open > 0 && catalog.forms.allows(Version::NEGOTIATED) {
             tracing::warn!(
                 tables = open,
@@ -78,7 +78,7 @@ impl Database {
     /// # Errors
     /// `53300`
     pub(super) async fn check_limits(&self, role: &RoleDescriptor, database: &DatabaseDescriptor) -> Result<()> {
-        let (of_role, of_database) = (role.connection_limit, database.more.connection_limit.unwrap_or(-1));
+        let (of_role, of_database) = (role.connection_limit, database.connection_limit.unwrap_or(-1));
         if role.superuser || (of_role < 0 && of_database < 0) {
             return Ok(());
         }

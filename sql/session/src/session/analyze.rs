@@ -420,7 +420,7 @@ impl Session {
         let analyzer = SessionAnalyzer::new(self.database, self.env.view.clone());
         let cx = analyzer.context(&catalog, &lookup);
         // What a table is divided into lies one behind the other in each index.
-        let prefixes: Vec<Vec<u8>> = match table.more.divided() {
+        let prefixes: Vec<Vec<u8>> = match table.divided() {
             None => vec![keys::index_prefix(descriptor.storage_id, index.id)],
             Some(all) => all.leaves().iter().map(|(number, _)| keys::partition_prefix(descriptor.storage_id, index.id, *number)).collect(),
         };

@@ -449,7 +449,7 @@ impl Session {
                 rest = self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
             }
         }
-        if self.db.catalog.latest().relations.get(&table).is_some_and(|relation| relation.more.by_row().is_some()) {
+        if self.db.catalog.latest().relations.get(&table).is_some_and(|relation| relation.by_row().is_some()) {
             // Writers that come now look for their key in the index, which has all keys by now.
             self.in_own_transaction(&Step::Compare { table, index }).await?;
         }
@@ -468,7 +468,7 @@ impl Session {
         let catalog = self.catalog().await?;
         let Some(relation) = catalog.relations.get(&table) else { return Ok(()) };
         let of = relation.table().and_then(|table| table.all_indexes().find(|i| i.id == index && i.unique));
-        let (Some(by_row), Some(of)) = (relation.more.by_row(), of) else { return Ok(()) };
+        let (Some(by_row), Some(of)) = (relation.by_row(), of) else { return Ok(()) };
         if by_row.follows_from(of) {
             return Ok(());
         }

@@ -38,7 +38,7 @@ impl Database {
         let snapshot = snapshot?;
         let Some(role) = snapshot.role_named(user).filter(|role| role.login) else { return Ok(None) };
         // A password that has expired is none.
-        let expired = role.more.valid_until.is_some_and(|until| until < super::environment::clock_micros(self));
+        let expired = role.valid_until.is_some_and(|until| until < super::environment::clock_micros(self));
         let members = Members { catalog: &snapshot, database: 0 };
         let roles = members.roles_of(role.id, false).into_iter().filter_map(|role| members.role(role)).map(|role| role.name.clone());
         Ok(Some(Login { verifier: role.verifier.clone().filter(|_| !expired), superuser: role.superuser, roles: roles.collect() }))

@@ -85,7 +85,7 @@ impl Session {
     fn rows_of_regions(&self, catalog: &CatalogSnapshot, shown: &RegionsShown) -> Result<Vec<Vec<Datum>>> {
         let cluster = of_cluster(&*self.db.kv);
         let zones = |region: &str| list(cluster.get(region).into_iter().flatten());
-        let databases = || catalog.databases.values().filter_map(|d| Some((d.name.as_str(), d.more.regions.as_ref()?)));
+        let databases = || catalog.databases.values().filter_map(|d| Some((d.name.as_str(), d.regions.as_ref()?)));
         let names = |those: &dyn Fn(&Regions) -> bool| list(databases().filter(|(_, regions)| those(regions)).map(|(name, _)| name));
         Ok(match shown {
             RegionsShown::Regions => {
@@ -97,7 +97,7 @@ impl Session {
             }
             RegionsShown::OfDatabase(name) => {
                 let database = self.database_called(catalog, name.as_deref())?;
-                let all = database.more.regions.iter().flat_map(|regions| regions.all.iter().map(move |region| (regions, region)));
+                let all = database.regions.iter().flat_map(|regions| regions.all.iter().map(move |region| (regions, region)));
                 let row = |(regions, region): (&Regions, &Region)| {
                     vec![text(&database.name), text(&region.name), Datum::Bool(region.name == regions.primary), zones(&region.name)]
                 };
@@ -105,7 +105,7 @@ impl Session {
             }
             RegionsShown::OfDatabases => {
                 let row = |database: &Arc<DatabaseDescriptor>| {
-                    let regions = database.more.regions.as_ref();
+                    let regions = database.regions.as_ref();
                     let primary = regions.map_or(Datum::Null, |regions| text(&regions.primary));
                     vec![text(&database.name), list(regions.map(Regions::names).unwrap_or_default()), primary]
                 };
@@ -113,7 +113,7 @@ impl Session {
             }
             RegionsShown::Survival(name) => {
                 let database = self.database_called(catalog, name.as_deref())?;
-                let goal = database.more.regions.as_ref().map_or(Datum::Null, |regions| text(regions.survives.word()));
+                let goal = database.regions.as_ref().map_or(Datum::Null, |regions| text(regions.survives.word()));
                 vec![vec![text(&database.name), goal]]
             }
             _ => cluster.keys().map(|region| vec![text(region), zones(region)]).collect(),
@@ -137,10 +137,10 @@ impl Session {
             ZoneTarget::Database(name) => {
                 let database = self.database_called(catalog, Some(name))?;
                 let mut wishes = SpanConfig::default();
-                if let Some(regions) = &database.more.regions {
+                if let Some(regions) = &database.regions {
                     Zone::at_home(regions, &regions.primary, false).apply(&mut wishes);
                 }
-                if let Some(zone) = &database.more.zone {
+                if let Some(zone) = &database.zone {
                     zone.apply(&mut wishes);
                 }
                 (format!("DATABASE {}", quote_ident(&database.name)), wishes)
@@ -188,17 +188,17 @@ impl Session {
     fn zones(&self, catalog: &CatalogSnapshot) -> Vec<Vec<Datum>> {
         let mut rows = vec![];
         for database in catalog.databases.values() {
-            if let Some(zone) = &database.more.zone {
+            if let Some(zone) = &database.zone {
                 rows.push(configured(&format!("DATABASE {}", quote_ident(&database.name)), zone));
             }
         }
         for relation in catalog.relations.values().filter(|relation| relation.database == self.database) {
             let name = self.shown_name(catalog, relation);
-            if let Some(zone) = &relation.more.zone {
+            if let Some(zone) = &relation.zone {
                 rows.push(configured(&format!("TABLE {name}"), zone));
             }
             for index in relation.table().into_iter().flat_map(TableDescriptor::all_indexes) {
-                if let Some(zone) = &index.more.zone {
+                if let Some(zone) = &index.zone {
                     rows.push(configured(&format!("INDEX {name}@{}", quote_ident(&index.name)), zone));
                 }
             }
@@ -214,10 +214,10 @@ impl Session {
 
 /// What is wished where a table, one of its indexes, or a partition begins.
 fn applied(catalog: &CatalogSnapshot, relation: &RelationDescriptor, index: Option<u32>) -> SpanConfig {
-    if let Some(of) = &relation.more.partition {
+    if let Some(of) = &relation.partition {
         // Its rows lie in the primary index of the table.
         let number = catalog.relations.get(&of.table).and_then(|table| {
-            let numbers = table.more.partitioned.as_ref()?.part(relation.id)?.numbers();
+            let numbers = table.partitioned.as_ref()?.part(relation.id)?.numbers();
             Some((table.table()?.storage_id, table.table()?.primary.id, *numbers.first()?))
         });
         let wishes = of_relation(catalog, of.table);

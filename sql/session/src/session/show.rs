@@ -465,11 +465,11 @@ fn may_lock(catalog: &CatalogSnapshot, relation: &RelationDescriptor, role: Oid,
         return Err(denied(word(relation), &relation.name));
     }
     let RelationKind::View(view) = &relation.kind else { return Ok(()) };
-    if relation.more.partition.is_some() {
+    if relation.partition.is_some() {
         return Ok(());
     }
     let role = reader_of(relation).unwrap_or(role);
     let read = view.depends_on.iter().filter_map(|id| catalog.relations.get(id));
-    let mut locked = read.filter(|r| !matches!(r.kind, RelationKind::Sequence(_)) && r.more.materialized.is_none());
+    let mut locked = read.filter(|r| !matches!(r.kind, RelationKind::Sequence(_)) && r.materialized.is_none());
     locked.try_for_each(|relation| may_lock(catalog, relation, role, enough))
 }

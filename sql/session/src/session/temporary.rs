@@ -24,7 +24,7 @@ impl Session {
     /// What ON COMMIT says, right before the commit.
     pub(super) async fn apply_on_commit(&mut self) -> Result<()> {
         let temporary = self.temporary_now();
-        let which = |what: OnCommit| temporary.tables().filter(move |table| table.more.on_commit == what);
+        let which = |what: OnCommit| temporary.tables().filter(move |table| table.on_commit == what);
         let dropped: Vec<_> = which(OnCommit::Drop).map(|table| table.id).collect();
         let schema = temporary.schema().map(|schema| quote(&schema.name)).unwrap_or_default();
         let name = |table: &RelationDescriptor| format!("{schema}.{}", quote(&table.name));

@@ -47,14 +47,14 @@ fn indexes(process: &Process) -> Vec<Index> {
     let mut all = Vec::new();
     for relation in catalog.relations.values() {
         // The rows of a partition are stored with those of its table.
-        let Some(table) = relation.table().filter(|_| relation.more.partition.is_none()) else { continue };
+        let Some(table) = relation.table().filter(|_| relation.partition.is_none()) else { continue };
         all.extend(table.all_indexes().filter(|index| index.state == IndexState::Public).map(|index| Index {
             table: relation.name.clone(),
             name: index.name.clone(),
             storage: table.storage_id,
             id: index.id,
             primary: index.id == table.primary.id,
-            covers: (!index.more.inverted).then(|| index.predicate.clone().unwrap_or_else(|| "true".into())),
+            covers: (!index.inverted).then(|| index.predicate.clone().unwrap_or_else(|| "true".into())),
         }));
     }
     all

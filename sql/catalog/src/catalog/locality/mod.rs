@@ -133,7 +133,7 @@ impl Survival {
     }
 }
 
-impl RelationMore {
+impl RelationDescriptor {
     /// Its rows name their region.
     pub fn by_row(&self) -> Option<&ByRow> {
         match &self.locality {

@@ -53,13 +53,13 @@ impl Placing {
                 if counts_elsewhere(oid, then, now) {
                     self.before.entry(SEQUENCE_STORAGE).or_insert_with(|| of_all_sequences(then));
                 }
-                let of = relation.map_or(oid, |relation| relation.more.partition.as_ref().map_or(oid, |of| of.table));
+                let of = relation.map_or(oid, |relation| relation.partition.as_ref().map_or(oid, |of| of.table));
                 self.before.entry(of).or_insert_with(|| of_relation(then, of));
             }
             Kind::Database => {
                 let placed = |snapshot: &CatalogSnapshot| {
                     let database = snapshot.databases.get(&oid)?;
-                    Some((database.more.regions.clone(), database.more.zone.clone())).filter(|placed| *placed != (None, None))
+                    Some((database.regions.clone(), database.zone.clone())).filter(|placed| *placed != (None, None))
                 };
                 if placed(then) == placed(now) {
                     return;
@@ -168,8 +168,8 @@ fn stays(left: &Garbage, before: &Wishes, after: &Wishes) -> Option<Vec<u8>> {
 pub fn of_relation(catalog: &CatalogSnapshot, table: Oid) -> Wishes {
     let Some(relation) = catalog.relations.get(&table) else { return Wishes::new() };
     let Some(database) = catalog.databases.get(&relation.database) else { return Wishes::new() };
-    let zone = |part: &Part| Some((part.relation, (**catalog.relations.get(&part.relation)?.more.zone.as_ref()?).clone()));
-    let partitions = relation.more.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)).filter_map(zone).collect();
+    let zone = |part: &Part| Some((part.relation, (**catalog.relations.get(&part.relation)?.zone.as_ref()?).clone()));
+    let partitions = relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)).filter_map(zone).collect();
     of_table(relation, database, &partitions)
 }
 
@@ -178,7 +178,7 @@ fn counts_elsewhere(oid: Oid, then: &CatalogSnapshot, now: &CatalogSnapshot) -> 
     uses::unnoted(|| {
         let (then, now) = (then.relations.get(&oid), now.relations.get(&oid));
         let is_sequence = |relation: &Arc<RelationDescriptor>| matches!(relation.kind, RelationKind::Sequence(_));
-        let locality = |relation: &Arc<RelationDescriptor>| relation.more.locality.clone();
+        let locality = |relation: &Arc<RelationDescriptor>| relation.locality.clone();
         then.or(now).is_some_and(is_sequence) || then.and_then(locality) != now.and_then(locality)
     })
 }
@@ -187,7 +187,7 @@ fn counts_elsewhere(oid: Oid, then: &CatalogSnapshot, now: &CatalogSnapshot) -> 
 /// at one moment may leave a row elsewhere; that costs trips and nothing else, so they need not wait for each other.
 fn of_all_sequences(catalog: &CatalogSnapshot) -> Wishes {
     uses::unnoted(|| {
-        if catalog.databases.values().all(|database| database.more.regions.is_none()) {
+        if catalog.databases.values().all(|database| database.regions.is_none()) {
             return Wishes::new();
         }
         let zone = |(oid, relation): (&Oid, &Arc<RelationDescriptor>)| match &relation.kind {
@@ -199,11 +199,11 @@ fn of_all_sequences(catalog: &CatalogSnapshot) -> Wishes {
 }
 
 fn home_of(catalog: &CatalogSnapshot, relation: &RelationDescriptor, sequence: &SequenceDescriptor) -> Zone {
-    let Some(regions) = catalog.databases.get(&relation.database).and_then(|database| database.more.regions.as_ref()) else {
+    let Some(regions) = catalog.databases.get(&relation.database).and_then(|database| database.regions.as_ref()) else {
         return Zone::default();
     };
     let owner = sequence.owned_by.and_then(|(table, _)| catalog.relations.get(&table));
-    let home = match owner.and_then(|owner| owner.more.locality.as_ref()) {
+    let home = match owner.and_then(|owner| owner.locality.as_ref()) {
         Some(TableLocality::ByTable(Some(region))) => region,
         _ => &regions.primary,
     };
@@ -222,7 +222,7 @@ pub fn is_confined(catalog: &CatalogSnapshot, table: Oid) -> bool {
 /// Where databases have regions, each of them has a replica of the catalog, and it outlives whatever can be outlived.
 fn of_catalog(catalog: &CatalogSnapshot) -> Wishes {
     let mut all: Option<Regions> = None;
-    for regions in catalog.databases.values().filter_map(|database| database.more.regions.as_ref()) {
+    for regions in catalog.databases.values().filter_map(|database| database.regions.as_ref()) {
         let whole = all.get_or_insert_with(|| Regions {
             all: vec![],
             primary: regions.primary.clone(),

@@ -26,7 +26,7 @@ fn column(id: u32, name: &str) -> ColumnDescriptor {
         missing_value: None,
         hidden: false,
         comment: None,
-        more: ColumnMore::default(),
+        ..ColumnDescriptor::default()
     }
 }
 
@@ -41,7 +41,7 @@ fn index(id: u32, column: u32) -> IndexDescriptor {
         predicate: None,
         state: IndexState::Public,
         constraint: None,
-        more: IndexMore::default(),
+        ..IndexDescriptor::default()
     }
 }
 
@@ -67,7 +67,8 @@ fn table(locality: Option<TableLocality>) -> RelationDescriptor {
         version: 1,
         comment: None,
         kind: RelationKind::Table(table),
-        more: RelationMore { locality, ..RelationMore::default() },
+        locality,
+        ..RelationDescriptor::default()
     }
 }
 
@@ -78,8 +79,15 @@ fn regions(survives: Survival, restricted: bool) -> Regions {
 }
 
 fn database(regions: Option<Regions>) -> DatabaseDescriptor {
-    let more = DatabaseMore { grants: Grants::Standard, regions, ..DatabaseMore::default() };
-    DatabaseDescriptor { id: 5, name: "shop".into(), owner: ROOT_ROLE_OID, comment: None, more }
+    DatabaseDescriptor {
+        id: 5,
+        name: "shop".into(),
+        owner: ROOT_ROLE_OID,
+        comment: None,
+        grants: Grants::Standard,
+        regions,
+        ..DatabaseDescriptor::default()
+    }
 }
 
 fn by_row() -> TableLocality {
@@ -174,11 +182,11 @@ fn nearer_zones_win() {
         Some(Box::new(zone))
     };
     let mut around = database(None);
-    around.more.zone = zone(&[("num_replicas", "5"), ("range_max_bytes", "134217728")]);
+    around.zone = zone(&[("num_replicas", "5"), ("range_max_bytes", "134217728")]);
     let mut relation = table(None);
-    relation.more.zone = zone(&[("num_replicas", "7"), ("num_voters", "3")]);
+    relation.zone = zone(&[("num_replicas", "7"), ("num_voters", "3")]);
     if let RelationKind::Table(table) = &mut relation.kind {
-        table.indexes[0].more.zone = zone(&[("lease_preferences", "[[+region=ap]]")]);
+        table.indexes[0].zone = zone(&[("lease_preferences", "[[+region=ap]]")]);
     }
     let wishes = of_table(&relation, &around, &BTreeMap::new());
     let all: Vec<&SpanConfig> = wishes.values().collect();

@@ -29,9 +29,8 @@ pub type Wishes = BTreeMap<Vec<u8>, SpanConfig>;
 /// What is wished for a table. `partitions`: the zones of those of its partitions that have one.
 pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, partitions: &BTreeMap<Oid, Zone>) -> Wishes {
     let Some(table) = relation.table() else { return Wishes::new() };
-    let of_index = |index: &IndexDescriptor| index.more.zone.is_some();
-    let (own, around) = (&relation.more, &database.more);
-    let silent = around.regions.is_none() && around.zone.is_none() && own.zone.is_none() && partitions.is_empty();
+    let of_index = |index: &IndexDescriptor| index.zone.is_some();
+    let silent = database.regions.is_none() && database.zone.is_none() && relation.zone.is_none() && partitions.is_empty();
     if silent && !table.all_indexes().any(of_index) {
         return Wishes::new();
     }
@@ -42,12 +41,12 @@ pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, pa
             stretches.lay(&prefix, zone);
         }
     };
-    if let Some(regions) = &around.regions {
+    if let Some(regions) = &database.regions {
         stretches.lay(&prefix, &Zone::at_home(regions, &regions.primary, false));
     }
-    lay(&mut stretches, &around.zone);
-    if let Some(regions) = &around.regions {
-        match &own.locality {
+    lay(&mut stretches, &database.zone);
+    if let Some(regions) = &database.regions {
+        match &relation.locality {
             None => {}
             Some(TableLocality::Global) => stretches.lay(&prefix, &Zone::at_home(regions, &regions.primary, true)),
             Some(TableLocality::ByTable(home)) => {
@@ -61,15 +60,15 @@ pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, pa
             }
         }
     }
-    lay(&mut stretches, &own.zone);
+    lay(&mut stretches, &relation.zone);
     for index in table.all_indexes() {
-        if let Some(zone) = &index.more.zone {
+        if let Some(zone) = &index.zone {
             for id in [index.id, guard_index(index.id)] {
                 stretches.lay(&index_prefix(table.storage_id, id), zone);
             }
         }
     }
-    for part in own.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)) {
+    for part in relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)) {
         if let Some(zone) = partitions.get(&part.relation) {
             let prefixes = part.numbers().into_iter().flat_map(|number| numbered(table, number));
             prefixes.for_each(|prefix| stretches.lay(&prefix, zone));

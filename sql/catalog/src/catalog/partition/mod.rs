@@ -21,12 +21,14 @@
 //! they were declared ([`unlead`]).
 //!
 //! ```text
-//!   route     which partition a row is in, as SQL
-//!   bounds    the values of bounds: reading, comparing, overlaps
-//!   shown     partitions as tables, and definitions in words
+//!   descriptor  the partition tree as descriptors hold it
+//!   route       which partition a row is in, as SQL
+//!   bounds      the values of bounds: reading, comparing, overlaps
+//!   shown       partitions as tables, and definitions in words
 //! ```
 
 mod bounds;
+pub(super) mod descriptor;
 mod route;
 mod shown;
 
@@ -186,13 +188,13 @@ impl Partitioned {
 
 /// How a partitioned table, or a partition of it that is partitioned, is divided.
 pub fn division(table: &RelationDescriptor, relation: Oid) -> Option<&Division> {
-    let partitioned = table.more.partitioned.as_ref()?;
+    let partitioned = table.partitioned.as_ref()?;
     if relation == table.id { Some(&partitioned.division) } else { partitioned.part(relation)?.division() }
 }
 
 /// The same to be changed.
 pub fn division_mut(table: &mut RelationDescriptor, relation: Oid) -> Option<&mut Division> {
-    let partitioned = table.more.partitioned.as_mut()?;
+    let partitioned = table.partitioned.as_mut()?;
     if relation == table.id {
         return Some(&mut partitioned.division);
     }
@@ -204,14 +206,14 @@ pub fn division_mut(table: &mut RelationDescriptor, relation: Oid) -> Option<&mu
 
 /// Whether an index of the table is one of a partition as well: of one that has it alone, and of those below that.
 pub fn has_index(partitioned: &Partitioned, relation: Oid, index: &IndexDescriptor) -> bool {
-    index.more.only.as_ref().is_none_or(|only| partitioned.path(relation).iter().any(|(_, part)| part.relation == only.relation))
+    index.only.as_ref().is_none_or(|only| partitioned.path(relation).iter().any(|(_, part)| part.relation == only.relation))
 }
 
 /// Whether an index has all rows that a table stands for: one of a partition only has those of that.
 pub fn serves(table: &RelationDescriptor, index: &IndexDescriptor) -> bool {
-    let (Some(only), Some(partitioned)) = (&index.more.only, &table.more.partitioned) else { return true };
+    let (Some(only), Some(partitioned)) = (&index.only, &table.partitioned) else { return true };
     let has = partitioned.part(only.relation).map(Part::numbers).unwrap_or_default();
-    let mut wanted = table.more.within.iter().filter(|n| **n > 0).peekable();
+    let mut wanted = table.within.iter().filter(|n| **n > 0).peekable();
     wanted.peek().is_some() && wanted.all(|n| has.contains(n))
 }
 
@@ -234,19 +236,24 @@ pub fn number_name() -> String {
 /// has is bound to its number. Those of a table whose rows name their region begin with that region's.
 pub fn lead(relation: &mut RelationDescriptor) {
     let RelationKind::Table(table) = &mut relation.kind else { return };
-    if let Some(TableLocality::ByRow(by_row)) = &mut relation.more.locality {
+    if let Some(TableLocality::ByRow(by_row)) = &mut relation.locality {
         by_row.settle(table);
     }
-    let Some(partitioned) = relation.more.divided() else { return };
+    // `relation.divided()` would borrow the table as well.
+    let partitioned = match (&relation.partitioned, &relation.locality) {
+        (Some(partitioned), _) => partitioned,
+        (None, Some(TableLocality::ByRow(by_row))) => &by_row.rows,
+        (None, _) => return,
+    };
     let computed = route(table, partitioned, &route::stored_name);
     for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
         if index.keys.first().is_none_or(|k| k.column != PARTITION_NUMBER) {
             index.keys.insert(0, IndexKey { column: PARTITION_NUMBER, descending: false, nulls_first: false });
-            if let Some(only) = &mut index.more.only {
+            if let Some(only) = &mut index.only {
                 only.predicate = index.predicate.take();
             }
         }
-        if let Some(only) = &index.more.only {
+        if let Some(only) = &index.only {
             let here = numbered(&partitioned.part(only.relation).map(Part::numbers).unwrap_or_default());
             index.predicate = Some(match &only.predicate {
                 Some(declared) => format!("{here} AND ({declared})"),
@@ -287,13 +294,13 @@ pub fn each_part(division: &mut Division, change: &mut dyn FnMut(&mut Part)) {
 
 /// The descriptor as schema changes work on it: without what [`lead`] adds.
 pub fn unlead(relation: &mut RelationDescriptor) {
-    if relation.more.divided().is_none() {
+    if relation.divided().is_none() {
         return;
     }
     if let RelationKind::Table(table) = &mut relation.kind {
         for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
             index.keys.retain(|k| k.column != PARTITION_NUMBER);
-            if let Some(only) = &index.more.only {
+            if let Some(only) = &index.only {
                 index.predicate.clone_from(&only.predicate);
             }
         }
@@ -303,7 +310,7 @@ pub fn unlead(relation: &mut RelationDescriptor) {
 
 /// What a row is in, by its number: a partition of the table, or the table. Errors name that, and its indexes.
 pub fn holder<'c>(catalog: &'c CatalogSnapshot, table: &'c RelationDescriptor, number: Option<&Datum>) -> &'c RelationDescriptor {
-    let part = match (&table.more.partitioned, number) {
+    let part = match (&table.partitioned, number) {
         (Some(partitioned), Some(Datum::Int4(number))) => partitioned.leaf(*number),
         _ => None,
     };
@@ -312,5 +319,5 @@ pub fn holder<'c>(catalog: &'c CatalogSnapshot, table: &'c RelationDescriptor, n
 
 /// The name that a table's index has in what a row is in.
 pub fn index_name<'c>(holder: &'c RelationDescriptor, index: &'c IndexDescriptor) -> &'c str {
-    holder.more.partition.as_ref().and_then(|of| of.indexes.get(&index.oid)).map_or(&index.name, |own| &own.name)
+    holder.partition.as_ref().and_then(|of| of.indexes.get(&index.oid)).map_or(&index.name, |own| &own.name)
 }

@@ -298,7 +298,7 @@ fn of_range(key: &[Named<'_>], from: &[RangeBound], to: &[RangeBound]) -> Vec<St
 
 /// What the rows of a partition have in common, its own bound and those above it; `None`: nothing.
 pub fn constraint(table: &RelationDescriptor, relation: Oid) -> Option<String> {
-    let (partitioned, descriptor) = (table.more.partitioned.as_ref()?, table.table()?);
+    let (partitioned, descriptor) = (table.partitioned.as_ref()?, table.table()?);
     let (mut parent, mut all) = (table.id, vec![]);
     for (division, part) in partitioned.path(relation) {
         all.extend(terms(descriptor, parent, division, &part.bound));
@@ -326,7 +326,7 @@ pub(super) mod tests {
             missing_value: None,
             hidden: false,
             comment: None,
-            more: ColumnMore::default(),
+            ..ColumnDescriptor::default()
         }
     }
 
@@ -346,7 +346,7 @@ pub(super) mod tests {
             predicate: None,
             state: IndexState::Public,
             constraint: None,
-            more: IndexMore::default(),
+            ..IndexDescriptor::default()
         };
         TableDescriptor {
             columns,

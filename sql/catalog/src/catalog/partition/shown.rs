@@ -15,14 +15,14 @@ pub fn as_declared(relation: &RelationDescriptor) -> RelationDescriptor {
     let mut shown = relation.clone();
     unlead(&mut shown);
     if let RelationKind::Table(table) = &mut shown.kind {
-        table.indexes.retain(|index| index.more.only.is_none());
+        table.indexes.retain(|index| index.only.is_none());
     }
     shown
 }
 
 /// A partition as a table like any other, with its own names and OIDs. It has the storage of nobody.
 pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> Option<RelationDescriptor> {
-    let (of, partitioned) = (partition.more.partition.as_ref()?, table.more.partitioned.as_ref()?);
+    let (of, partitioned) = (partition.partition.as_ref()?, table.partitioned.as_ref()?);
     let mut shown = table.clone();
     unlead(&mut shown);
     let (RelationKind::Table(mut shown), RelationKind::View(own)) = (shown.kind, &partition.kind) else { return None };
@@ -40,8 +40,8 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
             (Some(ConstraintKind::Unique(_)), Some(oid)) => Some(ConstraintKind::Unique(oid)),
             _ => None,
         };
-        index.more.only = None;
-        index.more.alone &= division(table, partition.id).is_some();
+        index.only = None;
+        index.alone &= division(table, partition.id).is_some();
         true
     };
     let hidden = shown.primary.keys.iter().any(|k| shown.columns.iter().any(|c| c.id == k.column && c.hidden));
@@ -58,8 +58,8 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
     shown.foreign_keys.iter_mut().for_each(|key| here(&mut key.oid));
     (shown.referenced_by, shown.storage_id) = (vec![], partition.id);
     let mut out = RelationDescriptor { kind: RelationKind::Table(shown), ..partition.clone() };
-    out.more.partitioned = division(table, partition.id).map(|division| Partitioned { division: division.clone(), next: partitioned.next });
-    if out.more.partitioned.is_none()
+    out.partitioned = division(table, partition.id).map(|division| Partitioned { division: division.clone(), next: partitioned.next });
+    if out.partitioned.is_none()
         && let RelationKind::Table(table) = &mut out.kind
     {
         table.columns.retain(|c| c.id != PARTITION_NUMBER);
@@ -68,9 +68,9 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
 }
 
 /// What stands for a relation where rows are read or written: for a partition the table that has them, under the partition's name and with its defaults, and with the
-/// numbers that rows may have there ([`RelationMore::within`]).
+/// numbers that rows may have there ([`RelationDescriptor::within`]).
 pub fn with_rows(catalog: &CatalogSnapshot, relation: &Arc<RelationDescriptor>) -> Arc<RelationDescriptor> {
-    let (Some(of), RelationKind::View(own)) = (&relation.more.partition, &relation.kind) else { return relation.clone() };
+    let (Some(of), RelationKind::View(own)) = (&relation.partition, &relation.kind) else { return relation.clone() };
     let Some(table) = catalog.relations.get(&of.table) else { return relation.clone() };
     let mut through = table.as_ref().clone();
     if let RelationKind::Table(table) = &mut through.kind {
@@ -87,10 +87,10 @@ pub fn with_rows(catalog: &CatalogSnapshot, relation: &Arc<RelationDescriptor>) 
     }
     // Privileges and policies are those of the partition, not those of the table.
     through.owner = relation.owner;
-    through.more.grants.clone_from(&relation.more.grants);
-    through.more.policies.clone_from(&relation.more.policies);
-    through.more.row_security = relation.more.row_security;
-    through.more.within = table.more.partitioned.as_ref().map(|partitioned| partitioned.accepted(relation.id)).unwrap_or_default();
+    through.grants.clone_from(&relation.grants);
+    through.policies.clone_from(&relation.policies);
+    through.row_security = relation.row_security;
+    through.within = table.partitioned.as_ref().map(|partitioned| partitioned.accepted(relation.id)).unwrap_or_default();
     through.name.clone_from(&relation.name);
     Arc::new(through)
 }
@@ -105,7 +105,7 @@ pub fn reference_name(table: &RelationDescriptor, partition: Oid, child: &Relati
             }
         }
     }
-    let (Some(own), Some(partitioned), Some(from)) = (table.table(), &table.more.partitioned, child.table()) else {
+    let (Some(own), Some(partitioned), Some(from)) = (table.table(), &table.partitioned, child.table()) else {
         return key.name.clone();
     };
     let mut all = vec![];

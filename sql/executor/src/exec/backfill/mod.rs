@@ -90,7 +90,7 @@ impl<'t> Filling<'t> {
     async fn entries(&self, checks: &RowChecks, lock: Option<LockStrength>, cx: &mut ExecContext<'_>) -> Result<SortedEntries> {
         let layout = self.layout();
         let predicate = checks.predicates.iter().find(|(id, _)| *id == layout.id).map(|(_, predicate)| predicate);
-        let computed = self.table.columns.iter().any(|c| c.more.index_expression && layout.holds(c.id));
+        let computed = self.table.columns.iter().any(|c| c.index_expression && layout.holds(c.id));
         // Expressions may be of any columns.
         let all = computed || predicate.is_some();
         let wanted: Vec<usize> = (0..self.table.columns.len()).filter(|at| all || layout.holds(self.table.columns[*at].id)).collect();
@@ -277,7 +277,7 @@ async fn first_rows(
     let (direction, columns, lock) = (Direction::Forward, Columns::All, Some(lock));
     let page = cx.scan(meridian_txn::api::Scan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock }).await?;
     let mut rows = page.rows.iter().map(|(key, value)| writer.decode(key, value)).collect::<Result<Vec<_>>>()?;
-    if let Some(partitioned) = &writer.relation.more.partitioned {
+    if let Some(partitioned) = &writer.relation.partitioned {
         // Rows of partitions that are gone wait for the garbage job.
         let there: FxHashSet<i32> = partitioned.leaves().into_iter().map(|(number, _)| number).collect();
         rows.retain(|row| matches!(row.first(), Some(Datum::Int4(number)) if there.contains(number)));

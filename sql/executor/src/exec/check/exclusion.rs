@@ -56,7 +56,7 @@ pub(super) struct ExclusionPass {
 impl ExclusionPass {
     pub fn new(table: &Arc<CheckedTable>, index: u32, cx: &ExecContext<'_>) -> Result<Self> {
         let (descriptor, index) = (table.descriptor(), table.index(index)?);
-        let exclusion = index.more.exclusion.as_ref().ok_or_else(|| SqlError::internal("the index has no exclusion constraint"))?;
+        let exclusion = index.exclusion.as_ref().ok_or_else(|| SqlError::internal("the index has no exclusion constraint"))?;
         let layout = IndexLayout::new(descriptor, index)?;
         let columns: Vec<u32> = index.declared().iter().chain(&descriptor.primary.keys).map(|key| key.column).collect();
         let reader = layout.reader(descriptor, &columns)?;

@@ -113,7 +113,7 @@ fn unreadable_entry(table: &CheckedTable, index: u32, key: &Key, cx: &ExecContex
 /// `(a, b)=(1, 2)`
 fn columns_text<'c>(table: &CheckedTable, row: &[Datum], columns: impl IntoIterator<Item = (usize, &'c ColumnDescriptor)>) -> String {
     let text = |(ordinal, column): (usize, &ColumnDescriptor)| {
-        let name = if column.more.index_expression { column_text(table.descriptor(), column) } else { repair::column_name(column) };
+        let name = if column.index_expression { column_text(table.descriptor(), column) } else { repair::column_name(column) };
         (name, value::to_text(&row[ordinal], column.ty, value::neutral_session()))
     };
     let (names, values): (Vec<String>, Vec<String>) = columns.into_iter().map(text).unzip();
@@ -188,9 +188,7 @@ impl Describer<'_> {
                 let detail = format!("Key {own} conflicts with key {other} of row {}.", self.name(kept));
                 ("exclusion", detail, repair::delete(self.table, &self.row, cx)?)
             }
-            (Problem::MissingEntry { .. }, _) if index.more.inverted => {
-                ("missing entry", "The index lacks a term of the row.".into(), reindex)
-            }
+            (Problem::MissingEntry { .. }, _) if index.inverted => ("missing entry", "The index lacks a term of the row.".into(), reindex),
             (Problem::MissingEntry { .. }, _) => {
                 ("missing entry", format!("The index has no entry for the row's key {}.", self.index_key(&self.row, id, cx)?), reindex)
             }

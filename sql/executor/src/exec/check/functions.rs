@@ -57,7 +57,7 @@ impl TableFindings {
     /// `args`: the table, and whether to return progress rows.
     pub fn begin(args: &[Datum], cx: &ExecContext<'_>) -> Result<Self> {
         let oid = args.first().and_then(Datum::as_oid).ok_or_else(|| SqlError::internal("meridian_check() without a table"))?;
-        let has_rows = |relation: &&Arc<RelationDescriptor>| relation.table().is_some() || relation.more.partition.is_some();
+        let has_rows = |relation: &&Arc<RelationDescriptor>| relation.table().is_some() || relation.partition.is_some();
         let relation = cx.catalog.relations.get(&oid).filter(has_rows).filter(|relation| is_in_this_database(relation, cx));
         let relation = relation.ok_or_else(|| wrong_object(oid, "a table or materialized view", cx))?;
         if !may_read(relation, cx) {
@@ -111,7 +111,7 @@ fn finding_row(finding: Finding) -> Vec<Datum> {
 
 /// The index that an OID names in a table or partition, and its name there.
 fn index_named<'t>(oid: Oid, owner: &'t RelationDescriptor, table: &'t CheckedTable) -> Option<(&'t IndexDescriptor, &'t str)> {
-    let own = owner.more.partition.iter().flat_map(|of| &of.indexes).find(|(_, own)| own.oid == oid);
+    let own = owner.partition.iter().flat_map(|of| &of.indexes).find(|(_, own)| own.oid == oid);
     let index = table.descriptor().all_indexes().find(|index| index.oid == own.map_or(oid, |(whole, _)| *whole))?;
     Some((index, own.map_or(&index.name, |(_, own)| &own.name)))
 }
@@ -119,7 +119,7 @@ fn index_named<'t>(oid: Oid, owner: &'t RelationDescriptor, table: &'t CheckedTa
 fn refuse_uncheckable(index: &IndexDescriptor, name: &str) -> Result<()> {
     let refuse =
         |detail: &str| Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot check index \"{name}\"")).detail(detail));
-    if index.more.is_noted() {
+    if index.is_noted() {
         return refuse("The index has no entries, and no query reads it.");
     }
     if index.state != IndexState::Public {

@@ -97,9 +97,9 @@ impl Task {
             // The key-value layer cannot hold a key twice. Two partitions or regions can.
             return vec![if table.is_divided() { Task::Unique(index.id) } else { Task::Readable }];
         }
-        let constraint = match &index.more.exclusion {
+        let constraint = match &index.exclusion {
             Some(_) => Some(Task::Exclusion(index.id)),
-            None => (index.unique || index.more.deferrable.is_some()).then_some(Task::Unique(index.id)),
+            None => (index.unique || index.deferrable.is_some()).then_some(Task::Unique(index.id)),
         };
         [Task::Entries(index.id)].into_iter().chain(constraint).collect()
     }

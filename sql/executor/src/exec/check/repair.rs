@@ -46,7 +46,7 @@ pub(super) fn column_name(column: &ColumnDescriptor) -> String {
 pub(super) fn identifying_columns(table: &CheckedTable) -> Vec<(usize, &ColumnDescriptor)> {
     let descriptor = table.descriptor();
     let mut ids: Vec<u32> = descriptor.primary.declared().iter().map(|key| key.column).collect();
-    let region = table.relation.more.by_row().map(|by_row| by_row.column).filter(|region| !ids.contains(region));
+    let region = table.relation.by_row().map(|by_row| by_row.column).filter(|region| !ids.contains(region));
     ids.extend(region);
     ids.iter().filter_map(|id| descriptor.columns.iter().enumerate().find(|(_, column)| column.id == *id)).collect()
 }
@@ -74,7 +74,7 @@ fn condition(table: &CheckedTable, row: &NamedRow, cx: &mut ExecContext<'_>) -> 
 /// Updates a row with `assignments`, or deletes it. The rows of a materialized view can only be computed again.
 fn change_row(table: &CheckedTable, row: &NamedRow, assignments: Option<String>, cx: &mut ExecContext<'_>) -> Result<Repair> {
     let name = qualified(&table.relation, &table.relation.name, cx);
-    if table.relation.more.materialized.is_some() {
+    if table.relation.materialized.is_some() {
         return Ok(Repair { step: Step::ChangeRows, sql: format!("REFRESH MATERIALIZED VIEW {name};") });
     }
     let (only, condition) = (table.relation.only(), condition(table, row, cx)?);
@@ -91,7 +91,7 @@ pub(super) fn delete(table: &CheckedTable, row: &NamedRow, cx: &mut ExecContext<
 
 pub(super) fn reindex(table: &CheckedTable, index: &IndexDescriptor, cx: &ExecContext<'_>) -> Repair {
     // An index of one partition is known by its name in that partition.
-    let partition = index.more.only.as_ref().and_then(|only| cx.catalog.relations.get(&only.relation));
+    let partition = index.only.as_ref().and_then(|only| cx.catalog.relations.get(&only.relation));
     let owner = partition.unwrap_or(&table.relation);
     Repair { step: Step::Rebuild, sql: format!("REINDEX INDEX {};", qualified(owner, index_name(owner, index), cx)) }
 }
@@ -105,7 +105,7 @@ pub(super) fn null(table: &CheckedTable, column: &ColumnDescriptor, row: &NamedR
 /// An UPDATE routes a row to its partition again. A row that no partition accepts is deleted.
 pub(super) fn relocate(table: &CheckedTable, row: &NamedRow, cx: &mut ExecContext<'_>) -> Result<Repair> {
     let has_partition = table.misplaced(&row.values, cx)?.is_none_or(|number| number >= 0);
-    let key = table.relation.more.divided().map(|divided| divided.key()).unwrap_or_default();
+    let key = table.relation.divided().map(|divided| divided.key()).unwrap_or_default();
     let columns = key.iter().filter_map(|id| table.descriptor().column(*id)).chain(&table.descriptor().columns);
     let mut assignable = columns.filter(|column| column.has_name() && column.generated.is_none() && column.identity.is_none());
     let assignment = assignable.next().filter(|_| has_partition).map(|column| format!("{0} = {0}", column_name(column)));
@@ -114,7 +114,7 @@ pub(super) fn relocate(table: &CheckedTable, row: &NamedRow, cx: &mut ExecContex
 
 /// Does to an orphan what `ON DELETE SET NULL` or `SET DEFAULT` would have done. Under any other action the row is deleted.
 pub(super) fn orphan(table: &CheckedTable, key: &ForeignKeyDescriptor, row: &NamedRow, cx: &mut ExecContext<'_>) -> Result<Repair> {
-    let some = table.relation.more.set_on_delete.get(&key.oid).filter(|_| !key.match_full);
+    let some = table.relation.set_on_delete.get(&key.oid).filter(|_| !key.match_full);
     let columns: Vec<_> = some.unwrap_or(&key.columns).iter().filter_map(|id| table.descriptor().column(*id)).collect();
     let value = match key.on_delete {
         ReferentialAction::SetNull if columns.iter().all(|column| !column.not_null) => "NULL",

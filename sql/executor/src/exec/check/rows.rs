@@ -31,7 +31,7 @@ pub(super) struct RowsPass {
 impl RowsPass {
     pub fn new(table: &Arc<CheckedTable>) -> Self {
         let columns = table.descriptor().columns.iter().enumerate();
-        let not_null = columns.filter(|(_, column)| column.not_null && !column.more.index_expression).map(|(at, _)| at).collect();
+        let not_null = columns.filter(|(_, column)| column.not_null && !column.index_expression).map(|(at, _)| at).collect();
         let checks = table.descriptor().checks.iter().zip(&table.checks.checks).enumerate();
         let checks = checks.filter(|(_, (check, (_, bound)))| is_validated(table, check) && !can_change(bound));
         RowsPass { table: table.clone(), not_null, checks: checks.map(|(at, _)| at).collect(), verifies_partition: true }
@@ -45,7 +45,7 @@ impl RowsPass {
 
 /// The table's copy of a constraint of one partition has no OID and always says that it is validated. The partition's own descriptor knows.
 fn is_validated(table: &CheckedTable, check: &CheckDescriptor) -> bool {
-    let Some(divided) = table.relation.more.divided().filter(|_| check.oid == 0) else { return check.validated };
+    let Some(divided) = table.relation.divided().filter(|_| check.oid == 0) else { return check.validated };
     let mut originals = parts(&divided.division).into_iter().flat_map(|part| &part.checks);
     !originals.any(|original| !original.validated && original.name == check.name && check.expression.contains(&original.expression))
 }

@@ -34,7 +34,7 @@ pub(super) struct CheckedTable {
 impl CheckedTable {
     /// `named` is a table or a partition.
     pub fn new(named: &Arc<RelationDescriptor>, cx: &ExecContext<'_>) -> Result<Arc<Self>> {
-        let relation = match &named.more.partition {
+        let relation = match &named.partition {
             Some(of) => cx.relation(of.table)?,
             None => named.clone(),
         };
@@ -42,7 +42,7 @@ impl CheckedTable {
         let primary = IndexLayout::new(&descriptor, &descriptor.primary)?;
         let columns: Vec<u32> = descriptor.columns.iter().map(|column| column.id).collect();
         let reader = primary.reader(&descriptor, &columns)?;
-        let numbers = relation.more.divided().map(|divided| {
+        let numbers = relation.divided().map(|divided| {
             let mut numbers = match divided.part(named.id) {
                 Some(part) => part.numbers(),
                 None => divided.leaves().into_iter().map(|(number, _)| number).collect(),
@@ -95,7 +95,7 @@ impl CheckedTable {
         }
         for (ordinal, expression) in &self.checks.generated {
             let column = &self.descriptor.columns[*ordinal];
-            if column.more.index_expression && layout.holds(column.id) {
+            if column.index_expression && layout.holds(column.id) {
                 row[*ordinal] = eval(expression, row, &mut cx.eval())?;
             }
         }

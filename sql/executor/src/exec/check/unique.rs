@@ -33,7 +33,7 @@ impl UniquePass {
     pub fn new(table: &Arc<CheckedTable>, index: u32) -> Result<Self> {
         let index = table.index(index)?;
         let layout = IndexLayout::new(table.descriptor(), index)?;
-        Ok(UniquePass { table: table.clone(), layout, nulls_not_distinct: index.more.nulls_not_distinct, last: None })
+        Ok(UniquePass { table: table.clone(), layout, nulls_not_distinct: index.nulls_not_distinct, last: None })
     }
 }
 

@@ -25,7 +25,7 @@ pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [D
         let value = eval(expr, row, &mut cx.eval())?;
         row[*ordinal] = value;
     }
-    if let Some(partitioned) = &relation.more.partitioned {
+    if let Some(partitioned) = &relation.partitioned {
         must_have_partition(relation, partitioned, row, cx)?;
     }
     for (column, datum) in table.columns.iter().zip(row.iter()) {
@@ -57,7 +57,7 @@ pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [D
             .constraint(name));
         }
     }
-    if relation.more.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
+    if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
 }
 
 /// Whether views have conditions that ask queries.
@@ -96,7 +96,7 @@ fn is_null(relation: &RelationDescriptor, column: &str, row: &[Datum], cx: &Exec
 
 /// `23514` for a row that no partition takes. The first column is the partition's number, or says at which level there is none.
 fn must_have_partition(relation: &RelationDescriptor, partitioned: &Partitioned, row: &[Datum], cx: &ExecContext<'_>) -> Result<()> {
-    let within = &relation.more.within;
+    let within = &relation.within;
     let number = match row.first() {
         Some(Datum::Int4(number)) if *number < 0 => *number,
         _ => return Ok(()),
@@ -122,7 +122,7 @@ fn must_have_partition(relation: &RelationDescriptor, partitioned: &Partitioned,
 
 /// `23514` for a row that was written to a partition by name and is in another.
 fn must_be_within(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> Result<()> {
-    let within = &relation.more.within;
+    let within = &relation.within;
     if within.is_empty() || matches!(row.first(), Some(Datum::Int4(number)) if within.contains(number)) {
         return Ok(());
     }

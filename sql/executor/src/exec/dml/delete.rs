@@ -51,7 +51,7 @@ impl Operator for DeleteOperator {
         }
         // Under the key of a row that a partial unique index leaves out may stand another row: predicates matter here too. Expressions in indexes are computed.
         let table = table_of(&delete.table)?;
-        let bound = table.indexes.iter().any(|i| i.predicate.is_some()) || table.columns.iter().any(|c| c.more.index_expression);
+        let bound = table.indexes.iter().any(|i| i.predicate.is_some()) || table.columns.iter().any(|c| c.index_expression);
         let checks = match bound {
             true => cx.expressions.row_checks(&delete.table)?,
             false => Arc::default(),

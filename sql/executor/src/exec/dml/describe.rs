@@ -36,12 +36,12 @@ pub fn describe_key<'c>(catalog: &'c CatalogSnapshot, key: &[u8]) -> Option<Desc
     let relation = by_oid.or_else(|| catalog.relations.values().map(|r| &**r).find(owns))?;
     let table = relation.table()?;
     // The keys of an inverted index are terms, which say little.
-    let index = table.all_indexes().find(|i| i.id == index && !i.more.inverted)?;
+    let index = table.all_indexes().find(|i| i.id == index && !i.inverted)?;
     let (mut columns, mut values) = (Vec::new(), Vec::new());
     let mut input = &rest[8..];
     for part in index.stored_keys().iter() {
         // The guard of an exclusion constraint ends behind what must be equal.
-        if input.is_empty() && index.more.exclusion.is_some() && !columns.is_empty() {
+        if input.is_empty() && index.exclusion.is_some() && !columns.is_empty() {
             break;
         }
         let column = table.column(part.column)?;

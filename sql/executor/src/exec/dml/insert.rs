@@ -175,7 +175,7 @@ fn fill_row(row: &mut Vec<Datum>, width: usize, ordinals: &[usize], source: &[Da
 /// Whether a row is in the way is known at once only by constraints that cannot be put off.
 fn must_be_immediate(insert: &Insert, conflict: &OnConflict, cx: &ExecContext<'_>) -> Result<()> {
     let asked = |index: &&IndexDescriptor| conflict.arbiters.is_empty() || conflict.arbiters.contains(&index.id);
-    let Some(index) = table_of(&insert.table)?.indexes.iter().filter(asked).find(|index| index.more.deferrable.is_some()) else {
+    let Some(index) = table_of(&insert.table)?.indexes.iter().filter(asked).find(|index| index.deferrable.is_some()) else {
         return Ok(());
     };
     let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
@@ -295,7 +295,7 @@ impl State {
 
     /// How strongly `DO UPDATE` locks a row: unless it sets a column of a unique key, other transactions may go on referring to the row.
     fn lock_strength(&self, update: &ConflictUpdate) -> Result<LockStrength> {
-        let (table, divided) = (table_of(&self.writer.relation)?, self.writer.relation.more.divided());
+        let (table, divided) = (table_of(&self.writer.relation)?, self.writer.relation.divided());
         let is_key = |id: u32| {
             let mut unique = self.writer.layouts.iter().filter(|layout| layout.unique);
             unique.any(|layout| layout.keys.iter().any(|key| key.column == id)) || divided.as_ref().is_some_and(|by| by.rests_on(table, id))

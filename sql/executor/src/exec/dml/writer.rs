@@ -134,7 +134,7 @@ impl TableWriter {
         let reader = layouts[0].reader(table, &all)?;
         let hidden_key = table.primary.keys.iter().all(|k| table.column(k.column).is_some_and(|c| c.hidden));
         let expressions =
-            (0..table.columns.len()).filter(|at| table.columns[*at].more.index_expression && table.computes(&table.columns[*at])).collect();
+            (0..table.columns.len()).filter(|at| table.columns[*at].index_expression && table.computes(&table.columns[*at])).collect();
         let is_building =
             |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !controls::off(Control::IndexEntryOwner);
         let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();

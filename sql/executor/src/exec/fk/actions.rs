@@ -200,7 +200,7 @@ async fn change_children(
         _ => Vec::new(),
     };
     for row in rows {
-        let only = key.child.more.set_on_delete.get(&key.descriptor()?.oid).filter(|_| new.is_none()).map(Vec::as_slice);
+        let only = key.child.set_on_delete.get(&key.descriptor()?.oid).filter(|_| new.is_none()).map(Vec::as_slice);
         let changed = changed_child(key, action, only, &row, child_keys, &replacement, cx).await?;
         let mut changed = changed;
         check_row(&key.child, &checks, &mut changed, cx)?;

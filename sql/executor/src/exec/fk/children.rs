@@ -43,7 +43,7 @@ fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
     let stays = cx.pace.isolation == Isolation::RepeatableRead;
     // Before this version a commit does not notice a lost lock.
     let locks_unchecked = !cx.kv.version().allows(LOCK_CHECKS);
-    cx.txn.insist(stays || locks_unchecked || parent.more.locality == Some(TableLocality::Global));
+    cx.txn.insist(stays || locks_unchecked || parent.locality == Some(TableLocality::Global));
     Ok(())
 }
 
@@ -52,7 +52,7 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
     let columns = &key.descriptor()?.columns;
     let index = best_index(table, columns);
     let mut found = match index {
-        Some((index, leading)) if leading == columns.len() && key.child.more.divided().is_none() => {
+        Some((index, leading)) if leading == columns.len() && key.child.divided().is_none() => {
             let layout = IndexLayout::new(table, index)?;
             let mut wanted = Vec::with_capacity(keys.len());
             for (at, values) in keys.iter().enumerate() {
@@ -163,7 +163,7 @@ fn best_index<'t>(table: &'t TableDescriptor, columns: &[u32]) -> Option<(&'t In
     table
         .ordered_indexes()
         // The keys of an exclusion constraint are stored in another order.
-        .filter(|i| i.state == IndexState::Public && i.predicate.is_none() && i.more.exclusion.is_none())
+        .filter(|i| i.state == IndexState::Public && i.predicate.is_none() && i.exclusion.is_none())
         .map(|i| (i, i.declared().iter().take_while(|k| columns.contains(&k.column)).count()))
         .filter(|(_, leading)| *leading > 0)
         .max_by_key(|(_, leading)| *leading)

@@ -66,14 +66,14 @@ impl Excluding {
     pub(super) fn timing(&self) -> Option<Timing> {
         let index = index_of(self.relation.table()?, self.index).ok()?;
         let Some(ConstraintKind::Unique(oid)) = index.constraint else { return None };
-        let deferrable = index.more.deferrable;
+        let deferrable = index.deferrable;
         Some(Timing { oid, deferrable: deferrable.is_some(), initially_deferred: deferrable.is_some_and(|d| d.initially_deferred) })
     }
 }
 
 /// The constraints of a table.
 fn constraints(table: &TableDescriptor) -> impl Iterator<Item = (&IndexDescriptor, &Exclusion)> {
-    table.indexes.iter().filter_map(|index| Some((index, index.more.exclusion.as_ref()?)))
+    table.indexes.iter().filter_map(|index| Some((index, index.exclusion.as_ref()?)))
 }
 
 /// What a new version of a row has to be looked at for, if it may be in another's way: its constraints, and of the row the columns that they need.
@@ -128,7 +128,7 @@ impl<'a> Rule<'a> {
     fn new(excluding: &'a Excluding) -> Result<Self> {
         let table = table_of(&excluding.relation)?;
         let index = index_of(table, excluding.index)?;
-        let exclusion = index.more.exclusion.as_ref().ok_or_else(|| SqlError::internal("the index excludes nothing"))?;
+        let exclusion = index.exclusion.as_ref().ok_or_else(|| SqlError::internal("the index excludes nothing"))?;
         let layout = IndexLayout::new(table, index)?;
         let columns: Vec<u32> = index.keys.iter().chain(&table.primary.keys).map(|k| k.column).collect();
         let reader = layout.reader(table, &columns)?;

@@ -385,7 +385,7 @@ fn violates(child: &RelationDescriptor, key: &ForeignKeyDescriptor) -> SqlError 
 
 /// The number of the partition that a child row with these values is in, for the error that it gets.
 async fn number_of_child(key: &ForeignKey, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Datum>> {
-    if key.child.more.partitioned.is_none() {
+    if key.child.partitioned.is_none() {
         return Ok(None);
     }
     // The row is one that the statement wrote.
@@ -425,7 +425,7 @@ async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecConte
 
 /// The number of the partition that the parent of a child row is in: its key has all columns that decide about it.
 fn number_of_parent(key: &ForeignKey, parent: &RelationDescriptor, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Datum>> {
-    if parent.more.partitioned.is_none() {
+    if parent.partitioned.is_none() {
         return Ok(None);
     }
     let (descriptor, table, child) = (key.descriptor()?, table_of(parent)?, table_of(&key.child)?);

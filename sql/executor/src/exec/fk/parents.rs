@@ -183,11 +183,11 @@ impl ParentKey {
         };
         let parts = layout.keys.iter().map(part).collect();
         let places = regional::places(&parent, index, cx)?;
-        let number = match parent.more.divided() {
+        let number = match parent.divided() {
             Some(_) if places.is_none() => Some((cx.expressions.row_checks(&parent)?, table.columns.len())),
             _ => None,
         };
-        let at_home = parent.more.locality == Some(TableLocality::Global) && cx.txn.is_strict();
+        let at_home = parent.locality == Some(TableLocality::Global) && cx.txn.is_strict();
         let lock = (!at_home).then(|| Locking { strength: LockStrength::KeyShare, wait: cx.lock_wait(LockWait::Block(None)) });
         Ok(ParentKey { layout, parts, number, places, lock })
     }

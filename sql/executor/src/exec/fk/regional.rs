@@ -48,10 +48,7 @@ pub struct Known {
 /// The unique indexes whose keys may stand in several regions.
 fn spread<'t>(table: &'t TableDescriptor, by_row: &'t ByRow) -> impl Iterator<Item = &'t IndexDescriptor> {
     let generated = move |index: &IndexDescriptor| {
-        index
-            .declared()
-            .iter()
-            .all(|key| table.column(key.column).is_some_and(|c| c.hidden && !c.more.unlisted && !c.more.index_expression))
+        index.declared().iter().all(|key| table.column(key.column).is_some_and(|c| c.hidden && !c.unlisted && !c.index_expression))
     };
     let unique = move |index: &&IndexDescriptor| index.unique || index.id == table.primary.id;
     table.ordered_indexes().filter(unique).filter(move |index| !generated(index) && !by_row.follows_from(index))
@@ -60,7 +57,7 @@ fn spread<'t>(table: &'t TableDescriptor, by_row: &'t ByRow) -> impl Iterator<It
 /// Notes which columns of an INSERT get values that are new by themselves.
 pub fn note_fresh(relation: &RelationDescriptor, source: &Plan, columns: &[u32], checks: &mut StatementChecks) {
     checks.known.fresh.retain(|(table, _)| *table != relation.id);
-    let (Some(_), Node::Values { rows }) = (relation.more.by_row(), &source.node) else { return };
+    let (Some(_), Node::Values { rows }) = (relation.by_row(), &source.node) else { return };
     let fresh = |value: Option<&Expr>| matches!(value, Some(Expr::Call { function, .. }) if FRESH.contains(&function.0.name));
     let all = columns.iter().enumerate().filter(|(at, _)| rows.iter().all(|row| fresh(row.get(*at)))).map(|(_, id)| (relation.id, *id));
     checks.known.fresh.extend(all);
@@ -74,7 +71,7 @@ pub(super) fn note(
     new: &[Datum],
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
-    let Some(by_row) = relation.more.by_row() else { return Ok(()) };
+    let Some(by_row) = relation.by_row() else { return Ok(()) };
     for index in spread(table, by_row) {
         let mut had = old.is_some();
         if index.predicate.is_some() {
@@ -89,7 +86,7 @@ pub(super) fn note(
         }
         let columns: Vec<u32> = index.keys.iter().map(|key| key.column).collect();
         let values = values_of(table, &columns, new);
-        let null = !index.more.nulls_not_distinct && values.iter().any(Datum::is_null);
+        let null = !index.nulls_not_distinct && values.iter().any(Datum::is_null);
         // If a row only moves to another region, its key stays unique.
         let stays = had && old.is_some_and(|old| value::equal_rows(&values_of(table, &columns, old)[1..], &values[1..]));
         let fresh = old.is_none() && columns.iter().any(|id| cx.state.checks.known.fresh.contains(&(relation.id, *id)));
@@ -152,7 +149,7 @@ pub(super) async fn check(checks: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecConte
         let mut layout: Option<(IndexLayout, &UniqueKey)> = None;
         for (at, (key, values)) in checks.iter().enumerate() {
             let (table, index) = key.index()?;
-            let Some(by_row) = key.relation.more.by_row() else { continue };
+            let Some(by_row) = key.relation.by_row() else { continue };
             if layout.as_ref().is_none_or(|(_, of)| of.relation.id != key.relation.id || of.index != key.index) {
                 layout = Some((IndexLayout::new(table, index)?, key));
             }
@@ -196,7 +193,7 @@ pub async fn propose_where_found(
     rows: &mut [Vec<Datum>],
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
-    let (Some(by_row), table) = (relation.more.by_row(), table_of(relation)?) else { return Ok(()) };
+    let (Some(by_row), table) = (relation.by_row(), table_of(relation)?) else { return Ok(()) };
     let Some(place) = table.columns.iter().position(|column| column.id == by_row.column) else { return Ok(()) };
     let regions = by_row.values(table);
     let asked: Vec<&IndexDescriptor> = spread(table, by_row).filter(|index| arbiters.is_empty() || arbiters.contains(&index.id)).collect();
@@ -232,7 +229,7 @@ pub async fn propose_where_found(
 
 /// The numbers under which a row of `parent` may stand: that of this gateway's region, and those of the others. `None`: the key says which it is.
 pub(super) fn places(parent: &RelationDescriptor, index: &IndexDescriptor, cx: &ExecContext<'_>) -> Result<Option<[Vec<i32>; 2]>> {
-    let Some(by_row) = parent.more.by_row().filter(|by_row| !by_row.follows_from(index)) else { return Ok(None) };
+    let Some(by_row) = parent.by_row().filter(|by_row| !by_row.follows_from(index)) else { return Ok(None) };
     let home = cx.session.region();
     let (near, far): (Vec<_>, Vec<_>) = by_row.regions(table_of(parent)?).into_iter().partition(|(_, name)| home == Some(name.as_str()));
     Ok(Some([near, far].map(|regions| regions.into_iter().map(|(number, _)| number).collect())))

@@ -47,8 +47,7 @@ impl UniqueKey {
 
     pub(super) fn timing(&self) -> Option<Timing> {
         let (_, index) = self.index().ok()?;
-        let (Some(ConstraintKind::Primary(oid) | ConstraintKind::Unique(oid)), Some(deferrable)) =
-            (index.constraint, index.more.deferrable)
+        let (Some(ConstraintKind::Primary(oid) | ConstraintKind::Unique(oid)), Some(deferrable)) = (index.constraint, index.deferrable)
         else {
             return None;
         };
@@ -64,10 +63,10 @@ pub(super) fn note(
     new: &[Datum],
     cx: &mut ExecContext<'_>,
 ) {
-    for index in table.indexes.iter().filter(|i| i.more.deferrable.is_some() && i.more.exclusion.is_none()) {
+    for index in table.indexes.iter().filter(|i| i.deferrable.is_some() && i.exclusion.is_none()) {
         let columns: Vec<u32> = index.keys.iter().map(|k| k.column).collect();
         let values = values_of(table, &columns, new);
-        let null = !index.more.nulls_not_distinct && values.iter().any(|v| matches!(v, Datum::Null));
+        let null = !index.nulls_not_distinct && values.iter().any(|v| matches!(v, Datum::Null));
         let stays = old.is_some_and(|old| value::equal_rows(&values_of(table, &columns, old), &values));
         if !null && !stays {
             let key = UniqueKey { relation: relation.clone(), index: index.id };

@@ -46,7 +46,7 @@ fn whole(lookup: &Scan, rows: u64) -> Result<Option<(Plan, Vec<Expr>)>> {
         && index.predicate.is_none()
         && !layout.computed
         && layout.terms.is_empty()
-        && lookup.table.more.divided().is_none()
+        && lookup.table.divided().is_none()
         && lookup.lock.is_none()
         && lookup.limit.is_none()
         && lookup.aggregate.is_none()

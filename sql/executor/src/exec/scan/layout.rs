@@ -82,7 +82,7 @@ impl IndexLayout {
             Ok(KeyPart { column, ordinal, ty: table.columns[ordinal].ty.stored(), descending, nulls_first })
         };
         let primary = index.id == table.primary.id;
-        let terms = if index.more.inverted { TermKey::of(table, index)? } else { Vec::new() };
+        let terms = if index.inverted { TermKey::of(table, index)? } else { Vec::new() };
         let stored = index.stored_keys();
         let by_value = stored.iter().filter(|k| !terms.iter().any(|term| term.column == k.column));
         let keys = by_value.map(|k| part(k.column, k.descending, k.nulls_first)).collect::<Result<Vec<_>>>()?;
@@ -100,12 +100,12 @@ impl IndexLayout {
         let mut suffix_values = Vec::new();
         if primary {
             // Expressions of indexes are computed when they are needed.
-            for column in table.columns.iter().filter(|c| !exact_in_key(c.id, &keys) && !c.more.index_expression) {
+            for column in table.columns.iter().filter(|c| !exact_in_key(c.id, &keys) && !c.index_expression) {
                 values.push(value_part(column.id)?);
             }
         } else if terms.is_empty() {
             let mut ids: Vec<u32> = index.include.clone();
-            ids.extend(index.more.exclusion.iter().flat_map(|e| &e.beside));
+            ids.extend(index.exclusion.iter().flat_map(|e| &e.beside));
             ids.extend(keys.iter().filter(|k| !value::key_is_exact(k.ty)).map(|k| k.column));
             ids.extend(suffix.iter().filter(|k| !value::key_is_exact(k.ty)).map(|k| k.column));
             ids.retain(|id| !exact_in_key(*id, &keys));
@@ -120,8 +120,8 @@ impl IndexLayout {
         }
         values.sort_unstable_by_key(|part| part.column);
         let prefix = index_prefix(table.storage_id, index.id);
-        let (unique, nulls_equal) = (index.unique || primary, index.more.nulls_not_distinct);
-        let computed = keys.iter().any(|k| table.columns[k.ordinal].more.index_expression);
+        let (unique, nulls_equal) = (index.unique || primary, index.nulls_not_distinct);
+        let computed = keys.iter().any(|k| table.columns[k.ordinal].index_expression);
         Ok(IndexLayout { id: index.id, primary, unique, nulls_equal, computed, prefix, keys, suffix, values, suffix_values, terms })
     }
 

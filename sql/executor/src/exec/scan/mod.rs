@@ -294,7 +294,7 @@ fn crosses_regions(scan: &Scan) -> bool {
     };
     let mut numbers = scan.ranges.iter().map(number);
     let first = numbers.next().flatten();
-    scan.table.more.by_row().is_some() && first.is_some() && numbers.any(|number| number != first)
+    scan.table.by_row().is_some() && first.is_some() && numbers.any(|number| number != first)
 }
 
 /// The stretches of the index that a scan reads, and those for what is not found there.

@@ -102,7 +102,7 @@ pub fn column(id: u32, name: &str, ty: DataType, not_null: bool) -> ColumnDescri
         missing_value: None,
         hidden: false,
         comment: None,
-        more: Default::default(),
+        ..ColumnDescriptor::default()
     }
 }
 
@@ -117,7 +117,7 @@ pub fn index(id: u32, name: &str, unique: bool, columns: &[(u32, bool)]) -> Inde
         predicate: None,
         state: IndexState::Public,
         constraint: None,
-        more: Default::default(),
+        ..IndexDescriptor::default()
     }
 }
 
@@ -131,7 +131,7 @@ fn relation(id: Oid, name: &str, table: TableDescriptor) -> Arc<RelationDescript
         version: 1,
         comment: None,
         kind: RelationKind::Table(table),
-        more: Default::default(),
+        ..RelationDescriptor::default()
     })
 }
 

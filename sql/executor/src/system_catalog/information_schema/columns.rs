@@ -87,7 +87,7 @@ fn extra_facts(cx: &Cx<'_>, table: &TableDescriptor, column: &ColumnDescriptor) 
     if column.generated.is_some() {
         more.extend(cells! { is_generated: "ALWAYS", generation_expression: cx.view.default_text(table, column) });
     }
-    if let Some(collation) = &column.more.collation {
+    if let Some(collation) = &column.collation {
         let database = cx.view.database_name();
         more.extend(cells! { collation_catalog: database, collation_schema: "pg_catalog", collation_name: collation });
     }

@@ -22,7 +22,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 
 /// Every constraint with its table. The standard does not know those that exclude.
 fn all<'c>(cx: &'c Cx<'_>) -> impl Iterator<Item = (&'c RelationDescriptor, &'c TableDescriptor, Constraint<'c>)> {
-    let standard = |c: &Constraint<'_>| !matches!(c, Constraint::Key(_, index, _) if index.more.exclusion.is_some());
+    let standard = |c: &Constraint<'_>| !matches!(c, Constraint::Key(_, index, _) if index.exclusion.is_some());
     cx.tables().flat_map(move |(r, t)| constraints(t).filter(standard).map(move |c| (r, t, c)))
 }
 
@@ -39,7 +39,7 @@ fn table_constraints(cx: &Cx<'_>) -> Vec<Row> {
     let listed = all(cx).map(|(r, _, c)| {
         let (kind, deferrable, deferred) = match c {
             Constraint::Key(_, index, primary) => {
-                let deferrable = index.more.deferrable;
+                let deferrable = index.deferrable;
                 (if primary { "PRIMARY KEY" } else { "UNIQUE" }, deferrable.is_some(), deferrable.is_some_and(|d| d.initially_deferred))
             }
             Constraint::Check(_) => ("CHECK", false, false),

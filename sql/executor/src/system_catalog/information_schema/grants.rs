@@ -72,7 +72,7 @@ fn table_privileges(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     for r in tables_and_views(cx) {
         let schema = cx.view.schema_name(r.schema);
-        for g in granted(cx, &r.more.grants.items(ObjectKind::Table, r.owner), r.owner, ObjectKind::Table.all()) {
+        for g in granted(cx, &r.grants.items(ObjectKind::Table, r.owner), r.owner, ObjectKind::Table.all()) {
             let hierarchy = yes_no(g.privilege == "SELECT");
             out.push(row![g.grantor, g.grantee, database, schema, &r.name, g.privilege, g.grantable, hierarchy]);
         }
@@ -89,10 +89,10 @@ fn column_privileges(cx: &Cx<'_>) -> Vec<Row> {
     let (database, among) = (cx.view.database_name(), ObjectKind::Column.all());
     let mut out = vec![];
     for r in tables_and_views(cx) {
-        let (schema, of_table) = (cx.view.schema_name(r.schema), r.more.grants.items(ObjectKind::Table, r.owner));
+        let (schema, of_table) = (cx.view.schema_name(r.schema), r.grants.items(ObjectKind::Table, r.owner));
         for column in shown_columns(r) {
             let mut items = of_table.to_vec();
-            for item in &column.more.grants {
+            for item in &column.grants {
                 match items.iter_mut().find(|other| (other.grantee, other.grantor) == (item.grantee, item.grantor)) {
                     Some(other) => {
                         other.held |= item.held;
@@ -125,7 +125,7 @@ fn usage_privileges(cx: &Cx<'_>) -> Vec<Row> {
     }
     // Where nothing was said of a sequence, PostgreSQL shows what a table has at first: nobody may use one.
     for (r, _) in cx.sequences() {
-        add(r.schema, &r.name, "SEQUENCE", (&r.more.grants, ObjectKind::Table, r.owner));
+        add(r.schema, &r.name, "SEQUENCE", (&r.grants, ObjectKind::Table, r.owner));
     }
     out
 }
@@ -146,7 +146,7 @@ fn type_privileges(cx: &Cx<'_>) -> Vec<Row> {
 
 fn routine_privileges(cx: &Cx<'_>) -> Vec<Row> {
     let database = cx.view.database_name();
-    let said = cx.view.catalog.databases.get(&cx.view.database).map(|database| &database.more.functions);
+    let said = cx.view.catalog.databases.get(&cx.view.database).map(|database| &database.functions);
     let mut out = vec![];
     for proc in pg_proc() {
         let (Some(oid), Some(name)) = (proc.first().and_then(Datum::as_oid), proc.get(1).and_then(Datum::as_str)) else { continue };
@@ -167,7 +167,7 @@ fn applicable_roles(cx: &Cx<'_>, only_admins: bool) -> Vec<Row> {
     for role in catalog.all_roles().filter(|role| rights.has(role.id)) {
         let owns = catalog.databases.get(&cx.view.database).is_some_and(|database| database.owner == role.id);
         let stands_for = (owns && !only_admins).then_some((predefined::DATABASE_OWNER, false));
-        let memberships = role.more.memberships.iter().map(|m| (m.role, m.admin)).filter(|(_, admin)| *admin || !only_admins);
+        let memberships = role.memberships.iter().map(|m| (m.role, m.admin)).filter(|(_, admin)| *admin || !only_admins);
         out.extend(memberships.chain(stands_for).map(|(of, admin)| row![&role.name, cx.view.role_name(of), yes_no(admin)]));
     }
     out

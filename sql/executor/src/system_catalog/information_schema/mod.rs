@@ -53,7 +53,7 @@ use cells;
 
 /// Whether a relation is one of those that the standard knows: no sequence, and no materialized view.
 fn is_table_or_view(relation: &RelationDescriptor) -> bool {
-    !matches!(relation.kind, RelationKind::Sequence(_)) && relation.more.materialized.is_none()
+    !matches!(relation.kind, RelationKind::Sequence(_)) && relation.materialized.is_none()
 }
 
 /// `data_type`: the SQL name, `ARRAY` for arrays.
@@ -129,7 +129,7 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             };
             let system = cx.system_relations().filter(|r| r.kind == 'v').map(|r| row(r.schema, r.name, None, "NONE", Changes(0)));
             let own = cx.views().map(|(r, _)| {
-                let check = r.more.options.iter().find(|(name, _)| name == "check_option").map(|(_, value)| value.to_ascii_uppercase());
+                let check = r.options.iter().find(|(name, _)| name == "check_option").map(|(_, value)| value.to_ascii_uppercase());
                 row(r.schema, &r.name, view_definition(view, r, false), check.as_deref().unwrap_or("NONE"), view.changes(r.id))
             });
             system.chain(own).collect()

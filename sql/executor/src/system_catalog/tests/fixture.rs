@@ -27,7 +27,7 @@ fn column(id: u32, name: &str, ty: DataType) -> ColumnDescriptor {
         missing_value: None,
         hidden: false,
         comment: None,
-        more: Default::default(),
+        ..ColumnDescriptor::default()
     }
 }
 
@@ -57,7 +57,7 @@ fn index(id: u32, oid: Oid, name: &str, columns: &[u32], constraint: Option<Cons
         predicate: None,
         state: IndexState::Public,
         constraint,
-        more: Default::default(),
+        ..IndexDescriptor::default()
     }
 }
 
@@ -105,7 +105,8 @@ fn relation(id: Oid, name: &str, kind: RelationKind) -> Descriptor {
         version: 1,
         comment: (name == "orders").then(|| "What was bought".into()),
         kind,
-        more: RelationMore { grants: Grants::Standard, ..RelationMore::default() },
+        grants: Grants::Standard,
+        ..RelationDescriptor::default()
     }))
 }
 
@@ -181,9 +182,14 @@ fn sequence(ty: DataType, max: i64, owned_by: Option<(Oid, u32)>) -> SequenceDes
 /// The catalog.
 pub fn snapshot() -> CatalogSnapshot {
     let mut snapshot = CatalogSnapshot::default();
-    let more = DatabaseMore { grants: Grants::Standard, ..DatabaseMore::default() };
-    let database = |id, name: &str| DatabaseDescriptor { id, name: name.into(), owner: ROOT_ROLE_OID, comment: None, more: more.clone() };
-    let new = || SchemaMore { grants: Grants::Standard };
+    let database = |id, name: &str| DatabaseDescriptor {
+        id,
+        name: name.into(),
+        owner: ROOT_ROLE_OID,
+        comment: None,
+        grants: Grants::Standard,
+        ..DatabaseDescriptor::default()
+    };
     snapshot.insert(Descriptor::Database(database(DEFAULT_DATABASE_OID, "defaultdb")));
     snapshot.insert(Descriptor::Database(database(POSTGRES_DATABASE_OID, "postgres")));
     for (id, database) in [(PUBLIC_SCHEMA_OID, DEFAULT_DATABASE_OID), (PUBLIC_SCHEMA_OID + 1, POSTGRES_DATABASE_OID)] {
@@ -194,7 +200,7 @@ pub fn snapshot() -> CatalogSnapshot {
             name: "public".into(),
             owner: ROOT_ROLE_OID,
             comment,
-            more: new(),
+            grants: Grants::Standard,
         }));
     }
     snapshot.insert(Descriptor::Role(RoleDescriptor {
@@ -206,7 +212,7 @@ pub fn snapshot() -> CatalogSnapshot {
         login: true,
         verifier: None,
         connection_limit: -1,
-        more: Default::default(),
+        ..RoleDescriptor::default()
     }));
     let i32_max = i64::from(i32::MAX);
     snapshot.insert(relation(CUSTOMERS, "customers", RelationKind::Table(customers())));

@@ -325,13 +325,13 @@ impl Binder<'_> {
                 RelationKind::Table(_) => {
                     // A query that is only stored may name one that has no rows yet.
                     let read = self.stars.is_none();
-                    if read && relation.more.materialized.as_ref().is_some_and(|m| !m.populated) {
+                    if read && relation.materialized.as_ref().is_some_and(|m| !m.populated) {
                         let message = format!("materialized view \"{}\" has not been populated", relation.name);
                         return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                             .hint("Use the REFRESH MATERIALIZED VIEW command."));
                     }
                     let first = self.cols.len();
-                    let (rel, entry) = if only || relation.more.heirs.is_empty() {
+                    let (rel, entry) = if only || relation.heirs.is_empty() {
                         self.table(&relation, &schema)
                     } else {
                         self.rows_of_all(&relation, &schema, alias.map_or(&relation.name, |alias| &alias.name.value))
@@ -341,7 +341,7 @@ impl Binder<'_> {
                     let rel = self.visible_rows(rel, &relation, &entry.cols, commands)?;
                     self.aliased(rel, entry, alias)
                 }
-                RelationKind::View(_) if relation.more.partition.is_some() => {
+                RelationKind::View(_) if relation.partition.is_some() => {
                     let first = self.cols.len();
                     let (rel, entry) = self.table(&self.with_rows(&relation), &schema);
                     self.reads(relation.id, first);
@@ -455,7 +455,7 @@ impl Binder<'_> {
                 let col = || ScopeCol { name: c.name.clone(), id };
                 if !c.hidden {
                     cols.push(col());
-                } else if c.more.unlisted {
+                } else if c.unlisted {
                     unlisted = Some(col());
                 }
             }

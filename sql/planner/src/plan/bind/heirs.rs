@@ -26,7 +26,7 @@ impl Binder<'_> {
     /// All that inherit from a table, directly or not, in PostgreSQL's order.
     fn heirs(&self, table: &RelationDescriptor) -> Vec<Arc<RelationDescriptor>> {
         let mut all: Vec<Arc<RelationDescriptor>> = vec![];
-        let (mut next, mut at) = (table.more.heirs.clone(), 0);
+        let (mut next, mut at) = (table.heirs.clone(), 0);
         loop {
             next.sort_unstable();
             for id in next {
@@ -34,7 +34,7 @@ impl Binder<'_> {
                 all.extend(self.cx.catalog.relations.get(&id).filter(|_| new).cloned());
             }
             let Some(heir) = all.get(at) else { return all };
-            next = heir.more.heirs.clone();
+            next = heir.heirs.clone();
             at += 1;
         }
     }
@@ -93,14 +93,14 @@ impl Binder<'_> {
         let done = change(self);
         let changed = std::mem::replace(&mut self.changed, around);
         let (mut rel, mut output) = done?;
-        let Some(changed) = changed.filter(|table| !table.more.heirs.is_empty()) else { return Ok((rel, output)) };
-        if changed.more.row_security.enabled {
+        let Some(changed) = changed.filter(|table| !table.heirs.is_empty()) else { return Ok((rel, output)) };
+        if changed.row_security.enabled {
             return Err(SqlError::unsupported("changing what inherits from a table with row security"));
         }
         for heir in self.heirs(&changed) {
             // Rights and policies are those of the table that the statement names.
             let mut heir = (*heir).clone();
-            heir.more.row_security = RowSecurity::default();
+            heir.row_security = RowSecurity::default();
             self.heir = Some(Arc::new(heir));
             let asked = std::mem::take(&mut self.asked);
             self.asked.in_name_of(asked.name());

@@ -311,7 +311,7 @@ impl Binder<'_> {
         let wanted = self.expr(element);
         self.scopes.pop();
         let wanted = wanted?;
-        for column in table.columns.iter().filter(|c| c.more.index_expression) {
+        for column in table.columns.iter().filter(|c| c.index_expression) {
             let Some(text) = &column.generated else { continue };
             if same(&self.stored(text, Some(entry.clone()))?.0, &wanted) {
                 return Ok(Some(column.id));
@@ -335,7 +335,7 @@ impl Binder<'_> {
                 let wanted = super::scope::shown(name);
                 let found = table.all_indexes().find(|i| i.name == wanted && i.constraint.is_some());
                 match found {
-                    Some(index) if index.more.exclusion.is_some() && matches!(on.action, OnConflictAction::DoUpdate(_)) => {
+                    Some(index) if index.exclusion.is_some() && matches!(on.action, OnConflictAction::DoUpdate(_)) => {
                         let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
                         return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
                     }
@@ -369,15 +369,15 @@ impl Binder<'_> {
                     let mut keys: Vec<u32> = i.declared().iter().map(|k| k.column).collect();
                     keys.sort_unstable();
                     // A partial index is an arbiter only if the clause's predicate is its own.
-                    let own = if let Some(only) = &i.more.only { &only.predicate } else { &i.predicate };
+                    let own = if let Some(only) = &i.only { &only.predicate } else { &i.predicate };
                     let partial = match (own, predicate) {
                         (None, _) => true,
                         (Some(p), Some(e)) => normalized(p) == normalized(&e.to_string()),
                         (Some(_), None) => false,
                     };
-                    let unique = i.unique || i.more.deferrable.is_some() || i.id == table.primary.id;
+                    let unique = i.unique || i.deferrable.is_some() || i.id == table.primary.id;
                     // One that is being filled does not know all rows yet.
-                    unique && i.state == IndexState::Public && i.more.exclusion.is_none() && keys == ids && partial && serves(relation, i)
+                    unique && i.state == IndexState::Public && i.exclusion.is_none() && keys == ids && partial && serves(relation, i)
                 };
                 let found: Vec<u32> = table.all_indexes().filter(matches).map(|i| i.id).collect();
                 if found.is_empty() {

@@ -136,7 +136,7 @@ impl Binder<'_> {
             }
             for entry in known.iter().filter(|e| clause.goes_for(&e.name)) {
                 if let Some((table, cols)) = &entry.table {
-                    if table.more.materialized.is_some() {
+                    if table.materialized.is_some() {
                         let message = format!("cannot lock rows in materialized view \"{}\"", table.name);
                         return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
                     }

@@ -47,7 +47,7 @@ impl Binder<'_> {
         }
         let relation = written.relation.clone();
         let only = matches!(&merge.table, TableFactor::Table { inheritance: Some(ast::TableInheritance::Only { .. }), .. });
-        if !only && !relation.more.heirs.is_empty() {
+        if !only && !relation.heirs.is_empty() {
             return self.unsupported(merge.table.span(), "MERGE into a table that others inherit from");
         }
         // Rows that the role may not see match nothing.

@@ -65,7 +65,7 @@ impl Binder<'_> {
         let changes_key = assignments.iter().any(|(id, _)| {
             table.all_indexes().any(|i| i.unique && i.keys.iter().any(|k| k.column == *id))
                 || table.primary.keys.iter().any(|k| k.column == *id)
-                || relation.more.divided().is_some_and(|p| p.rests_on(&table, *id))
+                || relation.divided().is_some_and(|p| p.rests_on(&table, *id))
         });
         let strength = if changes_key { LockStrength::Update } else { LockStrength::NoKeyUpdate };
         let source = lock(rel, &relation, &target, &table, strength);

@@ -40,32 +40,32 @@ pub fn with_inheritance(rel: Rel, entry: Option<&RelEntry>, inheritance: Option<
     Rel::Filter { input: Box::new(rel), preds: vec![never] }
 }
 
-/// Whether what a relation stands for has partitions. Some of its rows may have no place among them ([`RelationMore::within`]).
+/// Whether what a relation stands for has partitions. Some of its rows may have no place among them ([`RelationDescriptor::within`]).
 fn is_divided(relation: &RelationDescriptor) -> bool {
-    relation.more.partitioned.is_some() && (relation.more.within.is_empty() || relation.more.within.iter().any(|number| *number < 0))
+    relation.partitioned.is_some() && (relation.within.is_empty() || relation.within.iter().any(|number| *number < 0))
 }
 
 impl Binder<'_> {
     /// What is read and written for a relation: for a partition its table, for this one.
     pub(super) fn with_rows(&self, relation: &Arc<RelationDescriptor>) -> Arc<RelationDescriptor> {
-        if relation.more.partition.is_some() { with_rows(self.cx.catalog, relation) } else { relation.clone() }
+        if relation.partition.is_some() { with_rows(self.cx.catalog, relation) } else { relation.clone() }
     }
 
     /// The condition that a row is in the partition that the table stands for, if it stands for one. `number`: the first column of the table.
     pub(super) fn in_partition(&self, table: &RelationDescriptor, number: Option<ColId>) -> Option<Expr> {
-        if table.more.within.is_empty() {
+        if table.within.is_empty() {
             return None;
         }
-        let numbers: Vec<i32> = table.more.within.iter().copied().filter(|n| *n > 0).collect();
+        let numbers: Vec<i32> = table.within.iter().copied().filter(|n| *n > 0).collect();
         is_one_of(self.column_expr(number?), &numbers)
     }
 
     /// The relation that each row of a partitioned table is in.
     pub(super) fn oids_of_partitions(&self, entry: &RelEntry) -> Option<Expr> {
         let (relation, cols) = entry.table.as_ref()?;
-        let leaves = relation.more.partitioned.as_ref()?.leaves();
+        let leaves = relation.partitioned.as_ref()?.leaves();
         let oid = |relation: Oid| Expr::Const { value: Datum::Oid(relation), ty: DataType::OID };
-        if let [number] = relation.more.within[..]
+        if let [number] = relation.within[..]
             && let Some((_, part)) = leaves.iter().find(|(n, _)| *n == number)
         {
             return Some(oid(part.relation));

@@ -97,7 +97,7 @@ impl<'a> Binder<'a> {
     /// Whether policies count for whoever's name it is read in.
     pub(super) fn is_secured(&self, relation: &RelationDescriptor) -> Result<bool> {
         // A query that is only to be stored looks at no rows.
-        if !relation.more.row_security.enabled || self.stars.is_some() {
+        if !relation.row_security.enabled || self.stars.is_some() {
             return Ok(false);
         }
         let on = self.cx.session.settings.get("row_security").is_none_or(|value| value != "off");
@@ -367,7 +367,7 @@ pub fn reader_of(view: &RelationDescriptor) -> Option<Oid> {
 
 /// Whether a view has a boolean option.
 pub(super) fn has_option(view: &RelationDescriptor, option: &str) -> bool {
-    view.more.options.iter().any(|(name, value)| name == option && matches!(value.as_str(), "true" | "on" | "yes" | "1"))
+    view.options.iter().any(|(name, value)| name == option && matches!(value.as_str(), "true" | "on" | "yes" | "1"))
 }
 
 /// A row of a table, whose columns have these numbers.

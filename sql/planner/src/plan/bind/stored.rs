@@ -413,7 +413,8 @@ mod tests {
 
     fn with_context<T>(work: impl FnOnce(&PlanContext<'_>) -> T) -> T {
         let mut catalog = CatalogSnapshot::default();
-        let schema = SchemaDescriptor { id: 2200, database: 5, name: "public".into(), owner: 10, comment: None, more: Default::default() };
+        let schema =
+            SchemaDescriptor { id: 2200, database: 5, name: "public".into(), owner: 10, comment: None, ..SchemaDescriptor::default() };
         catalog.schemas.insert(2200, Arc::new(schema));
         let column = |id: u32, name: &str, ty| ColumnDescriptor {
             id,
@@ -428,7 +429,7 @@ mod tests {
             missing_value: None,
             hidden: false,
             comment: None,
-            more: Default::default(),
+            ..ColumnDescriptor::default()
         };
         let primary = IndexDescriptor {
             id: 1,
@@ -440,7 +441,7 @@ mod tests {
             predicate: None,
             state: IndexState::Public,
             constraint: None,
-            more: Default::default(),
+            ..IndexDescriptor::default()
         };
         let table = TableDescriptor {
             columns: vec![column(1, "a", DataType::INT4), column(2, "B c", DataType::TEXT)],
@@ -463,7 +464,7 @@ mod tests {
             version: 1,
             comment: None,
             kind,
-            more: Default::default(),
+            ..RelationDescriptor::default()
         };
         catalog.by_name.insert((2200, "T".into()), 100);
         catalog.relations.insert(100, Arc::new(relation));

@@ -129,7 +129,7 @@ impl Binder<'_> {
         entry.name = name.to_owned();
         entry.schema = None;
         // The number of a row's partition tells its `tableoid`.
-        entry.table = entry.table.filter(|(table, _)| table.more.partitioned.is_some());
+        entry.table = entry.table.filter(|(table, _)| table.partitioned.is_some());
         let ids = rel.outputs();
         // Hidden columns can be named by stored expressions only.
         (ids, entry)

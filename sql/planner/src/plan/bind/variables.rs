@@ -138,6 +138,6 @@ fn plain_column(name: &str, ty: DataType, typmod: i32) -> ColumnDescriptor {
         missing_value: None,
         hidden: false,
         comment: None,
-        more: Default::default(),
+        ..ColumnDescriptor::default()
     }
 }

@@ -191,8 +191,7 @@ impl Target {
     /// Which levels a new row must satisfy: those with a check option, and with `cascaded` all below.
     fn checked(&self) -> Vec<bool> {
         let mut all_below = false;
-        let option =
-            |level: &Level| level.view.more.options.iter().find(|(name, _)| name == "check_option").map(|(_, value)| value.clone());
+        let option = |level: &Level| level.view.options.iter().find(|(name, _)| name == "check_option").map(|(_, value)| value.clone());
         self.levels
             .iter()
             .map(|level| {
@@ -237,7 +236,7 @@ impl Binder<'_> {
                 }
             };
             match &relation.kind {
-                RelationKind::Table(_) if relation.more.materialized.is_some() => {
+                RelationKind::Table(_) if relation.materialized.is_some() => {
                     let needed = match access {
                         Access::Insert => Privileges::INSERT,
                         Access::Update => Privileges::UPDATE,
@@ -251,7 +250,7 @@ impl Binder<'_> {
                     let target = Target { relation, schema, levels, partition: None, place: PlaceId::default(), by: None };
                     return Ok(self.writes_to(target));
                 }
-                RelationKind::View(_) if relation.more.partition.is_some() => {
+                RelationKind::View(_) if relation.partition.is_some() => {
                     let (table, partition) = (self.with_rows(&relation), Some(relation));
                     let target = Target { relation: table, schema, levels, partition, place: PlaceId::default(), by: None };
                     return Ok(self.writes_to(target));

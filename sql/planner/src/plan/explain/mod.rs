@@ -347,7 +347,7 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
         properties.push(("Filter".to_owned(), p.top(filter, &own)));
     }
     if let Some(partitions) = &scan.partitions {
-        let divided = if scan.table.more.by_row().is_some() { "Regions" } else { "Partitions" };
+        let divided = if scan.table.by_row().is_some() { "Regions" } else { "Partitions" };
         properties.push((divided.to_owned(), partitions.to_string()));
     }
     if let Some(limit) = &scan.limit {

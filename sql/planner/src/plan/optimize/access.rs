@@ -142,12 +142,12 @@ pub(super) fn best(request: &Request<'_>) -> Option<Path> {
     let partitions = partitions(request, table, &sargs);
     let mut best: Option<Path> = None;
     for index in table.kept_indexes().filter(|index| index.state == IndexState::Public) {
-        if index.more.inverted && !request.terms {
+        if index.inverted && !request.terms {
             continue;
         }
         let Some(mut answered) = implied(request, table, index, &partitions) else { continue };
         answered.extend_from_slice(&partitions.answered);
-        let path = match index.more.inverted {
+        let path = match index.inverted {
             true => terms::path(request, table, index, &partitions, &answered),
             false => Some(path(request, table, index, &sargs, &partitions, &answered)),
         };
@@ -169,10 +169,10 @@ pub(super) fn implied(
     index: &IndexDescriptor,
     partitions: &Partitions,
 ) -> Option<Vec<usize>> {
-    let declared = match &index.more.only {
+    let declared = match &index.only {
         None => &index.predicate,
         Some(only) => {
-            let has = request.table.table.more.partitioned.as_ref()?.part(only.relation)?.numbers();
+            let has = request.table.table.partitioned.as_ref()?.part(only.relation)?.numbers();
             if !partitions.leaves.iter().all(|number| has.contains(number)) {
                 return None;
             }
@@ -199,7 +199,7 @@ pub(super) struct Own<'a> {
 impl<'a> Own<'a> {
     pub fn new(request: &'a Request<'a>, table: &'a TableDescriptor) -> Self {
         let columns = request.table.cols.iter().map(|c| c.0).collect();
-        let computed = table.columns.iter().filter(|c| c.more.index_expression);
+        let computed = table.columns.iter().filter(|c| c.index_expression);
         let expressions = computed.filter_map(|c| Some((c.id, bound(request, table, c.generated.as_deref()?, Purpose::Key)?))).collect();
         Own { request, table, columns, expressions }
     }
@@ -408,7 +408,7 @@ pub(super) fn coerced(request: &Request<'_>, table: &TableDescriptor, column: u3
             Some(Expr::Cast { input: Box::new(other.clone()), from, to, typmod: -1, explicit: false })
         }
         // Keys have all integers in one form: a wider one finds its place among them.
-        other if a < 10 && request.table.table.more.divided().is_none() => Some(other.clone()),
+        other if a < 10 && request.table.table.divided().is_none() => Some(other.clone()),
         _ => None,
     }
 }

@@ -46,7 +46,7 @@ impl<'a> Estimates<'a> {
             Some(Known { rows, numbers, distribution: None })
         };
         if column == PARTITION_NUMBER {
-            return all_different(relation.more.divided()?.leaves().len().max(1) as f64);
+            return all_different(relation.divided()?.leaves().len().max(1) as f64);
         }
         let descriptor = relation.table()?;
         let alone = |i: &IndexDescriptor| {

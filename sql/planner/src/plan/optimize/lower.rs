@@ -359,7 +359,7 @@ impl<'a> Lowerer<'a> {
         let filter = self.predicate(&rest, &layout)?;
         let ranges = match &path.range {
             // Terms are looked up in each partition, and each has an order of its own. Regions are read side by side, since each is a trip.
-            None if (path.search.is_some() || path.tops || t.table.more.by_row().is_some()) && !path.partitions.numbers.is_empty() => {
+            None if (path.search.is_some() || path.tops || t.table.by_row().is_some()) && !path.partitions.numbers.is_empty() => {
                 vec![IndexRange::default()]
             }
             None => Vec::new(),

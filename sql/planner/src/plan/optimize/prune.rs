@@ -50,11 +50,11 @@ impl Partitions {
 
     /// Which, for EXPLAIN; `None` if the relation has no others.
     pub fn shown(&self, catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Option<Arc<str>> {
-        if let Some(by_row) = relation.more.by_row() {
+        if let Some(by_row) = relation.by_row() {
             return regions::shown(relation, by_row, self);
         }
-        let partitioned = relation.more.partitioned.as_ref()?;
-        if matches!(&relation.more.within[..], [_]) {
+        let partitioned = relation.partitioned.as_ref()?;
+        if matches!(&relation.within[..], [_]) {
             return None;
         }
         let name = |number: &i32| catalog.relations.get(&partitioned.leaf(*number)?.relation).map(|part| part.name.as_str());
@@ -76,7 +76,7 @@ impl Partitions {
 
 /// What `sargs` leave of a table's partitions.
 pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: &[Sarg]) -> Partitions {
-    let Some(partitioned) = request.table.table.more.divided() else { return Partitions::default() };
+    let Some(partitioned) = request.table.table.divided() else { return Partitions::default() };
     let mut wanted: Vec<i32> = partitioned.leaves().into_iter().map(|(number, _)| number).collect();
     let total = wanted.len();
     let mut answered = vec![];
@@ -86,7 +86,7 @@ pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: 
             answered.push(sarg.pred);
         }
     }
-    let followed = request.table.table.more.by_row().and_then(|by_row| regions::followed(request, table, by_row, sargs));
+    let followed = request.table.table.by_row().and_then(|by_row| regions::followed(request, table, by_row, sargs));
     if wanted.len() > 1
         && let Some(number) = followed.or_else(|| computed(request, table, partitioned, sargs))
     {
@@ -96,7 +96,7 @@ pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: 
     let mut pruner = Pruner { table, sargs, wanted: &wanted, numbers: vec![], leaves: vec![] };
     pruner.divide(&partitioned.division, &[]);
     let Pruner { mut numbers, mut leaves, .. } = pruner;
-    let by_row = request.table.table.more.by_row();
+    let by_row = request.table.table.by_row();
     let home_first = by_row.is_some_and(|by_row| regions::begin_at_home(request.cx, table, by_row, &mut numbers, &mut leaves));
     let ordered_by = ordered_by(&partitioned.division, &leaves);
     if numbers.is_empty() {

@@ -37,7 +37,7 @@ pub(super) fn under(
 ) -> Option<Path> {
     let [first, behind @ ..] = &index.keys[..] else { return None };
     let is_asked = |column: u32| sargs.iter().any(|s| s.column == column);
-    let plain = !index.more.inverted && index.more.exclusion.is_none() && partitions.numbers.is_empty();
+    let plain = !index.inverted && index.exclusion.is_none() && partitions.numbers.is_empty();
     // A join would do all of it for each row of its other side.
     if !plain || request.whole_row || !request.terms || is_asked(first.column) || !is_asked(behind.first()?.column) {
         return None;
@@ -97,7 +97,7 @@ fn firsts(request: &Request<'_>, groups: &[u32], then: Option<(u32, bool)>, valu
         return None;
     }
     let mut best: Option<(Path, usize)> = None;
-    let plain = |index: &&IndexDescriptor| index.state == IndexState::Public && !index.more.inverted && index.more.exclusion.is_none();
+    let plain = |index: &&IndexDescriptor| index.state == IndexState::Public && !index.inverted && index.exclusion.is_none();
     for index in table.kept_indexes().filter(plain) {
         let Some(answered) = implied(request, table, index, &partitions) else { continue };
         let mut path = path(request, table, index, &sargs, &partitions, &answered);

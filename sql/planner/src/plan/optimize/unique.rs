@@ -38,7 +38,7 @@ pub(super) fn is_by_key(t: &TableRel, on: &[Expr]) -> bool {
     table
         .all_indexes()
         .filter(|i| (i.unique || i.id == table.primary.id) && i.predicate.is_none() && i.state == IndexState::Public)
-        .filter(|i| i.more.only.is_none() && !i.more.nulls_not_distinct)
+        .filter(|i| i.only.is_none() && !i.nulls_not_distinct)
         .any(|i| !i.declared().is_empty() && i.declared().iter().all(|k| k.column != PARTITION_NUMBER && fixed(k.column)))
 }
 

@@ -148,15 +148,15 @@ impl DdlRun<'_> {
         let refers = |f: &ForeignKeyDescriptor| f.referenced_table == id && f.referenced_columns.contains(&column.id);
         table.foreign_keys.retain(|f| !f.columns.contains(&column.id) && !refers(f));
         table.checks.retain(|c| !uses(&c.expression));
-        if let Some(partitioned) = &mut new.more.partitioned {
+        if let Some(partitioned) = &mut new.partitioned {
             each_part(&mut partitioned.division, &mut |part| part.checks.retain(|c| !uses(&c.expression)));
         }
-        new.more.statistics.retain(|s| !s.columns.contains(&column.id) && !s.expressions.iter().any(|text| uses(text)));
+        new.statistics.retain(|s| !s.columns.contains(&column.id) && !s.expressions.iter().any(|text| uses(text)));
         table.columns.retain(|c| c.id != column.id);
         forget_unused_expressions(table);
         let (referenced_by, moves) = (
             table.referenced_by.clone(),
-            table.primary.keys.iter().any(|k| k.column == column.id) || table.primary.more.beside.contains(&column.id),
+            table.primary.keys.iter().any(|k| k.column == column.id) || table.primary.beside.contains(&column.id),
         );
         let still = |target: Oid| target == id || table.foreign_keys.iter().any(|f| f.referenced_table == target);
         let lost: Vec<Oid> = frozen.foreign_keys.iter().map(|f| f.referenced_table).filter(|target| !still(*target)).collect();
@@ -172,7 +172,7 @@ impl DdlRun<'_> {
                 let mut gone = if self.only { vec![] } else { self.heirs_below(id) };
                 gone.retain(|heir| {
                     let heir = self.catalog().relations.get(heir).and_then(|r| r.table());
-                    heir.and_then(|t| t.column_named(name)).is_some_and(|c| !c.more.declared)
+                    heir.and_then(|t| t.column_named(name)).is_some_and(|c| !c.declared)
                 });
                 gone.push(id);
                 self.drop_sequence_users(&owned, cascade, &gone, &what)?;
@@ -241,7 +241,7 @@ impl DdlRun<'_> {
                 let message = format!("column \"{name}\" is in index used as replica identity");
                 return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
             }
-            ColumnChange::NotNull(false) if frozen.more.by_row().is_some_and(|by_row| by_row.column == column.id) => {
+            ColumnChange::NotNull(false) if frozen.by_row().is_some_and(|by_row| by_row.column == column.id) => {
                 return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, format!("column \"{name}\" names the region of each row")));
             }
             ColumnChange::NotNull(false) => column.not_null = false,
@@ -262,7 +262,7 @@ impl DdlRun<'_> {
             ColumnChange::AddIdentity { always, options } => return self.add_identity(relation, name, *always, options).await,
             ColumnChange::SetIdentity { always, options } => return self.set_identity(id, name, *always, options),
             ColumnChange::DropIdentity { if_exists } => return self.drop_identity(id, name, *if_exists),
-            ColumnChange::Statistics(target) => column.more.statistics_target = self.statistics_target(*target)?,
+            ColumnChange::Statistics(target) => column.statistics_target = self.statistics_target(*target)?,
             ColumnChange::Harmless(advice) => return self.advise_column(id, name, advice),
         }
         self.changes.put_relation(relation);
@@ -307,7 +307,7 @@ impl DdlRun<'_> {
     fn retype_expressions(&self, new: &mut RelationDescriptor) -> Result<()> {
         let retyped = new.clone();
         let RelationKind::Table(table) = &mut new.kind else { return Ok(()) };
-        for column in table.columns.iter_mut().filter(|c| c.more.index_expression && !c.more.partition_key) {
+        for column in table.columns.iter_mut().filter(|c| c.index_expression && !c.partition_key) {
             if let Some(text) = &column.generated {
                 let expr = crate::front::parse_expression(text)?.1;
                 let key = self.analyzer.index_expression(self.catalog(), &retyped, &expr)?;
@@ -377,7 +377,7 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
         let widened = using.is_none() && stored_alike(column.ty, column.typmod, ty, typmod);
-        (column.ty, column.typmod, column.more.collation) = (ty, typmod, collation);
+        (column.ty, column.typmod, column.collation) = (ty, typmod, collation);
         if widened {
             return Ok(None);
         }
@@ -390,12 +390,12 @@ impl DdlRun<'_> {
 
 /// `42P16` for a column that decides about the partition.
 fn refuse_of_partition_key(relation: &RelationDescriptor, column: u32, verb: &str) -> Result<()> {
-    let (Some(divided), Some(table)) = (relation.more.divided(), relation.table()) else { return Ok(()) };
+    let (Some(divided), Some(table)) = (relation.divided(), relation.table()) else { return Ok(()) };
     if !divided.rests_on(table, column) {
         return Ok(());
     }
     let name = table.column(column).map_or("", |c| &c.name);
-    let why = if relation.more.by_row().is_some() { "it decides about the regions of rows" } else { "it is part of the partition key" };
+    let why = if relation.by_row().is_some() { "it decides about the regions of rows" } else { "it is part of the partition key" };
     let message = format!("cannot {verb} column \"{name}\" because {why} of relation \"{}\"", relation.name);
     Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message))
 }

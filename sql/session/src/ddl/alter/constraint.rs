@@ -37,7 +37,7 @@ impl DdlRun<'_> {
                 Ok(())
             }
             Rule::UsingIndex { primary, index } => self.constraint_of_index(relation, constraint, *primary, index).await,
-            Rule::Check(_) if constraint.no_inherit && relation.more.partitioned.is_some() => Err(no_private_check(&relation)),
+            Rule::Check(_) if constraint.no_inherit && relation.partitioned.is_some() => Err(no_private_check(&relation)),
             Rule::Check(expr) => {
                 if self.has_from_parent(&relation, constraint, expr)? {
                     return Ok(());
@@ -73,7 +73,7 @@ impl DdlRun<'_> {
             self.jobs.push(self.not_null_rows(&original, column));
         }
         if let RelationKind::Table(t) = &mut relation.kind {
-            t.columns.retain(|c| c.has_name() || c.more.index_expression || c.id == PARTITION_NUMBER);
+            t.columns.retain(|c| c.has_name() || c.index_expression || c.id == PARTITION_NUMBER);
         }
         self.rewrite(&original, relation, &[]).await
     }
@@ -216,8 +216,8 @@ fn refuse_index(index: &IndexDescriptor, table: &TableDescriptor) -> Result<()> 
         let message = format!("index \"{name}\" is already associated with a constraint");
         return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
-    let expression = index.keys.iter().any(|k| table.column(k.column).is_some_and(|c| c.more.index_expression));
-    let sorted = index.keys.iter().any(|k| k.descending || k.nulls_first) || !index.more.classes.is_empty();
+    let expression = index.keys.iter().any(|k| table.column(k.column).is_some_and(|c| c.index_expression));
+    let sorted = index.keys.iter().any(|k| k.descending || k.nulls_first) || !index.classes.is_empty();
     let problem = match () {
         () if !index.unique => format!("\"{name}\" is not a unique index"),
         () if expression => format!("index \"{name}\" contains expressions"),
@@ -237,13 +237,13 @@ pub fn duplicates(from: &str, relation: &RelationDescriptor, index: u32) -> Opti
     let keys: Vec<String> = columns
         .iter()
         .map(|c| match &c.generated {
-            Some(expression) if c.more.index_expression => format!("({expression})"),
+            Some(expression) if c.index_expression => format!("({expression})"),
             _ => quote(&c.name),
         })
         .collect();
     let shown: Vec<String> = keys.iter().map(|key| format!("{key}::text")).collect();
     let mut conditions: Vec<String> = index.predicate.iter().map(|predicate| format!("({predicate})")).collect();
-    if !index.more.nulls_not_distinct {
+    if !index.nulls_not_distinct {
         conditions.extend(keys.iter().map(|key| format!("{key} IS NOT NULL")));
     }
     let condition = if conditions.is_empty() { String::new() } else { format!(" WHERE {}", conditions.join(" AND ")) };

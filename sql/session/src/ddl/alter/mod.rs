@@ -73,7 +73,7 @@ impl DdlRun<'_> {
         let last = self.split_name(name)?.1;
         let relation = self.current(id)?;
         if relation.name != last {
-            return match relation.more.partition {
+            return match relation.partition {
                 Some(_) => self.alter_partition_index(id, &last, actions),
                 None => self.alter_index(id, &last, actions),
             };
@@ -138,11 +138,11 @@ impl DdlRun<'_> {
             match action {
                 AlterAction::RenameTo(_) => index.name = new_name,
                 AlterAction::SetParameters(with) => {
-                    let method = index.more.method.clone();
+                    let method = index.method.clone();
                     let options = self.storage_options(with, Some(method.as_deref().unwrap_or("btree")))?;
-                    set_options(&mut index.more.options, options);
+                    set_options(&mut index.options, options);
                 }
-                AlterAction::ResetParameters(names) => index.more.options.retain(|(name, _)| !names.contains(name)),
+                AlterAction::ResetParameters(names) => index.options.retain(|(name, _)| !names.contains(name)),
                 AlterAction::AttachIndex(other) => {
                     let oid = index.oid;
                     self.attach_index(table, oid, name, other)?;
@@ -233,13 +233,13 @@ impl DdlRun<'_> {
             AlterAction::SetParameters(with) => self.set_parameters(id, with),
             AlterAction::ResetParameters(names) => {
                 let mut relation = self.current(id)?;
-                relation.more.options.retain(|(name, _)| !names.contains(name));
+                relation.options.retain(|(name, _)| !names.contains(name));
                 self.changes.put_relation(relation);
                 Ok(())
             }
             AlterAction::SetLogged(logged) => {
                 let mut relation = self.current(id)?;
-                relation.more.unlogged = !logged;
+                relation.unlogged = !logged;
                 self.changes.put_relation(relation);
                 self.no_effect(if *logged { "SET LOGGED" } else { "SET UNLOGGED" });
                 Ok(())
@@ -257,7 +257,7 @@ impl DdlRun<'_> {
     /// What PostgreSQL says of a table's action on something else.
     fn refuse_on_others(&self, id: Oid, action: &AlterAction) -> Result<()> {
         let relation = self.current(id)?;
-        let (kind, materialized) = (kind_word(&relation), relation.more.materialized.is_some());
+        let (kind, materialized) = (kind_word(&relation), relation.materialized.is_some());
         if kind == "table" {
             return Ok(());
         }
@@ -340,10 +340,10 @@ impl DdlRun<'_> {
     fn set_parameters(&mut self, id: Oid, with: &[(String, String)]) -> Result<()> {
         let mut relation = self.current(id)?;
         let options = match relation.kind {
-            RelationKind::View(_) if relation.more.partition.is_none() => super::view::view_options(with)?,
+            RelationKind::View(_) if relation.partition.is_none() => super::view::view_options(with)?,
             _ => self.storage_options(with, None)?,
         };
-        set_options(&mut relation.more.options, options);
+        set_options(&mut relation.options, options);
         self.changes.put_relation(relation);
         Ok(())
     }

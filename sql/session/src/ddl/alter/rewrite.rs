@@ -36,13 +36,13 @@ impl DdlRun<'_> {
         let scratch = self.store.allocate_oid().await?;
         let table = relation.id;
         // A materialized view reads what its owner may.
-        let role = relation.more.materialized.is_some().then_some(relation.owner);
+        let role = relation.materialized.is_some().then_some(relation.owner);
         let mut copy = relation;
         copy.id = scratch;
         copy.name = format!("meridian_rewrite_{scratch}");
-        copy.more.materialized = None;
-        copy.more.parents.clear();
-        copy.more.heirs.clear();
+        copy.materialized = None;
+        copy.parents.clear();
+        copy.heirs.clear();
         if let RelationKind::Table(table) = &mut copy.kind {
             table.storage_id = scratch;
             table.foreign_keys.clear();
@@ -52,7 +52,7 @@ impl DdlRun<'_> {
                 index.name = format!("{}_{scratch}", index.name);
                 index.state = IndexState::Public;
                 // One that was only noted has entries from here on.
-                index.more.inverted = has_terms(&frozen, index);
+                index.inverted = has_terms(&frozen, index);
             }
         }
         let sql = format!("INSERT INTO {}{insert}", self.qualified(&copy));
@@ -84,8 +84,8 @@ impl DdlRun<'_> {
         own.next_index = new.next_index;
         own.checks = new.checks;
         own.storage_id = new.storage_id;
-        relation.more.locality = copy.more.locality;
-        if let Some(materialized) = &mut relation.more.materialized {
+        relation.locality = copy.locality;
+        if let Some(materialized) = &mut relation.materialized {
             materialized.populated = true;
         }
         self.changes.forget_relation(scratch);
@@ -97,9 +97,9 @@ impl DdlRun<'_> {
     /// The rows of a table whose primary key is gone move to hidden keys.
     pub(super) async fn without_primary(&mut self, old: &RelationDescriptor, mut new: RelationDescriptor) -> Result<()> {
         if let RelationKind::Table(table) = &mut new.kind {
-            table.primary.keys.clear();
-            table.primary.constraint = None;
-            table.primary.more = IndexMore::default();
+            // The index loses its keys, its constraint and the options of that constraint.
+            let IndexDescriptor { id, oid, name, unique, include, predicate, state, .. } = std::mem::take(&mut table.primary);
+            table.primary = IndexDescriptor { id, oid, name, unique, include, predicate, state, ..IndexDescriptor::default() };
         }
         self.finish_primary(&mut new).await?;
         // The table keeps its own foreign keys through a rewrite: those that are gone go now.

@@ -52,10 +52,10 @@ impl DdlRun<'_> {
     }
 
     fn refuse_to_attach(&self, table: &RelationDescriptor, parent: &RelationDescriptor, child: &RelationDescriptor) -> Result<()> {
-        if child.more.partition.is_some() {
+        if child.partition.is_some() {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is already a partition", child.name)));
         }
-        let Some(own) = child.table().filter(|_| child.more.materialized.is_none()) else {
+        let Some(own) = child.table().filter(|_| child.materialized.is_none()) else {
             let message = format!("ALTER action ATTACH PARTITION cannot be performed on relation \"{}\"", child.name);
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
         };
@@ -63,15 +63,15 @@ impl DdlRun<'_> {
             let detail = format!("\"{}\" is already a child of \"{}\".", parent.name, child.name);
             return Err(SqlError::new(SqlState::DUPLICATE_TABLE, "circular inheritance not allowed").detail(detail));
         }
-        if !child.more.parents.is_empty() || !self.heirs_of(child.id).is_empty() {
-            let which = if child.more.parents.is_empty() { "parent" } else { "child" };
+        if !child.parents.is_empty() || !self.heirs_of(child.id).is_empty() {
+            let which = if child.parents.is_empty() { "parent" } else { "child" };
             let message = format!("cannot attach inheritance {which} as partition");
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
         }
-        if child.more.locality.is_some() {
+        if child.locality.is_some() {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with a locality"));
         }
-        if own.indexes.iter().any(|index| index.more.exclusion.is_some()) {
+        if own.indexes.iter().any(|index| index.exclusion.is_some()) {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with an exclusion constraint"));
         }
         if own.referenced_by.iter().any(|by| *by != child.id) {
@@ -113,13 +113,13 @@ impl DdlRun<'_> {
         let may_be_null = |c: &&ColumnDescriptor| c.not_null && shown.column_named(&c.name).is_some_and(|other| !other.not_null);
         let not_null = own.columns.iter().filter(|c| !c.hidden).filter(may_be_null).filter_map(|c| id_there(c.id)).collect();
         let checks = own.checks.iter().filter(|c| !shown.checks.iter().any(|other| other.name == c.name)).cloned().collect();
-        let rows = match &child.more.partitioned {
+        let rows = match &child.partitioned {
             None => PartRows::Numbered(next_number(table)),
             Some(partitioned) => PartRows::Divided(division_of(table, own, &partitioned.division)?),
         };
         for index in own.all_indexes().filter(|i| is_declared(own, i)) {
             let stands = |other: &IndexDescriptor| is_declared(shown, other) && same_index((own, index), (shown, other));
-            if index.more.only.is_some() || !shown.all_indexes().any(stands) {
+            if index.only.is_some() || !shown.all_indexes().any(stands) {
                 keep_index(table, own, index, child.id)?;
             }
         }
@@ -129,7 +129,7 @@ impl DdlRun<'_> {
     /// The end of ATTACH PARTITION. `table` has the rows.
     pub async fn become_partition(&mut self, id: Oid, table: Oid) -> Result<()> {
         let (mut relation, whole) = (self.current(id)?, self.current(table)?);
-        let (Some(partitioned), Some(own)) = (&whole.more.partitioned, whole.table()) else {
+        let (Some(partitioned), Some(own)) = (&whole.partitioned, whole.table()) else {
             return Err(SqlError::internal("a partition of no table"));
         };
         let RelationKind::Table(old) = relation.kind else { return Err(SqlError::internal("a partition that was no table")) };
@@ -137,7 +137,7 @@ impl DdlRun<'_> {
         // What stood for something of its own now stands for something of the table.
         let mut moved = Moved::default();
         let mut of = PartitionOf { table: whole.id, parent, indexes: BTreeMap::new(), constraints: BTreeMap::new() };
-        for index in own.all_indexes().filter(|i| is_declared(own, i) && i.more.only.as_ref().is_none_or(|only| only.relation == id)) {
+        for index in own.all_indexes().filter(|i| is_declared(own, i) && i.only.as_ref().is_none_or(|only| only.relation == id)) {
             let known = old.all_indexes().find(|i| match is_own(index, id) {
                 true => i.oid == index.oid,
                 false => is_declared(&old, i) && same_index((&old, *i), (own, index)),
@@ -169,7 +169,7 @@ impl DdlRun<'_> {
             self.changes.put_relation(sequence);
         }
         relation.kind = RelationKind::View(window);
-        (relation.more.partitioned, relation.more.partition) = (None, Some(of));
+        (relation.partitioned, relation.partition) = (None, Some(of));
         self.changes.put_relation(relation);
         let below = partitioned.part(id).and_then(Part::division).map(parts).unwrap_or_default();
         self.follow(below.into_iter().map(|part| part.relation), whole.id, &moved)?;
@@ -180,7 +180,7 @@ impl DdlRun<'_> {
     fn follow(&mut self, partitions: impl Iterator<Item = Oid>, table: Oid, moved: &Moved) -> Result<()> {
         for id in partitions {
             let mut partition = self.current(id)?;
-            let Some(of) = &mut partition.more.partition else { continue };
+            let Some(of) = &mut partition.partition else { continue };
             of.table = table;
             of.indexes = std::mem::take(&mut of.indexes).into_iter().map(|(oid, own)| (moved.index(oid), own)).collect();
             of.constraints = std::mem::take(&mut of.constraints).into_iter().map(|(oid, own)| (moved.constraint(oid), own)).collect();
@@ -197,7 +197,7 @@ impl DdlRun<'_> {
     /// DETACH PARTITION: its rows are written to a table of their own.
     pub(in crate::ddl) async fn detach_partition(&mut self, parent: Oid, name: &ast::ObjectName, how: Detach) -> Result<()> {
         let (parent, partition) = (self.current(parent)?, self.relation(name)?);
-        let Some(of) = partition.more.partition.clone().filter(|of| of.parent == parent.id) else {
+        let Some(of) = partition.partition.clone().filter(|of| of.parent == parent.id) else {
             let message = format!("relation \"{}\" is not a partition of relation \"{}\"", partition.name, parent.name);
             return Err(SqlError::new(SqlState::UNDEFINED_TABLE, message));
         };
@@ -261,15 +261,15 @@ impl DdlRun<'_> {
     /// The end of DETACH PARTITION.
     pub fn leave_table(&mut self, id: Oid, copy: Oid) -> Result<()> {
         let mut relation = self.current(id)?;
-        let Some(of) = relation.more.partition.clone() else { return Err(SqlError::internal("a partition that is none")) };
+        let Some(of) = relation.partition.clone() else { return Err(SqlError::internal("a partition that is none")) };
         let table = self.current(of.table)?;
         let new = apart(&relation, &table, copy)?;
-        let below = table.more.partitioned.as_ref().and_then(|p| p.part(id)?.division().map(parts)).unwrap_or_default();
+        let below = table.partitioned.as_ref().and_then(|p| p.part(id)?.division().map(parts)).unwrap_or_default();
         let below: Vec<Oid> = below.into_iter().map(|part| part.relation).collect();
         self.changes.forget_relation(copy);
         self.discard_part(id, of.table);
         let targets: Vec<Oid> = new.table().into_iter().flat_map(|t| t.foreign_keys.iter().map(|key| key.referenced_table)).collect();
-        (relation.kind, relation.more.partitioned, relation.more.partition) = (new.kind, new.more.partitioned, None);
+        (relation.kind, relation.partitioned, relation.partition) = (new.kind, new.partitioned, None);
         self.changes.put_relation(relation);
         targets.into_iter().for_each(|target| self.note_reference(target, id));
         let moved = Moved {
@@ -306,12 +306,12 @@ impl Moved {
 /// A partition as a table that has its rows under `storage`.
 fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oid) -> Result<RelationDescriptor> {
     let Some(mut new) = as_table(partition, table) else { return Err(SqlError::internal("a partition of no table")) };
-    let own = new.more.partitioned.as_ref().map(Partitioned::key).unwrap_or_default();
+    let own = new.partitioned.as_ref().map(Partitioned::key).unwrap_or_default();
     let below = division(table, partition.id).map(parts).unwrap_or_default();
     let is_below = |only: &OnlyOf| below.iter().any(|part| part.relation == only.relation);
-    let of_below = table.table().into_iter().flat_map(|t| &t.indexes).filter(|i| i.more.only.as_ref().is_some_and(is_below)).cloned();
+    let of_below = table.table().into_iter().flat_map(|t| &t.indexes).filter(|i| i.only.as_ref().is_some_and(is_below)).cloned();
     let key = table.table().map_or(&[][..], |t| t.primary.declared());
-    new.more.partition = None;
+    new.partition = None;
     if let RelationKind::Table(table) = &mut new.kind {
         table.storage_id = storage;
         if table.primary.declared().is_empty() {
@@ -319,7 +319,7 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
             table.primary.name = format!("{}_rows", partition.name);
         }
         table.indexes.extend(of_below);
-        table.columns.iter_mut().for_each(|c| c.more.partition_key &= own.contains(&c.id));
+        table.columns.iter_mut().for_each(|c| c.partition_key &= own.contains(&c.id));
         forget_unused_expressions(table);
     }
     Ok(new)
@@ -332,7 +332,7 @@ fn division_of(table: &mut RelationDescriptor, own: &TableDescriptor, division: 
         moved.key.push(column_there(table, own, *id)?);
     }
     if let RelationKind::Table(there) = &mut table.kind {
-        there.columns.iter_mut().filter(|c| c.more.index_expression && moved.key.contains(&c.id)).for_each(|c| c.more.partition_key = true);
+        there.columns.iter_mut().filter(|c| c.index_expression && moved.key.contains(&c.id)).for_each(|c| c.partition_key = true);
     }
     for part in &division.parts {
         let rows = match &part.rows {
@@ -351,7 +351,7 @@ fn column_there(table: &mut RelationDescriptor, own: &TableDescriptor, id: u32) 
     let (name, RelationKind::Table(there)) = (table.name.clone(), &mut table.kind) else { return Err(missing()) };
     let column = own.column(id).ok_or_else(missing)?;
     match &column.generated {
-        Some(text) if column.more.index_expression => expression_column(&name, there, column.shown_name(), text, column.ty, column.typmod),
+        Some(text) if column.index_expression => expression_column(&name, there, column.shown_name(), text, column.ty, column.typmod),
         _ => there.column_named(&column.name).map(|c| c.id).ok_or_else(missing),
     }
 }
@@ -365,9 +365,9 @@ fn keep_index(table: &mut RelationDescriptor, own: &TableDescriptor, index: &Ind
     for column in &mut kept.include {
         *column = column_there(table, own, *column)?;
     }
-    if kept.more.only.is_none() {
+    if kept.only.is_none() {
         kept.name = format!("{MARKER}{}", index.name);
-        kept.more.only = Some(OnlyOf { relation: partition, predicate: None });
+        kept.only = Some(OnlyOf { relation: partition, predicate: None });
     }
     let RelationKind::Table(there) = &mut table.kind else { return Ok(()) };
     kept.id = there.next_index;
@@ -382,7 +382,7 @@ type InTable<'t, T> = (&'t TableDescriptor, &'t T);
 fn names(table: &TableDescriptor, ids: impl IntoIterator<Item = u32>) -> Vec<&str> {
     ids.into_iter()
         .filter_map(|id| table.column(id))
-        .map(|c| if c.more.index_expression { c.generated.as_deref().unwrap_or_default() } else { c.name.as_str() })
+        .map(|c| if c.index_expression { c.generated.as_deref().unwrap_or_default() } else { c.name.as_str() })
         .collect()
 }
 
@@ -393,8 +393,7 @@ pub(super) fn same_index((own, a): InTable<'_, IndexDescriptor>, (other, b): InT
     // An index that a constraint of the table needs must belong to one in the partition.
     let constrained =
         b.constraint.is_none_or(|kind| a.constraint.is_some_and(|own| std::mem::discriminant(&own) == std::mem::discriminant(&kind)));
-    let said =
-        |i: &IndexDescriptor| (i.unique, i.more.nulls_not_distinct, i.more.method.clone(), i.more.classes.clone(), i.more.deferrable);
+    let said = |i: &IndexDescriptor| (i.unique, i.nulls_not_distinct, i.method.clone(), i.classes.clone(), i.deferrable);
     constrained
         && said(a) == said(b)
         && a.predicate == b.predicate

@@ -23,17 +23,17 @@ impl DdlRun<'_> {
         table: &RelationDescriptor,
         new: &IndexDescriptor,
     ) -> Result<bool> {
-        let (Some(partitioned), Some(own), Some(of)) = (&table.more.partitioned, table.table(), &partition.more.partition) else {
+        let (Some(partitioned), Some(own), Some(of)) = (&table.partitioned, table.table(), &partition.partition) else {
             return Ok(false);
         };
         let waits = |i: &&IndexDescriptor| {
-            i.more.alone && !is_own(i, partition.id) && has_index(partitioned, partition.id, i) && !of.indexes.contains_key(&i.oid)
+            i.alone && !is_own(i, partition.id) && has_index(partitioned, partition.id, i) && !of.indexes.contains_key(&i.oid)
         };
         let Some(found) = own.all_indexes().filter(waits).find(|i| same_index((own, new), (own, *i))) else { return Ok(false) };
         let constraint = if new.constraint.is_some() { Some(self.store.allocate_oid().await?) } else { None };
         let name = new.name.trim_start_matches(MARKER).to_owned();
         let mut changed = partition.clone();
-        if let Some(of) = &mut changed.more.partition {
+        if let Some(of) = &mut changed.partition {
             of.indexes.insert(found.oid, OwnIndex { oid: new.oid, name, constraint, loose: true });
         }
         self.changes.put_relation(changed);
@@ -47,7 +47,7 @@ impl DdlRun<'_> {
         constraint: &ConstraintDefinition,
         key: &KeyDefinition,
     ) -> Result<()> {
-        let Some(of) = &partition.more.partition else { return Err(SqlError::internal("a partition that is none")) };
+        let Some(of) = &partition.partition else { return Err(SqlError::internal("a partition that is none")) };
         let table = self.current(of.table)?;
         let shown = as_table(partition, &table).ok_or_else(|| SqlError::internal("a partition of no table"))?;
         let Some(own) = shown.table() else { return Err(SqlError::internal("a partition of no table")) };
@@ -109,7 +109,7 @@ impl DdlRun<'_> {
             let mut partition = self.current(id)?;
             let schema = partition.schema;
             let vanished = || SqlError::internal("the index vanished");
-            let Some(of) = &mut partition.more.partition else { return Err(vanished()) };
+            let Some(of) = &mut partition.partition else { return Err(vanished()) };
             let (oid, own) = of.indexes.iter_mut().find(|(_, own)| own.name == name).ok_or_else(vanished)?;
             match action {
                 AlterAction::RenameTo(to) => {
@@ -143,7 +143,7 @@ impl DdlRun<'_> {
             Err(SqlError::new(code, message).detail(detail))
         };
         let mut changed = owner.as_ref().clone();
-        let Some(of) = changed.more.partition.as_mut().filter(|of| of.parent == parent) else {
+        let Some(of) = changed.partition.as_mut().filter(|of| of.parent == parent) else {
             let parent = self.current(parent)?.name;
             let detail = format!("Index \"{last}\" is not an index on any partition of table \"{parent}\".");
             return refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, detail);
@@ -187,7 +187,7 @@ impl DdlRun<'_> {
     /// Has a partition's own index be its part of one of the table, which has the rows of all partitions.
     fn stand_for(&mut self, partition: Oid, held: Oid, index: Oid) -> Result<()> {
         let mut changed = self.current(partition)?;
-        let Some(of) = &mut changed.more.partition else { return Err(SqlError::internal("a partition that is none")) };
+        let Some(of) = &mut changed.partition else { return Err(SqlError::internal("a partition that is none")) };
         let Some(own) = of.indexes.remove(&held) else { return Err(SqlError::internal("the index vanished")) };
         of.indexes.insert(index, OwnIndex { loose: false, ..own });
         let mut table = self.current(of.table)?;
@@ -202,7 +202,7 @@ impl DdlRun<'_> {
         self.changes.put_relation(table);
         for id in below {
             let mut partition = self.current(id)?;
-            let Some(of) = &mut partition.more.partition else { continue };
+            let Some(of) = &mut partition.partition else { continue };
             let Some(own) = of.indexes.remove(&held) else { continue };
             of.indexes.insert(index, own);
             self.changes.put_relation(partition);
@@ -213,13 +213,13 @@ impl DdlRun<'_> {
     /// Partitions that have an index like a new one of their table keep none twice.
     pub(in crate::ddl) fn adopt_indexes(&mut self, table: Oid, index: Oid) -> Result<()> {
         let relation = self.current(table)?;
-        let (Some(partitioned), Some(there)) = (&relation.more.partitioned, relation.table()) else { return Ok(()) };
+        let (Some(partitioned), Some(there)) = (&relation.partitioned, relation.table()) else { return Ok(()) };
         let Some(new) = there.all_indexes().find(|i| i.oid == index) else { return Ok(()) };
         for part in parts(&partitioned.division) {
-            let alike = |i: &&IndexDescriptor| is_own(i, part.relation) && !i.more.alone && same_index((there, *i), (there, new));
+            let alike = |i: &&IndexDescriptor| is_own(i, part.relation) && !i.alone && same_index((there, *i), (there, new));
             let Some(held) = there.indexes.iter().find(alike).map(|i| i.oid) else { continue };
             // The partition above may have brought one.
-            let of = self.current(part.relation)?.more.partition;
+            let of = self.current(part.relation)?.partition;
             if of.is_some_and(|of| of.indexes.contains_key(&held) && !of.indexes.contains_key(&index)) {
                 self.stand_for(part.relation, held, index)?;
             }
@@ -229,11 +229,11 @@ impl DdlRun<'_> {
 
     /// An index that was made for `ONLY` its table counts as valid when every partition has its part of it.
     fn complete_index(&mut self, mut table: RelationDescriptor, index: Oid) {
-        let Some(partitioned) = &table.more.partitioned else { return };
-        let Some(found) = table.table().and_then(|t| t.all_indexes().find(|i| i.oid == index)).filter(|i| i.more.alone) else { return };
+        let Some(partitioned) = &table.partitioned else { return };
+        let Some(found) = table.table().and_then(|t| t.all_indexes().find(|i| i.oid == index)).filter(|i| i.alone) else { return };
         let attached = |part: &&Part| {
             let relation = self.catalog().relations.get(&part.relation);
-            relation.and_then(|r| r.more.partition.as_ref()?.indexes.get(&index)).is_some_and(|own| !own.loose)
+            relation.and_then(|r| r.partition.as_ref()?.indexes.get(&index)).is_some_and(|own| !own.loose)
         };
         let concerned = parts(&partitioned.division).into_iter().filter(|part| has_index(partitioned, part.relation, found));
         if !concerned.collect::<Vec<_>>().iter().all(attached) {
@@ -241,7 +241,7 @@ impl DdlRun<'_> {
         }
         if let RelationKind::Table(own) = &mut table.kind {
             let all = std::iter::once(&mut own.primary).chain(&mut own.indexes);
-            all.filter(|i| i.oid == index).for_each(|i| i.more.alone = false);
+            all.filter(|i| i.oid == index).for_each(|i| i.alone = false);
         }
         self.changes.put_relation(table);
     }
@@ -249,7 +249,7 @@ impl DdlRun<'_> {
     /// DROP INDEX of one that a partition has.
     pub(in crate::ddl) fn drop_partition_index(&mut self, partition: &RelationDescriptor, name: &str) -> Result<()> {
         let vanished = || SqlError::internal("the index vanished");
-        let Some(of) = &partition.more.partition else { return Err(vanished()) };
+        let Some(of) = &partition.partition else { return Err(vanished()) };
         let (index, own) = of.indexes.iter().find(|(_, own)| own.name == name).ok_or_else(vanished)?;
         let needed = |message: String, hint: String| Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).hint(hint));
         if own.constraint.is_some() {
@@ -269,7 +269,7 @@ impl DdlRun<'_> {
     /// What the index is called one level up.
     fn name_above(&self, of: &PartitionOf, index: Oid) -> String {
         let relation = self.catalog().relations.get(&of.parent);
-        let there = |r: &RelationDescriptor| match &r.more.partition {
+        let there = |r: &RelationDescriptor| match &r.partition {
             Some(of) => Some(of.indexes.get(&index)?.name.clone()),
             None => Some(r.table()?.all_indexes().find(|i| i.oid == index)?.name.clone()),
         };
@@ -278,7 +278,7 @@ impl DdlRun<'_> {
 
     /// Removes an index that a partition has for itself, or one that is not attached yet. `false`: it stands for one of the table.
     pub(super) fn discard_own_index(&mut self, partition: &RelationDescriptor, index: Oid) -> Result<bool> {
-        let Some(of) = &partition.more.partition else { return Ok(false) };
+        let Some(of) = &partition.partition else { return Ok(false) };
         let mut table = self.current(of.table)?;
         let RelationKind::Table(there) = &mut table.kind else { return Ok(false) };
         let alone = there.indexes.iter().find(|i| i.oid == index && is_own(i, partition.id)).map(|i| i.id);
@@ -291,7 +291,7 @@ impl DdlRun<'_> {
             return Ok(false);
         }
         let mut changed = partition.clone();
-        if let Some(of) = &mut changed.more.partition {
+        if let Some(of) = &mut changed.partition {
             of.indexes.remove(&index);
         }
         self.changes.put_relation(changed);

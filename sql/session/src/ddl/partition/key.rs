@@ -26,7 +26,7 @@ impl DdlRun<'_> {
         (number.id, number.hidden, number.generated) = (PARTITION_NUMBER, true, Some("NULL::integer".into()));
         table.columns.insert(0, number);
         let unique = unique_indexes(table);
-        relation.more.partitioned = Some(Partitioned { division, next: 1 });
+        relation.partitioned = Some(Partitioned { division, next: 1 });
         unique.into_iter().try_for_each(|index| must_have_partition_key(relation, index))
     }
 
@@ -82,7 +82,7 @@ impl DdlRun<'_> {
         }
         let id = expression_column(&name, table, &found.name, &found.text, found.ty, found.typmod)?;
         if let Some(column) = table.columns.iter_mut().find(|c| c.id == id) {
-            column.more.partition_key = true;
+            column.partition_key = true;
         }
         Ok(id)
     }
@@ -133,25 +133,23 @@ fn must_have_class(by: PartitionBy, ty: DataType) -> Result<()> {
 pub(super) fn unique_indexes(table: &TableDescriptor) -> Vec<u32> {
     let declared = |i: &&IndexDescriptor| {
         let keys = i.declared();
-        (i.unique || i.more.deferrable.is_some())
-            && !keys.is_empty()
-            && keys.iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden))
+        (i.unique || i.deferrable.is_some()) && !keys.is_empty() && keys.iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden))
     };
     table.all_indexes().filter(declared).map(|i| i.id).collect()
 }
 
 /// `0A000` unless a unique index of a partitioned table has all columns that decide about the partition, at every level that it spans.
 pub(in crate::ddl) fn must_have_partition_key(relation: &RelationDescriptor, index: u32) -> Result<()> {
-    let (Some(partitioned), Some(table)) = (&relation.more.partitioned, relation.table()) else { return Ok(()) };
+    let (Some(partitioned), Some(table)) = (&relation.partitioned, relation.table()) else { return Ok(()) };
     let Some(index) = table.all_indexes().find(|i| i.id == index) else { return Ok(()) };
     let kind = if matches!(index.constraint, Some(ConstraintKind::Primary(_))) { "PRIMARY KEY" } else { "UNIQUE" };
     let spanned = |level: Option<Oid>| match level {
-        None => index.more.only.is_none(),
+        None => index.only.is_none(),
         Some(relation) => has_index(partitioned, relation, index),
     };
     for (_, division) in partitioned.levels().into_iter().filter(|(level, _)| spanned(*level)) {
         for column in division.columns(table) {
-            if column.more.index_expression {
+            if column.index_expression {
                 let message = format!("unsupported {kind} constraint with partition key definition");
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                     .detail(format!("{kind} constraints cannot be used when partition keys include expressions.")));

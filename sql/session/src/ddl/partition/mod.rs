@@ -52,7 +52,7 @@ impl DdlRun<'_> {
         if create.options.locality.is_some() {
             return Err(SqlError::unsupported("LOCALITY of a partition").hint("CONFIGURE ZONE says of each partition where it is."));
         }
-        partition.more.partition =
+        partition.partition =
             Some(PartitionOf { table: table.id, parent: parent.id, indexes: BTreeMap::new(), constraints: BTreeMap::new() });
         self.add_part(&mut table, parent.id, Part { relation: id, bound, rows, checks: vec![], not_null: vec![] })?;
         let table_id = table.id;
@@ -64,7 +64,7 @@ impl DdlRun<'_> {
 
     /// The table with the rows of a relation that is partitioned; `42P17` for one that is not.
     fn divided(&self, relation: &RelationDescriptor) -> Result<RelationDescriptor> {
-        let table = self.current(relation.more.partition.as_ref().map_or(relation.id, |of| of.table))?;
+        let table = self.current(relation.partition.as_ref().map_or(relation.id, |of| of.table))?;
         match division(&table, relation.id) {
             Some(_) => Ok(table),
             None => Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, format!("\"{}\" is not partitioned", relation.name))),
@@ -73,10 +73,10 @@ impl DdlRun<'_> {
 
     /// A relation as it is shown: a partition is a table like any other.
     pub(super) fn as_shown(&self, relation: RelationDescriptor) -> RelationDescriptor {
-        let table = relation.more.partition.as_ref().and_then(|of| self.current(of.table).ok());
+        let table = relation.partition.as_ref().and_then(|of| self.current(of.table).ok());
         match table.and_then(|table| as_table(&relation, &table)) {
             Some(shown) => shown,
-            None if relation.more.partitioned.is_some() => as_declared(&relation),
+            None if relation.partitioned.is_some() => as_declared(&relation),
             None => relation,
         }
     }
@@ -149,7 +149,7 @@ impl DdlRun<'_> {
 
 /// The number for one more partition with rows.
 fn next_number(table: &mut RelationDescriptor) -> i32 {
-    let Some(partitioned) = &mut table.more.partitioned else { return 0 };
+    let Some(partitioned) = &mut table.partitioned else { return 0 };
     partitioned.next += 1;
     partitioned.next - 1
 }

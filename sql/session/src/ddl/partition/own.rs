@@ -14,7 +14,7 @@ impl DdlRun<'_> {
     pub(in crate::ddl) async fn alter_partition(&mut self, id: Oid, action: &AlterAction) -> Result<bool> {
         let partition = self.current(id)?;
         let RelationKind::View(own) = &partition.kind else { return Ok(false) };
-        if partition.more.partition.is_none() {
+        if partition.partition.is_none() {
             return Ok(false);
         }
         let inherited = |verb: &str, what: &str, name: &str| {
@@ -66,7 +66,7 @@ impl DdlRun<'_> {
     /// What is not done to a partitioned table, or not to it ONLY.
     pub(in crate::ddl) fn refuse_only(&self, id: Oid, action: &AlterAction) -> Result<()> {
         let Some(relation) = self.catalog().relations.get(&id) else { return Ok(()) };
-        let Some(partitioned) = &relation.more.partitioned else { return Ok(()) };
+        let Some(partitioned) = &relation.partitioned else { return Ok(()) };
         let unsupported = |message: String| Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         if let AlterAction::AddConstraint(constraint) = action {
             match &constraint.rule {
@@ -109,15 +109,15 @@ impl DdlRun<'_> {
 
     /// A partition as it is shown.
     fn as_table(&self, partition: &RelationDescriptor) -> Result<RelationDescriptor> {
-        let of = partition.more.partition.as_ref().ok_or_else(|| SqlError::internal("a partition that is none"))?;
+        let of = partition.partition.as_ref().ok_or_else(|| SqlError::internal("a partition that is none"))?;
         as_table(partition, &self.current(of.table)?).ok_or_else(|| SqlError::internal("a partition of no table"))
     }
 
     /// Changes what the table knows of a partition.
     pub(super) fn change_part(&mut self, partition: &RelationDescriptor, change: impl FnOnce(&mut Part)) -> Result<()> {
-        let of = partition.more.partition.as_ref().ok_or_else(|| SqlError::internal("a partition that is none"))?;
+        let of = partition.partition.as_ref().ok_or_else(|| SqlError::internal("a partition that is none"))?;
         let mut table = self.current(of.table)?;
-        let part = table.more.partitioned.as_mut().and_then(|p| p.division.part_mut(partition.id));
+        let part = table.partitioned.as_mut().and_then(|p| p.division.part_mut(partition.id));
         change(part.ok_or_else(|| SqlError::internal("a partition that its table does not know"))?);
         self.changes.put_relation(table);
         Ok(())
@@ -188,7 +188,7 @@ impl DdlRun<'_> {
             part.checks.retain(|check| check.name != name);
             found = part.checks.len() < before;
         })?;
-        let index = partition.more.partition.iter().flat_map(|of| &of.indexes);
+        let index = partition.partition.iter().flat_map(|of| &of.indexes);
         let index = index.filter(|(_, own)| own.constraint.is_some() && own.name == name).map(|(oid, _)| *oid).next();
         if found || matches!(index, Some(index) if self.discard_own_index(partition, index)?) {
             return Ok(());
@@ -207,8 +207,7 @@ impl DdlRun<'_> {
     }
 
     fn rename_own_constraint(&mut self, partition: &RelationDescriptor, from: &str, to: &str) -> Result<()> {
-        let is_key =
-            partition.more.partition.iter().flat_map(|of| of.indexes.values()).any(|own| own.constraint.is_some() && own.name == from);
+        let is_key = partition.partition.iter().flat_map(|of| of.indexes.values()).any(|own| own.constraint.is_some() && own.name == from);
         if is_key {
             return self.alter_partition_index(partition.id, from, &[AlterAction::RenameTo(to.to_owned())]);
         }

@@ -11,13 +11,13 @@ impl DdlRun<'_> {
     pub(in crate::ddl) fn discard_part(&mut self, partition: Oid, table: Oid) {
         // The table may have gone before it.
         let Ok(mut table) = self.current(table) else { return };
-        let Some(part) = table.more.partitioned.as_mut().and_then(|p| p.division.take_part(partition)) else { return };
+        let Some(part) = table.partitioned.as_mut().and_then(|p| p.division.take_part(partition)) else { return };
         self.discard_numbers(&table, &part.numbers());
         if let RelationKind::Table(own) = &mut table.kind {
             // Indexes that it alone had have nothing left, nor have those of its partitions.
             let below = part.division().map(parts).unwrap_or_default();
             let gone = |relation: Oid| relation == partition || below.iter().any(|part| part.relation == relation);
-            own.indexes.retain(|i| !i.more.only.as_ref().is_some_and(|only| gone(only.relation)));
+            own.indexes.retain(|i| !i.only.as_ref().is_some_and(|only| gone(only.relation)));
         }
         self.changes.put_relation(table);
     }
@@ -34,11 +34,11 @@ impl DdlRun<'_> {
     /// TRUNCATE of a partition: it gets new numbers, under which there is nothing.
     pub(in crate::ddl) fn truncate_partition(&mut self, partition: Oid, of: &PartitionOf) -> Result<()> {
         let mut table = self.current(of.table)?;
-        let Some(part) = table.more.partitioned.as_ref().and_then(|p| p.part(partition)) else { return Ok(()) };
+        let Some(part) = table.partitioned.as_ref().and_then(|p| p.part(partition)) else { return Ok(()) };
         let (numbers, mut emptied) = (part.numbers(), part.clone());
         self.discard_numbers(&table, &numbers);
         renumber(&mut table, &mut emptied);
-        if let Some(part) = table.more.partitioned.as_mut().and_then(|p| p.division.part_mut(partition)) {
+        if let Some(part) = table.partitioned.as_mut().and_then(|p| p.division.part_mut(partition)) {
             *part = emptied;
         }
         self.changes.put_relation(table);

@@ -11,12 +11,12 @@ impl DdlRun<'_> {
     /// Has the partitions of a table, or of the table that a partition is of, follow what has changed there.
     pub async fn settle_partitions(&mut self, id: Oid) -> Result<()> {
         let Some(found) = self.catalog().relations.get(&id) else { return Ok(()) };
-        let id = found.more.partition.as_ref().map_or(id, |of| of.table);
+        let id = found.partition.as_ref().map_or(id, |of| of.table);
         let table = self.current(id)?;
-        let Some(partitioned) = &table.more.partitioned else { return Ok(()) };
+        let Some(partitioned) = &table.partitioned else { return Ok(()) };
         for part in parts(&partitioned.division) {
             // One that is being attached is still a table of its own.
-            let Some(partition) = self.catalog().relations.get(&part.relation).filter(|r| r.more.partition.is_some()).cloned() else {
+            let Some(partition) = self.catalog().relations.get(&part.relation).filter(|r| r.partition.is_some()).cloned() else {
                 continue;
             };
             let mut changed = partition.as_ref().clone();
@@ -29,8 +29,7 @@ impl DdlRun<'_> {
     }
 
     async fn settle(&mut self, table: &RelationDescriptor, partitioned: &Partitioned, partition: &mut RelationDescriptor) -> Result<()> {
-        let (Some(own), RelationKind::View(window), Some(mut of)) = (table.table(), &mut partition.kind, partition.more.partition.take())
-        else {
+        let (Some(own), RelationKind::View(window), Some(mut of)) = (table.table(), &mut partition.kind, partition.partition.take()) else {
             return Ok(());
         };
         let path = partitioned.path(partition.id);
@@ -43,7 +42,7 @@ impl DdlRun<'_> {
             let here = match old.get(&index.oid) {
                 Some(known) => known.clone(),
                 // ONLY the table has it: the indexes of its partitions come one by one. A new partition gets all.
-                None if index.more.alone && !new && !is_own(index, partition.id) => continue,
+                None if index.alone && !new && !is_own(index, partition.id) => continue,
                 None => {
                     let name = match is_own(index, partition.id) {
                         true => index.name.trim_start_matches(MARKER).to_owned(),
@@ -70,19 +69,19 @@ impl DdlRun<'_> {
             mapped.insert(oid, here);
         }
         of.constraints = mapped;
-        partition.more.partition = Some(of);
+        partition.partition = Some(of);
         Ok(())
     }
 
     /// Partitions forget the indexes that their table no longer has.
     pub(in crate::ddl) fn forget_indexes_of_partitions(&mut self, table: Oid) {
         let Some(relation) = self.catalog().relations.get(&table).cloned() else { return };
-        let (Some(partitioned), Some(own)) = (&relation.more.partitioned, relation.table()) else { return };
+        let (Some(partitioned), Some(own)) = (&relation.partitioned, relation.table()) else { return };
         let there: Vec<Oid> = own.all_indexes().map(|i| i.oid).collect();
         for part in parts(&partitioned.division) {
             let Some(partition) = self.catalog().relations.get(&part.relation) else { continue };
             let mut changed = partition.as_ref().clone();
-            let Some(of) = &mut changed.more.partition else { continue };
+            let Some(of) = &mut changed.partition else { continue };
             let before = of.indexes.len();
             of.indexes.retain(|oid, _| there.contains(oid));
             if of.indexes.len() < before {
@@ -94,7 +93,7 @@ impl DdlRun<'_> {
     /// A new default of a partitioned table's column is one of its partitions too.
     pub(in crate::ddl) fn spread_default(&mut self, id: Oid, name: &str) -> Result<()> {
         let changed = self.current(id)?;
-        let table = self.current(changed.more.partition.as_ref().map_or(id, |of| of.table))?;
+        let table = self.current(changed.partition.as_ref().map_or(id, |of| of.table))?;
         let columns = match &changed.kind {
             RelationKind::Table(table) => &table.columns,
             RelationKind::View(view) => &view.columns,
@@ -128,7 +127,7 @@ impl DdlRun<'_> {
 fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Division, &Part)]) -> ColumnDescriptor {
     let known = own.iter().find(|c| c.id == column.id);
     let inherited = || if column.identity.is_some() { None } else { column.default.clone() };
-    let grants = known.map(|c| c.more.grants.clone()).unwrap_or_default();
+    let grants = known.map(|c| c.grants.clone()).unwrap_or_default();
     ColumnDescriptor {
         default: known.map_or_else(inherited, |c| c.default.clone()),
         comment: known.and_then(|c| c.comment.clone()),
@@ -136,17 +135,17 @@ fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Divi
         owned_sequence: None,
         missing_value: None,
         not_null: column.not_null || path.iter().any(|(_, part)| part.not_null.contains(&column.id)),
-        more: ColumnMore { grants, ..column.more.clone() },
+        grants,
         ..column.clone()
     }
 }
 
 /// Whether an index is of this partition and not of its table.
 pub(super) fn is_own(index: &IndexDescriptor, partition: Oid) -> bool {
-    index.more.only.as_ref().is_some_and(|only| only.relation == partition)
+    index.only.as_ref().is_some_and(|only| only.relation == partition)
 }
 
 /// Whether somebody has declared the index: the one over hidden keys is not shown.
 pub(super) fn is_declared(table: &TableDescriptor, index: &IndexDescriptor) -> bool {
-    index.declared().iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden || c.more.index_expression))
+    index.declared().iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden || c.index_expression))
 }

@@ -45,13 +45,12 @@ impl DdlRun<'_> {
     /// Carries out one change.
     pub(super) async fn change_regions_of(&mut self, name: &str, change: &RegionChange) -> Result<()> {
         let mut database = self.database_called(name)?;
-        match (change, database.more.regions.take()) {
+        match (change, database.regions.take()) {
             (RegionChange::Primary(region), None) => {
                 self.must_have_nodes(region)?;
                 let first = Region { name: region.clone(), number: 1 };
                 let (survives, ty) = (Survival::Zone, DataType::UNKNOWN);
-                database.more.regions =
-                    Some(Regions { all: vec![first], primary: region.clone(), survives, restricted: false, next: 2, ty });
+                database.regions = Some(Regions { all: vec![first], primary: region.clone(), survives, restricted: false, next: 2, ty });
                 self.changes.put(Descriptor::Database(database));
                 self.region_type(name).await.map(|_| ())
             }
@@ -70,7 +69,7 @@ impl DdlRun<'_> {
                     RegionChange::Add { .. } | RegionChange::Drop { .. } | RegionChange::Forget(_) => {}
                 }
                 must_be_possible(&regions)?;
-                database.more.regions = Some(regions);
+                database.regions = Some(regions);
                 self.changes.put(Descriptor::Database(database));
                 Ok(())
             }
@@ -96,7 +95,7 @@ impl DdlRun<'_> {
     /// The type that names the regions of a database. Where it went with its schema, there is a new one.
     pub(super) async fn region_type(&mut self, database: &str) -> Result<DataType> {
         let mut database = self.database_called(database)?;
-        let Some(regions) = &mut database.more.regions else { return Err(without_regions()) };
+        let Some(regions) = &mut database.regions else { return Err(without_regions()) };
         if self.catalog().types.get(&regions.ty.0).is_some() {
             return Ok(regions.ty);
         }
@@ -172,14 +171,14 @@ impl DdlRun<'_> {
         regions.all.push(Region { name: region.to_owned(), number: regions.next });
         regions.next += 1;
         self.divide_anew(database.id, &regions)?;
-        database.more.regions = Some(regions);
+        database.regions = Some(regions);
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }
 
     /// The tables of a database whose rows name their region.
     fn tables_by_row(&self, database: Oid) -> Vec<Oid> {
-        let by_row = |relation: &&Arc<RelationDescriptor>| relation.database == database && relation.more.by_row().is_some();
+        let by_row = |relation: &&Arc<RelationDescriptor>| relation.database == database && relation.by_row().is_some();
         self.catalog().relations.values().filter(by_row).map(|relation| relation.id).collect()
     }
 
@@ -188,7 +187,7 @@ impl DdlRun<'_> {
         let parts = self.parts_by_region(regions);
         for table in self.tables_by_row(database) {
             let mut relation = self.current(table)?;
-            if let Some(TableLocality::ByRow(by_row)) = &mut relation.more.locality {
+            if let Some(TableLocality::ByRow(by_row)) = &mut relation.locality {
                 by_row.rows.division.parts.clone_from(&parts);
             }
             self.changes.put_relation(relation);
@@ -216,7 +215,7 @@ impl DdlRun<'_> {
         let label = self.region_labels(regions.ty).into_iter().find(|label| *label.name == *region);
         let position = label.map(|label| enums::position_text(label.position));
         for relation in self.catalog().relations.values().filter(|relation| relation.database == database.id) {
-            let at_home = match &relation.more.locality {
+            let at_home = match &relation.locality {
                 Some(TableLocality::ByTable(Some(home))) => home == region,
                 Some(TableLocality::ByRow(_)) => last,
                 _ => false,
@@ -242,7 +241,7 @@ impl DdlRun<'_> {
         if database.id != self.database && !columns.is_empty() {
             return refuse("Rows of its tables have to be looked at.".into(), "Connect to the database and drop the region there.");
         }
-        for (relation, column, whole) in columns.iter().filter(|(_, column, _)| !column.more.index_expression) {
+        for (relation, column, whole) in columns.iter().filter(|(_, column, _)| !column.index_expression) {
             let job = self.rows_of_region(relation, column, *whole, regions.ty, region);
             self.jobs.push(job);
         }
@@ -284,7 +283,7 @@ impl DdlRun<'_> {
             let mut labels = self.region_labels(regions.ty);
             labels.retain(|label| *label.name != *region);
             self.put_region_labels(regions.ty, labels);
-            database.more.regions = Some(regions);
+            database.regions = Some(regions);
         }
         self.changes.put(Descriptor::Database(database));
         Ok(())
@@ -299,7 +298,7 @@ impl DdlRun<'_> {
     /// The type of regions changes and goes with them alone.
     pub(in crate::ddl) fn refuse_region_type(&self, ty: DataType) -> Result<()> {
         let database = self.catalog().types.get(&ty.0).and_then(|descriptor| self.catalog().databases.get(&descriptor.database));
-        if database.and_then(|database| database.more.regions.as_ref()).is_none_or(|regions| regions.ty != ty) {
+        if database.and_then(|database| database.regions.as_ref()).is_none_or(|regions| regions.ty != ty) {
             return Ok(());
         }
         let message = format!("type \"{REGION_TYPE}\" follows the regions of the database");
@@ -349,6 +348,6 @@ fn stored_texts(relation: &RelationDescriptor) -> Vec<&str> {
     if let RelationKind::View(view) = &relation.kind {
         texts.push(&view.query);
     }
-    texts.extend(relation.more.materialized.iter().map(|materialized| &materialized.query));
+    texts.extend(relation.materialized.iter().map(|materialized| &materialized.query));
     texts.into_iter().map(String::as_str).collect()
 }

@@ -38,7 +38,7 @@ impl DdlRun<'_> {
     /// The regions of the database that a relation is in.
     fn regions_around(&self, relation: &RelationDescriptor) -> Result<Regions> {
         let database = self.catalog().databases.get(&relation.database);
-        database.and_then(|database| database.more.regions.clone()).ok_or_else(without_regions)
+        database.and_then(|database| database.regions.clone()).ok_or_else(without_regions)
     }
 }
 

@@ -22,7 +22,7 @@ impl DdlRun<'_> {
             let message = format!("{what} \"{}\" has no locality of its own", relation.name);
             Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message))
         };
-        if relation.more.partition.is_some() {
+        if relation.partition.is_some() {
             return refuse("partition");
         }
         if relation.table().is_none() {
@@ -34,33 +34,28 @@ impl DdlRun<'_> {
         let regions = self.regions_around(relation)?;
         let column = match clause {
             LocalityClause::Global => {
-                relation.more.locality = Some(TableLocality::Global);
+                relation.locality = Some(TableLocality::Global);
                 return Ok(false);
             }
             LocalityClause::Table(Some(region)) if regions.named(region).is_none() => return Err(not_of_database(region, &regions)),
             LocalityClause::Table(region) => {
-                relation.more.locality = Some(TableLocality::ByTable(region.clone()));
+                relation.locality = Some(TableLocality::ByTable(region.clone()));
                 return Ok(false);
             }
             LocalityClause::Row(column) => column.as_deref(),
         };
-        if relation.more.partitioned.is_some() {
+        if relation.partitioned.is_some() {
             return Err(
                 SqlError::unsupported("REGIONAL BY ROW for a partitioned table").hint("CONFIGURE ZONE says of each partition where it is.")
             );
         }
-        if !relation.more.heirs.is_empty() {
+        if !relation.heirs.is_empty() {
             return Err(SqlError::unsupported("REGIONAL BY ROW for a table that others inherit from"));
         }
-        if relation.more.materialized.is_some() {
+        if relation.materialized.is_some() {
             return Err(SqlError::unsupported("REGIONAL BY ROW for a materialized view"));
         }
-        if relation
-            .table()
-            .into_iter()
-            .flat_map(TableDescriptor::all_indexes)
-            .any(|i| i.more.deferrable.is_some() || i.more.exclusion.is_some())
-        {
+        if relation.table().into_iter().flat_map(TableDescriptor::all_indexes).any(|i| i.deferrable.is_some() || i.exclusion.is_some()) {
             return Err(beside_regions());
         }
         let database =
@@ -77,7 +72,7 @@ impl DdlRun<'_> {
         (number.id, number.hidden, number.generated) = (PARTITION_NUMBER, true, Some("NULL::integer".into()));
         table.columns.insert(0, number);
         let rows = Partitioned { division, next: regions.next };
-        relation.more.locality = Some(TableLocality::ByRow(ByRow { column, decided_by: vec![], rows }));
+        relation.locality = Some(TableLocality::ByRow(ByRow { column, decided_by: vec![], rows }));
         Ok(true)
     }
 
@@ -85,9 +80,9 @@ impl DdlRun<'_> {
     pub(in crate::ddl) async fn set_locality(&mut self, id: Oid, clause: &LocalityClause) -> Result<()> {
         let old = self.current(id)?;
         let mut new = old.clone();
-        let before = old.more.by_row().map(|by_row| by_row.column);
+        let before = old.by_row().map(|by_row| by_row.column);
         let divided = self.locate(&mut new, clause).await?;
-        if before.is_some() && new.more.by_row().map(|by_row| by_row.column) == before {
+        if before.is_some() && new.by_row().map(|by_row| by_row.column) == before {
             return Ok(());
         }
         if before.is_none() && !divided {
@@ -102,7 +97,7 @@ impl DdlRun<'_> {
         let regions = self.regions_around(&new)?;
         let named = before.and_then(|column| old.table()?.column(column)).map(|column| quote(&column.name));
         // Rows that have never named a region stay in that of their table.
-        let region = match &old.more.locality {
+        let region = match &old.locality {
             Some(TableLocality::ByTable(Some(region))) => region,
             _ => &regions.primary,
         };
@@ -115,7 +110,7 @@ impl DdlRun<'_> {
     /// The column that names the regions of rows stays as long as they do.
     pub(in crate::ddl) fn refuse_region_column(&self, table: Oid, name: &str) -> Result<()> {
         let Some(relation) = self.catalog().relations.get(&table) else { return Ok(()) };
-        let column = relation.more.by_row().and_then(|by_row| relation.table()?.column(by_row.column));
+        let column = relation.by_row().and_then(|by_row| relation.table()?.column(by_row.column));
         if column.is_none_or(|column| column.name != name) {
             return Ok(());
         }
@@ -144,7 +139,7 @@ fn region_column(relation: &mut RelationDescriptor, named: Option<&str>, ty: Dat
         return Err(undefined_column(name, &table_name));
     }
     let mut column = plain_column(name.to_owned(), ty, NO_TYPMOD);
-    (column.not_null, column.hidden, column.more.unlisted) = (true, true, true);
+    (column.not_null, column.hidden, column.unlisted) = (true, true, true);
     column.default = Some(format!("{REGION_DEFAULT}::\"@{}\"", ty.0));
     push_column(&table_name, table, column)
 }

@@ -18,7 +18,7 @@ impl DdlRun<'_> {
         match of {
             ZoneTarget::Database(name) => {
                 let mut database = self.database_called(name)?;
-                database.more.zone = self.changed_zone(database.more.zone, change)?;
+                database.zone = self.changed_zone(database.zone, change)?;
                 self.changes.put(Descriptor::Database(database));
                 Ok(())
             }
@@ -29,7 +29,7 @@ impl DdlRun<'_> {
             ZoneTarget::Partition { name, table } => {
                 let (partition, table) = (self.relation(name)?, self.relation(table)?);
                 let within = |of: &PartitionOf| of.table == table.id || of.parent == table.id;
-                if !partition.more.partition.as_ref().is_some_and(within) {
+                if !partition.partition.as_ref().is_some_and(within) {
                     let message = format!("\"{}\" is not a partition of \"{}\"", partition.name, table.name);
                     return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
                 }
@@ -43,12 +43,12 @@ impl DdlRun<'_> {
     }
 
     fn configure_relation(&mut self, mut relation: RelationDescriptor, change: &ZoneChange) -> Result<()> {
-        let has_rows = relation.table().is_some() || relation.more.partition.is_some();
+        let has_rows = relation.table().is_some() || relation.partition.is_some();
         if !has_rows || self.is_temporary(&relation) {
             let message = format!("relation \"{}\" has no rows that could be placed", relation.name);
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
         }
-        relation.more.zone = self.changed_zone(relation.more.zone, change)?;
+        relation.zone = self.changed_zone(relation.zone, change)?;
         self.changes.put_relation(relation);
         Ok(())
     }
@@ -67,7 +67,7 @@ impl DdlRun<'_> {
         let missing = || SqlError::new(SqlState::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist"));
         let RelationKind::Table(table) = &mut relation.kind else { return Err(missing()) };
         let index = std::iter::once(&mut table.primary).chain(&mut table.indexes).find(|index| index.name == name).ok_or_else(missing)?;
-        index.more.zone = self.changed_zone(index.more.zone.take(), change)?;
+        index.zone = self.changed_zone(index.zone.take(), change)?;
         self.changes.put_relation(relation);
         Ok(())
     }

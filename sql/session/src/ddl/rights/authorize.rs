@@ -257,7 +257,7 @@ impl DdlRun<'_> {
 
     fn must_own_extension(&self, name: &str) -> Result<()> {
         let database = self.catalog().databases.get(&self.database);
-        let owner = database.and_then(|d| d.more.extensions.iter().find(|e| e.name == name)).map(|e| e.owner);
+        let owner = database.and_then(|d| d.extensions.iter().find(|e| e.name == name)).map(|e| e.owner);
         if owner.is_some_and(|owner| !self.rights().has(owner)) { Err(not_owner("extension", name)) } else { Ok(()) }
     }
 

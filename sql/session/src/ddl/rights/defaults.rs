@@ -20,7 +20,7 @@ impl DdlRun<'_> {
             return Grants::Everybody;
         }
         let database = self.catalog().databases.get(&self.database);
-        let said = database.and_then(|database| acl::for_new(&database.more.default_grants, kind, self.role, schema));
+        let said = database.and_then(|database| acl::for_new(&database.default_grants, kind, self.role, schema));
         said.map_or(Grants::Standard, Grants::Listed)
     }
 
@@ -63,7 +63,7 @@ impl DdlRun<'_> {
         let role = change.owner;
         // What holds everywhere stands for PostgreSQL's default; what holds in a schema is added to that.
         let unsaid = if schema.is_none() { acl::standard(kind, role) } else { vec![] };
-        let defaults = &mut database.more.default_grants;
+        let defaults = &mut database.default_grants;
         let known = defaults.iter().position(|d| (d.role, d.schema, d.kind) == (role, schema, kind));
         let before = known.map_or_else(|| unsaid.clone(), |at| defaults[at].items.clone());
         let items = change.apply(&before, &self.rights().members)?;
@@ -80,8 +80,8 @@ impl DdlRun<'_> {
     /// A schema goes, and what was said of new objects in it.
     pub(in crate::ddl) fn forget_defaults_in(&mut self, schema: Oid) -> Result<()> {
         let mut database = self.current_database()?;
-        if database.more.default_grants.iter().any(|d| d.schema == Some(schema)) {
-            database.more.default_grants.retain(|d| d.schema != Some(schema));
+        if database.default_grants.iter().any(|d| d.schema == Some(schema)) {
+            database.default_grants.retain(|d| d.schema != Some(schema));
             self.changes.put(Descriptor::Database(database));
         }
         Ok(())
@@ -94,7 +94,7 @@ impl DdlRun<'_> {
         };
         self.must_own_database(&database)?;
         let mut database = database.as_ref().clone();
-        database.more.connection_limit = Some(limit).filter(|limit| *limit >= 0);
+        database.connection_limit = Some(limit).filter(|limit| *limit >= 0);
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }

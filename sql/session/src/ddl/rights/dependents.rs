@@ -27,10 +27,8 @@ fn says(text: &str, name: &str) -> bool {
 impl DdlRun<'_> {
     fn policies_where(&self, wanted: impl Fn(&RelationDescriptor, &Policy) -> bool) -> Vec<Found> {
         let mut out = vec![];
-        for relation in self.catalog().relations.values().filter(|r| !r.more.policies.is_empty()) {
-            out.extend(
-                relation.more.policies.iter().filter(|policy| wanted(relation, policy)).map(|policy| (relation.id, policy.name.clone())),
-            );
+        for relation in self.catalog().relations.values().filter(|r| !r.policies.is_empty()) {
+            out.extend(relation.policies.iter().filter(|policy| wanted(relation, policy)).map(|policy| (relation.id, policy.name.clone())));
         }
         out
     }
@@ -56,7 +54,7 @@ impl DdlRun<'_> {
     fn drop_policies(&mut self, policies: &[Found]) -> Result<()> {
         for (table, name) in policies {
             let mut relation = self.current(*table)?;
-            relation.more.policies.retain(|policy| policy.name != *name);
+            relation.policies.retain(|policy| policy.name != *name);
             self.changes.put_relation(relation);
         }
         Ok(())
@@ -91,10 +89,10 @@ impl DdlRun<'_> {
     /// A column has got another name.
     pub(in crate::ddl) fn rename_in_policies(&mut self, id: Oid, column: u32, old: &str, new: &str) -> Result<()> {
         let mut relation = self.current(id)?;
-        if relation.more.policies.is_empty() {
+        if relation.policies.is_empty() {
             return Ok(());
         }
-        for policy in &mut relation.more.policies {
+        for policy in &mut relation.policies {
             if !policy.depends_on.is_empty() {
                 policy.called.entry(column).or_insert_with(|| old.to_owned());
                 continue;
@@ -111,7 +109,7 @@ impl DdlRun<'_> {
     pub(in crate::ddl) fn adapt_policies(&mut self, id: Oid, adapt: &dyn Fn(&str) -> Result<String>) -> Result<()> {
         for (table, name) in self.policies_where(|_, policy| policy.depends_on.contains(&id)) {
             let mut relation = self.current(table)?;
-            for policy in relation.more.policies.iter_mut().filter(|policy| policy.name == name) {
+            for policy in relation.policies.iter_mut().filter(|policy| policy.name == name) {
                 for text in policy.using.iter_mut().chain(&mut policy.check) {
                     let query = adapt(&format!("SELECT {text}"))?;
                     *text = query.strip_prefix("SELECT ").unwrap_or(&query).to_owned();

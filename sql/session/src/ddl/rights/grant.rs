@@ -287,15 +287,15 @@ impl DdlRun<'_> {
         if !said.change.grant {
             // What is taken back for all of a table is taken back for its columns too.
             let implied = asked & ObjectKind::Column.all();
-            for column in check::columns(&relation).iter().filter(|c| !c.more.grants.is_empty() && !implied.is_empty()) {
+            for column in check::columns(&relation).iter().filter(|c| !c.grants.is_empty() && !implied.is_empty()) {
                 *by_column.entry(column.id).or_default() |= implied;
             }
         }
-        let before = relation.more.grants.items(kind, owner).into_owned();
+        let before = relation.grants.items(kind, owner).into_owned();
         if !asked.is_empty() {
             let called = Called { word: check::word(&relation), name: &name, column: None };
             let items = self.changed(&before, &[], owner, (kind, asked), said, &called)?;
-            relation.more.grants = Grants::Listed(items);
+            relation.grants = Grants::Listed(items);
         }
         for (column, asked) in by_column {
             let columns = match &mut relation.kind {
@@ -305,8 +305,8 @@ impl DdlRun<'_> {
             };
             let Some(column) = columns.iter_mut().find(|c| c.id == column) else { continue };
             let called = Called { word: "column", name: &name, column: Some(&column.name) };
-            let items = self.changed(&column.more.grants, &before, owner, (ObjectKind::Column, asked), said, &called)?;
-            column.more.grants = items;
+            let items = self.changed(&column.grants, &before, owner, (ObjectKind::Column, asked), said, &called)?;
+            column.grants = items;
         }
         self.changes.put_relation(relation);
         Ok(())
@@ -316,10 +316,10 @@ impl DdlRun<'_> {
         let Some(schema) = self.catalog().schemas.get(&id).cloned() else { return Ok(()) };
         let mut schema = schema.as_ref().clone();
         let kind = ObjectKind::Schema;
-        let before = schema.more.grants.items(kind, schema.owner).into_owned();
+        let before = schema.grants.items(kind, schema.owner).into_owned();
         let called = Called { word: "schema", name: &schema.name, column: None };
         let asked = said.privileges.unwrap_or(kind.all());
-        schema.more.grants = Grants::Listed(self.changed(&before, &[], schema.owner, (kind, asked), said, &called)?);
+        schema.grants = Grants::Listed(self.changed(&before, &[], schema.owner, (kind, asked), said, &called)?);
         self.changes.put(Descriptor::Schema(schema));
         Ok(())
     }
@@ -328,10 +328,10 @@ impl DdlRun<'_> {
         let Some(database) = self.catalog().databases.get(&id).cloned() else { return Ok(()) };
         let mut database = database.as_ref().clone();
         let kind = ObjectKind::Database;
-        let before = database.more.grants.items(kind, database.owner).into_owned();
+        let before = database.grants.items(kind, database.owner).into_owned();
         let called = Called { word: "database", name: &database.name, column: None };
         let asked = said.privileges.unwrap_or(kind.all());
-        database.more.grants = Grants::Listed(self.changed(&before, &[], database.owner, (kind, asked), said, &called)?);
+        database.grants = Grants::Listed(self.changed(&before, &[], database.owner, (kind, asked), said, &called)?);
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }
@@ -359,22 +359,22 @@ impl DdlRun<'_> {
         let mut by_column = columns_said(name, &numbered, said)?;
         if !said.change.grant {
             let implied = asked & ObjectKind::Column.all();
-            for (_, column) in database.more.system_columns.keys().filter(|key| key.0 == id && !implied.is_empty()) {
+            for (_, column) in database.system_columns.keys().filter(|key| key.0 == id && !implied.is_empty()) {
                 *by_column.entry(*column).or_default() |= implied;
             }
         }
         if !asked.is_empty() {
             let called = Called { word: "table", name, column: None };
             let items = self.changed(&before, &[], ROOT_ROLE_OID, (kind, asked), said, &called)?;
-            database.more.system.insert(id, items);
+            database.system.insert(id, items);
         }
         for (column, asked) in by_column {
             let shown = numbered.iter().find(|known| known.0 == column).map(|known| known.1);
             let called = Called { word: "column", name, column: shown };
-            let own = database.more.system_columns.remove(&(id, column)).unwrap_or_default();
+            let own = database.system_columns.remove(&(id, column)).unwrap_or_default();
             let items = self.changed(&own, &before, ROOT_ROLE_OID, (ObjectKind::Column, asked), said, &called)?;
             if !items.is_empty() {
-                database.more.system_columns.insert((id, column), items);
+                database.system_columns.insert((id, column), items);
             }
         }
         self.changes.put(Descriptor::Database(database));
@@ -385,12 +385,12 @@ impl DdlRun<'_> {
     fn change_function(&mut self, id: Oid, said: &Said<'_>) -> Result<()> {
         let mut database = self.current_database()?;
         let kind = ObjectKind::Function;
-        let before = database.more.functions.get(&id).cloned().unwrap_or_else(|| check::function_items_at_first(id));
+        let before = database.functions.get(&id).cloned().unwrap_or_else(|| check::function_items_at_first(id));
         let name = crate::functions::function_by_oid(id).map_or("", |f| f.name);
         let called = Called { word: "function", name, column: None };
         let asked = said.privileges.unwrap_or(kind.all());
         let items = self.changed(&before, &[], ROOT_ROLE_OID, (kind, asked), said, &called)?;
-        database.more.functions.insert(id, items);
+        database.functions.insert(id, items);
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }

@@ -48,12 +48,10 @@ impl DdlRun<'_> {
             let what = format!("database {}", d.name);
             if d.owner == role {
                 tell(None, d.id, format!("owner of {what}"));
-            } else if names(&d.more.grants, role) {
+            } else if names(&d.grants, role) {
                 tell(None, d.id, format!("privileges for {what}"));
             }
-            for default in
-                d.more.default_grants.iter().filter(|default| default.role == role || named_in(&default.items).any(|r| r == role))
-            {
+            for default in d.default_grants.iter().filter(|default| default.role == role || named_in(&default.items).any(|r| r == role)) {
                 let kind = match default.kind {
                     ObjectKind::Sequence => "sequences",
                     ObjectKind::Function => "functions",
@@ -66,26 +64,24 @@ impl DdlRun<'_> {
                 let owner = self.role_name(default.role);
                 tell(Some(d.id), default.id, format!("{whose} default privileges on new {kind} belonging to role {owner}{place}"));
             }
-            for collation in d.more.collations.iter().filter(|c| c.owner == role) {
+            for collation in d.collations.iter().filter(|c| c.owner == role) {
                 tell(Some(d.id), collation.id, format!("owner of collation {}", collation.name));
             }
-            for (function, items) in &d.more.functions {
+            for (function, items) in &d.functions {
                 if named_in(items).any(|named| named == role) {
                     let name = crate::functions::function_by_oid(*function).map_or("", |f| f.name);
                     tell(Some(d.id), *function, format!("privileges for function {name}"));
                 }
             }
         }
-        for (table, items) in
-            catalog.databases.values().flat_map(|d| d.more.system.iter().map(move |(table, items)| ((d.id, *table), items)))
-        {
+        for (table, items) in catalog.databases.values().flat_map(|d| d.system.iter().map(move |(table, items)| ((d.id, *table), items))) {
             if named_in(items).any(|named| named == role) {
                 let name = crate::catalog::system::relation_name(table.1).unwrap_or_default();
                 tell(Some(table.0), table.1, format!("privileges for table {name}"));
             }
         }
         for ((d, table, column), items) in
-            catalog.databases.values().flat_map(|d| d.more.system_columns.iter().map(move |(key, items)| ((d.id, key.0, key.1), items)))
+            catalog.databases.values().flat_map(|d| d.system_columns.iter().map(move |(key, items)| ((d.id, key.0, key.1), items)))
         {
             if named_in(items).any(|named| named == role) {
                 let name = crate::catalog::system::relation_name(table).unwrap_or_default();
@@ -97,7 +93,7 @@ impl DdlRun<'_> {
         for s in catalog.schemas.values() {
             if s.owner == role {
                 tell(Some(s.database), s.id, format!("owner of schema {}", s.name));
-            } else if names(&s.more.grants, role) {
+            } else if names(&s.grants, role) {
                 tell(Some(s.database), s.id, format!("privileges for schema {}", s.name));
             }
         }
@@ -105,13 +101,13 @@ impl DdlRun<'_> {
             let what = format!("{} {}", word(r), self.shown(r));
             if r.owner == role {
                 tell(Some(r.database), r.id, format!("owner of {what}"));
-            } else if names(&r.more.grants, role) {
+            } else if names(&r.grants, role) {
                 tell(Some(r.database), r.id, format!("privileges for {what}"));
             }
-            for column in columns(r).iter().filter(|c| r.owner != role && named_in(&c.more.grants).any(|named| named == role)) {
+            for column in columns(r).iter().filter(|c| r.owner != role && named_in(&c.grants).any(|named| named == role)) {
                 tell(Some(r.database), r.id, format!("privileges for column {} of {what}", column.name));
             }
-            for policy in r.more.policies.iter().filter(|p| p.roles.contains(&role)) {
+            for policy in r.policies.iter().filter(|p| p.roles.contains(&role)) {
                 tell(Some(r.database), policy.id, format!("target of policy {} on {what}", policy.name));
             }
         }
@@ -146,7 +142,7 @@ impl DdlRun<'_> {
             self.must_not_be_pinned(role, "reassign ownership of")?;
             for database in self.catalog().databases.values().filter(|d| d.owner == role).cloned().collect::<Vec<_>>() {
                 let mut database = database.as_ref().clone();
-                database.more.grants = database.more.grants.with_owner(role, to);
+                database.grants = database.grants.with_owner(role, to);
                 database.owner = to;
                 self.changes.put(Descriptor::Database(database));
             }
@@ -154,7 +150,7 @@ impl DdlRun<'_> {
             let schemas = self.catalog().schemas.values().filter(|s| s.owner == role && s.database == here).cloned().collect::<Vec<_>>();
             for schema in schemas {
                 let mut schema = schema.as_ref().clone();
-                schema.more.grants = schema.more.grants.with_owner(role, to);
+                schema.grants = schema.grants.with_owner(role, to);
                 schema.owner = to;
                 self.changes.put(Descriptor::Schema(schema));
             }
@@ -171,8 +167,7 @@ impl DdlRun<'_> {
                 self.changes.put(Descriptor::Type(Box::new(ty)));
             }
             let mut database = self.current_database()?;
-            let more = &mut database.more;
-            let owners = more.extensions.iter_mut().map(|e| &mut e.owner).chain(more.collations.iter_mut().map(|c| &mut c.owner));
+            let owners = database.extensions.iter_mut().map(|e| &mut e.owner).chain(database.collations.iter_mut().map(|c| &mut c.owner));
             let owned: Vec<&mut Oid> = owners.filter(|owner| **owner == role).collect();
             if !owned.is_empty() {
                 owned.into_iter().for_each(|owner| *owner = to);
@@ -229,14 +224,13 @@ impl DdlRun<'_> {
         for database in self.catalog().databases.values().cloned().collect::<Vec<_>>() {
             let mut changed = database.as_ref().clone();
             if changed.owner != role {
-                strip(&mut changed.more.grants, role);
+                strip(&mut changed.grants, role);
             }
             if changed.id == here {
-                changed.more.default_grants.retain(|default| default.role != role);
-                changed.more.default_grants.iter_mut().for_each(|default| default.items = without(&default.items, role));
-                let more = &mut changed.more;
-                let beside = more.system.values_mut().chain(more.system_columns.values_mut());
-                more.functions.values_mut().chain(beside).for_each(|items| *items = without(items, role));
+                changed.default_grants.retain(|default| default.role != role);
+                changed.default_grants.iter_mut().for_each(|default| default.items = without(&default.items, role));
+                let beside = changed.system.values_mut().chain(changed.system_columns.values_mut());
+                changed.functions.values_mut().chain(beside).for_each(|items| *items = without(items, role));
             }
             if changed != *database {
                 self.changes.put(Descriptor::Database(changed));
@@ -246,12 +240,12 @@ impl DdlRun<'_> {
             .catalog()
             .schemas
             .values()
-            .filter(|s| s.database == here && s.owner != role && names(&s.more.grants, role))
+            .filter(|s| s.database == here && s.owner != role && names(&s.grants, role))
             .cloned()
             .collect::<Vec<_>>()
         {
             let mut schema = schema.as_ref().clone();
-            strip(&mut schema.more.grants, role);
+            strip(&mut schema.grants, role);
             self.changes.put(Descriptor::Schema(schema));
         }
         for ty in self
@@ -267,17 +261,17 @@ impl DdlRun<'_> {
             self.changes.put(Descriptor::Type(Box::new(ty)));
         }
         let named = |r: &RelationDescriptor| {
-            let in_columns = columns(r).iter().any(|c| named_in(&c.more.grants).any(|named| named == role));
-            names(&r.more.grants, role) || in_columns || r.more.policies.iter().any(|p| p.roles.contains(&role))
+            let in_columns = columns(r).iter().any(|c| named_in(&c.grants).any(|named| named == role));
+            names(&r.grants, role) || in_columns || r.policies.iter().any(|p| p.roles.contains(&role))
         };
         let relations: Vec<Oid> =
             self.catalog().relations.values().filter(|r| r.database == here && r.owner != role && named(r)).map(|r| r.id).collect();
         for id in relations {
             let mut relation = self.current(id)?;
-            strip(&mut relation.more.grants, role);
+            strip(&mut relation.grants, role);
             // A policy for nobody else goes.
-            relation.more.policies.iter_mut().for_each(|policy| policy.roles.retain(|to| *to != role));
-            relation.more.policies.retain(|policy| !policy.roles.is_empty());
+            relation.policies.iter_mut().for_each(|policy| policy.roles.retain(|to| *to != role));
+            relation.policies.retain(|policy| !policy.roles.is_empty());
             each_column(&mut relation, |grants| *grants = without(grants, role));
             self.changes.put_relation(relation);
         }
@@ -288,7 +282,7 @@ impl DdlRun<'_> {
     pub(super) fn give_relation(&mut self, id: Oid, owner: Oid) -> Result<()> {
         let mut relation = self.current(id)?;
         let old = std::mem::replace(&mut relation.owner, owner);
-        relation.more.grants = relation.more.grants.with_owner(old, owner);
+        relation.grants = relation.grants.with_owner(old, owner);
         each_column(&mut relation, |grants| *grants = with_new_owner(grants, old, owner));
         self.changes.put_relation(relation);
         Ok(())
@@ -301,5 +295,5 @@ fn each_column(relation: &mut RelationDescriptor, change: impl Fn(&mut Vec<AclIt
         RelationKind::View(view) => &mut view.columns[..],
         RelationKind::Sequence(_) => &mut [],
     };
-    columns.iter_mut().for_each(|column| change(&mut column.more.grants));
+    columns.iter_mut().for_each(|column| change(&mut column.grants));
 }

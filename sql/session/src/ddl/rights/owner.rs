@@ -44,7 +44,7 @@ impl DdlRun<'_> {
             self.may_give_to(owner)?;
             self.may_create_schemas()?;
         }
-        schema.more.grants = schema.more.grants.with_owner(schema.owner, owner);
+        schema.grants = schema.grants.with_owner(schema.owner, owner);
         schema.owner = owner;
         Ok(())
     }
@@ -60,7 +60,7 @@ impl DdlRun<'_> {
                 return Err(refused("permission denied to change owner of database"));
             }
         }
-        database.more.grants = database.more.grants.with_owner(database.owner, owner);
+        database.grants = database.grants.with_owner(database.owner, owner);
         database.owner = owner;
         Ok(())
     }

@@ -23,7 +23,7 @@ impl DdlRun<'_> {
     fn table_of_policy(&self, name: &ast::ObjectName) -> Result<RelationDescriptor> {
         let relation = self.relation(name)?;
         self.rights().own(&relation)?;
-        let is_table = relation.table().is_some() && relation.more.materialized.is_none() || relation.more.partition.is_some();
+        let is_table = relation.table().is_some() && relation.materialized.is_none() || relation.partition.is_some();
         if is_table {
             Ok(relation)
         } else {
@@ -53,7 +53,7 @@ impl DdlRun<'_> {
             _ => {}
         }
         let roles = self.roles_of_policy(&definition.to)?;
-        if relation.more.policies.iter().any(|policy| policy.name == definition.name) {
+        if relation.policies.iter().any(|policy| policy.name == definition.name) {
             let message = format!("policy \"{}\" for table \"{}\" already exists", definition.name, relation.name);
             return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
         }
@@ -70,7 +70,7 @@ impl DdlRun<'_> {
             called: BTreeMap::new(),
         };
         self.set_conditions(&relation, &mut policy, definition)?;
-        relation.more.policies.push(policy);
+        relation.policies.push(policy);
         self.changes.put_relation(relation);
         Ok(())
     }
@@ -78,7 +78,7 @@ impl DdlRun<'_> {
     pub(super) fn alter_policy(&mut self, definition: &PolicyDefinition) -> Result<()> {
         let mut relation = self.table_of_policy(&definition.table)?;
         let at = place(&relation, &definition.name)?;
-        let mut policy = relation.more.policies[at].clone();
+        let mut policy = relation.policies[at].clone();
         let wrong = |message| Err(SqlError::new(SqlState::SYNTAX_ERROR, message));
         match policy.command {
             PolicyCommand::Select | PolicyCommand::Delete if definition.check.is_some() => {
@@ -91,19 +91,19 @@ impl DdlRun<'_> {
             policy.roles = self.roles_of_policy(&definition.to)?;
         }
         self.set_conditions(&relation, &mut policy, definition)?;
-        relation.more.policies[at] = policy;
+        relation.policies[at] = policy;
         self.changes.put_relation(relation);
         Ok(())
     }
 
     pub(super) fn rename_policy(&mut self, name: &str, table: &ast::ObjectName, to: &str) -> Result<()> {
         let mut relation = self.table_of_policy(table)?;
-        if relation.more.policies.iter().any(|policy| policy.name == to) {
+        if relation.policies.iter().any(|policy| policy.name == to) {
             let message = format!("policy \"{to}\" for table \"{}\" already exists", relation.name);
             return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
         }
         let at = place(&relation, name)?;
-        to.clone_into(&mut relation.more.policies[at].name);
+        to.clone_into(&mut relation.policies[at].name);
         self.changes.put_relation(relation);
         Ok(())
     }
@@ -119,7 +119,7 @@ impl DdlRun<'_> {
             return Err(not_owner("relation", &relation.name));
         }
         match place(&relation, name) {
-            Ok(at) => drop(relation.more.policies.remove(at)),
+            Ok(at) => drop(relation.policies.remove(at)),
             Err(_) if if_exists => {
                 let message = format!("policy \"{name}\" for relation \"{}\" does not exist, skipping", relation.name);
                 self.notice(SqlState::SUCCESS, message);
@@ -134,7 +134,7 @@ impl DdlRun<'_> {
     /// ENABLE, DISABLE, FORCE, NO FORCE ROW LEVEL SECURITY.
     pub(in crate::ddl) fn set_row_security(&mut self, id: Oid, force: bool, on: bool) -> Result<()> {
         let mut relation = self.current(id)?;
-        let security = &mut relation.more.row_security;
+        let security = &mut relation.row_security;
         if force {
             security.forced = on
         } else {
@@ -198,7 +198,7 @@ impl DdlRun<'_> {
 
 fn place(relation: &RelationDescriptor, name: &str) -> Result<usize> {
     let missing = || SqlError::new(SqlState::UNDEFINED_OBJECT, format!("policy \"{name}\" for table \"{}\" does not exist", relation.name));
-    relation.more.policies.iter().position(|policy| policy.name == name).ok_or_else(missing)
+    relation.policies.iter().position(|policy| policy.name == name).ok_or_else(missing)
 }
 
 /// Aggregates and their like have no place over a single row. Within a subquery they have.

@@ -69,7 +69,7 @@ impl DdlRun<'_> {
             login: user,
             verifier: None,
             connection_limit: -1,
-            more: RoleMore::default(),
+            ..RoleDescriptor::default()
         };
         self.apply_role_options(&mut role, options)?;
         self.changes.put(Descriptor::Role(role));
@@ -93,7 +93,7 @@ impl DdlRun<'_> {
         let says = |which: fn(&RoleOption) -> bool| options.iter().any(which);
         if role.superuser || says(|o| matches!(o, RoleOption::Superuser(_))) {
             self.superusers_only("alter superuser roles or change superuser attribute")?;
-        } else if role.more.replication || says(|o| matches!(o, RoleOption::Replication(_))) {
+        } else if role.replication || says(|o| matches!(o, RoleOption::Replication(_))) {
             self.superusers_only("alter replication roles or change replication attribute")?;
         } else if says(|o| matches!(o, RoleOption::BypassRls(_))) {
             self.superusers_only("change bypassrls attribute")?;
@@ -128,10 +128,10 @@ impl DdlRun<'_> {
                 RoleOption::CreateRole(on) => role.create_role = *on,
                 RoleOption::Login(on) => role.login = *on,
                 RoleOption::ConnectionLimit(limit) => role.connection_limit = *limit,
-                RoleOption::Inherit(on) => role.more.no_inherit = !on,
-                RoleOption::Replication(on) => role.more.replication = *on,
-                RoleOption::BypassRls(on) => role.more.bypass_rls = *on,
-                RoleOption::ValidUntil(text) => role.more.valid_until = Some(self.moment(text)?),
+                RoleOption::Inherit(on) => role.no_inherit = !on,
+                RoleOption::Replication(on) => role.replication = *on,
+                RoleOption::BypassRls(on) => role.bypass_rls = *on,
+                RoleOption::ValidUntil(text) => role.valid_until = Some(self.moment(text)?),
                 RoleOption::Password(None) => role.verifier = None,
                 RoleOption::Password(Some(password)) => {
                     role.verifier = stored_password(password, &role.name, self.stores_md5()?);
@@ -241,10 +241,10 @@ impl DdlRun<'_> {
 
     /// Ends all memberships in a role that is dropped.
     fn forget_members(&mut self, gone: Oid) {
-        let is_member = |role: &RoleDescriptor| role.more.memberships.iter().any(|m| m.role == gone);
+        let is_member = |role: &RoleDescriptor| role.memberships.iter().any(|m| m.role == gone);
         let members: Vec<RoleDescriptor> = self.catalog().roles.values().filter(|r| is_member(r)).map(|r| r.as_ref().clone()).collect();
         for mut member in members {
-            member.more.memberships.retain(|m| m.role != gone);
+            member.memberships.retain(|m| m.role != gone);
             self.changes.put(Descriptor::Role(member));
         }
     }
@@ -259,15 +259,15 @@ impl DdlRun<'_> {
             self.may_change_members(&role, self.role)?;
             for member_name in &change.members {
                 let mut member = self.find_role(member_name)?;
-                let Some(at) = member.more.memberships.iter().position(|m| m.role == role.id) else {
+                let Some(at) = member.memberships.iter().position(|m| m.role == role.id) else {
                     let message = format!("role \"{}\" is not a member of role \"{}\"", member.name, role.name);
                     self.notices.push(("WARNING", SqlError::new(SqlState::WARNING, message)));
                     continue;
                 };
                 if change.admin {
-                    member.more.memberships[at].admin = false;
+                    member.memberships[at].admin = false;
                 } else {
-                    member.more.memberships.remove(at);
+                    member.memberships.remove(at);
                 }
                 self.changes.put(Descriptor::Role(member));
             }
@@ -314,14 +314,14 @@ impl DdlRun<'_> {
         if self.rights().members.is_named_member_of(role.id, member.id) {
             return Err(invalid_grant(format!("role \"{}\" is a member of role \"{}\"", role.name, member.name)));
         }
-        match member.more.memberships.iter_mut().find(|m| m.role == role.id) {
+        match member.memberships.iter_mut().find(|m| m.role == role.id) {
             Some(known) if !admin || known.admin => {
                 let message = format!("role \"{}\" is already a member of role \"{}\"", member.name, role.name);
                 self.notice(SqlState::SUCCESS, message);
                 return Ok(());
             }
             Some(known) => (known.admin, known.grantor) = (true, grantor),
-            None => member.more.memberships.push(Membership { role: role.id, grantor, admin }),
+            None => member.memberships.push(Membership { role: role.id, grantor, admin }),
         }
         self.changes.put(Descriptor::Role(member));
         Ok(())

@@ -29,7 +29,7 @@ impl DdlRun<'_> {
                 }
                 let Some(root) = self.catalog().roles.get(&ROOT_ROLE_OID) else { return Err(SqlError::internal("root is gone")) };
                 let mut root = root.as_ref().clone();
-                let all = if matches!(of, SettingOf::System) { &mut root.more.settings_of_system } else { &mut root.more.settings_of_all };
+                let all = if matches!(of, SettingOf::System) { &mut root.settings_of_system } else { &mut root.settings_of_all };
                 change(all, None);
                 self.changes.put(Descriptor::Role(root));
             }
@@ -37,7 +37,7 @@ impl DdlRun<'_> {
                 let database = self.database_of(database)?;
                 self.must_own_database(&database)?;
                 let mut database = database.as_ref().clone();
-                change(&mut database.more.settings, None);
+                change(&mut database.settings, None);
                 self.changes.put(Descriptor::Database(database));
             }
             SettingOf::Role(Some(role), database) => {
@@ -54,7 +54,7 @@ impl DdlRun<'_> {
                     return Err(refused("permission denied"));
                 }
                 let database = database.as_ref().map(|database| self.database_of(database).map(|d| d.id)).transpose()?;
-                change(&mut role.more.settings, database);
+                change(&mut role.settings, database);
                 self.changes.put(Descriptor::Role(role));
             }
         }

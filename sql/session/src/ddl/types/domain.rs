@@ -196,7 +196,7 @@ fn value_row(domain: &DomainDescriptor) -> RelationDescriptor {
         predicate: None,
         state: IndexState::Public,
         constraint: None,
-        more: Default::default(),
+        ..IndexDescriptor::default()
     };
     let table = TableDescriptor {
         columns: vec![column],
@@ -218,6 +218,6 @@ fn value_row(domain: &DomainDescriptor) -> RelationDescriptor {
         version: 0,
         comment: None,
         kind: RelationKind::Table(table),
-        more: Default::default(),
+        ..RelationDescriptor::default()
     }
 }

@@ -194,12 +194,12 @@ impl DdlRun<'_> {
         for relation in self.catalog().relations.values().filter(|r| r.database == self.database) {
             let (id, shown) = (relation.id, || self.shown(relation));
             match &relation.kind {
-                RelationKind::Table(_) if relation.more.of_type == Some(ty.0) => {
+                RelationKind::Table(_) if relation.of_type == Some(ty.0) => {
                     add((id, 0, 0), format!("table {}", shown()), Part::View(id));
                 }
                 RelationKind::Table(table) => {
                     let of_type = |c: &ColumnDescriptor| c.ty == ty || c.ty.element() == Some(ty);
-                    for c in table.columns.iter().filter(|c| !c.more.index_expression) {
+                    for c in table.columns.iter().filter(|c| !c.index_expression) {
                         if c.ty == ty {
                             add(
                                 (id, 0, -i64::from(c.id)),
@@ -226,7 +226,7 @@ impl DdlRun<'_> {
                         add((id, 2, i64::from(check.oid)), called, Part::Check(id, check.name.clone()));
                     }
                     let expressions = |index: &IndexDescriptor| {
-                        let keys = index.keys.iter().filter_map(|k| table.column(k.column)).filter(|c| c.more.index_expression);
+                        let keys = index.keys.iter().filter_map(|k| table.column(k.column)).filter(|c| c.index_expression);
                         keys.filter_map(|c| c.generated.clone()).any(|text| told(&text))
                     };
                     for index in table.indexes.iter().filter(|i| i.predicate.as_deref().is_some_and(told) || expressions(i)) {
@@ -343,7 +343,7 @@ impl DdlRun<'_> {
         let relations: Vec<&RelationDescriptor> = catalog.relations.values().map(|r| r.as_ref()).filter(|r| r.schema == schema).collect();
         let inside: Vec<Oid> = relations.iter().map(|r| r.id).collect();
         // Partitions are part of their table, and go without a word of their own.
-        let parts = relations.iter().filter(|r| r.more.partition.as_ref().is_some_and(|of| inside.contains(&of.parent)));
+        let parts = relations.iter().filter(|r| r.partition.as_ref().is_some_and(|of| inside.contains(&of.parent)));
         let silent: BTreeSet<String> = parts.map(|r| format!("{} {}", kind_word(r), self.shown(r))).collect();
         let is_told = |line: &String| !silent.contains(line.split(" depends on ").next().unwrap_or_default());
         let ages: BTreeMap<String, Oid> = types

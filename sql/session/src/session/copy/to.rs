@@ -157,7 +157,7 @@ fn check_source(relation: &RelationDescriptor, shown: &RelationDescriptor) -> Re
             .hint("Try the COPY (SELECT ...) TO variant."));
     }
     match relation.kind {
-        RelationKind::View(_) if relation.more.partition.is_some() => Ok(()),
+        RelationKind::View(_) if relation.partition.is_some() => Ok(()),
         RelationKind::Table(_) => Ok(()),
         RelationKind::View(_) => Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot copy from view \"{name}\""))
             .hint("Try the COPY (SELECT ...) TO variant.")),

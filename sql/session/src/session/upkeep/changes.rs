@@ -85,7 +85,7 @@ struct Thresholds {
 impl Thresholds {
     /// For a table; `None`: never by itself.
     fn of(settings: &Settings, relation: &RelationDescriptor) -> Option<Thresholds> {
-        let own = |name: &str| relation.more.options.iter().find(|(option, _)| option == name).map(|(_, value)| value.clone());
+        let own = |name: &str| relation.options.iter().find(|(option, _)| option == name).map(|(_, value)| value.clone());
         let off = |value: &str| matches!(value.to_ascii_lowercase().as_str(), "off" | "false" | "0" | "no");
         if own("autovacuum_enabled").is_some_and(|value| off(&value)) {
             return None;

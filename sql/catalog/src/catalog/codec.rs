@@ -1,0 +1,451 @@
+//! The stored form of descriptors. This is the only module that knows which cluster version introduced which field.
+//!
+//! ```text
+//!   database, schema, role    head ‖ 1 ‖ length ‖ tail
+//!   relation                  head ‖ 1 ‖ length ‖ the relation's tail ‖ column tails by id ‖ index tails by id
+//!   comment, type             head
+//! ```
+//! The *head* has the fields that every release reads. `Serialize` and `Deserialize` of a descriptor cover the head only. The *tail* has
+//! the fields that exist since [`Version::NEGOTIATED`], and follows the head as a numbered field ([`meridian_storage::grown`]). A tail with
+//! default values is not written, so every release reads an object that uses none of these fields.
+//!
+//! Both are postcard, which has no field names: the lists below keep their fields, types and order. A new field of a descriptor goes into a
+//! new tail, under the next number and with the cluster version that introduces it.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use meridian_storage::Version;
+use meridian_storage::grown::{self, Fields, TooEarly, Writer};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::advice::{ColumnAdvice, ReplicaIdentity};
+use super::collation::CollationDescriptor;
+use super::descriptor::*;
+use super::locality::{Regions, TableLocality, Zone};
+use super::store::Descriptor;
+use crate::error::{Result, SqlError, SqlState};
+use crate::privileges::{AclItem, DefaultGrants, Grants, Membership, Policy, RowSecurity, StoredSetting};
+use crate::types::DataType;
+
+/// The number of the tail among the fields behind a head.
+const TAIL_FIELD: u32 = 1;
+
+/// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
+/// Transient fields are not stored. A field of the descriptor that is in none of the three lists is a compile error.
+macro_rules! stored_form {
+    (
+        $descriptor:ident
+        head { $($head:ident: $head_type:ty,)+ }
+        tail $tail:ident as $serde_name:literal { $($field:ident: $field_type:ty,)+ }
+        $(transient { $($transient:ident),+ })?
+    ) => {
+        impl Serialize for $descriptor {
+            fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+                let mut head = serializer.serialize_struct(stringify!($descriptor), [$(stringify!($head)),+].len())?;
+                $(head.serialize_field::<$head_type>(stringify!($head), &self.$head)?;)+
+                head.end()
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $descriptor {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
+                // Shadows the descriptor, so that serde sees the same name as in `serialize`.
+                #[derive(Deserialize)]
+                struct $descriptor {
+                    $($head: $head_type,)+
+                }
+                let head = $descriptor::deserialize(deserializer)?;
+                Ok(Self { $($head: head.$head,)+ $($field: Default::default(),)+ $($($transient: Default::default(),)+)? })
+            }
+        }
+
+        #[derive(Default, PartialEq, Serialize, Deserialize)]
+        #[serde(rename = $serde_name)]
+        struct $tail {
+            $($field: $field_type,)+
+        }
+
+        impl $tail {
+            fn of(descriptor: &$descriptor) -> Self {
+                Self { $($field: Clone::clone(&descriptor.$field),)+ }
+            }
+
+            fn apply(self, descriptor: &mut $descriptor) {
+                $(descriptor.$field = self.$field;)+
+            }
+        }
+    };
+}
+
+stored_form! {
+    DatabaseDescriptor
+    head {
+        id: Oid,
+        name: String,
+        owner: Oid,
+        comment: Option<String>,
+    }
+    tail DatabaseTail as "DatabaseMore" {
+        extensions: Vec<ExtensionDescriptor>,
+        grants: Grants,
+        connection_limit: Option<i32>,
+        settings: Vec<StoredSetting>,
+        default_grants: Vec<DefaultGrants>,
+        functions: BTreeMap<Oid, Vec<AclItem>>,
+        system: BTreeMap<Oid, Vec<AclItem>>,
+        regions: Option<Regions>,
+        zone: Option<Box<Zone>>,
+        system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
+        collations: Vec<CollationDescriptor>,
+    }
+}
+
+stored_form! {
+    SchemaDescriptor
+    head {
+        id: Oid,
+        database: Oid,
+        name: String,
+        owner: Oid,
+        comment: Option<String>,
+    }
+    tail SchemaTail as "SchemaMore" {
+        grants: Grants,
+    }
+}
+
+stored_form! {
+    RoleDescriptor
+    head {
+        id: Oid,
+        name: String,
+        superuser: bool,
+        create_db: bool,
+        create_role: bool,
+        login: bool,
+        verifier: Option<String>,
+        connection_limit: i32,
+    }
+    tail RoleTail as "RoleMore" {
+        no_inherit: bool,
+        replication: bool,
+        bypass_rls: bool,
+        valid_until: Option<i64>,
+        memberships: Vec<Membership>,
+        settings: Vec<StoredSetting>,
+        settings_of_all: Vec<StoredSetting>,
+        settings_of_system: Vec<StoredSetting>,
+    }
+}
+
+stored_form! {
+    RelationDescriptor
+    head {
+        id: Oid,
+        database: Oid,
+        schema: Oid,
+        name: String,
+        owner: Oid,
+        version: u64,
+        comment: Option<String>,
+        kind: RelationKind,
+    }
+    tail RelationTail as "RelationMore" {
+        unlogged: bool,
+        lockable: bool,
+        of_type: Option<Oid>,
+        options: Vec<StorageOption>,
+        materialized: Option<MaterializedQuery>,
+        partitioned: Option<Partitioned>,
+        partition: Option<PartitionOf>,
+        grants: Grants,
+        row_security: RowSecurity,
+        policies: Vec<Policy>,
+        set_on_delete: BTreeMap<Oid, Vec<u32>>,
+        statistics: Vec<StatisticsObject>,
+        parents: Vec<Oid>,
+        heirs: Vec<Oid>,
+        private_checks: Vec<Oid>,
+        locality: Option<TableLocality>,
+        zone: Option<Box<Zone>>,
+        replica_identity: ReplicaIdentity,
+    }
+    transient { within, on_commit }
+}
+
+stored_form! {
+    ColumnDescriptor
+    head {
+        id: u32,
+        name: String,
+        ty: DataType,
+        typmod: i32,
+        not_null: bool,
+        default: Option<String>,
+        identity: Option<Identity>,
+        generated: Option<String>,
+        owned_sequence: Option<Oid>,
+        missing_value: Option<String>,
+        hidden: bool,
+        comment: Option<String>,
+    }
+    tail ColumnTail as "ColumnMore" {
+        index_expression: bool,
+        partition_key: bool,
+        collation: Option<String>,
+        grants: Vec<AclItem>,
+        declared: bool,
+        unlisted: bool,
+        statistics_target: Option<u16>,
+        advice: ColumnAdvice,
+    }
+}
+
+stored_form! {
+    IndexDescriptor
+    head {
+        id: u32,
+        oid: Oid,
+        name: String,
+        unique: bool,
+        keys: Vec<IndexKey>,
+        include: Vec<u32>,
+        predicate: Option<String>,
+        state: IndexState,
+        constraint: Option<ConstraintKind>,
+    }
+    tail IndexTail as "IndexMore" {
+        nulls_not_distinct: bool,
+        classes: BTreeMap<u32, String>,
+        collations: BTreeMap<u32, String>,
+        method: Option<String>,
+        options: Vec<StorageOption>,
+        deferrable: Option<Deferrable>,
+        alone: bool,
+        only: Option<OnlyOf>,
+        inverted: bool,
+        exclusion: Option<Exclusion>,
+        zone: Option<Box<Zone>>,
+        beside: Vec<u32>,
+        clustered: bool,
+    }
+}
+
+/// The tails of a relation and of its columns and indexes. Columns and indexes with a default tail are left out.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename = "Parts")]
+struct RelationTails {
+    relation: RelationTail,
+    columns: BTreeMap<u32, ColumnTail>,
+    indexes: BTreeMap<u32, IndexTail>,
+}
+
+impl RelationTails {
+    fn of(relation: &RelationDescriptor) -> Self {
+        let columns = match &relation.kind {
+            RelationKind::Table(table) => &table.columns[..],
+            RelationKind::View(view) => &view.columns[..],
+            RelationKind::Sequence(_) => &[],
+        };
+        let columns = columns.iter().map(|column| (column.id, ColumnTail::of(column)));
+        let indexes = relation.table().into_iter().flat_map(TableDescriptor::all_indexes).map(|index| (index.id, IndexTail::of(index)));
+        RelationTails {
+            relation: RelationTail::of(relation),
+            columns: columns.filter(|(_, tail)| *tail != ColumnTail::default()).collect(),
+            indexes: indexes.filter(|(_, tail)| *tail != IndexTail::default()).collect(),
+        }
+    }
+
+    fn apply(mut self, relation: &mut RelationDescriptor) {
+        self.relation.apply(relation);
+        let columns = match &mut relation.kind {
+            RelationKind::Table(table) => {
+                for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
+                    self.indexes.remove(&index.id).unwrap_or_default().apply(index);
+                }
+                &mut table.columns[..]
+            }
+            RelationKind::View(view) => &mut view.columns[..],
+            RelationKind::Sequence(_) => &mut [],
+        };
+        for column in columns {
+            self.columns.remove(&column.id).unwrap_or_default().apply(column);
+        }
+    }
+}
+
+impl Descriptor {
+    /// The version since which this kind exists.
+    fn since(&self) -> Version {
+        match self {
+            Descriptor::Comment(_) | Descriptor::Type(_) => Version::NEGOTIATED,
+            _ => Version::OLDEST,
+        }
+    }
+
+    /// The bytes that are stored, in a cluster at version `active`: the head, then the tail.
+    pub(super) fn to_stored(&self, active: Version) -> Result<Bytes> {
+        let too_early = |early: TooEarly| SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, early.to_string());
+        if self.since() > active {
+            return Err(too_early(TooEarly { active, needed: self.since() }));
+        }
+        let mut writer = Writer::new(self, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
+        self.write_tail(&mut writer).map_err(too_early)?;
+        Ok(writer.finish().into())
+    }
+
+    /// Decodes the result of [`Self::to_stored`], for any cluster version up to this release's.
+    pub(super) fn from_stored(bytes: &[u8]) -> Result<Self> {
+        let damaged = |what: String| SqlError::new(SqlState::DATA_CORRUPTED, format!("stored descriptor does not decode: {what}"));
+        let (mut descriptor, mut fields) = grown::read::<Descriptor>(bytes).map_err(|e| damaged(e.to_string()))?;
+        descriptor.read_tail(&mut fields).map_err(|e| damaged(e.to_string()))?;
+        // Writing it back without a field would lose that; no member of the cluster writes one that others do not know.
+        if fields.all_taken() { Ok(descriptor) } else { Err(damaged("it has fields of a newer release".into())) }
+    }
+
+    fn write_tail(&self, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
+        let since = Version::NEGOTIATED;
+        match self {
+            Descriptor::Database(database) => writer.field(since, TAIL_FIELD, &DatabaseTail::of(database)),
+            Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
+            Descriptor::Role(role) => writer.field(since, TAIL_FIELD, &RoleTail::of(role)),
+            Descriptor::Relation(relation) => writer.field(since, TAIL_FIELD, &RelationTails::of(relation)),
+            Descriptor::Comment(_) | Descriptor::Type(_) => Ok(()),
+        }
+    }
+
+    fn read_tail(&mut self, fields: &mut Fields) -> postcard::Result<()> {
+        match self {
+            Descriptor::Database(database) => fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database),
+            Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),
+            Descriptor::Role(role) => fields.take::<RoleTail>(TAIL_FIELD)?.apply(role),
+            Descriptor::Relation(relation) => fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation),
+            Descriptor::Comment(_) | Descriptor::Type(_) => {}
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::types::TypeKind;
+
+    #[test]
+    fn the_release_before_reads_the_catalog() {
+        crate::forms::Shapes::new()
+            .with::<Descriptor>()
+            .with::<RelationKind>()
+            .with::<Identity>()
+            .with::<IndexState>()
+            .with::<ConstraintKind>()
+            .with::<ReferentialAction>()
+            .with::<Commented>()
+            .with::<TypeKind>()
+            .with::<Grants>()
+            .with::<crate::catalog::snapshot::ColumnStatistics>()
+            .check(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/catalog/forms.txt"));
+    }
+
+    fn schema() -> SchemaDescriptor {
+        SchemaDescriptor { id: 16_400, database: 5, name: "s".into(), owner: 10, comment: None, ..SchemaDescriptor::default() }
+    }
+
+    /// The stored catalog of binaries that know no versions, to the byte: what they wrote is read, and what is written until the cluster rises they read.
+    #[test]
+    fn descriptors_of_the_oldest_version_keep_their_bytes() {
+        let stored = Descriptor::Schema(schema()).to_stored(Version::OLDEST).unwrap();
+        assert_eq!(&stored[..], b"\x01\x90\x80\x01\x05\x01s\x0a\x00");
+        assert_eq!(Descriptor::from_stored(&stored).unwrap(), Descriptor::Schema(schema()));
+    }
+
+    #[test]
+    fn what_older_nodes_cannot_keep_waits_for_the_rise() {
+        let comment = Descriptor::Comment(CommentDescriptor { object: 10, on: Commented::Role, text: "the first".into() });
+        let early = comment.to_stored(Version::OLDEST).unwrap_err();
+        assert!(early.code == SqlState::FEATURE_NOT_SUPPORTED && early.message.contains("finish the upgrade"), "{early:?}");
+        assert_eq!(Descriptor::from_stored(&comment.to_stored(Version::NEGOTIATED).unwrap()).unwrap(), comment);
+    }
+
+    /// The next release gives schemas a default collation, in a field behind the descriptor.
+    #[test]
+    fn a_field_more_is_one_that_every_node_keeps_or_none() {
+        let next = Version(Version::NEWEST.0 + 1);
+        let write = |active: Version, collation: Option<&str>| {
+            let mut writer = Writer::new(&Descriptor::Schema(schema()), active).unwrap();
+            writer.field(next, 2, &collation.map(str::to_owned)).map(|()| writer.finish())
+        };
+        assert!(write(Version::NEWEST, Some("C")).is_err(), "not while this release is in the cluster");
+        let unused = write(Version::NEWEST, None).unwrap();
+        assert_eq!(Descriptor::from_stored(&unused).unwrap(), Descriptor::Schema(schema()));
+        let used = write(next, Some("C")).unwrap();
+        assert!(Descriptor::from_stored(&used).is_err(), "this release would write it back without the field");
+        let (_, mut fields) = grown::read::<Descriptor>(&used).unwrap();
+        assert_eq!(fields.take::<Option<String>>(2).unwrap().as_deref(), Some("C"));
+    }
+
+    fn relation(kind: RelationKind) -> RelationDescriptor {
+        RelationDescriptor { id: 16_400, name: "t".into(), kind, ..RelationDescriptor::default() }
+    }
+
+    /// Checks that `descriptor` is stored as its head followed by `tail`, is read back, and is refused while nodes would drop the tail.
+    fn assert_tail(descriptor: Descriptor, tail: &[u8]) {
+        let stored = descriptor.to_stored(Version::NEGOTIATED).unwrap();
+        let head = postcard::to_stdvec(&descriptor).unwrap();
+        assert_eq!(stored, [&head[..], &[1, tail.len() as u8], tail].concat());
+        assert_eq!(Descriptor::from_stored(&stored).unwrap(), descriptor);
+        assert_eq!(descriptor.to_stored(Version::OLDEST).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+    }
+
+    #[test]
+    fn tails_of_databases_schemas_and_roles_keep_their_bytes() {
+        let database = DatabaseDescriptor { grants: Grants::Standard, connection_limit: Some(3), ..DatabaseDescriptor::default() };
+        assert_tail(Descriptor::Database(database), &[0, 1, 1, 6, 0, 0, 0, 0, 0, 0, 0, 0]);
+        assert_tail(Descriptor::Schema(SchemaDescriptor { grants: Grants::Standard, ..schema() }), &[1]);
+        let role = RoleDescriptor { replication: true, valid_until: Some(2), ..RoleDescriptor::default() };
+        assert_tail(Descriptor::Role(role), &[0, 1, 0, 1, 4, 0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn the_tail_of_a_table_lists_only_columns_and_indexes_that_have_one() {
+        let column = |id| ColumnDescriptor { id, ..ColumnDescriptor::default() };
+        let index = |id| IndexDescriptor { id, ..IndexDescriptor::default() };
+        let table = TableDescriptor {
+            columns: vec![column(1), ColumnDescriptor { collation: Some("C".into()), ..column(3) }],
+            next_column: 4,
+            primary: IndexDescriptor { clustered: true, ..index(1) },
+            indexes: vec![index(2), IndexDescriptor { nulls_not_distinct: true, ..index(5) }],
+            next_index: 6,
+            checks: vec![],
+            foreign_keys: vec![],
+            referenced_by: vec![],
+            storage_id: 16_400,
+        };
+        let table = RelationDescriptor { lockable: true, heirs: vec![9], ..relation(RelationKind::Table(table)) };
+        let tail: [&[u8]; 5] = [
+            &[0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 9, 0, 0, 0, 0],
+            // One column, with id 3.
+            &[1, 3, 0, 0, 1, 1, b'C', 0, 0, 0, 0, 0, 0],
+            // Two indexes, with ids 1 and 5.
+            &[2],
+            &[1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
+            &[5, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
+        ];
+        assert_tail(Descriptor::Relation(Box::new(table)), &tail.concat());
+    }
+
+    #[test]
+    fn a_view_has_a_tail_only_if_it_needs_one() {
+        let view = |collation: Option<&str>| {
+            let column = ColumnDescriptor { id: 3, collation: collation.map(str::to_owned), ..ColumnDescriptor::default() };
+            Descriptor::Relation(Box::new(relation(RelationKind::View(ViewDescriptor {
+                columns: vec![column],
+                ..ViewDescriptor::default()
+            }))))
+        };
+        assert_eq!(view(None).to_stored(Version::OLDEST).unwrap(), postcard::to_stdvec(&view(None)).unwrap());
+        assert_tail(view(Some("C")), &[&[0_u8; 19][..], &[1, 3, 0, 0, 1, 1, b'C', 0, 0, 0, 0, 0, 0], &[0]].concat());
+    }
+}
