@@ -8,6 +8,7 @@
 //! ```
 //! The coordinator's node is in it, so whoever meets an intent or a lock knows whom to ask without a lookup. The age is that of
 //! the *transaction*, not of the attempt: a deadlock victim that begins again does not become younger and younger.
+//! From cluster version 8 the highest bit of the counter marks an attempt that locks its plain reads (C9).
 
 use meridian_clock::Timestamp;
 use meridian_replication::api::NodeId;
@@ -15,6 +16,14 @@ use meridian_storage::mvcc::AttemptId;
 
 /// No transaction: requests of the system itself (recovery, resolution, range lookups) carry it.
 pub const NOBODY: AttemptId = AttemptId(0);
+
+/// The bit of the counter that marks an attempt that locks its plain reads.
+pub(crate) const LOCKS_READS: u32 = 1 << 31;
+
+/// Whether the attempt takes locks that its client has not asked for (C9).
+pub(crate) fn locks_reads(attempt: AttemptId) -> bool {
+    attempt.0 & u128::from(LOCKS_READS) != 0
+}
 
 /// A new id. `counter` must not repeat on `node` within one reading of the clock.
 pub fn make(node: NodeId, started: Timestamp, counter: u32) -> AttemptId {

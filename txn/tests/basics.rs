@@ -188,6 +188,23 @@ async fn write_skew_and_phantoms_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_transaction_that_locks_its_plain_reads_is_retried_to_end_a_deadlock() {
+    let (node, _) = store(&["b"]).await;
+    let (mut old, mut young) = (begin(&node), begin(&node));
+    old.restart();
+    old.restart();
+    read(&mut *old, "a").await.unwrap();
+    get(&mut *young, "b", UPDATE).await.unwrap();
+    let reader = tokio::spawn(async move {
+        let outcome = read(&mut *old, "b").await;
+        old.rollback().await;
+        outcome
+    });
+    assert_eq!(get(&mut *young, "a", UPDATE).await.unwrap(), None);
+    assert!(matches!(reader.await.unwrap(), Err(KvError::Retry { .. })));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deadlock_is_found_within_a_second_and_the_youngest_dies() {
     let (node, _) = store(&["b"]).await;
     let started = tokio::time::Instant::now();

@@ -454,7 +454,7 @@ fn snapshot(clock: &Clock) -> Timestamp {
 }
 
 fn next_attempt(gateway: &Gateway, started: Timestamp) -> AttemptId {
-    attempt::make(gateway.router.node, started, gateway.counter.fetch_add(1, Ordering::Relaxed))
+    attempt::make(gateway.router.node, started, gateway.counter.fetch_add(1, Ordering::Relaxed) & !attempt::LOCKS_READS)
 }
 
 #[async_trait]
@@ -768,6 +768,9 @@ impl KvTxn for Txn {
         self.read_ts = self.options.as_of.unwrap_or(now);
         self.open = Some(self.gateway.protection.open(self.read_ts, now));
         self.restarts += 1;
+        if self.forced_lock().is_some() {
+            self.attempt.0 |= u128::from(attempt::LOCKS_READS);
+        }
         if std::mem::take(&mut self.snapshot_ended) {
             self.options.isolation = Isolation::RepeatableRead;
         }

@@ -302,7 +302,9 @@ async fn set(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], keep: Opti
 /// The same in the lock table alone.
 async fn unlock(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], keep: Option<LockStrength>) -> Result<(), KvError> {
     let (key, header) = (lock_key(name), Header { attempt, read_ts: Timestamp::ZERO });
-    gateway.router.ask(&key, &header, &Request::Unlock { key: key.clone(), keep }).await.map(|_| ())
+    let outcome = gateway.router.ask(&key, &header, &Request::Unlock { key: key.clone(), keep }).await;
+    gateway.router.registry.has_unlocked(attempt);
+    outcome.map(|_| ())
 }
 
 /// Asks for the place in the lock table.

@@ -11,6 +11,9 @@
 //! Whoever closes the circle names the youngest transaction in it, and that one's coordinator gives up (`40P01`). A session may have several attempts at
 //! once, its transaction and the owner of its advisory locks: they wait and hold as one.
 //!
+//! An attempt that locks its plain reads (C9) may have closed the cycle with locks that its client never asked for. So it is the preferred victim, and it
+//! gets a retry error instead of `40P01`.
+//!
 //! Waits are reported again several times a second and forgotten after one second. So lost messages cost time, not correctness.
 
 use std::collections::BTreeMap;
@@ -25,7 +28,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::Router;
-use crate::api::{KvError, SessionId};
+use crate::api::{KvError, LOCK_CHECKS, RetryCause, SessionId};
 use crate::attempt;
 use crate::request::NodeMessage;
 
@@ -203,9 +206,7 @@ impl Registry {
                     let again = path.iter().position(|p| *p == next || self.same_session(*p, next));
                     if let Some(at) = again {
                         let circle = &path[at..];
-                        let Some(victim) = circle.iter().copied().reduce(|a, b| if attempt::younger(a, b) { a } else { b }) else {
-                            continue;
-                        };
+                        let Some(victim) = choose_victim(circle, router) else { continue };
                         let detail = format!("{} transactions wait for each other: {circle:?}", circle.len());
                         router.tell(attempt::coordinator(victim), NodeMessage::Victim { victim, key: key.clone(), detail });
                     } else if path.len() < PATH_MAX {
@@ -216,11 +217,12 @@ impl Registry {
                 }
             }
             NodeMessage::Victim { victim, key, detail } => {
+                let verdict = if locks_reads(victim, router) { RetryCause::Ended.at(key) } else { KvError::Deadlock { key, detail } };
                 let attempts = self.attempts.lock();
                 for entry in attempts.one_session(victim) {
                     // It may have got what it waited for meanwhile.
                     if entry.waits.values().any(|(at, _)| at.elapsed() < WAIT_STALE) {
-                        *entry.live.verdict.lock() = Some(KvError::Deadlock { key: key.clone(), detail: detail.clone() });
+                        *entry.live.verdict.lock() = Some(verdict.clone());
                         entry.live.told.notify_waiters();
                     }
                 }
@@ -244,4 +246,14 @@ impl Registry {
         all.dedup();
         all
     }
+}
+
+/// Nodes of older releases set the bit at random.
+fn locks_reads(attempt: AttemptId, router: &Router) -> bool {
+    attempt::locks_reads(attempt) && router.all_know(LOCK_CHECKS)
+}
+
+/// The youngest attempt among those that lock their plain reads, or else among all.
+fn choose_victim(cycle: &[AttemptId], router: &Router) -> Option<AttemptId> {
+    cycle.iter().copied().max_by_key(|attempt| (locks_reads(*attempt, router), attempt::started(*attempt), *attempt))
 }
