@@ -254,6 +254,28 @@ fn a_key_is_given_once() {
     });
 }
 
+/// Sessions in all regions lock one key, whose row is absent or moves between the regions.
+#[test]
+fn locks_on_one_key_do_not_deadlock() {
+    simulated(async {
+        let (gateways, [mut a, mut b, mut c]) = three(13, 3).await;
+        a.all("create table t (id int primary key, n int) locality regional by row; insert into t values (1, 0)").await;
+        place(&gateways).await;
+        for round in 0..12 {
+            let block = |at: usize| {
+                let statement = match round % 2 {
+                    0 => "select * from t where id = 2 for update".to_owned(),
+                    _ => format!("update t set n = n + 1, crdb_region = '{}' where id = 1", REGIONS[(at + round / 2) % 3]),
+                };
+                format!("begin isolation level read committed; select 1; {statement}; select pg_sleep(0.1); commit")
+            };
+            let blocks = [block(0), block(1), block(2)];
+            tokio::join!(a.all(&blocks[0]), b.all(&blocks[1]), c.all(&blocks[2]));
+        }
+        assert_eq!(a.run("select n from t").await.expect("runs"), [["18"]]);
+    });
+}
+
 /// A parent that every region reads at home is not locked: whoever deletes it and whoever refers to it cannot both commit.
 #[test]
 fn no_child_loses_its_parent() {

@@ -456,3 +456,20 @@ fn a_unique_index_has_the_rows_that_were_replaced_while_it_was_built() {
         assert_ne!(rows_without_entry().await, Vec::<String>::new());
     });
 }
+
+#[test]
+fn a_waiter_does_not_keep_the_key_that_a_row_has_left() {
+    for rows in ["name = 7", "name + 0 = 7"] {
+        passes(&format!(
+            "S: create table m (id int primary key, name int, n int); create index on m (name); insert into m values (1, 7, 0), (5, 8, 0)
+            A: begin; update m set id = 2 where id = 1
+            B: begin; select 1
+            B: update m set n = n + 1 where {rows} => waits
+            A: commit
+            B: ...
+            S: set lock_timeout = 100; insert into m values (1, 9, 0)
+            B: commit
+            S: select n from m where id = 2 => 1"
+        ));
+    }
+}

@@ -6,6 +6,7 @@
 //! **(R3) A statement runs again if a row that it locks has moved to another key.** A row with a new primary key, partition or region is deleted and
 //! inserted. Its writer also deletes a *move marker*, a key right behind the old one that never has a value. That leaves a tombstone, which scans skip and
 //! garbage collection removes. A marker that is newer than the snapshot tells a move from a delete.
+//! The statement first releases the keys that rows have left: their writers may move them back.
 //!
 //! **(R4) A locking scan returns only rows that its snapshot has too.** The stretch is read again at the snapshot, and other rows are unlocked.
 
@@ -38,10 +39,15 @@ impl Txn {
     /// See `KvTxn::check_not_moved`.
     pub(super) async fn check_locked_not_moved(&mut self, keys: &[Key]) -> Result<(), KvError> {
         let changed: Vec<Key> = keys.iter().filter(|key| self.changed_at(key).is_some()).cloned().collect();
-        match changed.iter().filter_map(|key| self.changed_at(key)).max() {
-            Some(until) if self.options.isolation == Isolation::ReadCommitted => Box::pin(self.check_markers(&changed, until)).await,
-            _ => Ok(()),
+        let newest = changed.iter().filter_map(|key| self.changed_at(key)).max();
+        let Some(until) = newest.filter(|_| self.options.isolation == Isolation::ReadCommitted) else { return Ok(()) };
+        let checked = Box::pin(self.check_markers(&changed, until)).await;
+        if matches!(checked, Err(KvError::Retry { .. })) {
+            let is_vacated = |key: &Key| self.reads.point(key).is_some_and(|point| !point.live) && !self.buffer.writes(key);
+            let vacated: Vec<Key> = changed.into_iter().filter(is_vacated).collect();
+            Box::pin(self.unlock_keys(&vacated)).await;
         }
+        checked
     }
 
     /// R3: fails if the row of one of `keys` has moved after the snapshot and no later than `until`.
@@ -68,7 +74,11 @@ impl Txn {
         // A row that the transaction has written, and so holds, may have changed only before this statement's lock.
         let changed = |key: &&Key| !unchanged.contains(key) && !self.buffer.writes(key);
         let changed: Vec<Key> = in_snapshot.iter().filter(changed).cloned().collect();
-        self.check_markers(&changed, reply.newest).await?;
+        if let Err(error) = self.check_markers(&changed, reply.newest).await {
+            let present: FxHashSet<&Key> = reply.locked.iter().map(|row| &row.key).collect();
+            self.send_unlocks(&changed.into_iter().filter(|key| !present.contains(key)).collect::<Vec<_>>()).await;
+            return Err(error);
+        }
         if controls::off(Control::StatementSnapshot) {
             return Ok(());
         }

@@ -108,6 +108,8 @@ struct Started {
     missing: usize,
     /// `stretches` are now those of `elsewhere`.
     in_other_regions: bool,
+    /// The absent keys that this scan has locked while it looks for rows in several regions.
+    absent_keys: Vec<Key>,
     /// This many stretches are requested together. Their rows come in order.
     together: usize,
     /// What programs on this node have handed over, in order.
@@ -265,6 +267,7 @@ impl ScanOperator {
             elsewhere,
             missing,
             in_other_regions: false,
+            absent_keys: Vec::new(),
             together,
             handed: VecDeque::new(),
             part,
@@ -359,9 +362,19 @@ impl Started {
             keys.push(key.clone());
             self.stretches.pop_front();
         }
-        let got = match lock.filter(|lock| self.in_other_regions && lock.wait != LockWait::SkipLocked) {
-            Some(lock) => Box::pin(other_regions::lock(&keys, self.missing, &columns, lock, cx)).await?,
-            None => cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()).await?,
+        let (keys, got) = match lock.filter(|lock| lock.wait != LockWait::SkipLocked) {
+            Some(lock) if self.in_other_regions => {
+                let lookup = other_regions::Lookup { columns: &columns, lock, rows: self.missing };
+                Box::pin(lookup.lock(keys, &mut self.absent_keys, cx)).await?
+            }
+            waiting => {
+                let goes_on = waiting.is_some() && !self.elsewhere.is_empty();
+                let is_new: Vec<bool> = keys.iter().filter(|_| goes_on).map(|key| cx.txn.lock_strength(key).is_none()).collect();
+                let got = cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()).await?;
+                let absent = keys.iter().zip(&got).zip(is_new).filter(|((_, got), is_new)| *is_new && **got == Got::Value(None));
+                self.absent_keys.extend(absent.map(|((key, _), _)| key.clone()));
+                (keys, got)
+            }
         };
         if locked::follows_rows(lock, cx) {
             Box::pin(locked::check_points(&keys, &got, self.searched, cx)).await?;
