@@ -130,6 +130,31 @@ pub struct ErrorFields {
 /// The result of SQL-level work.
 pub type Result<T, E = SqlError> = std::result::Result<T, E>;
 
+/// A catalog, as far as errors need one. The catalog's own types lie in a crate above this one.
+pub trait NamesRelations {
+    /// The descriptor of a relation.
+    type Relation;
+
+    /// The names of the relation's schema and of the relation.
+    fn schema_and_name(&self, relation: &Self::Relation) -> (String, String);
+}
+
+impl<C: NamesRelations> NamesRelations for std::sync::Arc<C> {
+    type Relation = C::Relation;
+
+    fn schema_and_name(&self, relation: &C::Relation) -> (String, String) {
+        C::schema_and_name(self, relation)
+    }
+}
+
+impl<C: NamesRelations> NamesRelations for &C {
+    type Relation = C::Relation;
+
+    fn schema_and_name(&self, relation: &C::Relation) -> (String, String) {
+        C::schema_and_name(self, relation)
+    }
+}
+
 impl SqlError {
     /// An error with a message.
     pub fn new(code: SqlState, message: impl Into<String>) -> Self {
@@ -167,6 +192,11 @@ impl SqlError {
         fields.schema = Some(schema.into());
         fields.table = Some(table.into());
         self
+    }
+    /// Names a relation and its schema.
+    pub fn of_relation<C: NamesRelations>(self, catalog: &C, relation: &C::Relation) -> Self {
+        let (schema, table) = catalog.schema_and_name(relation);
+        self.table(schema, table)
     }
     /// Names the column.
     pub fn column(mut self, column: impl Into<String>) -> Self {

@@ -20,7 +20,7 @@ use super::store::{descriptor_key, known_version, name_key};
 use super::temporary::Temporary;
 use super::types::TypeDescriptor;
 use super::uses::{self, Use, Uses};
-use crate::error::SqlError;
+use crate::error::NamesRelations;
 use crate::types::DataType;
 
 /// What ANALYZE found out about a column. Estimates: plans depend on them, answers never.
@@ -227,15 +227,10 @@ pub struct Basis {
     looked: Vec<(Use, Option<Fingerprint>)>,
 }
 
-/// Adds the fields of an error that need the catalog.
-pub trait RelationErrorExt {
-    /// Names the schema and table by the relation's OID.
-    fn of_relation(self, catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Self;
-}
+impl NamesRelations for CatalogSnapshot {
+    type Relation = RelationDescriptor;
 
-impl RelationErrorExt for SqlError {
-    fn of_relation(self, catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Self {
-        let schema = catalog.schemas.get(&relation.schema).map(|s| s.name.clone()).unwrap_or_default();
-        self.table(schema, relation.name.clone())
+    fn schema_and_name(&self, relation: &RelationDescriptor) -> (String, String) {
+        (self.schemas.get(&relation.schema).map(|schema| schema.name.clone()).unwrap_or_default(), relation.name.clone())
     }
 }

@@ -24,7 +24,6 @@ use super::run::Commit;
 use super::transaction::BeginOptions;
 use crate::catalog::descriptor::{Oid, RelationKind, SequenceDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::snapshot::RelationErrorExt;
 use crate::catalog::store::CatalogChanges;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::catalog::{keys, object_locks};

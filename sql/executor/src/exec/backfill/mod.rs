@@ -33,7 +33,6 @@ use super::scan::layout::{EntryReader, IndexLayout, index_of};
 use super::{Operator, cancel, fk};
 use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::partition::{holder, index_name};
-use crate::catalog::snapshot::RelationErrorExt;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
 use crate::types::Datum;

@@ -4,7 +4,6 @@
 
 use crate::catalog::descriptor::{ColumnDescriptor, MARKER, Partitioned, RelationDescriptor};
 use crate::catalog::partition::{NOT_NULL, holder};
-use crate::catalog::snapshot::RelationErrorExt;
 use crate::deparse::column_text;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};

@@ -6,7 +6,6 @@ use crate::catalog::descriptor::{IndexDescriptor, PARTITION_NUMBER, RelationDesc
 use crate::catalog::keys::guard_index;
 use crate::catalog::partition::{holder, index_name};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::snapshot::RelationErrorExt;
 use crate::deparse::column_text;
 use crate::error::{SqlError, SqlState};
 use crate::exec::value;

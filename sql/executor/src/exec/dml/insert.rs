@@ -12,7 +12,6 @@ use super::checks::{ask_queries, check_row, check_views};
 use super::key_locks::KeyLocks;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::catalog::descriptor::IndexDescriptor;
-use crate::catalog::snapshot::RelationErrorExt;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};

@@ -34,7 +34,6 @@ use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Lo
 use super::{Timing, values_of};
 use crate::catalog::descriptor::{ConstraintKind, Exclusion, IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
-use crate::catalog::snapshot::RelationErrorExt;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::describe::key_text;

@@ -35,7 +35,6 @@ use super::eval::eval;
 use super::value;
 use crate::catalog::descriptor::{ForeignKeyDescriptor, Oid, ReferentialAction, RelationDescriptor, TableDescriptor};
 use crate::catalog::partition::{holder, reference_name};
-use crate::catalog::snapshot::RelationErrorExt;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
 
