@@ -209,10 +209,11 @@ fn a_cycle_through_two_places_in_a_queue_is_no_deadlock() {
 }
 
 #[test]
-fn nextval_waits_also_when_its_sequence_is_a_parameter() {
+fn nextval_waits_also_when_its_sequence_is_a_parameter_or_computed() {
     simulated(async {
         // A text that has run before is auto-parameterized.
-        for statement in ["select max(nextval('s')) from generate_series(1, 15)", "execute draw ('s')"] {
+        let computed = "select max(nextval(left('s' || n, 1)::regclass)) from generate_series(1, 15) n";
+        for statement in ["select max(nextval('s')) from generate_series(1, 15)", "execute draw ('s')", computed] {
             let (_gateways, [mut a, mut b, _]) = sessions("create sequence s").await;
             b.all("prepare draw (regclass) as select max(nextval($1)) from generate_series(1, 15)").await;
             for _ in 0..3 {
@@ -332,6 +333,7 @@ fn privileges_that_are_checked_at_run_time_are_those_of_the_present_too() {
                 ("select has_table_privilege('t', 'select')", "t", "f"),
                 ("select pg_has_role('g', 'member')", "t", "f"),
                 ("select count(*) from pg_stats where tablename = 't'", "1", "0"),
+                ("select count(last_value) from pg_sequences", "1", "0"),
                 ("select count(*) from meridian_check('t')", "0", "42501"),
                 ("checkpoint; select 1", "1", "42501"),
                 ("set local role g; reset role; select 1", "1", "42501"),

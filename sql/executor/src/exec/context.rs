@@ -56,6 +56,21 @@ pub trait SystemTables: Send + Sync {
 pub trait ExecutorFunctions: Send {
     /// Calls `function`; strictness has been seen to.
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum>;
+
+    /// The newest catalog, if the statement runs with that of an older snapshot. Privileges are checked against it.
+    fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
+        None
+    }
+
+    /// Takes the lock on a sequence that `nextval` or `setval` is about to change, if that needs no wait. `false`: call [`Self::lock_sequence`].
+    fn try_lock_sequence(&mut self, _sequence: Oid) -> bool {
+        true
+    }
+
+    /// Waits for that lock. Fails with a retry error if the sequence was altered after the statement's snapshot.
+    async fn lock_sequence(&mut self, _sequence: Oid) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// Bound expressions of tables that the statement does not name: foreign key actions write such tables. Implemented over the binder.
@@ -78,8 +93,6 @@ pub struct ExecContext<'a> {
     pub session: Arc<SessionView>,
     /// The catalog that the plan was made from.
     pub catalog: Arc<CatalogSnapshot>,
-    /// The newest catalog, if `catalog` is that of an older snapshot. Privileges are checked against it.
-    pub present: Option<Arc<CatalogSnapshot>>,
     /// `catalog` for functions and casts.
     pub lookup: Arc<dyn CatalogLookup>,
     /// Virtual tables.
@@ -195,7 +208,7 @@ impl ExecContext<'_> {
 
     /// The catalog that decides the privileges on `relation`, and the relation as that catalog has it.
     pub fn for_privileges(&self, relation: &Arc<RelationDescriptor>) -> (Arc<CatalogSnapshot>, Arc<RelationDescriptor>) {
-        let catalog = self.present.as_ref().unwrap_or(&self.catalog);
+        let catalog = self.functions.newer_catalog().unwrap_or(&self.catalog);
         (catalog.clone(), catalog.relations.get(&relation.id).unwrap_or(relation).clone())
     }
 

@@ -100,6 +100,9 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
     if let Some(oid) = named {
         let (catalog, relation) = cx.for_privileges(&cx.relation(oid)?);
         sequence::check(function, &relation, &catalog, &cx.session, &mut cx.sequences.allowed)?;
+        if matches!(function.name, "nextval" | "setval") && !cx.functions.try_lock_sequence(oid) {
+            cx.cancel.clone().run(cx.functions.lock_sequence(oid)).await??;
+        }
     }
     match (function.name, args) {
         ("nextval", [Datum::Oid(oid)]) => nextval(*oid, cx).await.map(Datum::Int8),

@@ -10,8 +10,10 @@ use meridian_txn::api::SessionId;
 use super::advisory::Advisory;
 use super::database::Database;
 use super::peers::{Signal, Signalled};
+use super::sequence_locks::LentLocks;
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::ExecutorFunctions;
 use crate::functions::FunctionDef;
@@ -33,13 +35,29 @@ pub struct SessionFunctions {
     pub advisory: Advisory,
     /// `lock_timeout`
     pub lock_timeout: Option<Duration>,
+    /// The newest catalog, if the statement's is older.
+    pub newer_catalog: Option<Arc<CatalogSnapshot>>,
+    /// The transaction's object locks, while a batch is computed.
+    pub(super) lent_locks: Option<LentLocks>,
 }
 
 impl SessionFunctions {
     /// For one session.
     pub fn new(db: &Arc<Database>, cancel: CancelToken, pid: i32, role: Oid, database: Oid) -> Self {
         let advisory = Advisory::new(db.kv.session_locks(SessionId(pid)));
-        SessionFunctions { db: db.clone(), cancel, pid, role, changes: vec![], warnings: vec![], database, advisory, lock_timeout: None }
+        SessionFunctions {
+            db: db.clone(),
+            cancel,
+            pid,
+            role,
+            changes: vec![],
+            warnings: vec![],
+            database,
+            advisory,
+            lock_timeout: None,
+            newer_catalog: None,
+            lent_locks: None,
+        }
     }
 
     /// Lets go of all advisory locks at once: the session ends.
@@ -115,6 +133,21 @@ impl SessionFunctions {
 
 #[async_trait]
 impl ExecutorFunctions for SessionFunctions {
+    fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
+        self.newer_catalog.as_ref()
+    }
+
+    fn try_lock_sequence(&mut self, sequence: Oid) -> bool {
+        self.lent_locks.as_mut().is_none_or(|locks| locks.try_lock(sequence))
+    }
+
+    async fn lock_sequence(&mut self, sequence: Oid) -> Result<()> {
+        match &mut self.lent_locks {
+            Some(locks) => locks.lock(sequence, self.lock_timeout, &self.db).await,
+            None => Ok(()),
+        }
+    }
+
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {
         match (function.name, args) {
             ("clock_timestamp", []) => Ok(Datum::TimestampTz(super::environment::clock_micros(&self.db))),

@@ -63,8 +63,11 @@ impl Session {
 
     /// [`Session::lock_for_statement`] for COPY.
     pub(super) async fn lock_to_write(&mut self, table: Oid) -> Result<bool> {
-        let locks =
-            object_locks::for_statement(&*self.catalog().await?, &[Wanted::new(table, crate::catalog::table_locks::Mode::RowExclusive)]);
+        let catalog = self.catalog().await?;
+        let mut locks =
+            object_locks::for_statement(&catalog, &[Wanted::new(table, crate::catalog::table_locks::Mode::RowExclusive)]).to_vec();
+        let columns = catalog.relations.get(&table).and_then(|relation| relation.table()).into_iter().flat_map(|table| &table.columns);
+        locks.extend(columns.filter_map(|column| column.owned_sequence).map(|oid| object_locks::on_relation(oid, LockMode::RowExclusive)));
         self.lock_marked_to_write(table).await?;
         self.lock_for_statement(&locks).await
     }

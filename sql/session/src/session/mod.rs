@@ -70,6 +70,7 @@ mod plan_cache;
 pub mod redact;
 mod regions;
 mod run;
+mod sequence_locks;
 pub mod settings;
 mod show;
 mod simple;

@@ -17,6 +17,7 @@ use super::database::SqlCounters;
 use super::environment::{Environment, Names};
 use super::error_redaction::redact_row_values;
 use super::plan_cache::{PlanKey, Planned};
+use super::sequence_locks::LockLender;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::table_locks;
@@ -228,9 +229,6 @@ impl Session {
                 Err(error) if self.is_granted() || self.has_guessed() => Box::pin(self.blame(error)).await?,
                 Err(error) => error,
             };
-            // A look of the commit at what was read is given up when the statement is to stop, and then fails for that reason.
-            let given_up = matches!(error.kv(), Some(KvError::Unavailable(_)));
-            let error = self.cancel.check().err().filter(|_| given_up).unwrap_or(error);
             tries += 1;
             if tries > MAX_STATEMENT_RETRIES || !self.may_retry(&error, first, commit) || !sink.rewind() {
                 // T3: an error tells of what was seen, too.
@@ -422,15 +420,17 @@ impl Session {
         let (memory, spill) = (running.memory.clone(), running.spill.clone());
         let catalog = self.planned_with().await?;
         let (present, leased) = (self.look_from(running.view), self.transaction().leased);
-        let mut cx = self.lend(catalog, params, commit, memory, spill)?;
-        cx.pace.wanted = wanted;
         // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
         let looked = (running.writes && !leased).then(Recorder::default);
-        let batch = match &looked {
-            Some(looked) => looked.during(running.execution.next(&mut cx)).await,
-            None => running.execution.next(&mut cx).await,
+        let batch = {
+            let mut lender = LockLender::new(self);
+            let mut cx = lender.session.lend(catalog, params, commit, memory, spill)?;
+            cx.pace.wanted = wanted;
+            match &looked {
+                Some(looked) => looked.during(running.execution.next(&mut cx)).await,
+                None => running.execution.next(&mut cx).await,
+            }
         };
-        drop(cx);
         running.view = self.txn.as_ref().map(|txn| txn.kv.view());
         self.look_from(present);
         if let Some(looked) = looked {
@@ -472,15 +472,14 @@ impl Session {
         let system = self.system_tables();
         let lock_timeout = self.env.settings.ready().lock_timeout;
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
-        let present = if txn.in_the_past { Some(self.db.catalog.latest()) } else { txn.view.present().cloned() };
         let Environment { view, sequences, rng, statement_micros, functions, .. } = &mut self.env;
+        functions.newer_catalog = if txn.in_the_past { Some(self.db.catalog.latest()) } else { txn.view.present().cloned() };
         Ok(ExecContext {
             txn: txn.kv.as_mut(),
             kv: self.db.kv.clone(),
             params,
             session: view.clone(),
             catalog,
-            present,
             lookup,
             system,
             functions,
@@ -573,6 +572,9 @@ impl Session {
 
     /// Names table and key of an error that the KV layer could name only by bytes.
     pub(super) fn explain_commit_error(&self, error: SqlError) -> SqlError {
+        // A leaseholder on this node abandons the reads of a cancelled statement. The client is told of the cancellation.
+        let is_abandoned = matches!(error.kv(), Some(KvError::Unavailable(_)));
+        let error = self.cancel.check().err().filter(|_| is_abandoned).unwrap_or(error);
         let catalog = self.txn.as_ref().and_then(|t| t.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
         let error = redact_row_values(super::conflict::explain(error, &catalog), &catalog, self.database, self.env.role);
         match self.newer_catalog() {

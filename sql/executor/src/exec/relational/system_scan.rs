@@ -45,7 +45,8 @@ impl SystemScan {
 }
 
 /// Views that are not transactional and show values only to some roles. They are computed from the newest catalog, so that a `REVOKE` binds them.
-const FILTERED_BY_PRIVILEGES: [&str; 5] = ["pg_hba_file_rules", "pg_ident_file_mappings", "pg_locks", "pg_stat_activity", "pg_stats"];
+const FILTERED_BY_PRIVILEGES: [&str; 6] =
+    ["pg_hba_file_rules", "pg_ident_file_mappings", "pg_locks", "pg_sequences", "pg_stat_activity", "pg_stats"];
 
 #[async_trait]
 impl Operator for SystemScan {
@@ -56,7 +57,7 @@ impl Operator for SystemScan {
             for (ordinal, values) in by_filter(filter.as_ref(), cx).await {
                 asked.extend(columns.get(ordinal).map(|column| Asked { column: *column, values: values.into() }));
             }
-            let catalog = cx.present.as_ref().filter(|_| FILTERED_BY_PRIVILEGES.contains(table)).unwrap_or(&cx.catalog).clone();
+            let catalog = cx.functions.newer_catalog().filter(|_| FILTERED_BY_PRIVILEGES.contains(table)).unwrap_or(&cx.catalog).clone();
             let (system, session) = (cx.system.clone(), cx.session.clone());
             let rows = cx.cancel.run(system.rows(table, &asked, &catalog, &session)).await??;
             self.rows = Some(rows.into_iter());

@@ -234,7 +234,6 @@ impl Fixture {
             params: Arc::from([]),
             session: Arc::new(value::neutral_session().clone()),
             catalog: self.catalog.clone(),
-            present: None,
             lookup: Arc::new(Nothing),
             system: Arc::new(Nothing),
             functions: &mut functions,
