@@ -656,6 +656,12 @@ pub trait KvTxn: Send {
         let _ = keys;
         Ok(())
     }
+    /// The timestamp of the newest version that the transaction has looked at. Locking reads can take it above the snapshot.
+    fn newest_seen(&self) -> Timestamp {
+        Timestamp::ZERO
+    }
+    /// Keeps the snapshot of a REPEATABLE READ or SERIALIZABLE transaction from moving: other transactions share it.
+    fn pin_snapshot(&mut self) {}
     /// Whether the version that was read under the lock of `key` is newer than the snapshot.
     fn is_newer_than_snapshot(&self, key: &Key) -> bool {
         let _ = key;

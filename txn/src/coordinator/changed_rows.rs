@@ -74,11 +74,7 @@ impl Txn {
         // A row that the transaction has written, and so holds, may have changed only before this statement's lock.
         let changed = |key: &&Key| !unchanged.contains(key) && !self.buffer.writes(key);
         let changed: Vec<Key> = in_snapshot.iter().filter(changed).cloned().collect();
-        if let Err(error) = self.check_markers(&changed, reply.newest).await {
-            let present: FxHashSet<&Key> = reply.locked.iter().map(|row| &row.key).collect();
-            self.send_unlocks(&changed.into_iter().filter(|key| !present.contains(key)).collect::<Vec<_>>()).await;
-            return Err(error);
-        }
+        self.check_markers(&changed, reply.newest).await?;
         if controls::off(Control::StatementSnapshot) {
             return Ok(());
         }

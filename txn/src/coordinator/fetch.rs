@@ -264,6 +264,9 @@ impl Txn {
         if ts <= self.read_ts || !self.strict() {
             return Ok(());
         }
+        if self.pinned {
+            return Err(RetryCause::ChangedBeforeLock.at(Key::new()));
+        }
         self.stats.validations += 1;
         self.renew_relied(ts);
         let reads = self.reads.to_validate(ts, &|_| false, false, false);

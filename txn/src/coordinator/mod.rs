@@ -190,6 +190,8 @@ pub(crate) struct Txn {
     only_reads: bool,
     /// [`KvTxn::glance`].
     glances: bool,
+    /// [`KvTxn::pin_snapshot`].
+    pinned: bool,
     /// [`KvTxn::insist`].
     insists: bool,
     /// Some of the reads took long, so that validating them may, too.
@@ -243,6 +245,7 @@ impl Txn {
             guessed: 0,
             only_reads: false,
             glances: false,
+            pinned: false,
             insists: false,
             long_reads: false,
             locked: Vec::new(),
@@ -640,6 +643,14 @@ impl KvTxn for Txn {
         self.settle(outcome)
     }
 
+    fn newest_seen(&self) -> Timestamp {
+        self.seen
+    }
+
+    fn pin_snapshot(&mut self) {
+        self.pinned = self.options.isolation != Isolation::ReadCommitted;
+    }
+
     fn is_newer_than_snapshot(&self, key: &Key) -> bool {
         self.changed_at(key).is_some()
     }
@@ -777,7 +788,7 @@ impl KvTxn for Txn {
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
         self.buffer = WriteBuffer::default();
-        self.wrote_bulk = false;
+        (self.wrote_bulk, self.pinned) = (false, false);
         (self.snapshot_reads, self.lease_epoch) = (SnapshotReads::default(), None);
         (self.reads, self.long_reads) = (ReadSet::default(), false);
         (self.hint, self.commit_floor) = (Timestamp::ZERO, Timestamp::ZERO);

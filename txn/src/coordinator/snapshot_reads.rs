@@ -66,7 +66,7 @@ impl Txn {
 
     /// Moves the snapshot to the present if all reads still hold there; answers whether it did.
     pub(super) async fn advance_snapshot(&mut self) -> Result<bool, KvError> {
-        if self.options.as_of.is_some() || self.only_reads {
+        if self.options.as_of.is_some() || self.only_reads || self.pinned {
             return Ok(false);
         }
         let now = self.gateway.clock.now().latest.max(self.read_ts);

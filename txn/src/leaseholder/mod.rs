@@ -411,7 +411,7 @@ impl Leaseholders {
     }
 
     async fn scan(&self, state: &Arc<RangeState>, header: &Header, scan: &RangeScan) -> Result<ScanReply, Refusal> {
-        let (since, mut stay) = (Instant::now(), Stay::default());
+        let (since, mut stay, mut awaited) = (Instant::now(), Stay::default(), Vec::new());
         loop {
             let removals = self.removals();
             let tried = match scan.lock {
@@ -421,8 +421,16 @@ impl Leaseholders {
             self.nothing_removed(state, removals)?;
             match tried {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
-                Ok(reply) => return Ok(reply),
-                Err(blocked) => self.wait(state, header, blocked, since).await?,
+                Ok(reply) => {
+                    self.unlock_vacated(state, header, &awaited, &reply);
+                    return Ok(reply);
+                }
+                Err(blocked) => {
+                    if let Blocked::Lock { key, .. } = &blocked {
+                        awaited.push(key.clone());
+                    }
+                    self.wait(state, header, blocked, since).await?;
+                }
             }
         }
     }

@@ -255,5 +255,7 @@ fn locks_reads(attempt: AttemptId, router: &Router) -> bool {
 
 /// The youngest attempt among those that lock their plain reads, or else among all.
 fn choose_victim(cycle: &[AttemptId], router: &Router) -> Option<AttemptId> {
-    cycle.iter().copied().max_by_key(|attempt| (locks_reads(*attempt, router), attempt::started(*attempt), *attempt))
+    let preferred = cycle.iter().any(|attempt| locks_reads(*attempt, router));
+    let candidates = cycle.iter().copied().filter(|attempt| locks_reads(*attempt, router) == preferred);
+    candidates.reduce(|a, b| if attempt::younger(a, b) { a } else { b })
 }
