@@ -473,3 +473,183 @@ fn a_waiter_does_not_keep_the_key_that_a_row_has_left() {
         ));
     }
 }
+
+#[test]
+fn a_waiter_knows_the_types_of_the_row_that_it_gets() {
+    for level in ["read committed", "serializable"] {
+        passes(&format!(
+            "S: create type e as enum ('a'); create type c as (x int)
+            S: create table t (id int primary key, e e[], c c, s text); insert into t values (1, '{{a}}', row(1))
+            A: begin; select * from t for update
+            B: set default_transaction_isolation = '{level}'
+            B: update t set s = e[1]::text, c.x = 5 returning s => waits
+            S: alter type e add value 'b'; alter type c add attribute y int
+            A: update t set e = '{{b}}', c = row(2, 2); commit
+            B: ... => b
+            S: select s, c from t => b (5,2)"
+        ));
+    }
+}
+
+#[test]
+fn a_write_through_a_view_locks_the_view() {
+    for write in ["insert into v values (7, 7)", "update v set v = 7", "delete from v where v = 0"] {
+        passes(&format!(
+            "{TABLE}; create table o (like t); create view v as select * from t
+            A: begin; create or replace view v as select * from o; insert into o table t
+            B: {write} => waits
+            A: commit
+            B: ...
+            S: select count(*), sum(v) from t => 2 0"
+        ));
+    }
+}
+
+#[test]
+fn a_write_locks_related_tables_only_for_the_foreign_keys_that_it_needs() {
+    passes(&format!(
+        "{FAMILY}; create table c (id int primary key, p int references p on delete cascade, n int); insert into c values (1, 1, 0)
+        A: begin; lock table c
+        B: update p set n = 1
+        B: insert into p values (1, 2) on conflict (id) do update set n = 2
+        B: delete from p where id = 2 => waits
+        A: commit; begin; lock table p
+        B: ...
+        B: update c set n = 1
+        B: update c set p = null => waits
+        A: commit
+        B: ...
+        A: begin; lock table p
+        B: delete from c"
+    ));
+}
+
+#[test]
+fn a_change_of_an_unrelated_type_does_not_fail_a_writer() {
+    passes(&format!(
+        "{TABLE}; create type e as enum ('a'); insert into log values (1)
+        A: begin isolation level repeatable read; select * from log
+        B: update log set n = 2; alter type e add value 'b'; alter database defaultdb set work_mem = 999
+        B: begin; lock table t; commit
+        A: insert into t values (9, 9); commit"
+    ));
+}
+
+#[test]
+fn an_exported_snapshot_does_not_move() {
+    for level in ["repeatable read", "serializable"] {
+        passes(&format!(
+            "{TABLE}
+            A: begin isolation level {level}; select pg_export_snapshot()
+            B: update t set v = 9; create table n (x int)
+            A: select * from n => 40001"
+        ));
+    }
+}
+
+#[test]
+fn system_tables_keep_their_rows_when_the_snapshot_moves() {
+    let count = "select count(*) from pg_class where relname = 'n'";
+    passes(&format!(
+        "A: begin isolation level serializable; {count} => 0
+        B: create table n (x int)
+        A: select * from n
+        A: {count} => 0
+        A: select pg_advisory_xact_lock(1)
+        A: {count} => 1"
+    ));
+}
+
+#[test]
+fn a_temporary_table_whose_type_was_dropped_is_not_read() {
+    passes(
+        "S: create type e as enum ('a')
+        A: create temp table u (v e); insert into u values ('a')
+        S: drop type e
+        A: select * from u => 42704
+        A: drop table u",
+    );
+}
+
+#[test]
+fn a_skipped_row_locks_none_of_its_keys() {
+    passes(
+        "S: create table t (id int primary key, k int unique); insert into t values (1, 1)
+        A: begin; insert into t values (1, 7) on conflict do nothing
+        B: insert into t values (7, 7)",
+    );
+}
+
+#[test]
+fn an_alter_table_that_changes_nothing_locks_its_table() {
+    passes(&format!(
+        "{TABLE}
+        A: begin; alter table t drop column if exists z
+        B: insert into t values (3, 3) => waits
+        A: commit
+        B: ..."
+    ));
+}
+
+#[test]
+fn a_writer_with_an_old_snapshot_obeys_the_present_types() {
+    passes(
+        "S: create domain d as int; create table t (id int primary key, v d)
+        A: begin isolation level repeatable read; insert into t values (1, 1)
+        B: alter domain d add check (value > 0) not valid
+        A: insert into t values (2, -1) => 23514",
+    );
+}
+
+#[test]
+fn an_old_snapshot_keeps_no_access_that_a_view_or_a_dropped_table_gave() {
+    for (relation, change, error) in [
+        ("v", "alter view v set (security_invoker = true)", "42501"),
+        ("v", "create or replace view v as select * from t where false", "40001"),
+        ("log", "revoke select on log from r; drop table log", "40001"),
+    ] {
+        passes(&format!(
+            "{TABLE}; create role r; create view v as table t; grant select on v, log to r
+            A: set role r
+            A: begin isolation level repeatable read; table {relation}
+            B: {change}
+            A: table {relation} => {error}"
+        ));
+    }
+}
+
+#[test]
+fn a_schema_change_with_an_old_snapshot_lists_newer_tables() {
+    passes(&format!(
+        "{TABLE}; create role r
+        A: begin isolation level repeatable read; table t
+        B: create table n (i int); grant select on n to r
+        A: revoke all on all tables in schema public from r; commit
+        S: select has_table_privilege('r', 'n', 'select') => f"
+    ));
+}
+
+const REGIONS: &str = "S: alter database defaultdb primary region \"us-east\"";
+
+#[test]
+fn a_region_is_not_dropped_with_the_rows_of_a_new_table() {
+    passes(&format!(
+        "{REGIONS}; alter database defaultdb add region \"eu-west\"
+        B: begin; create table t (id int primary key) locality regional by row; insert into t (id, crdb_region) values (1, 'eu-west')
+        A: alter database defaultdb drop region \"eu-west\" => waits
+        B: commit
+        A: ... => 2BP01
+        S: select count(*) from t => 1"
+    ));
+}
+
+#[test]
+fn a_scan_of_all_regions_does_not_hold_when_a_region_is_added() {
+    passes(&format!(
+        "{REGIONS}; create table t (id int primary key) locality regional by row; create table o (i int)
+        A: begin isolation level serializable; select count(*) from t => 0
+        S: alter database defaultdb add region \"eu-west\"
+        B: begin isolation level serializable; table o; insert into t (id, crdb_region) values (2, 'eu-west'); commit
+        A: insert into o values (1); commit => 40001"
+    ));
+}

@@ -448,6 +448,36 @@ fn copies_of_a_table_end_beside_its_steady_writers() {
 }
 
 #[test]
+fn an_unnamed_statement_that_waits_has_the_new_columns() {
+    simulated(async {
+        let (_gateways, [mut a, mut b, _]) = sessions(TABLE).await;
+        a.all("begin; alter table t add z int default 4").await;
+        let commit = async {
+            sleep(PAUSE).await;
+            a.all("commit").await;
+        };
+        assert_eq!(shown(tokio::join!(b.unnamed("update t set v = 7 returning *"), commit).0), "1|7|4");
+    });
+}
+
+#[test]
+fn if_not_exists_does_not_accept_an_unfinished_index() {
+    simulated(async {
+        let (gateways, [mut a, _, mut c]) = sessions("create table t as select g id, g v from generate_series(1, 3000) g").await;
+        let build = tokio::spawn(async move { c.run("create unique index i on t (v)").await });
+        while at_once(&mut a, "select indisvalid from pg_index where indexrelid = to_regclass('i')").await != "f" {
+            assert!(!build.is_finished());
+            sleep(Duration::from_millis(1)).await;
+        }
+        build.abort();
+        gateways.cluster.kill(gateways.nodes[2].node(), Duration::ZERO);
+        a.all("create unique index if not exists i on t (v)").await;
+        assert_eq!(at_once(&mut a, "select indisvalid from pg_index where indexrelid = 'i'::regclass").await, "t");
+        assert_eq!(at_once(&mut a, "insert into t values (0, 3000)").await, "23505");
+    });
+}
+
+#[test]
 fn a_dead_gateway_delays_one_schema_change() {
     simulated(async {
         let (gateways, [mut a, b, mut c]) = sessions(TABLE).await;

@@ -100,6 +100,12 @@ impl Client {
         Ok(answer.rows)
     }
 
+    /// Parses and runs the unnamed statement in one pipeline.
+    pub async fn unnamed(&mut self, sql: &str) -> Result<Rows> {
+        self.0.parse("", sql, &[]).await?;
+        self.execute("").await
+    }
+
     /// Prepares one.
     pub async fn prepare(&mut self, name: &str, sql: &str) -> Result<()> {
         self.0.parse(name, sql, &[]).await?;

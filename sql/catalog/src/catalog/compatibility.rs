@@ -7,6 +7,8 @@ use super::objects::Kind;
 use super::snapshot::CatalogSnapshot;
 use super::store::descriptor_key;
 use super::uses::{self, Use, Uses};
+use crate::types::DataType;
+use crate::types::own::{OwnKind, Shape};
 
 impl CatalogSnapshot {
     /// Whether `newer` has another descriptor of this object. The transaction's own objects do not count.
@@ -15,14 +17,53 @@ impl CatalogSnapshot {
         !self.stored.own.contains(&one) && self.fingerprint(&one) != newer.fingerprint(&one)
     }
 
-    /// Whether a type or a database has changed in `newer`. The constraints of domains and the regions of a database restrict rows too.
-    pub fn differs_in_types(&self, newer: &CatalogSnapshot) -> bool {
-        let of_kind = |kind: Kind| self.stored.fingerprints.range((kind, 0)..=(kind, Oid::MAX)).map(|(object, _)| *object);
-        of_kind(Kind::Type).chain(of_kind(Kind::Database)).any(|(kind, oid)| self.differs(newer, kind, oid))
+    /// The user-defined types that the columns of a relation are made of, at any depth.
+    pub fn types_of(&self, relation: Oid) -> Vec<DataType> {
+        let columns = |relation: Oid| -> Vec<DataType> {
+            let table = self.relations.get(&relation).and_then(|relation| relation.table());
+            table.into_iter().flat_map(|table| &table.columns).map(|column| column.ty).collect()
+        };
+        uses::unnoted(|| {
+            let (mut found, mut rest) = (Vec::new(), columns(relation));
+            while let Some(ty) = rest.pop() {
+                let ty = ty.element().unwrap_or(ty);
+                if !ty.is_own() || found.contains(&ty) {
+                    continue;
+                }
+                found.push(ty);
+                match (ty.own_kind(), self.own_type(ty).map(|descriptor| descriptor.shape())) {
+                    (Some(OwnKind::Row(relation)), _) => rest.extend(columns(relation)),
+                    (_, Some(Shape::Domain { base: inner, .. } | Shape::Range(inner))) => rest.push(inner),
+                    (_, Some(Shape::Composite(attributes))) => rest.extend(attributes.iter().flatten().map(|attribute| attribute.ty)),
+                    (_, Some(Shape::Enum(_)) | None) => {}
+                }
+            }
+            found
+        })
+    }
+
+    /// Whether one of [`Self::types_of`] a relation has changed in `newer`. The constraints of domains restrict rows too.
+    pub fn differs_in_types(&self, newer: &CatalogSnapshot, relation: Oid) -> bool {
+        self.types_of(relation).into_iter().any(|ty| match ty.own_kind() {
+            Some(OwnKind::Row(relation)) => self.differs(newer, Kind::Relation, relation),
+            _ => self.differs(newer, Kind::Type, ty.range_of().unwrap_or(ty).0),
+        })
+    }
+
+    /// Whether the database of a relation has other regions in `newer`.
+    pub fn differs_in_regions(&self, newer: &CatalogSnapshot, relation: Oid) -> bool {
+        uses::unnoted(|| {
+            let Some(database) = self.relations.get(&relation).map(|relation| relation.database) else { return false };
+            let [old, new] = [self, newer].map(|catalog| catalog.databases.get(&database).map(|database| &database.regions));
+            self.differs(newer, Kind::Database, database) && old != new
+        })
     }
 
     /// Whether one of the look-ups in `uses` has another result in `newer`.
     pub fn differs_in(&self, newer: &CatalogSnapshot, uses: &Uses) -> bool {
+        if uses.everything() && self.stored.version != newer.stored.version {
+            return true;
+        }
         uses.iter().any(|one| match one {
             Use::Object(Kind::Statistics, _) => false,
             Use::Object(kind, oid) => self.differs(newer, *kind, *oid),
@@ -53,7 +94,7 @@ impl CatalogSnapshot {
 
 fn has_same_rows(old: &RelationDescriptor, new: &RelationDescriptor) -> bool {
     let parts = |relation: &RelationDescriptor| {
-        let leaves = relation.partitioned.as_ref().map(|partitioned| partitioned.leaves().into_iter().map(|(number, _)| number));
+        let leaves = relation.divided().map(|partitioned| partitioned.leaves().into_iter().map(|(number, _)| number));
         (leaves.map(Iterator::collect::<Vec<_>>), relation.heirs.clone(), relation.partition.as_ref().map(|of| of.table))
     };
     let same_kind = match (&old.kind, &new.kind) {

@@ -4,7 +4,7 @@
 //!   statement                            table         other locks
 //!   SELECT                               none
 //!   SELECT … FOR UPDATE                  ROW SHARE
-//!   INSERT, UPDATE, DELETE, MERGE, COPY  ROW EXCLUSIVE ROW SHARE on the tables that foreign keys make it read
+//!   INSERT, UPDATE, DELETE, MERGE, COPY  ROW EXCLUSIVE the same on the views that it writes through; the tables that foreign keys make it read or write
 //!   a schema change                      by statement  the definitions that it changes and the names that it gives; ACCESS SHARE on all that it looked up
 //! ```
 //! A partition has its rows in the table at the top of its tree, so a lock on a partition is a lock on that table too.
@@ -17,10 +17,10 @@ use meridian_txn::api::{LockMode, ObjectLock};
 use rustc_hash::FxHashSet;
 
 use super::changes::CatalogChanges;
-use super::descriptor::{DatabaseDescriptor, Oid};
+use super::descriptor::{DatabaseDescriptor, Oid, TableDescriptor};
 use super::objects::Kind;
 use super::snapshot::CatalogSnapshot;
-use super::table_locks::{Mode, Wanted, is_written_with, with_rows};
+use super::table_locks::{Mode, is_written_with, with_rows};
 use super::uses::{self, Use, Uses};
 
 /// The first byte of the names of these locks. No stored key begins with it.
@@ -92,22 +92,58 @@ pub fn on_relation(relation: Oid, mode: LockMode) -> ObjectLock {
     Lockable::Object(Kind::Relation, relation).lock(mode)
 }
 
-/// The locks of a statement that writes or locks rows of these tables.
-pub fn for_statement(catalog: &CatalogSnapshot, wanted: &[Wanted]) -> Arc<[ObjectLock]> {
+/// A relation that a statement writes or locks rows of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Target {
+    /// A table, a partition or a view.
+    pub relation: Oid,
+    /// In which mode.
+    pub mode: Mode,
+    /// The statement may check the table's own foreign keys.
+    pub reads_parents: bool,
+    /// The statement may delete or change keys that other tables refer to.
+    pub reaches_children: bool,
+}
+
+impl Target {
+    /// A lock on the relation alone.
+    pub fn alone(relation: Oid, mode: Mode) -> Self {
+        Target { relation, mode, reads_parents: false, reaches_children: false }
+    }
+
+    /// A table whose rows are inserted, deleted, or both.
+    pub fn written(relation: Oid, inserts: bool, deletes: bool) -> Self {
+        Target { relation, mode: Mode::RowExclusive, reads_parents: inserts, reaches_children: deletes }
+    }
+
+    /// A table in which these columns are set. Generated and hidden columns may change with them.
+    pub fn updated(relation: Oid, table: &TableDescriptor, assigned: &[u32]) -> Self {
+        let changes = |id: u32| assigned.contains(&id) || table.column(id).is_some_and(|column| column.generated.is_some());
+        let is_hidden = |id: u32| table.column(id).is_some_and(|column| column.hidden);
+        let mut referencing = table.foreign_keys.iter().flat_map(|key| &key.columns);
+        let mut unique = table.all_indexes().filter(|index| index.unique || index.id == table.primary.id).flat_map(|index| &index.keys);
+        Target::written(relation, referencing.any(|id| changes(*id) || is_hidden(*id)), unique.any(|key| changes(key.column)))
+    }
+}
+
+/// The locks of a statement with these targets.
+pub fn for_statement(catalog: &CatalogSnapshot, targets: &[Target]) -> Arc<[ObjectLock]> {
     let mut locks = std::collections::BTreeMap::<Oid, Mode>::new();
-    let (mut seen, mut rest) = (FxHashSet::default(), wanted.to_vec());
-    while let Some(wanted) = rest.pop() {
-        let Some(relation) = with_rows(catalog, wanted.table) else { continue };
-        if !seen.insert(Wanted { table: relation.id, ..wanted }) {
+    let (mut seen, mut rest) = (FxHashSet::default(), targets.to_vec());
+    while let Some(target) = rest.pop() {
+        let Some(relation) = with_rows(catalog, target.relation) else { continue };
+        if !seen.insert(Target { relation: relation.id, ..target }) {
             continue;
         }
-        locks.entry(relation.id).and_modify(|mode| *mode = wanted.mode.max(*mode)).or_insert(wanted.mode);
-        let Some(table) = relation.table().filter(|_| wanted.mode == Mode::RowExclusive) else { continue };
-        rest.extend(table.foreign_keys.iter().map(|key| Wanted::new(key.referenced_table, Mode::RowShare)));
-        if wanted.cascades {
+        locks.entry(relation.id).and_modify(|mode| *mode = target.mode.max(*mode)).or_insert(target.mode);
+        let Some(table) = relation.table() else { continue };
+        if target.reads_parents {
+            rest.extend(table.foreign_keys.iter().map(|key| Target::alone(key.referenced_table, Mode::RowShare)));
+        }
+        if target.reaches_children {
             let of_child = |child: &Oid| match is_written_with(catalog, *child, relation.id) {
-                true => Wanted::changed(*child),
-                false => Wanted::new(*child, Mode::RowShare),
+                true => Target::written(*child, true, true),
+                false => Target::alone(*child, Mode::RowShare),
             };
             rest.extend(table.referenced_by.iter().map(of_child));
         }
@@ -152,6 +188,15 @@ impl<'a> ChangeLocks<'a> {
         self.object(Kind::Relation, relation, mode);
         if let Some(table) = uses::unnoted(|| with_rows(self.before, relation).map(|table| table.id)) {
             self.object(Kind::Relation, table, mode);
+        }
+    }
+
+    /// Keeps other transactions from creating anything that depends on the regions of a database.
+    pub fn regions(&mut self, database: &str) {
+        let Some(database) = uses::unnoted(|| self.before.database_named(database)) else { return };
+        self.object(Kind::Database, database.id, LockMode::AccessExclusive);
+        if let Some(regions) = &database.regions {
+            self.object(Kind::Type, regions.ty.0, LockMode::AccessExclusive);
         }
     }
 

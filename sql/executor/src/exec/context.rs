@@ -25,7 +25,7 @@ use super::scan::bound::Bound;
 use super::sequence::Sequences;
 use super::spill::SpillArea;
 use super::subquery::SubqueryState;
-use crate::catalog::descriptor::{RelationDescriptor, TableDescriptor};
+use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::{CatalogLookup, EvalContext, FunctionDef, SessionView};
@@ -60,6 +60,11 @@ pub trait ExecutorFunctions: Send {
     /// The newest catalog, if the statement runs with that of an older snapshot. Privileges are checked against it.
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         None
+    }
+
+    /// The catalog that system tables show. `current`: the statement's.
+    fn catalog_to_scan(&mut self, current: &Arc<CatalogSnapshot>) -> Arc<CatalogSnapshot> {
+        current.clone()
     }
 
     /// Takes the lock on a sequence that `nextval` or `setval` is about to change, if that needs no wait. `false`: call [`Self::lock_sequence`].

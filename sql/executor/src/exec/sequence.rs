@@ -122,7 +122,10 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         ("setval", [Datum::Oid(oid), Datum::Int8(value)]) => setval(*oid, *value, true, cx).await,
         ("setval", [Datum::Oid(oid), Datum::Int8(value), Datum::Bool(called)]) => setval(*oid, *value, *called, cx).await,
         ("bt_index_check" | "bt_index_parent_check", [Datum::Oid(index), ..]) => super::check::functions::verify_index(*index, cx).await,
-        ("pg_export_snapshot", []) => Ok(Datum::Text(snapshot::name(cx.txn.read_timestamp()).into())),
+        ("pg_export_snapshot", []) => {
+            cx.txn.pin_snapshot();
+            Ok(Datum::Text(snapshot::name(cx.txn.read_timestamp()).into()))
+        }
         _ => {
             let cancel = cx.cancel.clone();
             let value = cancel.run(cx.functions.call(function, args)).await??;

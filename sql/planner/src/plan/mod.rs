@@ -154,7 +154,7 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
         let (cacheable, notices) = (finished.cacheable, finished.notices.clone());
         let read_only = !finished.writes;
         let table_locks = table_locks::needed(cx.catalog, &finished.locked);
-        let object_locks = object_locks::for_statement(cx.catalog, &finished.locked);
+        let object_locks = object_locks::for_statement(cx.catalog, &finished.lock_targets);
         let rights = cx.role.map(|role| Rights::new(cx.catalog, cx.database, role));
         let denied = rights.and_then(|rights| finished.asked.check(&rights).err()).map(Box::new);
         if finished.collated {

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 
 use super::Session;
 use super::transaction::OpenTransaction;
-use crate::catalog::descriptor::Oid;
+use crate::catalog::descriptor::{Oid, RelationKind};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::Prepared;
@@ -32,9 +32,16 @@ pub struct CatalogView {
     present: Option<Arc<CatalogSnapshot>>,
     /// A statement has begun since `present` was looked up.
     present_is_due: bool,
+    /// The catalog that system tables were first read from. They keep showing it when the snapshot moves, until an advisory lock is taken.
+    pub(super) scanned: Option<Arc<CatalogSnapshot>>,
 }
 
 impl CatalogView {
+    /// The shared catalog at the snapshot.
+    pub fn shared(&self) -> Option<&Arc<CatalogSnapshot>> {
+        self.shared.as_ref()
+    }
+
     /// The present catalog, if it is another than that of the snapshot.
     pub fn present(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.present.as_ref()
@@ -59,7 +66,7 @@ impl CatalogView {
 
 impl OpenTransaction {
     /// Whether it keeps one snapshot, which may be older than the present catalog.
-    fn keeps_snapshot(&self) -> bool {
+    pub(super) fn keeps_snapshot(&self) -> bool {
         self.isolation != Isolation::ReadCommitted && !self.in_the_past
     }
 
@@ -78,6 +85,23 @@ pub(super) fn snapshot_too_old() -> SqlError {
     SqlError::new(SqlState::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
         .detail("The statement uses an object that was changed after the transaction's snapshot, and rows that the transaction has read were changed too.")
         .hint("The transaction might succeed if retried.")
+}
+
+/// Whether a statement must not use a relation as its snapshot has it. A writer needs the present types and views. A role that does not own the relation may
+/// have lost access with a change of a view, or before the relation was dropped.
+fn is_outdated(relation: Oid, then: &CatalogSnapshot, rights: &Rights<'_>, present: &CatalogSnapshot, writes: bool) -> bool {
+    let Some(old) = then.relations.get(&relation) else { return false };
+    if writes && then.differs_in_types(present, relation) {
+        return true;
+    }
+    match (&old.kind, present.relations.get(&relation)) {
+        (_, None) => !rights.has(old.owner),
+        (RelationKind::View(_), Some(new)) => {
+            let is_redefined = !then.reads_hold_in(present, relation) && (writes || !rights.has(new.owner));
+            is_redefined || (old.owner, &old.options) != (new.owner, &new.options)
+        }
+        _ => false,
+    }
 }
 
 impl Session {
@@ -149,7 +173,7 @@ impl Session {
     }
 
     /// The shared catalog of the present, and a timestamp at which it is that.
-    async fn newest_shared(&mut self) -> Result<(Arc<CatalogSnapshot>, meridian_clock::Timestamp)> {
+    pub(super) async fn newest_shared(&mut self) -> Result<(Arc<CatalogSnapshot>, meridian_clock::Timestamp)> {
         let now = self.db.kv.now();
         match self.db.catalog.cached_at(now) {
             Some(catalog) => Ok((catalog, now)),
@@ -238,7 +262,12 @@ impl Session {
                     (Ok(true), Ok(false))
                 )
             });
-        if revoked || lifted || prepared.asked.check_now(&rights(present), then).is_err() { Err(snapshot_too_old()) } else { Ok(()) }
+        let is_outdated = prepared.relations.iter().any(|oid| is_outdated(*oid, then, &rights(present), present, !prepared.read_only));
+        if revoked || lifted || is_outdated || prepared.asked.check_now(&rights(present), then).is_err() {
+            Err(snapshot_too_old())
+        } else {
+            Ok(())
+        }
     }
 
     /// Before the commit of a serializable transaction: the relations that it has read must not be truncated, rewritten or dropped below its commit.

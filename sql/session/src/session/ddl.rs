@@ -22,7 +22,7 @@ use super::ddl_retry::Tries;
 use super::extras::standing;
 use super::run::Commit;
 use super::transaction::BeginOptions;
-use crate::catalog::descriptor::{Oid, RelationKind, SequenceDescriptor};
+use crate::catalog::descriptor::{IndexState, Oid, RelationKind, SequenceDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
 use crate::catalog::uses::{self, Recorder, Uses};
@@ -31,6 +31,7 @@ use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_sta
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::MemoryBudget;
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
+use crate::front::statement::CreateIndex;
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
 use crate::rights::Rights;
 use crate::rights::check::refused;
@@ -74,6 +75,9 @@ impl Session {
         let with_value = self.with_value(ddl)?;
         let ddl = with_value.as_ref().unwrap_or(ddl);
         self.clear_for(ddl).await?;
+        if let Ddl::CreateIndex(create) = ddl {
+            self.settle_unfinished_index(create, whole).await?;
+        }
         if whole {
             // With table locks, the rows that it checks or copies cannot change. Without them its reads must hold at its commit.
             let txn = self.transaction();
@@ -136,6 +140,10 @@ impl Session {
         let locks = !self.transaction().leased && (!whole || tries.failed > 1);
         self.transaction().ddl = DdlLocking::of(ddl, whole, tries.failed);
         self.keep_writers_out(tries).await?;
+        if let (Ddl::AlterTable { name, .. }, false) = (ddl, whole) {
+            let named = self.relation(name).await.ok().map(|table| table.id);
+            self.transaction().ddl.named = named;
+        }
         let (mut tag, mut notices, mut rows) = (String::new(), vec![], 0);
         let steps = in_steps(ddl);
         let steps: Vec<&Ddl> = steps.iter().flatten().chain(steps.is_none().then_some(ddl)).collect();
@@ -144,13 +152,13 @@ impl Session {
             tag = changed.tag;
             notices.extend(changed.notices);
             if whole && matches!(ddl, Ddl::CreateIndex(_)) {
-                let _build_locks = self.lock_for_build(&changed.jobs).await?;
+                let mut build_locks = self.lock_for_build(&changed.jobs).await?;
                 // Every writer must maintain the index before the first row is indexed.
                 self.commit_kv().await?;
                 self.finish_transaction(true);
                 for job in changed.jobs {
                     if let Job::Backfill { table, index } = job {
-                        self.fill_online(table, index).await?;
+                        self.fill_online(table, index, &mut build_locks).await?;
                     }
                 }
                 return Ok((tag, notices));
@@ -175,6 +183,34 @@ impl Session {
         }
         let tag = if tag == "SELECT" { format!("SELECT {rows}") } else { tag };
         Ok((tag, notices))
+    }
+
+    /// `IF NOT EXISTS` must not accept an unfinished index. Waits for its build, and removes it if the builder's node has died.
+    async fn settle_unfinished_index(&mut self, create: &CreateIndex, whole: bool) -> Result<()> {
+        let Some((table, _)) = self.unfinished_index(create).await? else { return Ok(()) };
+        let queueing = if whole { Queueing::Online } else { Queueing::Fair };
+        self.transaction().ddl = DdlLocking { queueing, ..DdlLocking::default() };
+        // A builder holds ROW SHARE.
+        self.lock_objects(&[object_locks::on_relation(table, LockMode::Exclusive)], self.lock_wait(), queueing).await?;
+        if let Some((table, index)) = self.unfinished_index(create).await? {
+            self.change_catalog(Change::RemoveUnfilled { table, index }).await?;
+        }
+        if whole {
+            self.commit_kv().await?;
+            self.finish_transaction(true);
+        }
+        Ok(())
+    }
+
+    /// The table and the index that `IF NOT EXISTS` would find, if that index is not yet readable.
+    async fn unfinished_index(&mut self, create: &CreateIndex) -> Result<Option<(Oid, u32)>> {
+        let Some(name) = create.name.as_ref().filter(|_| create.if_not_exists && self.transaction().leased) else { return Ok(None) };
+        // The statement itself reports a table that is missing.
+        let Ok(relation) = self.relation(&create.table).await else { return Ok(None) };
+        let mut indexes = relation.table().into_iter().flat_map(|table| table.all_indexes());
+        let Some(index) = indexes.find(|index| index.name == *name && index.state == IndexState::WriteOnly) else { return Ok(None) };
+        Rights::new(&*self.catalog_of_rights().await?, self.database, self.env.role).own(&relation)?;
+        Ok(Some((relation.id, index.id)))
     }
 
     /// Keeps the tables of an online index build from being dropped, truncated or altered until the value is dropped.
@@ -423,10 +459,12 @@ impl Session {
     }
 
     /// The second and third step of an online CREATE INDEX.
-    async fn fill_online(&mut self, table: Oid, index: u32) -> Result<()> {
+    async fn fill_online(&mut self, table: Oid, index: u32, build_locks: &mut ObjectLocks) -> Result<()> {
         let outcome = self.fill_in_chunks(table, index).await;
         if let Err(error) = outcome {
             self.abandon().await;
+            // The removal may have to wait for a transaction that waits for these locks.
+            build_locks.release_to(0);
             // Whatever stopped the statement does not stop this: half an index would stay, and be maintained for ever.
             self.cancel.clean_up();
             self.in_own_transaction(&Step::Remove { table, index }).await?;

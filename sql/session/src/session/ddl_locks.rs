@@ -11,7 +11,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses::Uses;
 use crate::ddl::Job;
 use crate::error::{Result, SqlError};
-use crate::front::statement::{RightsStatement, Rule};
+use crate::front::statement::{RegionStatement, RightsStatement, Rule, TypeAction, TypeStatement};
 use crate::front::{AlterAction, ColumnChange, Ddl};
 
 /// How the steps of one schema change lock.
@@ -19,6 +19,8 @@ use crate::front::{AlterAction, ColumnChange, Ddl};
 pub struct DdlLocking {
     /// The mode for the tables that it changes; `None`: their writers are not concerned.
     pub tables: Option<LockMode>,
+    /// The table of an ALTER TABLE. It is locked also if the statement finds nothing to change.
+    pub named: Option<Oid>,
     pub queueing: Queueing,
     /// A serializable transaction keeps the writers of the tables that it only reads waiting. Otherwise they would fail its commit, on every try.
     pub locks_sources: bool,
@@ -26,7 +28,7 @@ pub struct DdlLocking {
 
 impl Default for DdlLocking {
     fn default() -> Self {
-        DdlLocking { tables: None, queueing: Queueing::Fair, locks_sources: false }
+        DdlLocking { tables: None, named: None, queueing: Queueing::Fair, locks_sources: false }
     }
 }
 
@@ -34,7 +36,7 @@ impl DdlLocking {
     /// `whole`: the statement is a transaction of its own, which runs again after a conflict. `failed`: how often it has.
     pub fn of(ddl: &Ddl, whole: bool, failed: u32) -> Self {
         let queueing = if whole { Queueing::Online } else { Queueing::Fair };
-        DdlLocking { tables: table_mode(ddl), queueing, locks_sources: !whole || failed > 0 }
+        DdlLocking { tables: table_mode(ddl), named: None, queueing, locks_sources: !whole || failed > 0 }
     }
 
     /// Whether it keeps the writers of its tables waiting.
@@ -47,6 +49,9 @@ impl DdlLocking {
         let mut locks = ChangeLocks::new(before, changes);
         locks.changed(self.tables);
         locks.used(uses);
+        if let Some((table, mode)) = self.named.zip(self.tables) {
+            locks.table(table, mode);
+        }
         // Taken now, so that the jobs need no stronger lock than the one that they begin with.
         let mode = self.tables.unwrap_or(LockMode::Share);
         for job in jobs {
@@ -57,6 +62,12 @@ impl DdlLocking {
                 Job::LeaveTable { partition, .. } => locks.table(*partition, mode),
                 Job::ResetSequence { sequence, .. } | Job::KeepSequence { sequence, .. } => {
                     locks.table(*sequence, LockMode::ShareRowExclusive)
+                }
+                // The tables that this step has listed and has checked must be all.
+                Job::Regions(statement) => {
+                    if let RegionStatement::Database { name, .. } = &**statement {
+                        locks.regions(name);
+                    }
                 }
                 _ => {}
             }
@@ -73,6 +84,8 @@ pub(super) fn runs_query(ddl: &Ddl) -> bool {
 fn table_mode(ddl: &Ddl) -> Option<LockMode> {
     Some(match ddl {
         Ddl::Rights(statement) if matches!(**statement, RightsStatement::Privileges(..)) => return None,
+        // A new label restricts no row.
+        Ddl::Types(statement) if adds_label(statement) => return None,
         Ddl::Comment { .. } | Ddl::Statistics(_) => LockMode::ShareUpdateExclusive,
         Ddl::CreateIndex(_) | Ddl::Reindex { .. } => LockMode::Share,
         // The tables that a new one refers to, or inherits from.
@@ -81,6 +94,10 @@ fn table_mode(ddl: &Ddl) -> Option<LockMode> {
         Ddl::AlterTable { actions, .. } => actions.iter().map(action_mode).max()?,
         _ => LockMode::AccessExclusive,
     })
+}
+
+fn adds_label(statement: &TypeStatement) -> bool {
+    matches!(statement, TypeStatement::Alter { action, .. } if matches!(**action, TypeAction::AddValue { .. }))
 }
 
 fn action_mode(action: &AlterAction) -> LockMode {

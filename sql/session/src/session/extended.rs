@@ -121,7 +121,7 @@ impl Session {
                 self.look_anew();
             }
             if plannable(parsed) {
-                let planned = self.planned(&statement).await?;
+                let planned = self.planned_and_locked(&statement).await?;
                 // The client was told of these types: they stay, whatever becomes of the columns.
                 statement.declared = planned.parameters.iter().map(|ty| (!ty.is_domain()).then_some(*ty)).collect();
             }
@@ -132,6 +132,18 @@ impl Session {
             }
         }
         Ok(statement)
+    }
+
+    /// The first plan of a statement. It takes the table locks, as in PostgreSQL: a wait at Execute could change the columns that the client is told now.
+    async fn planned_and_locked(&mut self, statement: &Statement) -> Result<Arc<Planned>> {
+        loop {
+            let planned = self.planned(statement).await?;
+            let locks = &planned.prepared.object_locks;
+            if locks.is_empty() || self.may_run(&planned.prepared).is_err() || !self.lock_for_statement(locks).await? {
+                return Ok(planned);
+            }
+            *statement.planned.lock() = None;
+        }
     }
 
     /// The statement's plan for the present catalog and settings.

@@ -9,8 +9,8 @@ use meridian_txn::api::SessionId;
 
 use super::advisory::Advisory;
 use super::database::Database;
+use super::lending::Lent;
 use super::peers::{Signal, Signalled};
-use super::sequence_locks::LentLocks;
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -37,8 +37,8 @@ pub struct SessionFunctions {
     pub lock_timeout: Option<Duration>,
     /// The newest catalog, if the statement's is older.
     pub newer_catalog: Option<Arc<CatalogSnapshot>>,
-    /// The transaction's object locks, while a batch is computed.
-    pub(super) lent_locks: Option<LentLocks>,
+    /// What the transaction lends while a batch is computed.
+    pub(super) lent: Option<Lent>,
 }
 
 impl SessionFunctions {
@@ -56,7 +56,7 @@ impl SessionFunctions {
             advisory,
             lock_timeout: None,
             newer_catalog: None,
-            lent_locks: None,
+            lent: None,
         }
     }
 
@@ -137,13 +137,17 @@ impl ExecutorFunctions for SessionFunctions {
         self.newer_catalog.as_ref()
     }
 
+    fn catalog_to_scan(&mut self, current: &Arc<CatalogSnapshot>) -> Arc<CatalogSnapshot> {
+        self.lent.as_mut().map_or(current, |lent| lent.scanned.get_or_insert_with(|| current.clone())).clone()
+    }
+
     fn try_lock_sequence(&mut self, sequence: Oid) -> bool {
-        self.lent_locks.as_mut().is_none_or(|locks| locks.try_lock(sequence))
+        self.lent.as_mut().is_none_or(|lent| lent.try_lock(sequence))
     }
 
     async fn lock_sequence(&mut self, sequence: Oid) -> Result<()> {
-        match &mut self.lent_locks {
-            Some(locks) => locks.lock(sequence, self.lock_timeout, &self.db).await,
+        match &mut self.lent {
+            Some(lent) => lent.lock(sequence, self.lock_timeout, &self.db).await,
             None => Ok(()),
         }
     }
@@ -181,6 +185,10 @@ impl ExecutorFunctions for SessionFunctions {
                 Ok(crate::system_catalog::array(DataType::INT4, pids))
             }
             (name, args) if name.contains("advisory") => {
+                // Migration tools wait for such a lock, and then look at what the previous holder has created.
+                if let Some(lent) = self.lent.as_mut().filter(|_| !name.contains("unlock")) {
+                    lent.scanned = None;
+                }
                 let Self { advisory, database, lock_timeout, warnings, .. } = self;
                 let done = advisory.call(name, *database, args, *lock_timeout, warnings).await?;
                 done.ok_or_else(|| SqlError::unsupported(format!("function {name}")))

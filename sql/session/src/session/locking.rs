@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
-use meridian_txn::api::{Isolation, KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId};
+use meridian_txn::api::{Isolation, KvError, LockMode, LockWait, ObjectLock, Queueing, RetryCause, SessionId};
 
 use super::Session;
 use super::catalog_view::snapshot_too_old;
@@ -14,7 +14,6 @@ use crate::catalog::descriptor::{Oid, RelationKind};
 use crate::catalog::object_locks::{self, Lockable};
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::table_locks::Wanted;
 use crate::catalog::uses::{Use, Uses};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Parsed;
@@ -64,8 +63,7 @@ impl Session {
     /// [`Session::lock_for_statement`] for COPY.
     pub(super) async fn lock_to_write(&mut self, table: Oid) -> Result<bool> {
         let catalog = self.catalog().await?;
-        let mut locks =
-            object_locks::for_statement(&catalog, &[Wanted::new(table, crate::catalog::table_locks::Mode::RowExclusive)]).to_vec();
+        let mut locks = object_locks::for_statement(&catalog, &[object_locks::Target::written(table, true, false)]).to_vec();
         let columns = catalog.relations.get(&table).and_then(|relation| relation.table()).into_iter().flat_map(|table| &table.columns);
         locks.extend(columns.filter_map(|column| column.owned_sequence).map(|oid| object_locks::on_relation(oid, LockMode::RowExclusive)));
         self.lock_marked_to_write(table).await?;
@@ -79,6 +77,21 @@ impl Session {
             if self.may_run(&planned.prepared).is_err() || !self.lock_for_statement(&planned.prepared.object_locks).await? {
                 return Ok(planned);
             }
+        }
+    }
+
+    /// A statement that waited for a row works with its newest version, which may have an enum label or an attribute that the statement's catalog lacks.
+    /// It must run again then.
+    pub(super) async fn check_types_of_newer_rows(&mut self, relations: &[Oid]) -> Result<()> {
+        let (newest, _) = self.newest_shared().await?;
+        let Some(shared) = self.transaction().view.shared().filter(|shared| shared.stored.version != newest.stored.version) else {
+            return Ok(());
+        };
+        match relations.iter().find(|relation| shared.differs_in_types(&newest, **relation)) {
+            Some(relation) => {
+                Err(RetryCause::ReadChanged.at(shared.known_relation(*relation).map(|known| known.key).unwrap_or_default()).into())
+            }
+            None => Ok(()),
         }
     }
 
@@ -158,11 +171,13 @@ pub(super) fn add_sequences(prepared: &mut Prepared, catalog: &CatalogSnapshot, 
     prepared.object_locks = locks.into_iter().collect();
 }
 
-/// Whether a table that is locked for more than reading has another definition in `present`, or its types may have.
+/// Whether a table that is locked for more than reading has another definition in `present`, or its types or regions have.
 fn has_changed(catalog: &CatalogSnapshot, present: &CatalogSnapshot, lock: &ObjectLock) -> bool {
     match Lockable::of(&lock.object) {
         Some(Lockable::Object(Kind::Relation, oid)) if lock.mode > LockMode::AccessShare => {
-            catalog.differs(present, Kind::Relation, oid) || catalog.differs_in_types(present)
+            catalog.differs(present, Kind::Relation, oid)
+                || catalog.differs_in_types(present, oid)
+                || catalog.differs_in_regions(present, oid)
         }
         _ => false,
     }

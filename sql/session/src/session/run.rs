@@ -16,8 +16,8 @@ use super::api::{Field, Format, ResultSink};
 use super::database::SqlCounters;
 use super::environment::{Environment, Names};
 use super::error_redaction::redact_row_values;
+use super::lending::Lender;
 use super::plan_cache::{PlanKey, Planned};
-use super::sequence_locks::LockLender;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::table_locks;
@@ -28,7 +28,7 @@ use crate::exec::{self, ExecContext, Execution, MemoryBudget, RowBatch, SpillAre
 use crate::front::Parsed;
 use crate::plan::weight::is_light;
 use crate::plan::{self, Command, PlanContext, Prepared};
-use crate::types::{DataType, Datum, Io};
+use crate::types::{DataType, Datum, Io, own};
 
 /// Runs inside the server before a serialization failure is shown.
 const MAX_STATEMENT_RETRIES: u32 = 50;
@@ -69,8 +69,10 @@ pub struct Running {
     relies_on: Option<Arc<[Known]>>,
     /// Locks on whole tables that it takes then.
     table_locks: Arc<[table_locks::Lock]>,
-    /// The relations that it reads, and the object locks that it needs, until the transaction has taken note of them.
-    uses: Option<(Arc<[Oid]>, Arc<[ObjectLock]>)>,
+    /// The object locks that it needs, until the transaction has taken them and noted `relations`.
+    uses: Option<Arc<[ObjectLock]>>,
+    /// The relations that were looked up for it.
+    relations: Arc<[Oid]>,
     /// What it saw last: other statements may come between two portions.
     view: Option<View>,
 }
@@ -151,6 +153,7 @@ impl Session {
         let mut types = declared.to_vec();
         let (prepared, uses) = uses::of(|| plan::prepare(parsed, &cx, &mut types));
         let mut prepared = prepared?;
+        check_temporary_types(catalog, &prepared.relations)?;
         super::locking::add_sequences(&mut prepared, catalog, &uses);
         let parameters = types.iter().enumerate().map(|(n, ty)| ty.ok_or_else(|| indeterminate(n))).collect::<Result<Vec<_>>>()?;
         let fields = prepared.returns_rows.then(|| fields_of(&prepared));
@@ -359,7 +362,8 @@ impl Session {
             writes: !planned.prepared.read_only,
             relies_on: Some(planned.relies_on.clone()),
             table_locks: planned.prepared.table_locks.clone(),
-            uses: Some((planned.relations.clone(), planned.prepared.object_locks.clone())),
+            uses: Some(planned.prepared.object_locks.clone()),
+            relations: planned.relations.clone(),
             view: None,
         }
     }
@@ -404,12 +408,12 @@ impl Session {
                 Box::pin(self.take_table_locks(&running.table_locks, false)).await?;
             }
         }
-        if let Some((relations, locks)) = running.uses.take() {
+        if let Some(locks) = running.uses.take() {
             // The caller cannot plan again. It has usually taken the locks when it planned.
             if self.lock_for_statement(&locks).await? {
                 return Err(super::catalog_view::snapshot_too_old());
             }
-            self.transaction().note_reads(&relations);
+            self.transaction().note_reads(&running.relations);
         }
         if running.writes
             && commit == Commit::WithStatement
@@ -423,7 +427,7 @@ impl Session {
         // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
         let looked = (running.writes && !leased).then(Recorder::default);
         let batch = {
-            let mut lender = LockLender::new(self);
+            let lender = Lender::new(self);
             let mut cx = lender.session.lend(catalog, params, commit, memory, spill)?;
             cx.pace.wanted = wanted;
             match &looked {
@@ -435,6 +439,9 @@ impl Session {
         self.look_from(present);
         if let Some(looked) = looked {
             self.has_acted_on(&looked);
+        }
+        if leased && self.txn.as_ref().is_some_and(|txn| txn.kv.newest_seen() > txn.catalog_at) {
+            Box::pin(self.check_types_of_newer_rows(&running.relations)).await?;
         }
         self.apply_function_effects()?;
         batch
@@ -581,6 +588,21 @@ impl Session {
             Some(present) => redact_row_values(error, &present, self.database, self.env.role),
             None => error,
         }
+    }
+}
+
+/// Other sessions cannot see that a temporary table uses a type, and may drop it. Its values have no meaning then.
+fn check_temporary_types(catalog: &CatalogSnapshot, relations: &[Oid]) -> Result<()> {
+    let Some(schema) = catalog.temporary().schema() else { return Ok(()) };
+    let temporary = relations.iter().filter(|oid| catalog.relations.get(oid).is_some_and(|relation| relation.schema == schema.id));
+    let is_dropped = |ty: &DataType| match ty.own_kind() {
+        Some(own::OwnKind::Row(relation)) => catalog.relations.get(&relation).is_none(),
+        _ => catalog.own_type(*ty).is_none(),
+    };
+    match temporary.flat_map(|relation| catalog.types_of(*relation)).find(is_dropped) {
+        Some(ty) => Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("type with OID {} does not exist", ty.0))
+            .detail("Another session has dropped the type of a column of a temporary table.")),
+        None => Ok(()),
     }
 }
 

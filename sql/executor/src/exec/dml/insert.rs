@@ -231,6 +231,10 @@ impl State {
         Ok(written)
     }
 
+    fn is_arbiter(&self, conflict: &OnConflict, entry: &Entry) -> bool {
+        entry.unique && (conflict.arbiters.is_empty() || conflict.arbiters.contains(&self.writer.layouts[entry.layout].id))
+    }
+
     fn is_checked(&self, entry: &Entry) -> bool {
         entry.unique && !(entry.layout == 0 && self.writer.hidden_key)
     }
@@ -256,6 +260,10 @@ impl State {
         }
         if conflict.update.is_none() && !cx.autocommit {
             self.writer.learn_taken(&keys, &mut known, cx).await?;
+            // A row that is known to be skipped locks none of its keys.
+            let is_skipped = |of_row: &[Entry]| of_row.iter().any(|e| self.is_arbiter(conflict, e) && known.contains_key(&e.key));
+            let to_insert = entries.iter().filter(|of_row| !is_skipped(of_row)).flatten();
+            keys = to_insert.filter(|e| self.is_checked(e)).map(|e| e.key.clone()).collect();
         }
         let (strength, arbiters) = match &conflict.update {
             Some(update) => (self.lock_strength(update)?, &conflict.arbiters[..]),
@@ -265,11 +273,7 @@ impl State {
         let mut written = RowBatch::new(self.writer.reader.width);
         let excludes = conflict.update.is_none() && fk::exclude::excludes(table_of(&insert.table)?);
         for (row, entries) in rows.into_iter().zip(entries) {
-            let is_arbiter = |e: &Entry| {
-                let layout = &self.writer.layouts[e.layout];
-                e.unique && (conflict.arbiters.is_empty() || conflict.arbiters.contains(&layout.id))
-            };
-            let met = entries.iter().find(|e| is_arbiter(e) && matches!(known.get(&e.key), Some(Some(_)))).cloned();
+            let met = entries.iter().find(|e| self.is_arbiter(conflict, e) && matches!(known.get(&e.key), Some(Some(_)))).cloned();
             if met.is_none() && excludes && fk::exclude::is_excluded(&insert.table, &conflict.arbiters, &row, &insert.checks, cx).await? {
                 continue;
             }

@@ -57,7 +57,10 @@ impl Operator for SystemScan {
             for (ordinal, values) in by_filter(filter.as_ref(), cx).await {
                 asked.extend(columns.get(ordinal).map(|column| Asked { column: *column, values: values.into() }));
             }
-            let catalog = cx.functions.newer_catalog().filter(|_| FILTERED_BY_PRIVILEGES.contains(table)).unwrap_or(&cx.catalog).clone();
+            let catalog = match FILTERED_BY_PRIVILEGES.contains(table) {
+                true => cx.functions.newer_catalog().unwrap_or(&cx.catalog).clone(),
+                false => cx.functions.catalog_to_scan(&cx.catalog),
+            };
             let (system, session) = (cx.system.clone(), cx.session.clone());
             let rows = cx.cancel.run(system.rows(table, &asked, &catalog, &session)).await??;
             self.rows = Some(rows.into_iter());

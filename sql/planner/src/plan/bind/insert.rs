@@ -9,6 +9,7 @@ use super::scope::{RelEntry, Scope, ScopeCol, name_span};
 use super::target::is_default;
 use super::view_target::{Access, Target};
 use crate::catalog::descriptor::*;
+use crate::catalog::object_locks;
 use crate::catalog::partition::serves;
 use crate::catalog::table_locks::Wanted;
 use crate::error::{Result, SqlError, SqlState};
@@ -48,6 +49,7 @@ impl Binder<'_> {
         let target = self.writable(name, Access::Insert).map_err(|e| self.at(name_span(name), e))?;
         target.refuse_computed_defaults()?;
         self.locked.push(Wanted { cascades: insert.on.is_some(), ..Wanted::changed(target.relation.id) });
+        self.lock_targets.extend(target.view_locks().chain([object_locks::Target::written(target.relation.id, true, false)]));
         let Some(table) = target.relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         // Columns are named as the statement's target shows them, which may be a view.
         let shown = target.as_named(&table);
@@ -427,6 +429,8 @@ impl Binder<'_> {
         let ConflictUpdate { assignments, predicate } = result?;
         self.asked.written(named.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
         let around = self.asked.in_name_of(named.by);
+        let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
+        self.lock_targets.extend(named.relation.table().map(|table| object_locks::Target::updated(named.relation.id, table, &assigned)));
         let predicate = self.conflict_condition(relation, &existing, &assignments, predicate);
         self.asked.in_name_of(around);
         let update = ConflictUpdate { assignments, predicate: predicate? };

@@ -10,6 +10,7 @@ use sqlparser::ast::{self, Ident};
 
 use super::Binder;
 use super::scope::{RelEntry, RelKind};
+use crate::catalog::object_locks;
 use crate::catalog::table_locks::{Mode, Wanted};
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::{Locking, Strength};
@@ -151,6 +152,7 @@ impl Binder<'_> {
             }
         }
         self.locked.extend(targets.iter().map(|target| Wanted::new(target.table.id, Mode::RowShare)));
+        self.lock_targets.extend(targets.iter().map(|target| object_locks::Target::alone(target.table.id, Mode::RowShare)));
         Ok(targets)
     }
 

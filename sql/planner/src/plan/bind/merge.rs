@@ -16,6 +16,7 @@ use super::scope::{Scope, name_span};
 use super::target::is_default;
 use super::view_target::Access;
 use crate::catalog::descriptor::*;
+use crate::catalog::object_locks;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::MergeOverriding;
 use crate::plan::expr::Expr;
@@ -40,6 +41,7 @@ impl Binder<'_> {
         let others = source.outputs();
         let into = TableWithJoins { relation: merge.table.clone(), joins: Vec::new() };
         let (written, target_rel, target) = self.modified(&into, Access::Update)?;
+        self.lock_targets.push(object_locks::Target::written(written.relation.id, true, true));
         if written.is_view() {
             let message = format!("cannot execute MERGE on relation \"{}\"", written.named().name);
             let error = SqlError::new(SqlState::WRONG_OBJECT_TYPE, message).detail("This operation is not supported for views.");

@@ -72,6 +72,7 @@ use super::logical::*;
 use super::{Command, PlanContext};
 use crate::catalog::collation::is_ordered_by_icu;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::object_locks;
 use crate::catalog::table_locks::Wanted;
 use crate::catalog::types::references::TypedLiteral;
 use crate::error::{Result, SqlError, SqlState};
@@ -118,6 +119,8 @@ pub struct Finished {
     pub writes: bool,
     /// How tables are locked by writing them or locking rows.
     pub locked: Vec<Wanted>,
+    /// The same for the locks of cluster version 8, which follow only the foreign keys that the statement needs.
+    pub lock_targets: Vec<object_locks::Target>,
     /// Warnings.
     pub notices: Vec<SqlError>,
     /// What the role must be allowed to do.
@@ -144,6 +147,7 @@ pub struct Binder<'a> {
     pub(super) cacheable: bool,
     pub(super) writes: bool,
     pub(super) locked: Vec<Wanted>,
+    pub(super) lock_targets: Vec<object_locks::Target>,
     pub(super) notices: Vec<SqlError>,
     pub(super) view_depth: usize,
     pub(super) expr_depth: usize,
@@ -202,6 +206,7 @@ impl<'a> Binder<'a> {
             cacheable: true,
             writes: false,
             locked: Vec::new(),
+            lock_targets: Vec::new(),
             notices: Vec::new(),
             view_depth: 0,
             expr_depth: 0,
@@ -273,6 +278,7 @@ impl<'a> Binder<'a> {
             cacheable: self.cacheable,
             writes: self.writes,
             locked: self.locked,
+            lock_targets: self.lock_targets,
             notices: self.notices,
             asked,
             collated,

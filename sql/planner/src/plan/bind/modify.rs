@@ -14,6 +14,7 @@ use super::target::is_default;
 use super::view_target::{Access, Target};
 use super::{Binder, partition};
 use crate::catalog::descriptor::*;
+use crate::catalog::object_locks;
 use crate::catalog::table_locks::Wanted;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::ExprNode;
@@ -70,6 +71,8 @@ impl Binder<'_> {
         let strength = if changes_key { LockStrength::Update } else { LockStrength::NoKeyUpdate };
         let source = lock(rel, &relation, &target, &table, strength);
         let source = self.new_rows(source, &written, &target, &mut others, &mut assignments, shown)?;
+        let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
+        self.lock_targets.push(object_locks::Target::updated(relation.id, &table, &assigned));
         let rel = UpdateRel { table: relation, source, target, others, assignments, new_row, checks, returning };
         Ok((Rel::Update(Box::new(rel)), output))
     }
@@ -90,6 +93,7 @@ impl Binder<'_> {
     fn delete_inner(&mut self, delete: &ast::Delete, from: &TableWithJoins) -> Result<(Rel, Output)> {
         let (written, target_rel, target) = self.modified(from, Access::Delete)?;
         self.asked.needs(written.place, Privileges::DELETE);
+        self.lock_targets.push(object_locks::Target::written(written.relation.id, false, true));
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         let shown = delete.selection.is_some() || delete.returning.is_some() || delete.using.is_some();
@@ -112,6 +116,7 @@ impl Binder<'_> {
             None => self.changed = (!written.is_only(inheritance.as_ref())).then(|| written.relation.clone()),
         }
         self.locked.push(Wanted::changed(written.relation.id));
+        self.lock_targets.extend(written.view_locks());
         let (mut rel, own) = self.table(&written.relation, &written.schema);
         let mut entry = self.entry_as_named(&written, &own)?;
         entry.name.clone_from(&written.named().name);

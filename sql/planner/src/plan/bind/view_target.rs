@@ -19,6 +19,7 @@ use super::rights::reader_of;
 use super::scope::{Found, RelEntry, Scope, ScopeCol};
 use super::{Binder, MAX_VIEW_DEPTH};
 use crate::catalog::descriptor::*;
+use crate::catalog::object_locks;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Source, Statement};
 use crate::functions::{FunctionBody, functions_named};
@@ -94,6 +95,11 @@ impl Target {
     /// Whether a view is named.
     pub fn is_view(&self) -> bool {
         !self.levels.is_empty()
+    }
+
+    /// The locks on the views that the table is written through.
+    pub fn view_locks(&self) -> impl Iterator<Item = object_locks::Target> {
+        self.levels.iter().map(|level| object_locks::Target::written(level.view.id, false, false))
     }
 
     /// The relation that the statement names.

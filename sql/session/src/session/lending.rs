@@ -1,6 +1,8 @@
-//! Locks the sequence of a `nextval` or `setval` at the call. Most sequences are locked before the statement starts (`locking`), but a name can also be
-//! computed while it runs.
+//! What a transaction lends to the executor's functions while a batch is computed.
+//!
+//! Most sequences are locked before a statement starts (`locking`). A name can also be computed, so `nextval` and `setval` take the lock at the call too.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
@@ -12,18 +14,21 @@ use super::database::Database;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::object_locks::on_relation;
 use crate::catalog::objects::Kind;
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
 
-/// A transaction's object locks, in the hands of the executor's functions.
-pub(super) struct LentLocks {
+/// The parts of a transaction that the executor's functions change.
+pub(super) struct Lent {
     locks: ObjectLocks,
     /// The timestamp of the statement's catalog.
     catalog_at: Timestamp,
     /// The sequence that was locked last: a batch usually draws from one sequence for all its rows.
     last: Option<Oid>,
+    /// The catalog that system tables show, once one was read.
+    pub scanned: Option<Arc<CatalogSnapshot>>,
 }
 
-impl LentLocks {
+impl Lent {
     /// `true` if the lock was free, and no conflicting one was released after the snapshot.
     pub fn try_lock(&mut self, sequence: Oid) -> bool {
         let is_locked = self.last == Some(sequence)
@@ -49,25 +54,27 @@ impl LentLocks {
     }
 }
 
-/// Lends the transaction's object locks to the executor's functions, and returns them when it is dropped.
-pub(super) struct LockLender<'a> {
+/// Moves [`Lent`] to the executor's functions, and back when it is dropped.
+pub(super) struct Lender<'a> {
     pub session: &'a mut Session,
 }
 
-impl<'a> LockLender<'a> {
+impl<'a> Lender<'a> {
     pub fn new(session: &'a mut Session) -> Self {
         if let Some(txn) = &mut session.txn {
-            let lent = LentLocks { locks: std::mem::take(&mut txn.locks), catalog_at: txn.catalog_at, last: None };
-            session.env.functions.lent_locks = Some(lent);
+            // A transaction that has changed the catalog must see its own changes.
+            let scanned = txn.view.scanned.take().filter(|_| txn.keeps_snapshot() && txn.changes.is_none());
+            let lent = Lent { locks: std::mem::take(&mut txn.locks), catalog_at: txn.catalog_at, last: None, scanned };
+            session.env.functions.lent = Some(lent);
         }
-        LockLender { session }
+        Lender { session }
     }
 }
 
-impl Drop for LockLender<'_> {
+impl Drop for Lender<'_> {
     fn drop(&mut self) {
-        if let (Some(txn), Some(lent)) = (&mut self.session.txn, self.session.env.functions.lent_locks.take()) {
-            txn.locks = lent.locks;
+        if let (Some(txn), Some(lent)) = (&mut self.session.txn, self.session.env.functions.lent.take()) {
+            (txn.locks, txn.view.scanned) = (lent.locks, lent.scanned.filter(|_| txn.changes.is_none()));
         }
     }
 }
