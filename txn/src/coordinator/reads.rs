@@ -68,7 +68,7 @@ impl Point {
         row.map(read).into_iter().chain(lock.map(read))
     }
 
-    /// It was read where it may have been old (`optimistic_read`), and nobody has confirmed it.
+    /// It was read where it may have been old (`optimistic_read`), and its leaseholder has not confirmed it.
     pub fn is_guess(&self) -> bool {
         !self.is_locked() && self.valid_at == Timestamp::ZERO
     }

@@ -422,12 +422,15 @@ impl Leaseholders {
             match tried {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
                 Ok(reply) => {
-                    self.unlock_vacated(state, header, &awaited, &reply);
+                    self.unlock_vacated(state, header, &awaited, &reply.locked);
                     return Ok(reply);
                 }
                 Err(blocked) => {
                     if let Blocked::Lock { key, .. } = &blocked {
-                        awaited.push(key.clone());
+                        awaited.retain(|earlier| earlier != key);
+                        self.unlock_vacated(state, header, &awaited, &[]);
+                        // Rows that are still there stay locked, so they cannot go.
+                        awaited = vec![key.clone()];
                     }
                     self.wait(state, header, blocked, since).await?;
                 }

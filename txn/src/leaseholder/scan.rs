@@ -277,8 +277,8 @@ impl Leaseholders {
     }
 
     /// Releases the keys that a scan has waited for and whose rows are gone. The scan does not report them, and the writer of a moved row may need them again.
-    pub(super) fn unlock_vacated(&self, state: &RangeState, header: &Header, awaited: &[Key], reply: &ScanReply) {
-        for key in awaited.iter().filter(|key| !reply.locked.iter().any(|row| row.key == **key)) {
+    pub(super) fn unlock_vacated(&self, state: &RangeState, header: &Header, awaited: &[Key], found: &[LockedRow]) {
+        for key in awaited.iter().filter(|key| !found.iter().any(|row| row.key == **key)) {
             // After an error of the disk the lock stays.
             if mvcc::get(self.reader(), key, Timestamp::MAX).is_ok_and(|newest| newest.is_none_or(|newest| newest.value.is_none())) {
                 state.lock().locks.release_one(key, header.attempt, None);

@@ -73,6 +73,8 @@ struct Entry {
     waiting_since: Option<Instant>,
     /// When it last released a lock before its end.
     unlocked_at: Option<Instant>,
+    /// When it was first and last seen to close a cycle over one key.
+    suspected: Option<(Instant, Instant)>,
 }
 
 /// Attempts by id, and those of each session.
@@ -152,7 +154,7 @@ impl Registry {
     pub(crate) fn goes_on(&self, attempt: AttemptId) {
         if let Some(entry) = self.attempts.lock().by_id.get_mut(&attempt) {
             entry.waits.clear();
-            entry.waiting_since = None;
+            (entry.waiting_since, entry.suspected) = (None, None);
         }
     }
 
@@ -205,6 +207,9 @@ impl Registry {
                 for next in self.waits_of(*last) {
                     let again = path.iter().position(|p| *p == next || self.same_session(*p, next));
                     if let Some(at) = again {
+                        if !self.is_confirmed(*last, &key) {
+                            continue;
+                        }
                         let circle = &path[at..];
                         let Some(victim) = choose_victim(circle, router) else { continue };
                         let detail = format!("{} transactions wait for each other: {circle:?}", circle.len());
@@ -228,6 +233,17 @@ impl Registry {
                 }
             }
         }
+    }
+
+    /// Whether a cycle counts that `closer` closes, found by a probe from a waiter for `key`. Two waiters for one key seem to wait for each other when a new
+    /// leaseholder has queued them in another order, until the old report is stale. So such a cycle must last for longer than that.
+    fn is_confirmed(&self, closer: AttemptId, key: &Key) -> bool {
+        let mut attempts = self.attempts.lock();
+        let Some(entry) = attempts.by_id.get_mut(&closer).filter(|entry| entry.waits.contains_key(key)) else { return true };
+        let now = Instant::now();
+        let first = entry.suspected.filter(|(_, last)| last.elapsed() < WAIT_STALE).map_or(now, |(first, _)| first);
+        entry.suspected = Some((first, now));
+        first.elapsed() > WAIT_STALE
     }
 
     fn same_session(&self, a: AttemptId, b: AttemptId) -> bool {

@@ -118,7 +118,7 @@ impl<'a> Acquisition<'a> {
             }
             self.report(&blockers).await;
             let online = queueing == Queueing::Online;
-            if !self.request.passive && Instant::now() >= gives_way && (online || self.may_be_in_cycle(&blockers)) {
+            if !self.request.passive && Instant::now() >= gives_way && self.must_give_way(online, &blockers) {
                 self.request_again(online);
                 patience *= 2;
                 gives_way = Instant::now() + patience;
@@ -214,6 +214,13 @@ impl<'a> Acquisition<'a> {
             Some(first) => gateway.router.report_wait(self.holder, holders.into_iter().collect(), &Key::clone(&first.object)).await,
             None => gateway.router.registry.goes_on(self.holder),
         }
+    }
+
+    /// An online request keeps its place while only later requests block it. They give way; if both sides did, they could meet again for ever.
+    fn must_give_way(&mut self, online: bool, blockers: &[Blocker]) -> bool {
+        let own = (self.request.ticket, self.holder);
+        let is_later = |blocker: &Blocker| blocker.ticket.is_some_and(|ticket| (ticket, blocker.holder) > own);
+        if online { !blockers.iter().all(is_later) } else { self.may_be_in_cycle(blockers) }
     }
 
     /// Whether a blocker may be waiting for a request that waits for this one: it waits for some lock, or it has an earlier ticket and this request has

@@ -33,7 +33,7 @@ const UNREAD_MAX: u8 = 30;
 /// What columns give up when memory is short, from the least loss to the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spare {
-    /// Stretches that nobody has read between two calls of [`Columns::sweep`].
+    /// Stretches that were not read between two calls of [`Columns::sweep`].
     Unread,
     /// The rows that blocks keep beside their columns.
     Rows,
