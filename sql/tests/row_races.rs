@@ -653,3 +653,28 @@ fn a_scan_of_all_regions_does_not_hold_when_a_region_is_added() {
         A: insert into o values (1); commit => 40001"
     ));
 }
+
+#[test]
+fn a_serializable_read_of_whole_rows_does_not_hold_when_a_column_is_added() {
+    for (read, outcome) in [("t::text", " => 40001"), ("*", " => 40001"), ("id", "")] {
+        passes(&format!(
+            "{TABLE}
+            A: begin isolation level serializable; select {read} from t where id = 1
+            B: begin isolation level serializable; table log; alter table t add z int; update t set z = 1; commit
+            A: insert into log values (1); commit{outcome}"
+        ));
+    }
+}
+
+#[test]
+fn the_first_statement_of_a_block_is_retried_after_a_deadlock() {
+    passes(&format!(
+        "{TABLE}
+        A: begin; update t set v = 1 where id = 2
+        B: begin; update t set v = v + 10 => waits
+        A: update t set v = 1 where id = 1
+        A: commit
+        B: ...
+        B: commit; select sum(v) from t => 22"
+    ));
+}

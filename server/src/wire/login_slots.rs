@@ -57,7 +57,7 @@ impl LoginSlots {
         self.clients.lock().present.len()
     }
 
-    /// Takes a place for the client at the other end of `line`; waits until there is one. Answers also whether somebody gave way.
+    /// Takes a place for the client at the other end of `line`; waits until there is one. Answers also whether another client lost its place.
     pub async fn enter(self: &Arc<Self>, line: Line) -> (LoginSlot, bool) {
         loop {
             if let Some(entered) = self.try_enter(&line) {
@@ -93,7 +93,7 @@ impl PendingClients {
 }
 
 impl LoginSlot {
-    /// Resolves when the place is wanted for somebody else.
+    /// Resolves when the place is wanted for another client.
     pub async fn wanted(&self) {
         self.leave.notified().await;
     }

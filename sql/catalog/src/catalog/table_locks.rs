@@ -1,7 +1,7 @@
 //! Locks on whole tables in a cluster below version 8, whose nodes may not know [`super::object_locks`].
 //!
 //! These locks are kept at a leaseholder, and taking one with every write would cost a trip. So a table has locks only
-//! once somebody has locked it in such a mode. The first LOCK TABLE marks the table (`RelationDescriptor::lockable`) in a transaction of its own. A writer
+//! once a session has locked it in such a mode. The first LOCK TABLE marks the table (`RelationDescriptor::lockable`) in a transaction of its own. A writer
 //! whose plan is older than the mark relies on the unmarked table, and so cannot commit. A writer whose plan is newer takes the locks first. Plain reads
 //! take no lock and run beside every mode. Only a transaction that holds the strongest lock takes the mark away.
 //!

@@ -241,6 +241,15 @@ impl Asked {
         self.functions.iter().any(|oid| function_by_oid(*oid).is_some_and(|function| function.name == name))
     }
 
+    /// The tables of which the statement reads every column, as `*` and a whole-row reference do.
+    pub fn whole_rows<'a>(&'a self, catalog: &'a CatalogSnapshot) -> impl Iterator<Item = Oid> + 'a {
+        self.wanted.iter().filter_map(|wanted| {
+            let Object::Relation(oid) = wanted.object else { return None };
+            let mut shown = catalog.relations.get(&oid)?.table()?.columns.iter().filter(|column| !column.hidden);
+            shown.all(|column| wanted.read.contains(&column.id)).then_some(oid)
+        })
+    }
+
     /// The same for a statement that reads the past: what the role may do now counts, and the policies that there are now.
     ///
     /// # Errors

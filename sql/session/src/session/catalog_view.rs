@@ -17,6 +17,7 @@ use super::Session;
 use super::transaction::OpenTransaction;
 use crate::catalog::descriptor::{Oid, RelationKind};
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::Prepared;
 use crate::rights::{Rights, policy};
@@ -28,6 +29,8 @@ pub struct CatalogView {
     shared: Option<Arc<CatalogSnapshot>>,
     /// The relations that its statements have read, ascending. Empty at READ COMMITTED.
     read: SmallVec<[Oid; 16]>,
+    /// Those of which a serializable transaction has read every column. A new column changes what it has read.
+    read_whole: SmallVec<[Oid; 4]>,
     /// The present catalog as the transaction would see it, if the shared one has changed since the snapshot.
     present: Option<Arc<CatalogSnapshot>>,
     /// A statement has begun since `present` was looked up.
@@ -55,7 +58,15 @@ impl CatalogView {
     /// The first relation whose reads do not hold under `newer`.
     fn first_invalid(&self, newer: &CatalogSnapshot) -> Option<Oid> {
         let shared = self.shared.as_ref().filter(|shared| shared.stored.version != newer.stored.version)?;
-        self.read.iter().copied().find(|relation| !shared.reads_hold_in(newer, *relation))
+        self.read.iter().copied().find(|relation| !self.reads_hold(shared, newer, *relation))
+    }
+
+    fn reads_hold(&self, shared: &CatalogSnapshot, newer: &CatalogSnapshot, relation: Oid) -> bool {
+        let width = |catalog: &CatalogSnapshot| {
+            let table = uses::unnoted(|| catalog.relations.get(&relation))?.table()?;
+            Some(table.columns.iter().filter(|column| !column.hidden).count())
+        };
+        shared.reads_hold_in(newer, relation) && !(self.read_whole.contains(&relation) && width(shared) != width(newer))
     }
 
     fn changed(&self, relation: Oid) -> SqlError {
@@ -70,8 +81,13 @@ impl OpenTransaction {
         self.isolation != Isolation::ReadCommitted && !self.in_the_past
     }
 
-    /// A statement reads these relations.
-    pub(super) fn note_reads(&mut self, relations: &[Oid]) {
+    /// A statement reads these relations, and every column of `whole_rows`.
+    pub(super) fn note_reads(&mut self, relations: &[Oid], whole_rows: &[Oid]) {
+        for table in whole_rows.iter().filter(|_| self.isolation == Isolation::Serializable) {
+            if !self.view.read_whole.contains(table) {
+                self.view.read_whole.push(*table);
+            }
+        }
         for relation in relations.iter().filter(|_| self.isolation != Isolation::ReadCommitted) {
             if let Err(at) = self.view.read.binary_search(relation) {
                 self.view.read.insert(at, *relation);
@@ -284,7 +300,8 @@ impl Session {
         let (newest, now) = self.newest_shared().await?;
         let txn = self.transaction();
         // A relation that has changed in another way is relied on as it was: the commit may still get a timestamp below that change.
-        let (kept, changed): (Vec<Oid>, Vec<Oid>) = txn.view.read.iter().partition(|relation| shared.reads_hold_in(&newest, **relation));
+        let (kept, changed): (Vec<Oid>, Vec<Oid>) =
+            txn.view.read.iter().partition(|relation| txn.view.reads_hold(&shared, &newest, **relation));
         for (catalog, relations, at) in [(newest, kept, now), (shared, changed, at)] {
             let known: Arc<[Known]> = relations.into_iter().filter_map(|relation| catalog.known_relation(relation)).collect();
             if !known.is_empty() {

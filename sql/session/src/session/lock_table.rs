@@ -60,7 +60,7 @@ impl Session {
                 return Ok(());
             }
             self.see_present().await?;
-            // Whoever had the lock before may have taken the mark away (`ddl_retry`).
+            // The previous holder may have taken the mark away (`ddl_retry`).
             if self.unmarked(tables).await?.is_empty() {
                 return Ok(());
             }

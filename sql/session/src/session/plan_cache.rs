@@ -70,6 +70,8 @@ pub struct Planned {
     pub relies_on: Arc<[Known]>,
     /// The relations that were looked up for it.
     pub relations: Arc<[Oid]>,
+    /// The tables of which it reads every column.
+    pub whole_rows: Arc<[Oid]>,
     /// Plans for particular values of the parameters.
     pub custom_plans: CustomPlans,
     /// What was looked at in the catalog.
@@ -89,6 +91,7 @@ impl Planned {
         (catalog, uses): (&CatalogSnapshot, &Uses),
     ) -> Self {
         Planned {
+            whole_rows: prepared.asked.whole_rows(catalog).collect(),
             prepared,
             light,
             parameters,

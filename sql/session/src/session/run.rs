@@ -32,6 +32,8 @@ use crate::types::{DataType, Datum, Io, own};
 
 /// Runs inside the server before a serialization failure is shown.
 const MAX_STATEMENT_RETRIES: u32 = 50;
+/// Runs of the first statement of a block before a deadlock is shown.
+const MAX_DEADLOCK_RETRIES: u32 = 3;
 /// Rows a statement of ours may give.
 const INTERNAL_ROWS: usize = 10_000;
 
@@ -73,6 +75,8 @@ pub struct Running {
     uses: Option<Arc<[ObjectLock]>>,
     /// The relations that were looked up for it.
     relations: Arc<[Oid]>,
+    /// Those of which it reads every column.
+    whole_rows: Arc<[Oid]>,
     /// What it saw last: other statements may come between two portions.
     view: Option<View>,
 }
@@ -233,7 +237,7 @@ impl Session {
                 Err(error) => error,
             };
             tries += 1;
-            if tries > MAX_STATEMENT_RETRIES || !self.may_retry(&error, first, commit) || !sink.rewind() {
+            if tries > MAX_STATEMENT_RETRIES || !self.may_retry(&error, first, commit, tries) || !sink.rewind() {
                 // T3: an error tells of what was seen, too.
                 if let Some(txn) = &mut self.txn {
                     let _ = Box::pin(self.cancel.run(txn.kv.wait_reply())).await;
@@ -259,18 +263,18 @@ impl Session {
         if txn.leased && !planned.fits(&*self.catalog().await?) {
             return Ok(false);
         }
-        self.transaction().note_reads(&planned.relations);
+        self.transaction().note_reads(&planned.relations, &planned.whole_rows);
         Ok(true)
     }
 
     /// Whether this error calls for running the statement again, and taking back what it is part of is possible.
-    fn may_retry(&self, error: &SqlError, first: bool, commit: Commit) -> bool {
+    fn may_retry(&self, error: &SqlError, first: bool, commit: Commit, tries: u32) -> bool {
         let Some(txn) = &self.txn else { return false };
         let whole = (!txn.explicit && commit == Commit::WithStatement) || first;
         match error.kv() {
             Some(KvError::Retry { .. }) => whole || txn.isolation == Isolation::ReadCommitted,
-            // PostgreSQL shows a deadlock to a block; a statement on its own simply goes again.
-            Some(KvError::Deadlock { .. }) => !txn.explicit && whole,
+            // The first statement of a block holds no lock that its client knows of. A cycle that comes back runs through the session's advisory locks.
+            Some(KvError::Deadlock { .. }) => whole && (!txn.explicit || tries <= MAX_DEADLOCK_RETRIES),
             _ => false,
         }
     }
@@ -364,6 +368,7 @@ impl Session {
             table_locks: planned.prepared.table_locks.clone(),
             uses: Some(planned.prepared.object_locks.clone()),
             relations: planned.relations.clone(),
+            whole_rows: planned.whole_rows.clone(),
             view: None,
         }
     }
@@ -413,7 +418,7 @@ impl Session {
             if self.lock_for_statement(&locks).await? {
                 return Err(super::catalog_view::snapshot_too_old());
             }
-            self.transaction().note_reads(&running.relations);
+            self.transaction().note_reads(&running.relations, &running.whole_rows);
         }
         if running.writes
             && commit == Commit::WithStatement

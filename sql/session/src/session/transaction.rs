@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_txn::api::{Isolation, Known, KvTxn, LockWait, ObjectLocks, Savepoint, SessionId, TxnOptions};
+use meridian_txn::api::{Isolation, Known, KvError, KvTxn, LockWait, ObjectLocks, RetryCause, Savepoint, SessionId, TxnOptions};
 
 use super::Session;
 use super::api::ResultSink;
@@ -436,7 +436,7 @@ impl Session {
                 if txn.read_only && !txn.kv.has_writes() {
                     txn.kv.commit().await?;
                 } else {
-                    txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased).await?;
+                    txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased).await.map_err(as_conflict)?;
                 }
                 committed.into_iter().for_each(|catalog| self.db.catalog.adopt(catalog));
                 if let Some(changes) = &txn.changes {
@@ -663,6 +663,14 @@ impl Session {
             }
             _ => self.abandon().await,
         }
+    }
+}
+
+/// A commit waits only for other commits whose writes it validates, or for a lock that it has lost. A cycle there is a serialization failure.
+fn as_conflict(error: KvError) -> KvError {
+    match error {
+        KvError::Deadlock { key, .. } => RetryCause::Ended.at(key),
+        other => other,
     }
 }
 
