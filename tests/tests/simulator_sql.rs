@@ -69,7 +69,9 @@ fn a_slice_of_seeds() {
 
 /// 44: Bind gave `42P01` for a table that was committed. 57: a block kept row security that had been disabled.
 /// 151: sessions in two regions deadlocked over one row of a `REGIONAL BY ROW` table.
+/// 113: the read locks of a restarted transaction caused a deadlock. 643: a lease move reordered a queue, which looked like a deadlock.
+/// 1498: two commits that validated each other gave `40P01`. 1885: two `DROP INDEX` gave way to each other for ever.
 #[test]
 fn seeds_that_once_failed() {
-    all_right(&[44, 57, 151]);
+    all_right(&[44, 57, 113, 151, 643, 1498, 1885]);
 }
