@@ -149,15 +149,20 @@ fn no_schema_change_fails_an_open_writer() {
     });
 }
 
-/// A serializable transaction cannot commit after a change that takes away rows which it has read.
+/// A serializable transaction cannot commit after a change that takes away rows which it has read, or widens rows which it has read whole.
 #[test]
 fn a_serializable_reader_depends_on_the_rows_of_a_table_and_not_on_its_definition() {
     simulated(async {
-        for (change, succeeds) in [("create index on t (v); alter table t add column c int", true), ("truncate t", false)] {
+        for (read, change, succeeds) in [
+            ("table t", "create index on t (v)", true),
+            ("select id from t", "create index on t (v); alter table t add column c int", true),
+            ("table t", "alter table t add column c int", false),
+            ("table t", "truncate t", false),
+        ] {
             let gateways = Gateways::start(2).await;
             let (mut one, mut two) = (gateways.client(1).await, gateways.client(2).await);
             two.all("create table t (id int primary key, v int); insert into t values (1, 1); create table copy (like t)").await;
-            one.all("begin; insert into copy table t").await;
+            one.all(&format!("begin; insert into copy {read}")).await;
             two.all(&format!("{change}; table copy")).await;
             let outcome = one.run("commit").await;
             assert_eq!(outcome.as_ref().err().map(|e| e.code.as_str()), (!succeeds).then_some(SERIALIZATION_FAILURE), "{change}");
