@@ -19,7 +19,7 @@
 //!  11. lease    move it to a voter whose node has clearly less to do, unless the load would fetch it back
 //! ```
 //! Before that, a range is split where the tables above want different things on both sides ([`Wishes`]), and one that is asked for much more than its share is split where
-//! that halves its load ([`crate::load_pattern`]). When nothing is to be done, ranges that are small and quiet become one, save at [`crate::span_config::borders`] that somebody asked for.
+//! that halves its load ([`crate::load_pattern`]). When nothing is to be done, ranges that are small and quiet become one, save at [`crate::span_config::borders`] that a user asked for.
 
 mod queue;
 #[cfg(test)]

@@ -9,7 +9,7 @@
 //! The queue also reads what tables want of their ranges, every few seconds and whenever it is told to, and tells the store.
 //!
 //! **Splits by load.** A range that is asked for more than [`QueueOptions::split_requests`] for [`QueueOptions::split_after`] is split where that halves its load
-//! ([`crate::load_pattern`]), and balance then parts the halves. Not where there is nobody to part them with, and not where one gateway asks for nearly all: its node leads the range, or
+//! ([`crate::load_pattern`]), and balance then parts the halves. Not where no other node can take one, and not where one gateway asks for nearly all: its node leads the range, or
 //! soon will, and transactions over two ranges cost more than those over one.
 //!
 //! **Merges.** A range that is small and has been quiet for long ([`RangeAdmin::wants_merge`]) becomes a part of the range to its left, if that is, too, and if nobody wants the border
