@@ -108,6 +108,11 @@ pub fn oid(catalog: &CatalogSnapshot, database: Oid, name: &str) -> Option<Oid> 
     built_in(name).or_else(|| Some(own(catalog, database, |c| c.name == name)?.id))
 }
 
+/// The name of a collation as SQL writes it, with its schema if the search path does not have that.
+pub fn shown_name(name: &str) -> String {
+    crate::types::own::seen().and_then(|catalog| catalog.collation_name(name)).unwrap_or_else(|| crate::functions::quote_ident(name))
+}
+
 /// How a collation orders texts, if that is not by their bytes.
 pub fn order(catalog: &CatalogSnapshot, database: Oid, name: &str) -> Option<Arc<Order>> {
     if built_in(name).is_some() {

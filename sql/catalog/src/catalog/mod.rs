@@ -38,6 +38,7 @@ pub mod constraint;
 mod deprecated;
 pub mod descriptor;
 pub mod distribution;
+pub mod extension;
 mod follow;
 pub mod garbage;
 pub mod keys;

@@ -11,6 +11,7 @@ use std::cell::Cell;
 use sqlparser::ast::{self, BinaryOperator, Expr, UnaryOperator, Value};
 
 use crate::catalog::descriptor::{ColumnDescriptor, TableDescriptor};
+use crate::catalog::extension;
 use crate::catalog::types::references;
 use crate::functions::{ResolvedCall, quote_ident, quote_literal, resolve_function};
 use crate::grammar::ast_extensions::FrameEnd;
@@ -297,7 +298,13 @@ impl Printer<'_> {
         };
         let (a, b) = (self.type_of(left), self.type_of(right));
         let (left, right) = (self.side(left, a, b, binding), self.side(right, b, a, binding));
-        Printed { text: format!("{left} {op} {right}"), binding }
+        Printed { text: format!("{left} {} {right}", operator_name(op, a, b)), binding }
+    }
+
+    /// `schema.` for the function of an extension outside the search path.
+    fn function_schema(&self, name: &str, args: &[&Expr]) -> String {
+        let function = self.resolved(name, args).map(|call| call.def).or_else(|| crate::functions::functions_named(name).first());
+        function.map(|function| extension::function_prefix(function.oid)).unwrap_or_default()
     }
 
     /// One side of an operator: `own` is its type, `other` that of the other side.
@@ -362,7 +369,7 @@ impl Printer<'_> {
         let argument = |(at, e): (usize, &&Expr)| self.taken(e, taken.as_ref().and_then(|t| t.get(at)).copied(), common);
         let args: Vec<String> = plain.iter().enumerate().map(argument).collect();
         let called = upper.unwrap_or_else(|| if name.contains(['.', '"']) { name.to_owned() } else { quote_ident(name) });
-        let mut text = format!("{called}(");
+        let mut text = format!("{}{called}(", self.function_schema(name, &plain));
         text += if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct) { "DISTINCT " } else { "" };
         text += &if star { "*".to_owned() } else { args.join(", ") };
         for clause in &list.clauses {
@@ -590,9 +597,20 @@ fn distance(ty: DataType) -> DataType {
 }
 
 /// A collation's name as it is always shown: without its schema, in quotes.
+/// An operator between two types: `OPERATOR(schema.%)` for that of an extension outside the search path.
+fn operator_name(written: &str, left: Option<DataType>, right: Option<DataType>) -> String {
+    let symbol = written.strip_prefix("OPERATOR(pg_catalog.").and_then(|rest| rest.strip_suffix(')')).unwrap_or(written);
+    let known = |ty: Option<DataType>| ty.unwrap_or(DataType::UNKNOWN);
+    let resolved = left.or(right).and_then(|_| crate::functions::resolve_operator(symbol, Some(known(left)), known(right)).ok());
+    match resolved.map(|found| extension::function_prefix(found.operator.function.oid)).filter(|prefix| !prefix.is_empty()) {
+        Some(prefix) => format!("OPERATOR({prefix}{symbol})"),
+        None => symbol.to_owned(),
+    }
+}
+
 fn collation_name(name: &ast::ObjectName) -> String {
     let last = name.0.last().and_then(ast::ObjectNamePart::as_ident).map(|ident| ident.value.as_str()).unwrap_or_default();
-    quote_ident(last)
+    crate::catalog::collation::shown_name(last)
 }
 
 fn plain_argument(arg: &ast::FunctionArg) -> Option<&Expr> {

@@ -36,6 +36,7 @@ pub mod relational;
 pub mod scan;
 pub mod sequence;
 mod settle;
+mod sizes;
 pub mod snapshot;
 pub mod spill;
 pub mod subquery;

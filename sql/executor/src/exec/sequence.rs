@@ -93,7 +93,7 @@ impl Sequences {
 /// Calls an executor function: the sequence functions here, the others through the session's hook.
 pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
     let named = match (function.name, args.first()) {
-        ("nextval" | "currval" | "setval", Some(Datum::Oid(oid))) => Some(*oid),
+        ("nextval" | "currval" | "setval" | "pg_sequence_last_value", Some(Datum::Oid(oid))) => Some(*oid),
         ("lastval", _) => cx.sequences.last.filter(|oid| cx.catalog.relations.get(oid).is_some()),
         _ => None,
     };
@@ -122,6 +122,8 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         ("setval", [Datum::Oid(oid), Datum::Int8(value)]) => setval(*oid, *value, true, cx).await,
         ("setval", [Datum::Oid(oid), Datum::Int8(value), Datum::Bool(called)]) => setval(*oid, *value, *called, cx).await,
         ("bt_index_check" | "bt_index_parent_check", [Datum::Oid(index), ..]) => super::check::functions::verify_index(*index, cx).await,
+        ("pg_sequence_last_value", [Datum::Oid(oid)]) => last_value(*oid, cx).await,
+        (name, [object, rest @ ..]) if super::sizes::is_size_function(name) => super::sizes::call(name, object, rest.first(), cx).await,
         ("pg_export_snapshot", []) => {
             cx.txn.pin_snapshot();
             Ok(Datum::Text(snapshot::name(cx.txn.read_timestamp()).into()))
@@ -139,6 +141,18 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
             Ok(value)
         }
     }
+}
+
+/// `pg_sequence_last_value`: NULL until a value has been given out.
+async fn last_value(oid: Oid, cx: &mut ExecContext<'_>) -> Result<Datum> {
+    let relation = cx.relation(oid)?;
+    sequence_of(&relation)?;
+    let asked = [super::Asked { column: 0, values: [Datum::Oid(oid)].into() }];
+    let states = cx.system.rows(crate::catalog::system::SEQUENCE_STATES.name, &asked, &cx.catalog, &cx.session).await?;
+    Ok(match states.iter().find(|state| state.first() == Some(&Datum::Oid(oid))).map(Vec::as_slice) {
+        Some([_, last, _, Datum::Bool(true)]) => last.clone(),
+        _ => Datum::Null,
+    })
 }
 
 fn sequence_of(relation: &RelationDescriptor) -> Result<&SequenceDescriptor> {

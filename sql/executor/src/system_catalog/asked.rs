@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::attributes::default_table;
+use super::dependencies::relations_in_default;
 use super::fixed;
-use super::view::{Class, View};
+use super::view::{Class, View, shown_columns};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
 use crate::catalog::system::SEQUENCE_STATES;
 use crate::exec::Asked;
@@ -159,7 +160,7 @@ fn named(view: &View, about: About, values: &[Datum]) -> Option<BTreeSet<Oid>> {
     Some(found)
 }
 
-/// Adds the relations that depend on one: tables with foreign keys to it, views on it, sequences of its columns, the table of a sequence.
+/// Adds the relations that depend on one: tables with foreign keys to it, views on it, sequences of its columns, its children, tables that use a sequence.
 fn dependents(view: &View, on: Oid, found: &mut BTreeSet<Oid>) {
     if let Some(Class::Relation(relation)) = view.class(on) {
         match &relation.kind {
@@ -167,11 +168,19 @@ fn dependents(view: &View, on: Oid, found: &mut BTreeSet<Oid>) {
                 found.extend(&table.referenced_by);
                 found.extend(table.columns.iter().filter_map(|c| c.owned_sequence));
             }
-            RelationKind::Sequence(sequence) => found.extend(sequence.owned_by.map(|(table, _)| table)),
+            RelationKind::Sequence(_) => {
+                let counts = |r: &&RelationDescriptor| shown_columns(r).iter().any(|c| relations_in_default(view, c).contains(&on));
+                found.extend(view.relations().filter(counts).map(|r| r.id));
+            }
             RelationKind::View(_) => {}
         }
     }
     found.extend(view.views().filter(|(_, v)| v.depends_on.contains(&on)).map(|(r, _)| r.id));
-    let reads = |r: &RelationDescriptor| r.policies.iter().any(|policy| policy.depends_on.contains(&on));
+    let reads = |r: &RelationDescriptor| {
+        r.policies.iter().any(|policy| policy.depends_on.contains(&on))
+            || r.materialized.as_ref().is_some_and(|view| view.depends_on.contains(&on))
+            || r.parents.contains(&on)
+            || r.partition.as_ref().is_some_and(|of| of.parent == on)
+    };
     found.extend(view.catalog.relations.values().filter(|r| reads(r)).map(|r| r.id));
 }

@@ -1,5 +1,7 @@
 //! Columns: `pg_attribute`, `pg_attrdef`.
 
+use std::collections::BTreeMap;
+
 use super::Cx;
 use super::cells::{Row, array, row};
 use super::user_types;
@@ -58,6 +60,14 @@ pub(super) struct Attribute<'a> {
     advice: ColumnAdvice,
 }
 
+/// The row of a number that no shown column has. Clients rely on `attnum` counting from 1 without gaps, so a hidden column is shown like a dropped one.
+pub(super) fn dropped(relation: Oid, number: u32) -> Row {
+    let name = format!("........pg.dropped.{number}........");
+    let mut row = row![relation, name, 0_u32, 0, -1_i16, number as i16, 0, -1, NO_TYPMOD, false, 'i', 'p', NOTHING];
+    row.extend(row![false, false, false, NOTHING, NOTHING, true, true, 0, 0_u32, (), (), (), ()]);
+    row
+}
+
 /// Collation `C`.
 const C_COLLATION: Oid = 950;
 /// `"char"` of length zero.
@@ -86,7 +96,7 @@ impl<'a> Attribute<'a> {
             advice: ColumnAdvice::default(),
         }
     }
-    fn row(self) -> Row {
+    pub(super) fn row(self) -> Row {
         let info = self.ty.info();
         row![
             self.relation,
@@ -173,7 +183,7 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
             out.push(attribute.row());
         }
     }
-    out.extend(user_types::attributes(cx).into_iter().map(Attribute::row));
+    out.extend(user_types::attributes(cx));
     for relation in cx.relations() {
         let of_relation = |c: &ColumnDescriptor| {
             let inherited = cx.view.inherited(relation, |parent| parent.column_named(&c.name).is_some_and(|above| !above.hidden));
@@ -181,7 +191,10 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
             let collation = c.collation.as_deref().and_then(|name| collation::oid(&cx.view.catalog, cx.view.database, name));
             Attribute { inherited, local, collation, acl: cx.view.column_acl(c), ..of_column(relation.id, c.id, c) }.row()
         };
-        out.extend(shown_columns(relation).iter().map(of_relation));
+        let columns = shown_columns(relation);
+        let by_number: BTreeMap<u32, &ColumnDescriptor> = columns.iter().map(|column| (column.id, column)).collect();
+        let numbers = 1..=by_number.keys().next_back().copied().unwrap_or(0);
+        out.extend(numbers.map(|number| by_number.get(&number).map_or_else(|| dropped(relation.id, number), |c| of_relation(c))));
         let Some(table) = relation.table() else { continue };
         for index in shown_indexes(table) {
             let columns = index.keys.iter().map(|k| k.column).chain(index.included()).filter_map(|id| table.column(id));
@@ -214,6 +227,13 @@ fn pg_attrdef(cx: &Cx<'_>) -> Vec<Row> {
             if let Some(text) = cx.view.default_text(table, column) {
                 out.push(row![default_oid(relation.id, column.id), relation.id, column.id as i16, text]);
             }
+        }
+    }
+    for (relation, view) in cx.views() {
+        for column in &view.columns {
+            out.extend(
+                cx.view.plain_default(column).map(|text| row![default_oid(relation.id, column.id), relation.id, column.id as i16, text]),
+            );
         }
     }
     out

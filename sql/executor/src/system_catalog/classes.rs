@@ -7,6 +7,7 @@ use super::extras::SequenceInfo;
 use super::operator_classes::{class_oid, default_class};
 use super::view::{shown_columns, shown_indexes};
 use crate::catalog::advice::ReplicaIdentity;
+use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::error::Result;
 use crate::rights::{AclItem, Privileges, RowSecurity};
@@ -48,6 +49,8 @@ struct ClassRow<'a> {
     columns: usize,
     checks: usize,
     rows: Option<u64>,
+    /// The usual size of a row or entry, for `relpages`.
+    row_bytes: u64,
     has_index: bool,
     has_rules: bool,
     has_triggers: bool,
@@ -81,6 +84,7 @@ impl Default for ClassRow<'_> {
             columns: 0,
             checks: 0,
             rows: Some(0),
+            row_bytes: 0,
             has_index: false,
             has_rules: false,
             has_triggers: false,
@@ -106,10 +110,10 @@ fn method_oid(index: &IndexDescriptor) -> Oid {
 
 /// `{fillfactor=70,…}`
 fn options(options: &[StorageOption]) -> Datum {
-    if options.is_empty() {
-        return Datum::Null;
-    }
-    array(DataType::TEXT, options.iter().map(|(name, value)| Datum::text(format!("{name}={value}"))))
+    // PostgreSQL shows `toast.…` on the TOAST table, and there is none. Listed here, `pg_dump` would quote it into a name that no server takes.
+    let own = options.iter().filter(|(name, _)| !name.starts_with("toast."));
+    let shown: Vec<String> = own.map(|(name, value)| format!("{name}={value}")).collect();
+    if shown.is_empty() { Datum::Null } else { array(DataType::TEXT, shown) }
 }
 
 impl ClassRow<'_> {
@@ -121,6 +125,9 @@ impl ClassRow<'_> {
             ('S', _) => 1.0,
             (_, rows) => rows.unwrap_or(0) as f32,
         };
+        let bytes = self.rows.unwrap_or(0).saturating_mul(self.row_bytes);
+        // An index has a page as soon as there is one.
+        let pages = i32::try_from(bytes.div_ceil(PAGE_BYTES)).unwrap_or(i32::MAX).max(i32::from(matches!(self.kind, 'i' | 'S')));
         row![
             self.oid,
             self.name,
@@ -131,8 +138,7 @@ impl ClassRow<'_> {
             self.method,
             self.storage,
             0_u32,
-            // An index has a page as soon as there is one.
-            i32::from(self.kind == 'i'),
+            pages,
             tuples,
             0,
             0_u32,
@@ -229,6 +235,7 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
                 storage: index.oid,
                 columns: index.keys.len() + index.included().count(),
                 rows: cx.view.catalog.row_counts.get(&relation.id).copied(),
+                row_bytes: usual_bytes(index.keys.iter().filter_map(|key| table.column(key.column))),
                 options: options(&index.options),
                 divided: relation.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty()),
                 partition: cx.view.above(index.oid).is_some(),
@@ -241,12 +248,23 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
     out
 }
 
+/// The unit of `relpages`: `block_size`.
+const PAGE_BYTES: u64 = 8192;
+
+/// Usual bytes of a row with these columns, its key and header included.
+fn usual_bytes<'c>(columns: impl Iterator<Item = &'c ColumnDescriptor>) -> u64 {
+    const HEADER: u64 = 24;
+    /// What a value of variable length is taken to need.
+    const VARIABLE: u64 = 32;
+    columns.map(|column| u64::try_from(column.ty.len()).unwrap_or(VARIABLE)).sum::<u64>() + HEADER
+}
+
 /// `relpersistence`
 fn persistence(cx: &Cx<'_>, relation: &RelationDescriptor) -> char {
-    match cx.view.catalog.temporary().schema() {
-        Some(schema) if schema.id == relation.schema => 't',
-        _ if relation.unlogged => 'u',
-        _ => 'p',
+    match (cx.view.is_temporary(relation), relation.unlogged) {
+        (true, _) => 't',
+        (false, true) => 'u',
+        (false, false) => 'p',
     }
 }
 
@@ -264,6 +282,7 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
         columns: shown_columns(relation).iter().map(|c| c.id as usize).max().unwrap_or(0),
         checks: 0,
         rows: cx.view.catalog.row_counts.get(&relation.id).copied(),
+        row_bytes: relation.table().map_or(0, |table| usual_bytes(table.columns.iter())),
         has_index: false,
         has_rules: false,
         has_triggers: false,
@@ -318,6 +337,12 @@ fn pg_index(cx: &Cx<'_>) -> Vec<Row> {
                 let chosen = index.classes.get(&place).and_then(|name| class_oid(method_oid(index), name));
                 chosen.unwrap_or_else(|| default_class(method_oid(index), *ty))
             };
+            let collation = |(place, key): (u32, &IndexKey)| {
+                let column = table.column(key.column);
+                let named = index.collations.get(&place).or(column.and_then(|c| c.collation.as_ref()));
+                let named = named.and_then(|name| collation::oid(&cx.view.catalog, cx.view.database, name));
+                named.or_else(|| Some(column?.ty.info()?.collation)).unwrap_or(0)
+            };
             let predicate = index.predicate.as_ref().map(|p| cx.view.print(&table.columns, false, |printer| printer.expression(p)));
             out.push(row![
                 index.oid,
@@ -336,7 +361,7 @@ fn pg_index(cx: &Cx<'_>) -> Vec<Row> {
                 true,
                 relation.replica_identity == ReplicaIdentity::Index(index.oid),
                 vector(DataType::INT2, all.map(|id| id as i16)),
-                vector(DataType::OID, types.iter().map(|t| t.info().map_or(0, |i| i.collation))),
+                vector(DataType::OID, (0..).zip(&index.keys).map(collation)),
                 vector(DataType::OID, (0..).zip(&types).map(class)),
                 vector(DataType::INT2, index.keys.iter().map(|k| i16::from(k.descending) + 2 * i16::from(k.nulls_first))),
                 expressions,

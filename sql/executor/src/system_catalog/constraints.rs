@@ -1,13 +1,8 @@
-//! `pg_constraint`, and `pg_depend` as far as clients use it: which column owns a sequence, which relations a view reads, which index a
-//! constraint has.
-
-use std::collections::BTreeSet;
+//! `pg_constraint`.
 
 use super::Cx;
-use super::attributes::default_oid;
 use super::cells::{Row, array, column_numbers, row};
 use super::definitions::check_clause;
-use super::fixed;
 use super::user_types;
 use super::view::{Constraint, constraints};
 use crate::catalog::descriptor::*;
@@ -19,7 +14,6 @@ use crate::types::{DataType, Datum};
 pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "pg_constraint" => Some(pg_constraint(cx)),
-        "pg_depend" => Some(pg_depend(cx)),
         _ => None,
     }
 }
@@ -146,81 +140,4 @@ fn foreign_operators(cx: &Cx<'_>, table: &TableDescriptor, key: &ForeignKeyDescr
         array(DataType::OID, pairs.iter().map(|(p, _)| equality(*p, *p))),
         array(DataType::OID, pairs.iter().map(|(_, f)| equality(*f, *f))),
     ]
-}
-
-fn pg_depend(cx: &Cx<'_>) -> Vec<Row> {
-    let class = |name: &str| fixed::relation_named(name).map_or(0, |r| r.oid);
-    let (pg_class, pg_attrdef, pg_rewrite, pg_constraint) =
-        (class("pg_class"), class("pg_attrdef"), class("pg_rewrite"), class("pg_constraint"));
-    let (pg_namespace, pg_policy) = (class("pg_namespace"), class("pg_policy"));
-    let mut out: Vec<Row> = user_types::dependencies(cx);
-    let mut depends = |from: (Oid, Oid, u32), on: (Oid, Oid, u32), kind: char| {
-        out.push(row![from.0, from.1, from.2 as i32, on.0, on.1, on.2 as i32, kind]);
-    };
-    for relation in cx.relations() {
-        depends((pg_class, relation.id, 0), (pg_namespace, relation.schema, 0), 'n');
-        for policy in &relation.policies {
-            depends((pg_policy, policy.id, 0), (pg_class, relation.id, 0), 'a');
-            policy.depends_on.iter().for_each(|on| depends((pg_policy, policy.id, 0), (pg_class, *on, 0), 'n'));
-        }
-        match &relation.kind {
-            RelationKind::Sequence(s) => {
-                if let Some((table, column)) = s.owned_by {
-                    // An identity column's sequence cannot be dropped on its own.
-                    let identity = cx.view.catalog.relations.get(&table).and_then(|r| r.table()?.column(column)?.identity).is_some();
-                    depends((pg_class, relation.id, 0), (pg_class, table, column), if identity { 'i' } else { 'a' });
-                }
-            }
-            RelationKind::View(v) => {
-                depends((pg_rewrite, relation.id, 0), (pg_class, relation.id, 0), 'i');
-                v.depends_on.iter().for_each(|on| depends((pg_rewrite, relation.id, 0), (pg_class, *on, 0), 'n'));
-            }
-            RelationKind::Table(table) => {
-                if let Some(materialized) = &relation.materialized {
-                    depends((pg_rewrite, relation.id, 0), (pg_class, relation.id, 0), 'i');
-                    materialized.depends_on.iter().for_each(|on| depends((pg_rewrite, relation.id, 0), (pg_class, *on, 0), 'n'));
-                }
-                for column in table.columns.iter().filter(|c| !c.hidden && (c.default.is_some() || c.generated.is_some())) {
-                    if column.identity.is_some() {
-                        continue;
-                    }
-                    let default = (pg_attrdef, default_oid(relation.id, column.id), 0);
-                    depends(default, (pg_class, relation.id, column.id), 'a');
-                    if let Some(sequence) = column.owned_sequence {
-                        depends(default, (pg_class, sequence, 0), 'n');
-                    }
-                }
-                for index in super::view::shown_indexes(table) {
-                    match index.constraint {
-                        Some(ConstraintKind::Primary(oid) | ConstraintKind::Unique(oid)) => {
-                            depends((pg_class, index.oid, 0), (pg_constraint, oid, 0), 'i');
-                        }
-                        None => {
-                            // An expression depends on the columns that it names.
-                            let columns = |id: u32| match table.column(id).filter(|c| c.index_expression) {
-                                Some(column) => columns_used(column.generated.as_deref().unwrap_or_default(), &table.columns),
-                                None => vec![id],
-                            };
-                            let used: BTreeSet<u32> = index.keys.iter().flat_map(|k| columns(k.column)).collect();
-                            used.into_iter().for_each(|c| depends((pg_class, index.oid, 0), (pg_class, relation.id, c), 'a'));
-                        }
-                    }
-                }
-                for constraint in constraints(table) {
-                    let columns = match constraint {
-                        Constraint::Key(_, index, _) => index.keys.iter().map(|k| k.column).collect(),
-                        Constraint::Check(check) => columns_used(&check.expression, &table.columns),
-                        Constraint::Foreign(key) => key.columns.clone(),
-                    };
-                    columns.into_iter().for_each(|c| depends((pg_constraint, constraint.oid(), 0), (pg_class, relation.id, c), 'a'));
-                    if let Constraint::Foreign(key) = constraint {
-                        key.referenced_columns.iter().for_each(|c| {
-                            depends((pg_constraint, constraint.oid(), 0), (pg_class, key.referenced_table, *c), 'n');
-                        });
-                    }
-                }
-            }
-        }
-    }
-    out
 }

@@ -4,7 +4,8 @@
 
 use super::fixed::{self, ProcRow};
 use super::view::{Class, Constraint, View, column_name, shown_columns};
-use super::{query, user_types};
+use super::{extension_classes, query, user_types};
+use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::types::references::shown_query;
 use crate::functions::{FunctionBody, FunctionDef, Volatility, function_by_oid, ordered_set_direct_arguments, quote_ident, quote_literal};
@@ -94,8 +95,12 @@ fn shown_keys(view: &View, table: &TableDescriptor, index: &IndexDescriptor, pre
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
         };
-        let collation = index.collations.get(&place).map(|c| format!(" COLLATE {}", quote_ident(c))).unwrap_or_default();
-        let class = index.classes.get(&place).map(|c| format!(" {}", quote_ident(c))).unwrap_or_default();
+        let collation = index.collations.get(&place).map(|c| format!(" COLLATE {}", collation::shown_name(c))).unwrap_or_default();
+        let class = index
+            .classes
+            .get(&place)
+            .map(|c| format!(" {}", extension_classes::shown_name(view, index.method.as_deref(), c)))
+            .unwrap_or_default();
         let operator = exclusion.and_then(|e| e.operators.get(place as usize)).map(|(symbol, _)| format!(" WITH {symbol}"));
         key_text(view, table, k.column, pretty) + &collation + &class + order + &operator.unwrap_or_default()
     });

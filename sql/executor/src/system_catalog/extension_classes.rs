@@ -4,9 +4,10 @@ use std::sync::LazyLock;
 
 use super::cells::{Row, row};
 use super::operator_classes::{BTREE, HASH};
-use crate::catalog::descriptor::{DatabaseDescriptor, Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
+use super::view::View;
+use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
 use crate::catalog::operator_class::{ExtensionClass, extension_classes};
-use crate::types::DataType;
+use crate::types::{DataType, Datum};
 
 /// Access method `bloom`. PostgreSQL gives the objects of extensions any OIDs; here they are the same everywhere.
 const BLOOM: Oid = 62_000;
@@ -52,22 +53,50 @@ pub(super) fn classes() -> &'static [Class] {
     &CLASSES
 }
 
-/// Whether an OID is that of one of them, and of its family.
-pub(super) fn is_class(oid: Oid) -> bool {
-    classes().iter().any(|class| class.oid == oid)
+/// The schema of one of them, and of its family.
+pub(super) fn schema_of(view: &View, oid: Oid) -> Option<Oid> {
+    classes().iter().find(|class| class.oid == oid).map(|class| view.schema_of_member(Some(class.extension)))
+}
+
+/// The name of an index's operator class as SQL writes it, with its schema if that is not in the search path.
+pub(super) fn shown_name(view: &View, method: Option<&str>, name: &str) -> String {
+    let method = method_oid(method.unwrap_or("btree"));
+    let class = classes().iter().find(|class| class.method == method && class.name == name);
+    view.name_in(view.schema_of_member(class.map(|class| class.extension)), name)
+}
+
+/// `pg_describe_object` of an access method, or of an operator class or family; `table` says which.
+pub(super) fn describe(view: &View, table: &str, oid: Oid) -> Option<String> {
+    let find = |table: &str, oid: Oid| {
+        let mut all = super::fixed::rows(table).unwrap_or(&[]).iter().cloned().chain(rows(table, view));
+        all.find(|row| row.first().and_then(Datum::as_oid) == Some(oid))
+    };
+    let method = |oid: Oid| Some(format!("access method {}", find("pg_am", oid)?.get(1)?.as_str()?));
+    if table == "pg_am" {
+        return method(oid);
+    }
+    let row = find(table, oid)?;
+    let name = view.name_in(row.get(3)?.as_oid()?, row.get(2)?.as_str()?);
+    Some(format!("operator {} {name} for {}", if table == "pg_opclass" { "class" } else { "family" }, method(row.get(1)?.as_oid()?)?))
+}
+
+/// The access method, classes and families of an extension, each by its system table and OID.
+pub(super) fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
+    let own = classes().iter().filter(move |class| class.extension == extension);
+    own.flat_map(|class| [("pg_opclass", class.oid), ("pg_opfamily", class.oid)]).chain((extension == "bloom").then_some(("pg_am", BLOOM)))
 }
 
 /// What the extensions of a database add to a table.
-pub(super) fn rows(table: &str, database: &DatabaseDescriptor) -> Vec<Row> {
-    let created = |name: &str| database.extensions.iter().any(|extension| extension.name == name);
-    let there = || classes().iter().filter(|class| created(class.extension));
+pub(super) fn rows(table: &str, view: &View) -> Vec<Row> {
+    let there = || classes().iter().filter_map(|class| Some((class, view.extension(class.extension)?.schema)));
     match table {
-        "pg_am" if created("bloom") => vec![row![BLOOM, "bloom", 0_u32, 'i']],
+        "pg_am" if view.extension("bloom").is_some() => vec![row![BLOOM, "bloom", 0_u32, 'i']],
         // Each class is a family of its own.
         "pg_opclass" => {
-            there().map(|c| row![c.oid, c.method, &c.name, PG_CATALOG_OID, ROOT_ROLE_OID, c.oid, c.ty, c.default, 0_u32]).collect()
+            there().map(|(c, schema)| row![c.oid, c.method, &c.name, schema, ROOT_ROLE_OID, c.oid, c.ty, c.default, 0_u32]).collect()
         }
-        "pg_opfamily" => there().map(|c| row![c.oid, c.method, &c.name, PG_CATALOG_OID, ROOT_ROLE_OID]).collect(),
+        "pg_opfamily" => there().map(|(c, schema)| row![c.oid, c.method, &c.name, schema, ROOT_ROLE_OID]).collect(),
+        "pg_operator" => super::extensions::operators(view),
         _ => vec![],
     }
 }

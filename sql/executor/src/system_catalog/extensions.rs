@@ -1,28 +1,108 @@
-//! `pg_extension`, and the comments on extensions.
+//! Extensions: `pg_extension`, those that are available, and the built-in objects that are members of a created one.
 
-use super::Cx;
+use std::borrow::Cow;
+
 use super::cells::{Row, row};
-use super::fixed;
-use crate::catalog::descriptor::{DatabaseDescriptor, PG_CATALOG_OID, ROOT_ROLE_OID};
+use super::view::View;
+use super::{Cx, extension_classes, fixed};
+use crate::catalog::descriptor::{ExtensionDescriptor, INFORMATION_SCHEMA_OID, Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
+use crate::catalog::extension::{BuiltInExtension, EXTENSIONS};
+use crate::functions::{OperatorDef, all_functions, all_operators, extension_of, function_by_oid, operators_named};
+use crate::types::data_type::all_types;
+use crate::types::{DataType, Datum};
 
 /// `plpgsql`, which every database has.
 const PLPGSQL: u32 = 13_566;
+/// Functions with smaller OIDs are those of PostgreSQL's `pg_catalog`.
+const FIRST_ADDED_FUNCTION: Oid = 60_000;
+/// The position of the schema in rows of `pg_proc`.
+const PRONAMESPACE: usize = 2;
 
-fn database<'a>(cx: &'a Cx<'_>) -> Option<&'a DatabaseDescriptor> {
-    cx.view.catalog.databases.get(&cx.view.database).map(|d| &**d)
+impl View {
+    /// The extensions that were created in this database.
+    pub fn extensions(&self) -> impl Iterator<Item = &ExtensionDescriptor> {
+        self.catalog.databases.get(&self.database).into_iter().flat_map(|database| &database.extensions)
+    }
+
+    /// One of them by name.
+    pub fn extension(&self, name: &str) -> Option<&ExtensionDescriptor> {
+        self.extensions().find(|extension| extension.name == name)
+    }
+
+    /// The schema of a built-in object: that of its extension, if it has one and that was created.
+    pub fn schema_of_member(&self, extension: Option<&str>) -> Oid {
+        extension.and_then(|name| self.extension(name)).map_or(PG_CATALOG_OID, |extension| extension.schema)
+    }
+
+    /// The schema of a function.
+    pub fn schema_of_function(&self, oid: Oid) -> Oid {
+        match function_by_oid(oid) {
+            Some(function) if function.name.starts_with("_pg_") => INFORMATION_SCHEMA_OID,
+            _ => self.schema_of_member(extension_of(oid)),
+        }
+    }
+
+    /// A row of `pg_proc` with the schema that the function has in this database.
+    pub fn placed_function<'r>(&self, row: &'r Row) -> Cow<'r, Row> {
+        let mut row = Cow::Borrowed(row);
+        if let Some(oid) = row.first().and_then(Datum::as_oid).filter(|oid| *oid >= FIRST_ADDED_FUNCTION) {
+            row.to_mut()[PRONAMESPACE] = Datum::Oid(self.schema_of_function(oid));
+        }
+        row
+    }
 }
 
-/// Rows of `pg_extension`.
-pub fn extensions(cx: &Cx<'_>) -> Vec<Row> {
-    let mut out = vec![row![PLPGSQL, "plpgsql", ROOT_ROLE_OID, PG_CATALOG_OID, false, "1.0", (), ()]];
-    let created = database(cx).into_iter().flat_map(|d| &d.extensions);
-    out.extend(created.map(|e| row![e.id, &e.name, e.owner, e.schema, true, &e.version, (), ()]));
-    out
+/// Rows of the tables of this topic.
+pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+    let installed = |e: &BuiltInExtension| e.name == "plpgsql" || cx.view.extension(e.name).is_some();
+    Some(match table {
+        "pg_extension" => {
+            let created = cx.view.extensions().map(|e| row![e.id, &e.name, e.owner, e.schema, true, &e.version, (), ()]);
+            [row![PLPGSQL, "plpgsql", ROOT_ROLE_OID, PG_CATALOG_OID, false, "1.0", (), ()]].into_iter().chain(created).collect()
+        }
+        "pg_available_extensions" => {
+            EXTENSIONS.iter().map(|e| row![e.name, e.version, installed(e).then_some(e.version), e.comment]).collect()
+        }
+        "pg_available_extension_versions" => {
+            let version = |e: &BuiltInExtension| {
+                let schema = (e.name == "plpgsql").then_some("pg_catalog");
+                // Every one is trusted: CREATE on the database is enough.
+                row![e.name, e.version, installed(e), true, true, schema.is_none(), schema, (), e.comment]
+            };
+            EXTENSIONS.iter().map(version).collect()
+        }
+        _ => return None,
+    })
 }
 
 /// Their rows in `pg_description`.
 pub fn comments(cx: &Cx<'_>) -> Vec<Row> {
     let class = fixed::relation_named("pg_extension").map_or(0, |r| r.oid);
-    let created = database(cx).into_iter().flat_map(|d| &d.extensions);
-    created.filter_map(|e| Some(row![e.id, class, 0, e.comment.as_ref()?])).collect()
+    cx.view.extensions().filter_map(|e| Some(row![e.id, class, 0, e.comment.as_ref()?])).collect()
+}
+
+/// The objects that an extension brings, each by its system table and OID.
+pub fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
+    let brings = move |function: Oid| extension_of(function) == Some(extension);
+    let types = all_types().filter(move |info| info.ty.extension() == Some(extension)).map(|info| ("pg_type", info.ty.0));
+    let functions = all_functions().filter(move |f| brings(f.oid)).map(|f| ("pg_proc", f.oid));
+    let operators = all_operators().filter(move |o| brings(o.function.oid)).map(|o| ("pg_operator", o.oid));
+    types.chain(functions).chain(operators).chain(extension_classes::members(extension))
+}
+
+/// The operators of extensions, as rows of `pg_operator`.
+pub fn operators(view: &View) -> Vec<Row> {
+    let find = |symbol: Option<&str>, left: Option<DataType>, right: Option<DataType>| {
+        let fits = |other: &&OperatorDef| other.left == left && Some(other.right) == right;
+        symbol.and_then(|symbol| operators_named(symbol).iter().find(fits)).map_or(0, |other| other.oid)
+    };
+    let row = |o: &OperatorDef| {
+        let schema = view.schema_of_member(Some(extension_of(o.function.oid)?));
+        let (kind, left) = o.left.map_or(('l', DataType(0)), |left| ('b', left));
+        let (commutator, negator) = (find(o.commutator, Some(o.right), o.left), find(o.negator, o.left, Some(o.right)));
+        let mut row = row![o.oid, o.name, schema, ROOT_ROLE_OID, kind, o.can_hash, o.can_hash, left, o.right, o.result];
+        row.extend(row![commutator, negator, o.function.oid, 0_u32, 0_u32]);
+        Some(row)
+    };
+    all_operators().filter_map(row).collect()
 }

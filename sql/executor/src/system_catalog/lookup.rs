@@ -1,7 +1,4 @@
 //! What functions and casts ask the catalog: names and OIDs, definitions, and everything that `functions::system` routes here by name.
-//!
-//! Sizes are estimates, rows of the last `ANALYZE` times the columns' usual width: ranges are shared between tables and compressed, so no
-//! table has a size of its own on disk.
 
 use std::sync::Arc;
 
@@ -12,12 +9,14 @@ use super::extension_classes;
 use super::fixed;
 use super::privileges;
 use super::shown::has_row;
+use super::text_search;
 use super::user_types::{self, CheckedDomains};
 use super::view::{Class, Constraint, View, shown_columns, shown_indexes};
-use crate::catalog::collation;
+use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::without_regions;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::{collation, extension};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::{CatalogLookup, SessionView, all_operators, function_by_oid, functions_named, operators_named, quote_ident};
 use crate::types::own::KnowsTypes;
@@ -65,7 +64,7 @@ impl Lookup {
     }
 
     /// The name of a collation.
-    fn collation_name(&self, oid: Oid) -> Option<String> {
+    fn collation_named(&self, oid: Oid) -> Option<String> {
         collation::built_in_name(oid).or_else(|| Some(collation::own(&self.view.catalog, self.view.database, |c| c.id == oid)?.name))
     }
 
@@ -117,7 +116,7 @@ impl CatalogLookup for Lookup {
         }
         let text = |i: usize| args.get(i).and_then(Datum::as_str).unwrap_or_default();
         let maybe = |text: Option<String>| Ok(text.map_or(Datum::Null, Datum::text));
-        let exists = |there: bool| Ok(if there { Datum::Bool(true) } else { Datum::Null });
+        let visible = |schema: Option<Oid>| Ok(schema.map_or(Datum::Null, |schema| Datum::Bool(self.view.is_in_path(schema))));
         Some(match name {
             "default_to_database_primary_region" => {
                 let database = self.view.catalog.databases.get(&self.view.database);
@@ -132,24 +131,34 @@ impl CatalogLookup for Lookup {
                     None => Datum::Null,
                 },
             }),
-            // Everything of these kinds is in pg_catalog, which is in every search path.
             "pg_type_is_visible" => Ok(match DataType(oid()) {
                 ty if ty.info().is_none() => Datum::Null,
                 // Arrays are found where their elements are.
                 ty if ty.is_own() => Datum::Bool(self.type_name(ty.element().unwrap_or(ty)).is_some_and(|name| unqualified(&name))),
-                _ => Datum::Bool(true),
+                ty => Datum::Bool(self.view.is_in_path(self.view.schema_of_member(ty.extension()))),
             }),
-            "pg_function_is_visible" => exists(fixed::procs().contains_key(&oid()) || function_by_oid(oid()).is_some()),
-            "pg_operator_is_visible" => exists(all_operators().any(|o| o.oid == oid())),
-            "pg_opclass_is_visible" => exists(has_row("pg_opclass", oid()) || extension_classes::is_class(oid())),
-            "pg_opfamily_is_visible" => exists(has_row("pg_opfamily", oid()) || extension_classes::is_class(oid())),
-            "pg_collation_is_visible" => exists(self.collation_name(oid()).is_some()),
+            "pg_function_is_visible" => {
+                let there = fixed::procs().contains_key(&oid()) || function_by_oid(oid()).is_some();
+                visible(there.then(|| self.view.schema_of_function(oid())))
+            }
+            "pg_operator_is_visible" => {
+                visible(all_operators().find(|o| o.oid == oid()).map(|o| self.view.schema_of_function(o.function.oid)))
+            }
+            "pg_opclass_is_visible" | "pg_opfamily_is_visible" => {
+                let built_in = has_row(name.trim_end_matches("_is_visible"), oid()).then_some(PG_CATALOG_OID);
+                visible(built_in.or_else(|| extension_classes::schema_of(&self.view, oid())))
+            }
+            "pg_collation_is_visible" => {
+                let own = || Some(collation::own(&self.view.catalog, self.view.database, |c| c.id == oid())?.schema);
+                visible(collation::built_in_name(oid()).map(|_| PG_CATALOG_OID).or_else(own))
+            }
             "pg_statistics_obj_is_visible" => Ok(extended::is_visible(&self.view, oid()).map_or(Datum::Null, Datum::Bool)),
-            "pg_conversion_is_visible"
-            | "pg_ts_config_is_visible"
-            | "pg_ts_dict_is_visible"
-            | "pg_ts_parser_is_visible"
-            | "pg_ts_template_is_visible" => Ok(Datum::Null),
+            "pg_conversion_is_visible" => Ok(Datum::Null),
+            "pg_ts_config_is_visible" | "pg_ts_dict_is_visible" | "pg_ts_parser_is_visible" | "pg_ts_template_is_visible" => {
+                visible(text_search::has(name.trim_end_matches("_is_visible"), oid()).then_some(PG_CATALOG_OID))
+            }
+            "pg_index_has_property" => Ok(self.whole_index_property(oid(), text(1))),
+            "_pg_index_position" => Ok(self.index_position(oid(), number(args, 1))),
             "pg_get_expr" => {
                 let columns = match self.view.class(args.get(1).and_then(Datum::as_oid).unwrap_or(0)) {
                     Some(Class::Relation(r)) => shown_columns(r),
@@ -163,14 +172,6 @@ impl CatalogLookup for Lookup {
             "obj_description" => maybe(self.description(oid(), args.get(1).and_then(Datum::as_str))),
             "col_description" => maybe(self.column_comment(oid(), number(args, 1))),
             "shobj_description" => maybe(self.shared_description(oid(), text(1))),
-            "pg_relation_size" | "pg_table_size" => Ok(self.relation_size(oid())),
-            "pg_indexes_size" => Ok(self.indexes_size(oid())),
-            "pg_total_relation_size" => Ok(match (self.relation_size(oid()), self.indexes_size(oid())) {
-                (Datum::Int8(table), Datum::Int8(indexes)) => Datum::Int8(table.saturating_add(indexes)),
-                (size, _) => size,
-            }),
-            "pg_database_size" => self.database_size(args.first()),
-            "pg_tablespace_size" => self.tablespace_size(args.first()),
             "pg_tablespace_location" => Ok(Datum::text("")),
             "pg_get_serial_sequence" => self.serial_sequence(text(0), text(1)),
             "pg_get_function_arguments" => maybe(definitions::function_arguments(oid(), false)),
@@ -178,7 +179,14 @@ impl CatalogLookup for Lookup {
             "pg_get_function_arg_default" => maybe(definitions::argument_default(oid(), number(args, 1))),
             "pg_get_replica_identity_index" => Ok(match self.view.class(oid()) {
                 Some(Class::Relation(r)) => {
-                    let shown = r.table().and_then(|t| shown_indexes(t).find(|i| i.oid == t.primary.oid));
+                    let identifies = |index: &&IndexDescriptor| match r.replica_identity {
+                        ReplicaIdentity::Default => {
+                            matches!(index.constraint, Some(ConstraintKind::Primary(_))) && index.deferrable.is_none()
+                        }
+                        ReplicaIdentity::Index(oid) => index.oid == oid,
+                        ReplicaIdentity::Full | ReplicaIdentity::Nothing => false,
+                    };
+                    let shown = r.table().and_then(|t| shown_indexes(t).find(identifies));
                     shown.map_or(Datum::Null, |i| Datum::Oid(i.oid))
                 }
                 _ => Datum::Null,
@@ -189,7 +197,10 @@ impl CatalogLookup for Lookup {
             "pg_get_statisticsobjdef" | "pg_get_statisticsobjdef_columns" | "pg_get_statisticsobjdef_expressions" => {
                 Ok(extended::definition(&self.view, name, oid()).unwrap_or(Datum::Null))
             }
-            "pg_relation_is_publishable" => Ok(Datum::Bool(false)),
+            "pg_relation_is_publishable" => Ok(self.view.class(oid()).map_or(Datum::Null, |class| {
+                let is_table = |r: &RelationDescriptor| r.table().is_some() && r.materialized.is_none();
+                Datum::Bool(matches!(class, Class::Relation(r) if is_table(r) && !r.unlogged && !self.view.is_temporary(r)))
+            })),
             "pg_relation_filenode" => Ok(self.storage_of(oid()).map_or(Datum::Null, Datum::Oid)),
             "pg_filenode_relation" => {
                 let storage = args.get(1).and_then(Datum::as_oid);
@@ -204,7 +215,7 @@ impl CatalogLookup for Lookup {
             }
             "row_security_active" => Ok(Datum::Bool(privileges::is_secured(&self.for_privileges(), args.first()))),
             "pg_is_in_recovery" | "pg_is_other_temp_schema" => Ok(Datum::Bool(false)),
-            "pg_my_temp_schema" => Ok(Datum::Oid(0)),
+            "pg_my_temp_schema" => Ok(Datum::Oid(self.view.catalog.temporary().schema().map_or(0, |schema| schema.id))),
             "pg_stat_get_live_tuples" => Ok(Datum::Int8(self.rows(oid()))),
             "pg_stat_get_dead_tuples" => Ok(Datum::Int8(0)),
             "regprocin" | "regprocedurein" | "regoperin" | "regoperatorin" => return registry_in(name, text(0)),
@@ -212,7 +223,7 @@ impl CatalogLookup for Lookup {
                 let wanted = super::view::split_name(text(0))?;
                 return collation::oid(&self.view.catalog, self.view.database, wanted.last()?).map(|oid| Ok(Datum::Oid(oid)));
             }
-            "regcollationout" => return self.collation_name(oid()).map(|name| Ok(Datum::text(quote_ident(&name)))),
+            "regcollationout" => return self.collation_named(oid()).map(|name| Ok(Datum::text(collation::shown_name(&name)))),
             "regprocout" | "regprocedureout" | "regoperout" | "regoperatorout" => {
                 return registry_out(name, oid()).map(|text| Ok(Datum::text(text)));
             }
@@ -252,6 +263,26 @@ impl Lookup {
         })
     }
 
+    /// `pg_index_has_property`: what PostgreSQL says of the index's access method.
+    fn whole_index_property(&self, oid: Oid, property: &str) -> Datum {
+        let Some(Class::Index(_, _, index)) = self.view.class(oid) else { return Datum::Null };
+        let method = index.method.as_deref().unwrap_or("btree");
+        Datum::Bool(match property.to_ascii_lowercase().as_str() {
+            "clusterable" => matches!(method, "btree" | "gist"),
+            "index_scan" => matches!(method, "btree" | "hash" | "gist" | "spgist"),
+            "bitmap_scan" => true,
+            "backward_scan" => matches!(method, "btree" | "hash"),
+            _ => return Datum::Null,
+        })
+    }
+
+    /// `_pg_index_position`: where a table's column is among those of an index, from 1.
+    fn index_position(&self, oid: Oid, column: i64) -> Datum {
+        let Some(Class::Index(_, _, index)) = self.view.class(oid) else { return Datum::Null };
+        let mut columns = index.keys.iter().map(|key| key.column).chain(index.included()).zip(1..);
+        columns.find(|(id, _)| i64::from(*id) == column).map_or(Datum::Null, |(_, position)| Datum::Int4(position))
+    }
+
     /// `pg_index_column_has_property`.
     fn index_property(&self, oid: Oid, column: i64, property: &str) -> Datum {
         let Some(Class::Index(_, _, index)) = self.view.class(oid) else { return Datum::Null };
@@ -263,6 +294,7 @@ impl Lookup {
             None => return Datum::Null,
         };
         Datum::Bool(match (property.to_ascii_lowercase().as_str(), key) {
+            ("asc" | "desc" | "nulls_first" | "nulls_last" | "orderable" | "search_array", Some(_)) if index.method.is_some() => false,
             ("asc", Some(key)) => !key.descending,
             ("desc", Some(key)) => key.descending,
             ("nulls_first", Some(key)) => key.nulls_first,
@@ -301,6 +333,9 @@ impl Lookup {
         {
             return Some(comment.text.clone());
         }
+        if let Some(extension) = self.view.extensions().find(|extension| extension.id == oid && asked("pg_extension")) {
+            return extension.comment.clone();
+        }
         user_types::comment(&self.view, oid, class, 0)
     }
 
@@ -322,64 +357,6 @@ impl Lookup {
     /// Rows at the last ANALYZE.
     pub(super) fn rows(&self, oid: Oid) -> i64 {
         self.view.catalog.row_counts.get(&oid).map_or(0, |rows| i64::try_from(*rows).unwrap_or(i64::MAX))
-    }
-
-    fn relation_size(&self, oid: Oid) -> Datum {
-        match self.view.class(oid) {
-            Some(Class::Relation(r)) => Datum::Int8(r.table().map_or(0, |t| self.rows(oid).saturating_mul(width(&t.columns)))),
-            Some(Class::Index(r, t, index)) => {
-                let keys: Vec<ColumnDescriptor> = index.keys.iter().filter_map(|k| t.column(k.column).cloned()).collect();
-                Datum::Int8(self.rows(r.id).saturating_mul(width(&keys)))
-            }
-            Some(Class::System(_)) => Datum::Int8(0),
-            None => Datum::Null,
-        }
-    }
-
-    fn indexes_size(&self, oid: Oid) -> Datum {
-        match self.view.class(oid) {
-            Some(Class::Relation(RelationDescriptor { kind: RelationKind::Table(t), .. })) => {
-                // The primary index is the table itself.
-                let sizes = shown_indexes(t).filter(|i| i.oid != t.primary.oid).map(|i| self.relation_size(i.oid).as_i64().unwrap_or(0));
-                Datum::Int8(sizes.fold(0, i64::saturating_add))
-            }
-            Some(_) => Datum::Int8(0),
-            None => Datum::Null,
-        }
-    }
-
-    fn size_of_database(&self, database: Oid) -> i64 {
-        let other = Lookup { view: View { database, ..self.view.clone() }, ..self.clone() };
-        let size = |oid| other.relation_size(oid).as_i64().unwrap_or(0).saturating_add(other.indexes_size(oid).as_i64().unwrap_or(0));
-        other.view.relations().map(|r| size(r.id)).fold(0, i64::saturating_add)
-    }
-
-    fn database_size(&self, which: Option<&Datum>) -> Result<Datum> {
-        let databases = &self.view.catalog.databases;
-        let found = match which {
-            Some(Datum::Text(name)) => databases
-                .values()
-                .find(|d| d.name.as_str() == &**name)
-                .map(|d| Some(d.id))
-                .ok_or_else(|| SqlError::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")))?,
-            Some(Datum::Oid(oid)) => databases.get(oid).map(|d| d.id),
-            _ => None,
-        };
-        Ok(found.map_or(Datum::Null, |oid| Datum::Int8(self.size_of_database(oid))))
-    }
-
-    fn tablespace_size(&self, which: Option<&Datum>) -> Result<Datum> {
-        match which {
-            Some(Datum::Oid(1663)) => {}
-            Some(Datum::Oid(1664)) => return Ok(Datum::Int8(0)),
-            Some(Datum::Text(name)) if &**name == "pg_default" => {}
-            Some(Datum::Text(name)) if &**name == "pg_global" => return Ok(Datum::Int8(0)),
-            Some(Datum::Text(name)) => {
-                return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist")));
-            }
-            _ => return Ok(Datum::Null),
-        }
-        Ok(Datum::Int8(self.view.catalog.databases.keys().map(|d| self.size_of_database(*d)).fold(0, i64::saturating_add)))
     }
 
     fn serial_sequence(&self, table: &str, column: &str) -> Result<Datum> {
@@ -446,6 +423,9 @@ impl Lookup {
                 let column = t.columns.iter().find(|c| default_oid(r.id, c.id) == oid)?;
                 Some(format!("default value for column {} of table {}", quote_ident(&column.name), self.view.shown_name(r.id)?))
             }
+            "pg_extension" => Some(format!("extension {}", self.view.extensions().find(|e| e.id == oid)?.name)),
+            "pg_collation" => Some(format!("collation {}", collation::shown_name(&self.collation_named(oid)?))),
+            "pg_am" | "pg_opclass" | "pg_opfamily" => extension_classes::describe(&self.view, fixed::relation_by_oid(class)?.name, oid),
             "pg_rewrite" => Some(format!("rule _RETURN on view {}", self.view.shown_name(oid)?)),
             "pg_constraint" => {
                 let (r, _, c): (_, _, Constraint<'_>) = self.view.constraint(oid)?;
@@ -454,14 +434,6 @@ impl Lookup {
             _ => None,
         }
     }
-}
-
-/// Usual bytes of a row with these columns, its key and header included.
-fn width(columns: &[ColumnDescriptor]) -> i64 {
-    const HEADER: i64 = 24;
-    /// What a value of variable length is taken to need.
-    const VARIABLE: i64 = 32;
-    columns.iter().map(|c| if c.ty.len().is_positive() { i64::from(c.ty.len()) } else { VARIABLE }).sum::<i64>() + HEADER
 }
 
 /// Input of the types that name functions and operators. `None`: there is no such thing.
@@ -489,7 +461,7 @@ fn registry_in(which: &str, text: &str) -> Option<Result<Datum>> {
     } else {
         let mut parts = super::view::split_name(name)?;
         let name = parts.pop()?;
-        if !parts.is_empty() && parts != ["pg_catalog"] {
+        if !parts.iter().all(|schema| schema == "pg_catalog" || extension::has_function(schema, &name)) {
             return None;
         }
         fixed::procs_named(&name)
@@ -523,9 +495,12 @@ fn registry_out(which: &str, oid: Oid) -> Option<String> {
             let name = fixed::proc_name(oid)?;
             // An overloaded name is qualified, as PostgreSQL does.
             let many = functions_named(name).len() > 1;
-            Some(format!("{}{}", if many { "pg_catalog." } else { "" }, quote_ident(name)))
+            let prefix = extension::function_prefix(oid);
+            Some(format!("{}{}", if many && prefix.is_empty() { "pg_catalog." } else { &prefix }, quote_ident(name)))
         }
-        "regprocedureout" => Some(format!("{}({})", quote_ident(fixed::proc_name(oid)?), list(&proc_arguments(oid)?))),
+        "regprocedureout" => {
+            Some(format!("{}{}({})", extension::function_prefix(oid), quote_ident(fixed::proc_name(oid)?), list(&proc_arguments(oid)?)))
+        }
         "regoperout" => {
             let operator = all_operators().find(|o| o.oid == oid)?;
             let many = operators_named(operator.name).len() > 1;

@@ -11,6 +11,7 @@
 //!   lookup privileges   the CatalogLookup of functions and casts
 //!   partitions          partitioned tables and their trees
 //!   operator_classes extension_classes   those of PostgreSQL, and those that extensions bring
+//!   dependencies extensions text_search  pg_depend; extensions and their members; configurations and dictionaries
 //!   extended            extended statistics
 //!   updatable           what can be written through views
 //!   acl policies        access control lists, and what the session's role may see; row security
@@ -32,6 +33,7 @@ pub(crate) mod cells;
 mod classes;
 mod constraints;
 mod definitions;
+mod dependencies;
 mod extended;
 mod extension_classes;
 mod extensions;
@@ -54,11 +56,13 @@ mod shown;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod text_search;
 mod types;
 mod updatable;
 mod user_types;
 mod view;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -175,11 +179,11 @@ impl SystemCatalog {
         session: &SessionView,
     ) -> Result<Vec<Row>> {
         if let Some(rows) = types::same_everywhere(table) {
-            let mut rows: Vec<Row> = rows.iter().filter(|row| is_asked(row, asked)).cloned().collect();
-            let database = catalog.database_named(&session.database);
-            rows.extend(database.into_iter().flat_map(|database| extension_classes::rows(table, database)));
+            let cx = Cx::new(catalog, session, &*self.extras);
+            let placed = |row| if table == "pg_proc" { cx.view.placed_function(row) } else { Cow::Borrowed(row) };
+            let mut rows: Vec<Row> = rows.iter().map(placed).filter(|row| is_asked(row, asked)).map(Cow::into_owned).collect();
+            rows.extend(extension_classes::rows(table, &cx.view));
             if table == "pg_proc" {
-                let cx = Cx::new(catalog, session, &*self.extras);
                 let database = catalog.databases.get(&cx.view.database);
                 for (function, items) in database.iter().flat_map(|database| &database.functions) {
                     let row = rows.iter_mut().find(|row| row.first().and_then(Datum::as_oid) == Some(*function));
@@ -216,7 +220,10 @@ fn is_asked(row: &Row, asked: &[Asked]) -> bool {
 
 /// The rows of a table that is made from the snapshot and what the session layer knows.
 fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
-    let topics: [fn(&Cx<'_>, &str) -> Option<Vec<Row>>; 14] = [
+    let topics: [fn(&Cx<'_>, &str) -> Option<Vec<Row>>; 17] = [
+        dependencies::rows,
+        extensions::rows,
+        text_search::rows,
         user_types::rows,
         classes::rows,
         partitions::rows,

@@ -40,7 +40,6 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         }
         "pg_database" => cx.view.catalog.databases.values().map(|d| database(cx, d)).collect(),
         "pg_description" => pg_description(cx),
-        "pg_extension" => super::extensions::extensions(cx),
         "pg_shdescription" => {
             let class = class("pg_database");
             let comment = |d: &std::sync::Arc<DatabaseDescriptor>| Some(row![d.id, class, d.comment.as_ref()?]);
@@ -51,7 +50,10 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "pg_tablespace" => {
             vec![row![DEFAULT_TABLESPACE, "pg_default", ROOT_ROLE_OID, (), ()], row![1664_u32, "pg_global", ROOT_ROLE_OID, (), ()]]
         }
-        "pg_language" => vec![row![12_u32, "internal", ROOT_ROLE_OID, false, false, 0_u32, 0_u32, 0_u32, ()]],
+        "pg_language" => vec![
+            row![12_u32, "internal", ROOT_ROLE_OID, false, false, 0_u32, 0_u32, 0_u32, ()],
+            row![13_570_u32, "plpgsql", ROOT_ROLE_OID, true, true, 0_u32, 0_u32, 0_u32, ()],
+        ],
         "pg_collation" => collations(cx),
         "pg_timezone_names" => timezone_names(cx.extras.now_micros()),
         "pg_timezone_abbrevs" => timezone_abbreviations(),
@@ -76,7 +78,7 @@ fn database(cx: &Cx<'_>, d: &DatabaseDescriptor) -> Row {
 }
 
 /// Those of bytes, of languages and of users, and those of countries that a column has.
-fn collations(cx: &Cx<'_>) -> Vec<Row> {
+pub(super) fn collations(cx: &Cx<'_>) -> Vec<Row> {
     let bytes = |oid: Oid, name: &str, provider: char, locale: Option<&str>| {
         row![oid, name, PG_CATALOG_OID, ROOT_ROLE_OID, provider, true, -1, locale, locale, (), ()]
     };

@@ -8,7 +8,7 @@ use super::definitions::key_text;
 use super::operator_classes::{BTREE, HASH, class_oid, default_class};
 use super::view::{Class, View, shown_indexes};
 use crate::catalog::descriptor::*;
-use crate::catalog::partition;
+use crate::catalog::{collation, partition};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_ident;
 use crate::types::{DataType, Datum};
@@ -77,7 +77,7 @@ impl View {
             PartitionBy::Hash => "HASH",
         };
         let part = |(place, id): (u32, &u32)| {
-            let collation = division.collations.get(&place).map(|c| format!(" COLLATE {}", quote_ident(c))).unwrap_or_default();
+            let collation = division.collations.get(&place).map(|c| format!(" COLLATE {}", collation::shown_name(c))).unwrap_or_default();
             let class = division.classes.get(&place).map(|c| format!(" {}", quote_ident(c))).unwrap_or_default();
             key_text(self, table, *id, false) + &collation + &class
         };

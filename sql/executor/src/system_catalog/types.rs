@@ -20,7 +20,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             fixed::types()
                 .iter()
                 .map(type_row)
-                .chain(extension_types())
+                .chain(extension_types(cx))
                 .chain(row_types::rows(cx))
                 .chain(user_types::pg_type(cx))
                 .collect(),
@@ -47,11 +47,20 @@ fn type_row(fixed: &Row) -> Row {
 }
 
 /// Types that PostgreSQL has in extensions and Meridian has built in.
-fn extension_types() -> impl Iterator<Item = Row> {
+fn extension_types(cx: &Cx<'_>) -> impl Iterator<Item = Row> {
     let known = |oid: Oid| fixed::types().iter().any(|row| row.first().and_then(Datum::as_oid) == Some(oid));
     crate::types::data_type::all_types().filter(move |info| !known(info.ty.0)).map(|info| {
         let [input, output, receive, send] = if info.element == 0 { [0_u32; 4] } else { [750, 751, 2400, 2401] };
-        let mut out = row![info.ty, info.name, PG_CATALOG_OID, ROOT_ROLE_OID, info.len, info.by_value, info.kind, info.category];
+        let mut out = row![
+            info.ty,
+            info.name,
+            cx.view.schema_of_member(info.ty.extension()),
+            ROOT_ROLE_OID,
+            info.len,
+            info.by_value,
+            info.kind,
+            info.category
+        ];
         out.extend(row![info.preferred, true, ',', 0_u32, 0_u32, info.element, info.array, input, output, receive, send]);
         out.extend(row![0_u32, 0_u32, 0_u32, info.align, info.storage, false, 0_u32, NO_TYPMOD, 0, info.collation, (), (), ()]);
         out

@@ -6,11 +6,12 @@ use meridian_clock::Entropy;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
-use super::attributes::Attribute;
+use super::attributes::{Attribute, dropped};
 use super::cells::{Row, row};
 use super::operator_classes::{BTREE, default_class};
 use super::view::{View, shown_columns};
 use super::{Cx, Lookup, fixed};
+use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::types::{CompositeDescriptor, DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, array_name};
 use crate::error::Result;
@@ -55,7 +56,7 @@ impl View {
     /// Schema and name of a type, as `pg_type` has them.
     pub fn type_place(&self, ty: DataType) -> Option<(Oid, String)> {
         if !ty.is_own() {
-            return ty.info().map(|info| (PG_CATALOG_OID, info.name.to_owned()));
+            return ty.info().map(|info| (self.schema_of_member(ty.extension()), info.name.to_owned()));
         }
         if let Some(element) = ty.element() {
             return self.type_place(element).map(|(schema, name)| (schema, array_name(&name)));
@@ -82,7 +83,8 @@ impl View {
             let named = self.catalog.type_names.get(&(schema, name.to_owned())).copied();
             named.or_else(|| DataType::own(OwnKind::Row(relation()?.id), 0))
         };
-        own(name).or_else(|| own(name.strip_prefix('_')?)?.array_type())
+        let of_extension = || DataType::from_typname(name).filter(|ty| self.schema_of_member(ty.extension()) == schema);
+        own(name).or_else(|| own(name.strip_prefix('_')?)?.array_type()).or_else(of_extension)
     }
 }
 
@@ -135,7 +137,22 @@ impl KnowsTypes for Lookup {
         let (schema, name) = self.view.type_place(ty)?;
         let found = self.view.search_path.iter().find_map(|schema| self.view.type_named(schema, &name));
         let quoted = quote_ident(&name);
-        Some(if found == Some(ty) { quoted } else { format!("{}.{quoted}", quote_ident(self.view.schema_name(schema)?)) })
+        // `pg_catalog` finds an extension's type in any case, but PostgreSQL would not.
+        Some(if found == Some(ty) && (ty.is_own() || self.view.is_in_path(schema)) {
+            quoted
+        } else {
+            format!("{}.{quoted}", quote_ident(self.view.schema_name(schema)?))
+        })
+    }
+
+    fn extension_schema(&self, extension: &str) -> Option<(String, bool)> {
+        let schema = self.view.extension(extension)?.schema;
+        Some((self.view.schema_name(schema)?.to_owned(), self.view.is_in_path(schema)))
+    }
+
+    fn collation_name(&self, name: &str) -> Option<String> {
+        let schema = collation::own(&self.view.catalog, self.view.database, |collation| collation.name == name)?.schema;
+        Some(self.view.name_in(schema, name))
     }
 
     fn find_type(&self, schema: Option<&str>, name: &str) -> Option<DataType> {
@@ -301,11 +318,14 @@ fn pg_range(cx: &Cx<'_>) -> Vec<Row> {
 }
 
 /// Attributes of composite types, for `pg_attribute`.
-pub(super) fn attributes<'c>(cx: &'c Cx<'_>) -> Vec<Attribute<'c>> {
+pub(super) fn attributes(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     for (_, composite) in cx.view.composites() {
         for (attribute, number) in composite.attributes.iter().zip(1_u32..) {
-            out.extend(attribute.as_ref().map(|a| Attribute::plain(composite.relation, number, &a.name, a.ty, a.typmod)));
+            out.push(match attribute {
+                Some(a) => Attribute::plain(composite.relation, number, &a.name, a.ty, a.typmod).row(),
+                None => dropped(composite.relation, number),
+            });
         }
     }
     out
@@ -415,55 +435,6 @@ pub fn comment(view: &View, oid: Oid, class: Option<&str>, part: i64) -> Option<
         *object == oid && i64::from(*number) == part && class.is_none_or(|class| class == *of)
     };
     all_comments(view).into_iter().find(this).map(|(.., text)| text.clone())
-}
-
-/// What depends on types, and on what types depend, for `pg_depend`: both as class, object, part.
-pub fn dependencies(cx: &Cx<'_>) -> Vec<Row> {
-    let class = |name: &str| fixed::relation_named(name).map_or(0, |r| r.oid);
-    let (pg_type, pg_class, pg_constraint) = (class("pg_type"), class("pg_class"), class("pg_constraint"));
-    let mut out = vec![];
-    let mut depends = |from: (Oid, Oid, u32), on: (Oid, Oid, u32), kind: char| {
-        out.push(row![from.0, from.1, from.2 as i32, on.0, on.1, on.2 as i32, kind]);
-    };
-    let own = |ty: DataType| ty.element().unwrap_or(ty).is_own();
-    for ty in cx.view.types() {
-        depends((pg_type, ty.ty.0, 0), (class("pg_namespace"), ty.schema, 0), 'n');
-        if let Some(array) = ty.ty.array_type() {
-            depends((pg_type, array.0, 0), (pg_type, ty.ty.0, 0), 'i');
-        }
-        match &ty.kind {
-            TypeKind::Enum(_) => {}
-            TypeKind::Composite(composite) => {
-                depends((pg_type, ty.ty.0, 0), (pg_class, composite.relation, 0), 'i');
-                for (attribute, number) in composite.attributes.iter().zip(1..) {
-                    if let Some(part) = attribute.as_ref().filter(|a| own(a.ty)) {
-                        depends((pg_class, composite.relation, number), (pg_type, part.ty.0, 0), 'n');
-                    }
-                }
-            }
-            TypeKind::Domain(domain) => {
-                domain.checks.iter().for_each(|c| depends((pg_constraint, c.oid, 0), (pg_type, ty.ty.0, 0), 'a'));
-                if own(domain.base) {
-                    depends((pg_type, ty.ty.0, 0), (pg_type, domain.base.0, 0), 'n');
-                }
-            }
-            TypeKind::Range(range) => {
-                if let Some(multirange) = ty.ty.multirange_of() {
-                    depends((pg_type, multirange.0, 0), (pg_type, ty.ty.0, 0), 'i');
-                }
-                if own(range.subtype) {
-                    depends((pg_type, ty.ty.0, 0), (pg_type, range.subtype.0, 0), 'n');
-                }
-            }
-        }
-    }
-    for relation in with_row_types(cx) {
-        depends((pg_type, relation.id, 0), (pg_class, relation.id, 0), 'i');
-        for column in shown_columns(relation).iter().filter(|c| own(c.ty)) {
-            depends((pg_class, relation.id, column.id), (pg_type, column.ty.0, 0), 'n');
-        }
-    }
-    out
 }
 
 #[cfg(test)]

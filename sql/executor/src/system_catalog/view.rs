@@ -138,6 +138,24 @@ impl View {
         }
     }
 
+    /// Whether a schema is in the search path.
+    pub fn is_in_path(&self, schema: Oid) -> bool {
+        self.schema_name(schema).is_some_and(|name| self.search_path.iter().any(|listed| listed == name))
+    }
+
+    /// A name as SQL writes it, with its schema if that is not in the search path.
+    pub fn name_in(&self, schema: Oid, name: &str) -> String {
+        match self.schema_name(schema).filter(|_| !self.is_in_path(schema)) {
+            Some(schema) => format!("{}.{}", quote_ident(schema), quote_ident(name)),
+            None => quote_ident(name),
+        }
+    }
+
+    /// Whether a relation is one of the session's temporary ones.
+    pub fn is_temporary(&self, relation: &RelationDescriptor) -> bool {
+        self.catalog.temporary().schema().is_some_and(|schema| schema.id == relation.schema)
+    }
+
     /// A role's name.
     pub fn role_name(&self, oid: Oid) -> Option<&str> {
         self.catalog.role(oid).map(|r| r.name.as_str())
@@ -282,13 +300,16 @@ impl View {
 
     /// A column's default or generation expression as PostgreSQL prints it.
     pub fn default_text(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> Option<String> {
-        match (&column.generated, &column.default) {
-            (Some(text), _) => Some(self.print(&table.columns, false, |p| p.expression(text))),
-            // An identity column's sequence is not its default.
-            (None, Some(_)) if column.identity.is_some() => None,
-            (None, Some(text)) => Some(self.print(&[], false, |p| p.default(text, column))),
-            (None, None) => None,
+        match &column.generated {
+            Some(text) => Some(self.print(&table.columns, false, |p| p.expression(text))),
+            None => self.plain_default(column),
         }
+    }
+
+    /// The `DEFAULT` of a column of a table or view. An identity column's sequence is not its default.
+    pub fn plain_default(&self, column: &ColumnDescriptor) -> Option<String> {
+        let text = column.default.as_ref().filter(|_| column.identity.is_none())?;
+        Some(self.print(&[], false, |p| p.default(text, column)))
     }
 
     /// The index on the referenced table that makes a foreign key's target unique.

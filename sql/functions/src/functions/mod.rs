@@ -51,12 +51,14 @@ pub use like::{like_escape, like_prefix};
 pub use partition::{has_partition_hash, hash_remainder};
 pub use regexp::{like_regex, similar_to_regexp};
 pub use registry::{
-    ComparisonKind, OperatorDef, all_functions, all_operators, function_by_oid, functions_named, is_known_unsupported, operators_named,
-    output_columns,
+    ComparisonKind, OperatorDef, all_functions, all_operators, extension_of, function_by_oid, functions_named, is_known_unsupported,
+    operators_named, output_columns,
 };
 pub use resolve::{ResolvedCall, ResolvedOperator, cast_by_function_name, packed_type, resolve_function, resolve_operator};
+pub use search::token_dictionaries;
 pub use sets::{LazyRows, ORDINALITY, lazy as lazy_rows};
 pub use strings::{quote_ident, quote_literal};
+pub use system::information_schema::TypeFacts;
 pub use system::{VERSION, count_row_ids_on_this_thread};
 
 use crate::error::Result;
@@ -207,6 +209,7 @@ fn topics() -> Vec<&'static [args::Entry]> {
         system::EXECUTOR,
         system::WINDOW,
         system::acl::ENTRIES,
+        system::information_schema::ENTRIES,
         system::objects::ENTRIES,
         compare::FLAT,
         compare::OTHER,

@@ -233,6 +233,21 @@ pub fn all_functions() -> impl Iterator<Item = &'static FunctionDef> {
     REGISTRY.functions.iter()
 }
 
+/// The extension that brings a function. In `extension_proc.txt` its name is the heading above the function.
+pub fn extension_of(function: u32) -> Option<&'static str> {
+    static EXTENSIONS: LazyLock<FxHashMap<u32, &'static str>> = LazyLock::new(|| {
+        let (mut found, mut heading) = (FxHashMap::default(), "");
+        for line in include_str!("data/extension_proc.txt").lines().filter(|line| !line.is_empty()) {
+            match line.strip_prefix("# ") {
+                Some(name) => heading = name,
+                None => _ = found.insert(number(line.split(' ').next()), heading),
+            }
+        }
+        found
+    });
+    EXTENSIONS.get(&function).copied()
+}
+
 /// Every operator, ordered by name and OID: the rows of `pg_operator`.
 pub fn all_operators() -> impl Iterator<Item = &'static OperatorDef> {
     REGISTRY.operators.iter()

@@ -3,6 +3,7 @@
 //! Answers that need the catalog go through [`super::CatalogLookup`].
 
 pub(super) mod acl;
+pub(super) mod information_schema;
 pub(super) mod objects;
 
 use super::args::{Entry, boolean, err, i4, i8, oid, opt, s, text, txt};
@@ -235,6 +236,9 @@ pub(super) const ENTRIES: &[Entry] = &[
         (Some(Datum::Bool(true)), Some(pretty)) => pretty,
         _ => Ok(txt(text(&x[0])?)),
     }),
+    // There are no triggers to be inside of.
+    s("pg_trigger_depth", |_, _| Ok(Datum::Int4(0))),
+    s("inet_server_port", |c, _| Ok(c.session.settings.get("port").and_then(|port| port.parse().ok()).map_or(Datum::Null, Datum::Int4))),
     // No publications.
     super::sets::set("pg_get_publication_tables", |_, _, _| Ok(())),
     // No function has a body of standard SQL.
@@ -252,14 +256,13 @@ pub(super) const ASKED: &[Entry] = asked! {
     "pg_collation_is_visible" "pg_collation_is_visible", "pg_conversion_is_visible" "pg_conversion_is_visible",
     "pg_statistics_obj_is_visible" "pg_statistics_obj_is_visible", "pg_ts_config_is_visible" "pg_ts_config_is_visible", "pg_ts_dict_is_visible" "pg_ts_dict_is_visible",
     "pg_ts_parser_is_visible" "pg_ts_parser_is_visible", "pg_ts_template_is_visible" "pg_ts_template_is_visible",
-    "pg_index_column_has_property" "pg_index_column_has_property",
+    "pg_index_column_has_property" "pg_index_column_has_property", "pg_index_has_property" "pg_index_has_property",
+    "pg_index_position" "_pg_index_position",
     "brin_summarize_new_values" "brin_summarize_new_values", "brin_summarize_range" "brin_summarize_range", "brin_desummarize_range" "brin_desummarize_range",
     "gin_clean_pending_list" "gin_clean_pending_list",
     "obj_description(oid,name)" "obj_description", "obj_description(oid)" "obj_description", "col_description(oid,int4)" "col_description",
-    "shobj_description(oid,name)" "shobj_description", "pg_relation_size" "pg_relation_size", "pg_relation_size(regclass)" "pg_relation_size",
-    "pg_total_relation_size" "pg_total_relation_size", "pg_table_size" "pg_table_size", "pg_indexes_size" "pg_indexes_size",
-    "pg_database_size_oid" "pg_database_size", "pg_database_size_name" "pg_database_size", "pg_tablespace_size_oid" "pg_tablespace_size",
-    "pg_tablespace_size_name" "pg_tablespace_size", "pg_tablespace_location" "pg_tablespace_location", "pg_get_serial_sequence" "pg_get_serial_sequence",
+    "shobj_description(oid,name)" "shobj_description",
+    "pg_tablespace_location" "pg_tablespace_location", "pg_get_serial_sequence" "pg_get_serial_sequence",
     "pg_get_function_arguments" "pg_get_function_arguments", "pg_get_function_result" "pg_get_function_result",
     "pg_get_function_identity_arguments" "pg_get_function_identity_arguments", "pg_get_function_arg_default" "pg_get_function_arg_default",
     "pg_get_replica_identity_index" "pg_get_replica_identity_index", "pg_get_partkeydef" "pg_get_partkeydef",
@@ -267,10 +270,10 @@ pub(super) const ASKED: &[Entry] = asked! {
     "pg_get_statisticsobjdef_columns" "pg_get_statisticsobjdef_columns", "pg_get_partition_constraintdef" "pg_get_partition_constraintdef",
     "pg_relation_is_publishable" "pg_relation_is_publishable", "pg_relation_filenode" "pg_relation_filenode", "pg_filenode_relation" "pg_filenode_relation",
     "pg_describe_object" "pg_describe_object", "pg_identify_object" "pg_identify_object", "pg_relation_is_updatable" "pg_relation_is_updatable",
-    "pg_column_is_updatable" "pg_column_is_updatable", "pg_sequence_last_value" "pg_sequence_last_value", "pg_sequence_parameters" "pg_sequence_parameters",
-    "row_security_active" "row_security_active", "pg_is_in_recovery" "pg_is_in_recovery", "pg_postmaster_start_time" "pg_postmaster_start_time",
+    "pg_column_is_updatable" "pg_column_is_updatable", "pg_sequence_parameters" "pg_sequence_parameters",
+    "row_security_active" "row_security_active", "pg_is_in_recovery" "pg_is_in_recovery",
     "pg_conf_load_time" "pg_conf_load_time", "pg_is_other_temp_schema" "pg_is_other_temp_schema", "pg_my_temp_schema" "pg_my_temp_schema",
-    "inet_server_port" "inet_server_port", "pg_stat_get_numscans" "pg_stat_get_numscans",
+    "pg_stat_get_numscans" "pg_stat_get_numscans",
     "pg_stat_get_live_tuples" "pg_stat_get_live_tuples", "pg_stat_get_dead_tuples" "pg_stat_get_dead_tuples",
     "has_table_privilege_name_name" "has_table_privilege", "has_table_privilege_name_id" "has_table_privilege", "has_table_privilege_id_name" "has_table_privilege",
     "has_table_privilege_id_id" "has_table_privilege", "has_table_privilege_name" "has_table_privilege", "has_table_privilege_id" "has_table_privilege",
@@ -383,7 +386,17 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("pg_export_snapshot"),
     executor("pg_notify"),
     executor("pg_blocking_pids"),
-    executor("pg_trigger_depth"),
+    executor("pg_relation_size"),
+    executor("pg_relation_size(regclass)"),
+    executor("pg_table_size"),
+    executor("pg_indexes_size"),
+    executor("pg_total_relation_size"),
+    executor("pg_database_size_oid"),
+    executor("pg_database_size_name"),
+    executor("pg_tablespace_size_oid"),
+    executor("pg_tablespace_size_name"),
+    executor("pg_sequence_last_value"),
+    executor("pg_postmaster_start_time"),
 ];
 
 /// Evaluated by the window operator under their SQL name.

@@ -157,7 +157,10 @@ fn names(types: &[Option<DataType>], between: &str) -> String {
 /// The object, if the database system itself has it.
 fn built_in(kind: AbsentKind, object: &AbsentObject, types: Option<&[Option<DataType>]>) -> Result<Option<String>> {
     let names_given = parts(&object.name)?;
-    if names_given.len() > 1 && names_given[names_given.len() - 2] != "pg_catalog" {
+    if let [.., schema, function] = &names_given[..]
+        && schema != "pg_catalog"
+        && !crate::catalog::extension::has_function(schema, function)
+    {
         return Ok(None);
     }
     let name = names_given.last().map_or("", String::as_str);

@@ -112,6 +112,9 @@ impl DdlRun<'_> {
         };
         let sequence = self.new_sequence(schema, name.clone(), ty, options, Some((relation_id, column))).await?;
         descriptor.owned_sequence = Some(sequence);
+        if relation.unlogged {
+            self.set_unlogged(sequence, true)?;
+        }
         let qualified = format!("{}.{}", quote(&self.schema_name(schema)), quote(&name));
         descriptor.default = Some(format!("nextval('{}'::regclass)", qualified.replace('\'', "''")));
         Ok(())

@@ -5,39 +5,10 @@ use sqlparser::ast;
 use super::DdlRun;
 use super::names::display;
 use crate::catalog::descriptor::*;
+use crate::catalog::extension::EXTENSIONS;
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateExtension, ExtensionAction};
-
-/// An extension whose types and functions are built in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BuiltInExtension {
-    /// Name.
-    pub name: &'static str,
-    /// The version that PostgreSQL 15 comes with.
-    pub version: &'static str,
-    /// What it is for.
-    pub comment: &'static str,
-}
-
-const fn built_in(name: &'static str, version: &'static str, comment: &'static str) -> BuiltInExtension {
-    BuiltInExtension { name, version, comment }
-}
-
-/// All of them, by name.
-pub const EXTENSIONS: [BuiltInExtension; 11] = [
-    built_in("amcheck", "1.3", "compares indexes with their tables"),
-    built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
-    built_in("btree_gin", "1.3", "lets GIN indexes include scalar columns"),
-    built_in("btree_gist", "1.7", "lets GiST indexes and exclusion constraints include scalar columns"),
-    built_in("citext", "1.6", "citext: text that compares without regard to case"),
-    built_in("hstore", "1.8", "hstore: a map from text to text in one value"),
-    built_in("pg_trgm", "1.6", "fuzzy text matching by shared three-letter sequences"),
-    built_in("pgcrypto", "1.3", "digests, HMACs, password hashes and random bytes"),
-    built_in("plpgsql", "1.0", "the language of DO blocks"),
-    built_in("unaccent", "1.1", "unaccent(): strips diacritics from text"),
-    built_in("uuid-ossp", "1.1", "functions that create UUIDs"),
-];
 
 impl DdlRun<'_> {
     pub(super) async fn create_extension(&mut self, create: &CreateExtension) -> Result<()> {

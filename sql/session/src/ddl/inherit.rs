@@ -109,6 +109,7 @@ impl DdlRun<'_> {
             copy.generated.clone_from(&column.generated);
             copy.default = column.default.clone().filter(|_| column.identity.is_none());
             copy.collation.clone_from(&column.collation);
+            copy.advice = column.advice.clone();
             let Some(known) = table.columns.iter_mut().find(|known| known.name == copy.name) else {
                 push_column(&table_name, table, copy)?;
                 continue;
@@ -149,12 +150,19 @@ impl DdlRun<'_> {
         inherit_generation(from, &mut own)?;
         own.default = own.default.or_else(|| from.default.clone().filter(|_| own.generated.is_none() && own.identity.is_none()));
         own.declared = true;
-        if own.owned_sequence.is_none() {
-            own.id = from.id;
+        own.id = from.id;
+        if let Some(sequence) = own.owned_sequence {
+            let mut sequence = self.current(sequence)?;
+            if let RelationKind::Sequence(descriptor) = &mut sequence.kind {
+                descriptor.owned_by = Some((relation.id, own.id));
+            }
+            self.changes.put_relation(sequence);
         }
         columns[place] = own;
         if let RelationKind::Table(table) = &mut relation.kind {
             table.columns = columns;
+            // The number that the definition was given is free again.
+            table.next_column -= 1;
         }
         Ok(())
     }

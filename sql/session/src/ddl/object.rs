@@ -109,7 +109,8 @@ impl DdlRun<'_> {
                 ("owner", _) => owner = self.role_oid(value)?,
                 ("encoding", "utf8" | "utf-8" | "unicode" | "default") => {}
                 ("template", "template0" | "template1" | "default") => {}
-                ("lc_collate" | "lc_ctype" | "locale", "c" | "posix" | "c.utf-8" | "default") => {}
+                // All of these order texts by their bytes.
+                ("lc_collate" | "lc_ctype" | "locale", "c" | "posix" | "c.utf-8" | "c.utf8" | "default") => {}
                 ("locale_provider", "libc" | "default") => {}
                 // Once the database is there.
                 ("primary region" | "region" | "survive" | "placement", _) => {}
@@ -117,6 +118,7 @@ impl DdlRun<'_> {
                 _ => return Err(SqlError::unsupported(format!("CREATE DATABASE … {} = {value}", option.to_ascii_uppercase()))),
             }
         }
+        refuse_ascii_ctype(options)?;
         if self.catalog().database_named(name).is_some() {
             if if_not_exists {
                 self.notice(SqlState::DUPLICATE_DATABASE, format!("database \"{name}\" already exists, skipping"));
@@ -247,6 +249,18 @@ impl DdlRun<'_> {
             part => self.comment_apart(part, name, on, comment)?,
         }
         Ok(())
+    }
+}
+
+/// `0A000` for a database in which only ASCII characters would be letters: `upper`, `ILIKE` and `\w` know all of Unicode in every database.
+fn refuse_ascii_ctype(options: &[(String, String)]) -> Result<()> {
+    let given = |name: &str| options.iter().find(|(option, _)| option == name);
+    match given("lc_ctype").or_else(|| given("locale")) {
+        Some((option, value)) if matches!(value.to_ascii_lowercase().as_str(), "c" | "posix") => {
+            let error = SqlError::unsupported(format!("CREATE DATABASE … {} = {value}", option.to_ascii_uppercase()));
+            Err(error.hint("Use LC_COLLATE 'C' LC_CTYPE 'C.UTF-8': texts sort by their bytes, and letters outside ASCII have cases."))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -17,10 +17,25 @@ impl DdlRun<'_> {
             return Ok(());
         }
         let oid = self.new_sequence(schema, last, DataType::INT8, &create.options, None).await?;
+        if create.persistence == crate::front::statement::Persistence::Unlogged {
+            self.set_unlogged(oid, true)?;
+            self.no_effect("UNLOGGED");
+        }
         for option in &create.options {
             if let SequenceOption::OwnedBy(owner) = option {
                 self.set_owner(oid, owner.as_ref())?;
             }
+        }
+        Ok(())
+    }
+
+    /// Marks a relation, and the sequences that its columns own, as `UNLOGGED` or `LOGGED`.
+    pub(super) fn set_unlogged(&mut self, id: Oid, unlogged: bool) -> Result<()> {
+        let relation = self.current(id)?;
+        let columns = relation.table().into_iter().flat_map(|table| &table.columns);
+        for id in columns.filter_map(|column| column.owned_sequence).chain([id]) {
+            let changed = RelationDescriptor { unlogged, ..self.current(id)? };
+            self.changes.put_relation(changed);
         }
         Ok(())
     }

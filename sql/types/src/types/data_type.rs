@@ -106,6 +106,18 @@ impl DataType {
     pub fn name(self) -> String {
         format_type(self, NO_TYPMOD)
     }
+    /// The extension that brings this type.
+    pub fn extension(self) -> Option<&'static str> {
+        match self.0 {
+            14001 | 14002 => Some("citext"),
+            14003 | 14004 => Some("hstore"),
+            _ => None,
+        }
+    }
+    /// Whether it is `int2vector` or `oidvector`: a list of numbers that can be read like an array, but is an element itself in arrays.
+    pub fn is_vector(self) -> bool {
+        matches!(self, DataType::INT2VECTOR | DataType::OIDVECTOR)
+    }
     /// The array type over this element type (`record[]` for what has none).
     pub fn array_of(self) -> DataType {
         self.array_type().unwrap_or(DataType::RECORD_ARRAY)
@@ -241,6 +253,9 @@ pub fn format_type(ty: DataType, typmod: i32) -> String {
         && info.name.starts_with('_')
     {
         return format!("{}[]", format_type(element, typmod));
+    }
+    if ty.extension().is_some() {
+        return super::own::type_name(ty).unwrap_or_else(|| info.name.to_owned());
     }
     let precision = |suffix: &str, base: &str| {
         if typmod >= 0 { format!("{base}({typmod}){suffix}") } else { format!("{base}{suffix}") }

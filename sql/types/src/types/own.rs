@@ -207,6 +207,14 @@ pub trait KnowsTypes: Send + Sync {
     fn find_type(&self, schema: Option<&str>, name: &str) -> Option<DataType>;
     /// An error if a domain does not take a value of its base type.
     fn check(&self, domain: DataType, value: &Datum) -> Result<()>;
+    /// The schema of an extension, if the database has created it, and whether that schema is in the search path.
+    fn extension_schema(&self, _extension: &str) -> Option<(String, bool)> {
+        None
+    }
+    /// The name of a user's collation as SQL writes it, with its schema if that is not in the search path.
+    fn collation_name(&self, _name: &str) -> Option<String> {
+        None
+    }
 }
 
 /// Which catalog a session's statement sees. One a session.

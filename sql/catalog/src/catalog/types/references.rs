@@ -92,6 +92,7 @@ fn own_type(ty: &ast::DataType) -> Option<DataType> {
 pub fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
     let literal = |span: Span| literals.iter().find(|literal| literal.at == span.start && literal.ty.is_own());
     let _ = ast::visit_expressions_mut(tree, |expr| {
+        crate::catalog::extension::unqualify(expr);
         if let Expr::Value(value) | Expr::TypedString(ast::TypedString { value, .. }) = expr {
             settle_time(value, literals);
         }

@@ -85,6 +85,7 @@ pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
                 "col_",
                 "shobj_",
                 "format_type",
+                "oidvectortypes",
                 "reg",
                 "row_security",
                 "txid",

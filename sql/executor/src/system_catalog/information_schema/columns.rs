@@ -2,6 +2,7 @@
 
 use super::domains::{domain_of, udt};
 use super::{cells, data_type, digits, is_table_or_view, sparse, type_facts};
+use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::system_catalog::Cx;
@@ -87,11 +88,15 @@ fn extra_facts(cx: &Cx<'_>, table: &TableDescriptor, column: &ColumnDescriptor) 
     if column.generated.is_some() {
         more.extend(cells! { is_generated: "ALWAYS", generation_expression: cx.view.default_text(table, column) });
     }
-    if let Some(collation) = &column.collation {
-        let database = cx.view.database_name();
-        more.extend(cells! { collation_catalog: database, collation_schema: "pg_catalog", collation_name: collation });
-    }
     more
+}
+
+/// The collation that a column was declared with.
+fn collation_facts(cx: &Cx<'_>, column: &ColumnDescriptor) -> Vec<(&'static str, Datum)> {
+    let Some(name) = &column.collation else { return vec![] };
+    let own = collation::own(&cx.view.catalog, cx.view.database, |collation| collation.name == *name);
+    let schema = cx.view.schema_name(own.map_or(PG_CATALOG_OID, |collation| collation.schema));
+    cells! { collation_catalog: cx.view.database_name(), collation_schema: schema, collation_name: name }
 }
 
 fn columns(cx: &Cx<'_>) -> Vec<Row> {
@@ -116,8 +121,9 @@ fn columns(cx: &Cx<'_>) -> Vec<Row> {
         let writable = cx.view.writable_columns(relation.id).unwrap_or_default();
         for column in shown_columns(relation) {
             let table = relation.table();
-            let default = table.filter(|_| column.generated.is_none()).and_then(|t| cx.view.default_text(t, &column));
-            let more = table.map(|t| extra_facts(cx, t, &column)).unwrap_or_default();
+            let default = cx.view.plain_default(&column);
+            let mut more = table.map(|t| extra_facts(cx, t, &column)).unwrap_or_default();
+            more.extend(collation_facts(cx, &column));
             let facts = Column {
                 schema: relation.schema,
                 relation: &relation.name,
@@ -125,7 +131,7 @@ fn columns(cx: &Cx<'_>) -> Vec<Row> {
                 number: column.id,
                 ty: column.ty,
                 typmod: column.typmod,
-                nullable: !column.not_null,
+                nullable: !column.not_null && !cx.view.catalog.own_type(column.ty).and_then(|ty| ty.domain()).is_some_and(|d| d.not_null),
                 default,
                 updatable: writable.contains(&column.name),
             };
@@ -182,7 +188,7 @@ fn column_udt_usage(cx: &Cx<'_>) -> Vec<Row> {
 fn column_column_usage(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     for (relation, table) in cx.tables() {
-        for dependent in table.columns.iter() {
+        for dependent in table.columns.iter().filter(|column| !column.hidden) {
             let Some(expression) = &dependent.generated else { continue };
             for used in columns_used(expression, &table.columns).into_iter().filter_map(|id| table.column(id)) {
                 let schema = cx.view.schema_name(relation.schema);

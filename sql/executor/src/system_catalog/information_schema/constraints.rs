@@ -28,7 +28,7 @@ fn all<'c>(cx: &'c Cx<'_>) -> impl Iterator<Item = (&'c RelationDescriptor, &'c 
 
 /// NOT NULL is a CHECK to the standard: its made-up name, and its column.
 fn not_nulls<'c>(cx: &'c Cx<'_>) -> impl Iterator<Item = (&'c RelationDescriptor, String, &'c ColumnDescriptor)> {
-    cx.tables().flat_map(|(r, t)| {
+    cx.tables().filter(|(r, _)| r.materialized.is_none()).flat_map(|(r, t)| {
         let columns = t.columns.iter().filter(|c| c.not_null && !c.hidden);
         columns.map(move |c| (r, format!("{}_{}_{}_not_null", r.schema, r.id, c.id), c))
     })
@@ -45,7 +45,10 @@ fn table_constraints(cx: &Cx<'_>) -> Vec<Row> {
             Constraint::Check(_) => ("CHECK", false, false),
             Constraint::Foreign(f) => ("FOREIGN KEY", f.deferrable, f.initially_deferred),
         };
-        let nulls = (kind == "UNIQUE").then_some("YES");
+        let nulls = match c {
+            Constraint::Key(_, index, false) => Some(yes_no(!index.nulls_not_distinct)),
+            _ => None,
+        };
         let (deferrable, deferred) = (yes_no(deferrable), yes_no(deferred));
         row![database, schema(r), c.name(), database, schema(r), &r.name, kind, deferrable, deferred, "YES", nulls]
     });

@@ -111,10 +111,8 @@ fn column_privileges(cx: &Cx<'_>) -> Vec<Row> {
 
 fn usage_privileges(cx: &Cx<'_>) -> Vec<Row> {
     let database = cx.view.database_name();
-    let root = cx.view.role_name(ROOT_ROLE_OID);
-    let collations = ["default", "C", "POSIX"];
-    let collation = |name: &&str| row![root, "PUBLIC", database, "pg_catalog", *name, "COLLATION", "USAGE", "NO"];
-    let mut out: Vec<Row> = collations.iter().map(collation).collect();
+    let collation = |(schema, name, owner)| row![owner, "PUBLIC", database, schema, name, "COLLATION", "USAGE", "NO"];
+    let mut out: Vec<Row> = super::collations(cx).map(collation).collect();
     let mut add = |schema: Oid, name: &str, what: &str, (grants, kind, owner): (&Grants, ObjectKind, Oid)| {
         for g in granted(cx, &grants.items(kind, owner), owner, Privileges::USAGE) {
             out.push(row![g.grantor, g.grantee, database, cx.view.schema_name(schema), name, what, g.privilege, g.grantable]);
@@ -153,7 +151,7 @@ fn routine_privileges(cx: &Cx<'_>) -> Vec<Row> {
         let items = said.and_then(|said| said.get(&oid)).cloned().unwrap_or_else(|| function_items_at_first(oid));
         let specific = format!("{name}_{oid}");
         for g in granted(cx, &items, ROOT_ROLE_OID, Privileges::EXECUTE) {
-            let schema = "pg_catalog";
+            let schema = cx.view.schema_name(cx.view.schema_of_function(oid));
             out.push(row![g.grantor, g.grantee, database, schema, &specific, database, schema, name, g.privilege, g.grantable]);
         }
     }

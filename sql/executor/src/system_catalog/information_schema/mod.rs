@@ -14,6 +14,7 @@ use super::definitions::view_definition;
 use super::fixed;
 use super::updatable::Changes;
 use crate::catalog::descriptor::*;
+use crate::functions::TypeFacts;
 use crate::rights::ObjectKind;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type};
 
@@ -62,44 +63,29 @@ fn data_type(ty: DataType) -> String {
     if ty.is_array() && ty.len() == -1 && (ty.is_own() || ty.typname().starts_with('_')) {
         return "ARRAY".into();
     }
-    if ty.is_own() { "USER-DEFINED".into() } else { format_type(ty, NO_TYPMOD) }
+    if ty.is_own() || ty.extension().is_some() { "USER-DEFINED".into() } else { format_type(ty, NO_TYPMOD) }
 }
 
 /// Length, precision and scale of a type with a modifier, in the standard's columns.
 fn type_facts(ty: DataType, typmod: i32) -> Vec<(&'static str, Datum)> {
-    let character = matches!(ty, DataType::TEXT | DataType::VARCHAR | DataType::BPCHAR);
-    let length = (matches!(ty, DataType::VARCHAR | DataType::BPCHAR) && typmod >= 4).then(|| typmod - 4);
-    let octets = character.then(|| length.map_or(1 << 30, |n| n.saturating_mul(4)));
-    let numeric = (ty == DataType::NUMERIC && typmod >= 4).then(|| crate::types::data_type::numeric_typmod(typmod));
-    let precision = match ty {
-        DataType::INT2 => Some(16),
-        DataType::INT4 => Some(32),
-        DataType::INT8 => Some(64),
-        DataType::FLOAT4 => Some(24),
-        DataType::FLOAT8 => Some(53),
-        _ => numeric.map(|n| n.0),
-    };
-    let integer = matches!(ty, DataType::INT2 | DataType::INT4 | DataType::INT8);
-    let radix = if ty == DataType::NUMERIC { Some(10) } else { precision.map(|_| 2) };
-    let seconds = match ty {
-        DataType::DATE => Some(0),
-        DataType::TIME | DataType::TIMETZ | DataType::TIMESTAMP | DataType::TIMESTAMPTZ => Some(if typmod < 0 { 6 } else { typmod }),
-        DataType::INTERVAL => Some(if typmod < 0 || typmod & 0xffff == 0xffff { 6 } else { typmod & 0xffff }),
-        _ => None,
-    };
-    let fields = (ty == DataType::INTERVAL).then(|| {
-        let text = format_type(ty, typmod);
-        text.trim_start_matches("interval").trim_start_matches(|c: char| c == '(' || c == ')' || c.is_ascii_digit()).trim().to_uppercase()
-    });
+    let facts = TypeFacts::of(ty, typmod);
     cells! {
-        character_maximum_length: length,
-        character_octet_length: octets,
-        numeric_precision: precision,
-        numeric_precision_radix: radix,
-        numeric_scale: if integer { Some(0) } else { numeric.map(|n| n.1) },
-        datetime_precision: seconds,
-        interval_type: fields.filter(|f| !f.is_empty()),
+        character_maximum_length: facts.length,
+        character_octet_length: facts.octets,
+        numeric_precision: facts.precision,
+        numeric_precision_radix: facts.radix,
+        numeric_scale: facts.scale,
+        datetime_precision: facts.second_digits,
+        interval_type: facts.interval_fields,
     }
+}
+
+/// Schema, name and owner of each collation.
+fn collations<'c>(cx: &'c Cx<'_>) -> impl Iterator<Item = (Option<&'c str>, Datum, Option<&'c str>)> {
+    super::objects::collations(cx).into_iter().map(|row| {
+        let oid = |at: usize| row[at].as_oid().unwrap_or(0);
+        (cx.view.schema_name(oid(2)), row[1].clone(), cx.view.role_name(oid(3)))
+    })
 }
 
 /// Views about whole objects.
@@ -114,13 +100,25 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             view.schemas().into_iter().filter(|s| !rights.on_schema(s.0, any).is_empty()).map(schema).collect()
         }
         "tables" => {
-            let row = |schema, name: &str, table: bool, insertable: bool| {
-                let kind = if table { "BASE TABLE" } else { "VIEW" };
-                row![catalog, view.schema_name(schema), name, kind, (), (), (), (), (), yes_no(insertable), "NO", ()]
+            let row = |schema, name: &str, kind: &str, of_type: Option<Oid>, insertable: bool| {
+                let (type_schema, type_name) = of_type.and_then(|ty| view.type_place(DataType(ty))).unzip();
+                let mut row = row![catalog, view.schema_name(schema), name, kind, (), (), of_type.map(|_| catalog)];
+                row.extend(row![
+                    type_schema.and_then(|s| view.schema_name(s)),
+                    type_name,
+                    yes_no(insertable),
+                    yes_no(of_type.is_some()),
+                    ()
+                ]);
+                row
             };
-            let system = cx.system_relations().map(|r| row(r.schema, r.name, r.kind == 'r', r.kind == 'r'));
-            let own = cx.relations().filter(|r| is_table_or_view(r));
-            system.chain(own.map(|r| row(r.schema, &r.name, r.table().is_some(), view.changes(r.id).insertable()))).collect()
+            let kind = |table: bool| if table { "BASE TABLE" } else { "VIEW" };
+            let system = cx.system_relations().map(|r| row(r.schema, r.name, kind(r.kind == 'r'), None, r.kind == 'r'));
+            let own = cx.relations().filter(|r| is_table_or_view(r)).map(|r| {
+                let kind = if view.is_temporary(r) { "LOCAL TEMPORARY" } else { kind(r.table().is_some()) };
+                row(r.schema, &r.name, kind, r.of_type, view.changes(r.id).insertable())
+            });
+            system.chain(own).collect()
         }
         "views" => {
             let row = |schema, name: &str, text: Option<String>, check: &str, changes: Changes| {
@@ -154,9 +152,9 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             cx.sequences().filter(own).map(row).collect()
         }
         "character_sets" => vec![row![(), (), "UTF8", "UCS", "UTF8", catalog, "pg_catalog", "default"]],
-        "collations" => ["default", "C", "POSIX"].iter().map(|name| row![catalog, "pg_catalog", *name, "NO PAD"]).collect(),
+        "collations" => collations(cx).map(|(schema, name, _)| row![catalog, schema, name, "NO PAD"]).collect(),
         "collation_character_set_applicability" => {
-            ["default", "C", "POSIX"].iter().map(|name| row![catalog, "pg_catalog", *name, (), (), "UTF8"]).collect()
+            collations(cx).map(|(schema, name, _)| row![catalog, schema, name, (), (), "UTF8"]).collect()
         }
         "enabled_roles" => enabled_roles(cx).into_iter().map(|r| row![r]).collect(),
         _ => return None,

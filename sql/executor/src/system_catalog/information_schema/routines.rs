@@ -1,5 +1,6 @@
 //! Functions and their parameters, read from `pg_proc`.
 
+use super::domains::udt;
 use super::{cells, data_type, digits, sparse};
 use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, yes_no};
@@ -24,6 +25,7 @@ fn identity(proc: &Row) -> (u32, &str) {
 fn routine(cx: &Cx<'_>, proc: &Row) -> Row {
     let database = cx.view.database_name();
     let (oid, name) = identity(proc);
+    let schema = cx.view.schema_name(cx.view.schema_of_function(oid));
     let letter = |i: usize| match proc.get(i) {
         Some(Datum::Char(c)) => *c,
         _ => 0,
@@ -34,15 +36,15 @@ fn routine(cx: &Cx<'_>, proc: &Row) -> Row {
         "routines",
         cells! {
             specific_catalog: database,
-            specific_schema: "pg_catalog",
+            specific_schema: schema,
             specific_name: format!("{name}_{oid}"),
             routine_catalog: database,
-            routine_schema: "pg_catalog",
+            routine_schema: schema,
             routine_name: name,
             routine_type: (letter(9) == b'f').then_some("FUNCTION"),
             data_type: data_type(returns),
             type_udt_catalog: database,
-            type_udt_schema: "pg_catalog",
+            type_udt_schema: udt(cx, returns).0,
             type_udt_name: returns.typname(),
             dtd_identifier: "0",
             routine_body: "EXTERNAL",
@@ -64,6 +66,7 @@ fn routine(cx: &Cx<'_>, proc: &Row) -> Row {
 fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
     let database = cx.view.database_name();
     let (oid, name) = identity(proc);
+    let schema = cx.view.schema_name(cx.view.schema_of_function(oid));
     let row = |(i, (mode, parameter, ty)): (usize, (u8, String, DataType))| {
         let mode = match mode {
             b'o' | b't' => "OUT",
@@ -74,7 +77,7 @@ fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
             "parameters",
             cells! {
                 specific_catalog: database,
-                specific_schema: "pg_catalog",
+                specific_schema: schema,
                 specific_name: format!("{name}_{oid}"),
                 ordinal_position: i as i32 + 1,
                 parameter_mode: mode,
@@ -83,7 +86,7 @@ fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
                 parameter_name: (!parameter.is_empty()).then_some(parameter),
                 data_type: data_type(ty),
                 udt_catalog: database,
-                udt_schema: "pg_catalog",
+                udt_schema: udt(cx, ty).0,
                 udt_name: ty.typname(),
                 dtd_identifier: digits(i + 1),
             },

@@ -461,3 +461,9 @@ pub(super) const ENTRIES: &[Entry] = &[
 ];
 
 pub(super) use vector::ENTRIES as VECTOR;
+
+/// The kinds of token that a text search configuration indexes, each by its number, with the name of its dictionary.
+pub fn token_dictionaries(config: u32) -> Vec<(i32, &'static str)> {
+    let Ok(config) = dictionary::Config::of(config) else { return vec![] };
+    (1..).zip(&tokens::KINDS).filter_map(|(number, (kind, ..))| Some((number, config.dictionary(*kind)?))).collect()
+}

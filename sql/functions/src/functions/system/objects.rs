@@ -50,24 +50,24 @@ fn encoding_width(number: i32) -> Datum {
 
 /// `pg_indexam_has_property`: what an index of an access method can do.
 fn method_property(x: &[Datum]) -> Result<Datum> {
-    // Only btree has these properties.
-    if oid(&x[0])? != 403 {
-        return Ok(Datum::Null);
-    }
-    Ok(match text(&x[1])?.to_ascii_lowercase().as_str() {
-        "can_order" | "can_unique" | "can_multi_col" | "can_include" => Datum::Bool(true),
-        "can_exclude" => Datum::Bool(false),
-        _ => Datum::Null,
-    })
+    let able: &[&str] = match oid(&x[0])? {
+        // btree, hash, gist, spgist; gin, brin and bloom.
+        403 => &["can_order", "can_unique", "can_multi_col", "can_exclude", "can_include"],
+        405 => &["can_exclude"],
+        783 => &["can_multi_col", "can_exclude", "can_include"],
+        4000 => &["can_exclude", "can_include"],
+        2742 | 3580 | 62_000 => &["can_multi_col"],
+        _ => return Ok(Datum::Null),
+    };
+    let property = text(&x[1])?.to_ascii_lowercase();
+    let known = matches!(property.as_str(), "can_order" | "can_unique" | "can_multi_col" | "can_exclude" | "can_include");
+    Ok(if known { Datum::Bool(able.contains(&property.as_str())) } else { Datum::Null })
 }
 
-/// `pg_index_has_property`
-fn index_property(x: &[Datum]) -> Result<Datum> {
-    Ok(match text(&x[1])?.to_ascii_lowercase().as_str() {
-        "index_scan" | "backward_scan" => Datum::Bool(true),
-        "clusterable" | "bitmap_scan" => Datum::Bool(false),
-        _ => Datum::Null,
-    })
+/// `oidvectortypes`
+fn type_names(vector: &Datum) -> Datum {
+    let Datum::Array(vector) = vector else { return Datum::Null };
+    txt(vector.elements.iter().filter_map(Datum::as_oid).map(|ty| DataType(ty).name()).collect::<Vec<_>>().join(", "))
 }
 
 /// A function or operator by its text; NULL where there is none or more than one.
@@ -117,7 +117,7 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     t("pg_collation_for", |_, types, x| collation_for(types, &x[0])),
     s("pg_encoding_max_length_sql", |_, x| Ok(encoding_width(i4(&x[0])?))),
     s("pg_indexam_has_property", |_, x| method_property(x)),
-    s("pg_index_has_property", |_, x| index_property(x)),
+    s("oidvectortypes", |_, x| Ok(type_names(&x[0]))),
     s("to_regprocedure", |cx, x| Ok(named(cx, "regprocedurein", x))),
     s("to_regoper", |cx, x| Ok(named(cx, "regoperin", x))),
     s("to_regoperator", |cx, x| Ok(named(cx, "regoperatorin", x))),

@@ -158,6 +158,11 @@ impl Binder<'_> {
             return self.operator("#>", value, path, span, span);
         }
         let indices = subscripts.iter().map(|s| self.subscript(s)).collect::<Result<Vec<_>>>()?;
+        // A slice of a vector is an ordinary array.
+        let value = match value.ty().element().filter(|_| value.ty().is_vector()) {
+            Some(element) => self.cast(value, element.array_of(), -1, span)?,
+            None => value,
+        };
         self.subscripted(value, indices, span)
     }
 

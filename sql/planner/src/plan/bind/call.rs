@@ -48,6 +48,11 @@ pub(super) fn in_information_schema(schema: &str, name: &str) -> bool {
     schema == "information_schema" && name.starts_with("_pg_")
 }
 
+/// Whether a schema has functions of this name.
+pub(super) fn is_in_schema(schema: &str, name: &str) -> bool {
+    schema == "pg_catalog" || in_information_schema(schema, name) || crate::catalog::extension::has_function(schema, name)
+}
+
 /// The output columns of a set-returning function that has several, with the types that they have in this call.
 pub(super) fn set_columns(call: &ResolvedCall) -> Vec<(&'static str, DataType)> {
     let FunctionBody::Set { columns, .. } = call.def.body else { return Vec::new() };
@@ -63,7 +68,7 @@ impl Binder<'_> {
         let span = name_span(&f.name);
         let name = match parts[..] {
             [name] => name.value.as_str(),
-            [schema, name] if schema.value == "pg_catalog" || in_information_schema(&schema.value, &name.value) => name.value.as_str(),
+            [schema, name] if is_in_schema(&schema.value, &name.value) => name.value.as_str(),
             [schema, name] => {
                 return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}.{}() does not exist", schema.value, name.value));
             }

@@ -418,7 +418,9 @@ pub(super) fn operator_name(op: &Op) -> Option<String> {
         Op::PGExp => "^".into(),
         Op::Overlaps => "overlaps".into(),
         Op::PGCustomBinaryOperator(parts) => match parts.split_last() {
-            Some((last, schema)) if schema.iter().all(|s| s == "pg_catalog") => last.clone(),
+            Some((last, schema)) if schema.iter().all(|s| s == "pg_catalog" || crate::catalog::extension::has_operator(s, last)) => {
+                last.clone()
+            }
             _ => return None,
         },
         Op::Custom(name) => name.clone(),

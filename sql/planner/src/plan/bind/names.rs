@@ -70,7 +70,7 @@ fn subquery_name(body: &ast::SetExpr) -> Option<(String, u8)> {
 
 fn type_column_name(ty: &ast::DataType) -> Option<String> {
     let (resolved, _) = super::types::resolve(ty).ok()?;
-    let element = resolved.element().unwrap_or(resolved);
+    let element = resolved.element().filter(|_| !resolved.is_vector()).unwrap_or(resolved);
     if element.is_own() {
         return crate::types::split_name(&element.name())?.pop();
     }

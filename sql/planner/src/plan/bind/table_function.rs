@@ -4,7 +4,7 @@ use sqlparser::ast::{self, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::call::{in_information_schema, set_columns};
+use super::call::{in_information_schema, is_in_schema, set_columns};
 use super::from::FromItem;
 use super::records::{self, Defined};
 use super::scope::{RelEntry, RelKind, ScopeCol, idents, name_span, shown};
@@ -48,7 +48,7 @@ impl Binder<'_> {
         let parts = idents(name);
         let function = match parts[..] {
             [f] if !in_information_schema("information_schema", &f.value) => f.value.clone(),
-            [schema, f] if schema.value == "pg_catalog" || in_information_schema(&schema.value, &f.value) => f.value.clone(),
+            [schema, f] if is_in_schema(&schema.value, &f.value) => f.value.clone(),
             _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(name))),
         };
         if let Some(view) = shown_by(&function).filter(|_| args.is_empty() && !ordinality)
@@ -114,7 +114,7 @@ impl Binder<'_> {
             let ast::Expr::Function(f) = arg else { return Err(self.source.near("syntax error", &arg.to_string(), arg.span().start)) };
             let name = match idents(&f.name)[..] {
                 [name] => name.value.clone(),
-                [schema, name] if schema.value == "pg_catalog" || in_information_schema(&schema.value, &name.value) => name.value.clone(),
+                [schema, name] if is_in_schema(&schema.value, &name.value) => name.value.clone(),
                 _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(&f.name))),
             };
             let list = match &f.args {

@@ -238,9 +238,7 @@ impl DdlRun<'_> {
                 Ok(())
             }
             AlterAction::SetLogged(logged) => {
-                let mut relation = self.current(id)?;
-                relation.unlogged = !logged;
-                self.changes.put_relation(relation);
+                self.set_unlogged(id, !logged)?;
                 self.no_effect(if *logged { "SET LOGGED" } else { "SET UNLOGGED" });
                 Ok(())
             }

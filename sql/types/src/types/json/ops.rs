@@ -237,7 +237,7 @@ pub fn to_jsonb(value: &Datum, ty: DataType, io: &Io<'_>) -> Result<Jsonb> {
         Datum::Numeric(n) if n.is_finite() => Jsonb::Number((**n).clone()),
         Datum::Json(s) => parse(s)?,
         Datum::Jsonb(j) => (**j).clone(),
-        Datum::Array(a) if !matches!(ty, DataType::INT2VECTOR | DataType::OIDVECTOR) => array_to_jsonb(a, 0, 0, a.elements.len(), io)?,
+        Datum::Array(a) => array_to_jsonb(a, 0, 0, a.elements.len(), io)?,
         Datum::Record(fields) => {
             let pairs = named_fields(ty, fields).into_iter().map(|(name, ty, field)| Ok((name, to_jsonb(field, ty, io)?)));
             Jsonb::object(pairs.collect::<Result<_>>()?)
@@ -268,9 +268,7 @@ pub fn write_json(value: &Datum, ty: DataType, io: &Io<'_>, out: &mut String) {
         Datum::Numeric(n) if n.is_finite() => write_with(value, ty, io, out),
         Datum::Json(s) => out.push_str(s),
         Datum::Jsonb(j) => j.write(out),
-        Datum::Array(a) if !matches!(ty, DataType::INT2VECTOR | DataType::OIDVECTOR) => {
-            write_json_array(a, 0, 0, a.elements.len(), io, out)
-        }
+        Datum::Array(a) => write_json_array(a, 0, 0, a.elements.len(), io, out),
         Datum::Record(fields) => {
             let fields = named_fields(ty, fields);
             write_json_row(fields.iter().map(|(name, ty, field)| ((&**name, *ty), *field)), io, out);

@@ -1,0 +1,100 @@
+//! The built-in extensions, and the schemas of their types, functions and operators.
+//!
+//! An unqualified name finds these objects in every database, with or without `CREATE EXTENSION`. Once the extension is created they are also found
+//! under its schema, and the system catalog shows them there. Printed definitions name that schema where PostgreSQL would need it, so a dump loads
+//! there. Stored texts do not name it, so the extension can move.
+
+use sqlparser::ast::{self, BinaryOperator, Expr};
+
+use super::types::syntax;
+use crate::functions::{extension_of, functions_named, operators_named, quote_ident};
+use crate::types::own;
+
+/// An extension whose types and functions are built in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BuiltInExtension {
+    /// Name.
+    pub name: &'static str,
+    /// The version that PostgreSQL 15 comes with.
+    pub version: &'static str,
+    /// What it is for.
+    pub comment: &'static str,
+}
+
+const fn built_in(name: &'static str, version: &'static str, comment: &'static str) -> BuiltInExtension {
+    BuiltInExtension { name, version, comment }
+}
+
+/// All of them, by name.
+pub const EXTENSIONS: [BuiltInExtension; 11] = [
+    built_in("amcheck", "1.3", "compares indexes with their tables"),
+    built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
+    built_in("btree_gin", "1.3", "lets GIN indexes include scalar columns"),
+    built_in("btree_gist", "1.7", "lets GiST indexes and exclusion constraints include scalar columns"),
+    built_in("citext", "1.6", "citext: text that compares without regard to case"),
+    built_in("hstore", "1.8", "hstore: a map from text to text in one value"),
+    built_in("pg_trgm", "1.6", "fuzzy text matching by shared three-letter sequences"),
+    built_in("pgcrypto", "1.3", "digests, HMACs, password hashes and random bytes"),
+    built_in("plpgsql", "1.0", "the language of DO blocks"),
+    built_in("unaccent", "1.1", "unaccent(): strips diacritics from text"),
+    built_in("uuid-ossp", "1.1", "functions that create UUIDs"),
+];
+
+fn is_in(extension: &str, schema: &str) -> bool {
+    own::seen().and_then(|catalog| catalog.extension_schema(extension)).is_some_and(|(name, _)| name == schema)
+}
+
+/// Whether an extension in this schema has a function of this name.
+pub fn has_function(schema: &str, name: &str) -> bool {
+    functions_named(name).iter().filter_map(|function| extension_of(function.oid)).any(|extension| is_in(extension, schema))
+}
+
+/// Whether an extension in this schema has an operator with this symbol.
+pub fn has_operator(schema: &str, symbol: &str) -> bool {
+    operators_named(symbol).iter().filter_map(|operator| extension_of(operator.function.oid)).any(|extension| is_in(extension, schema))
+}
+
+/// What is printed before the name of an extension's object: `schema.`, or nothing if the search path has the schema.
+pub fn prefix(extension: Option<&str>) -> String {
+    match extension.and_then(|extension| own::seen()?.extension_schema(extension)) {
+        Some((schema, false)) => format!("{}.", quote_ident(&schema)),
+        _ => String::new(),
+    }
+}
+
+/// The same before the name of the function with this OID, or before the symbol of its operator.
+pub fn function_prefix(function: u32) -> String {
+    prefix(extension_of(function))
+}
+
+/// Removes the schema from the name of an extension's function, operator or type, in an expression that is about to be stored.
+pub fn unqualify(expr: &mut Expr) {
+    match expr {
+        Expr::Function(function) => {
+            if let [schema, name] = &function.name.0[..]
+                && schema.as_ident().zip(name.as_ident()).is_some_and(|(schema, name)| has_function(&schema.value, &name.value))
+            {
+                function.name.0.remove(0);
+            }
+        }
+        // `OPERATOR(…)` has a precedence of its own, so the form stays.
+        Expr::BinaryOp { op: BinaryOperator::PGCustomBinaryOperator(parts), .. } => {
+            if let [schema, symbol] = &mut parts[..]
+                && has_operator(schema, symbol)
+            {
+                "pg_catalog".clone_into(schema);
+            }
+        }
+        Expr::Cast { data_type, .. } | Expr::TypedString(ast::TypedString { data_type, .. }) => unqualify_type(data_type),
+        _ => {}
+    }
+}
+
+fn unqualify_type(ty: &mut ast::DataType) {
+    let of_extension = syntax::resolve(ty).is_ok_and(|(ty, _)| ty.extension().is_some());
+    match ty {
+        ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(element, _)) => unqualify_type(element),
+        ast::DataType::Custom(name, _) if of_extension => _ = name.0.drain(..name.0.len().saturating_sub(1)),
+        _ => {}
+    }
+}

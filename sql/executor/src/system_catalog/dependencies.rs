@@ -1,0 +1,257 @@
+//! `pg_depend`. `pg_dump` orders a dump by these rows, so every object that a definition names must be among them.
+
+use std::collections::BTreeSet;
+
+use super::attributes::default_oid;
+use super::cells::{Row, row};
+use super::user_types::domain_default;
+use super::view::{Constraint, View, constraints, shown_columns, shown_indexes};
+use super::{Cx, extensions, fixed};
+use crate::catalog::collation;
+use crate::catalog::descriptor::*;
+use crate::catalog::names::columns_used;
+use crate::catalog::types::{DomainDescriptor, TypeDescriptor, TypeKind, references};
+use crate::types::DataType;
+
+/// An object: its system table, its OID, and the number of a column or 0.
+#[derive(Clone, Copy)]
+struct Object(&'static str, Oid, u32);
+
+fn class(oid: Oid) -> Object {
+    Object("pg_class", oid, 0)
+}
+
+fn column(relation: Oid, number: u32) -> Object {
+    Object("pg_class", relation, number)
+}
+
+fn of_type(ty: DataType) -> Object {
+    Object("pg_type", ty.0, 0)
+}
+
+fn schema(oid: Oid) -> Object {
+    Object("pg_namespace", oid, 0)
+}
+
+fn constraint(oid: Oid) -> Object {
+    Object("pg_constraint", oid, 0)
+}
+
+/// `deptype`: dropped only with CASCADE; dropped along; part of the other object; member of an extension; a partition's part of the other object,
+/// and the partition that has that part.
+const NORMAL: char = 'n';
+const AUTOMATIC: char = 'a';
+const INTERNAL: char = 'i';
+const EXTENSION: char = 'e';
+const PARTITION_PRIMARY: char = 'P';
+const PARTITION_SECONDARY: char = 'S';
+
+/// Rows of the table of this topic.
+pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+    if table != "pg_depend" {
+        return None;
+    }
+    let mut found = Dependencies { view: &cx.view, rows: vec![] };
+    for extension in cx.view.extensions() {
+        let this = Object("pg_extension", extension.id, 0);
+        found.add(this, schema(extension.schema), NORMAL);
+        extensions::members(&extension.name).for_each(|(table, oid)| found.add(Object(table, oid, 0), this, EXTENSION));
+    }
+    for collation in cx.view.catalog.databases.get(&cx.view.database).into_iter().flat_map(|database| &database.collations) {
+        found.add(Object("pg_collation", collation.id, 0), schema(collation.schema), NORMAL);
+    }
+    cx.view.types().for_each(|ty| found.user_type(ty));
+    cx.relations().for_each(|relation| found.relation(relation));
+    Some(found.rows)
+}
+
+/// The relations that a printed expression names in `regclass` literals: `nextval('ticket'::regclass)`.
+fn relations_in(view: &View, printed: &str) -> BTreeSet<Oid> {
+    let mut found = BTreeSet::new();
+    let mut rest = printed;
+    while let Some((_, inside)) = rest.split_once('\'') {
+        // A doubled quote is part of the literal.
+        let mut end = 0;
+        while let Some(at) = inside[end..].find('\'') {
+            end += at;
+            if !inside[end..].starts_with("''") {
+                break;
+            }
+            end += 2;
+        }
+        rest = inside.get(end + 1..).unwrap_or_default();
+        if rest.starts_with("::regclass") {
+            found.extend(view.find(&inside[..end].replace("''", "'")).filter(|oid| *oid >= FIRST_USER_OID));
+        }
+    }
+    found
+}
+
+/// The relations that a column's default names.
+pub(super) fn relations_in_default(view: &View, column: &ColumnDescriptor) -> BTreeSet<Oid> {
+    view.plain_default(column).map(|printed| relations_in(view, &printed)).unwrap_or_default()
+}
+
+struct Dependencies<'v> {
+    view: &'v View,
+    rows: Vec<Row>,
+}
+
+impl Dependencies<'_> {
+    fn add(&mut self, from: Object, on: Object, kind: char) {
+        let table = |name: &str| fixed::relation_named(name).map_or(0, |relation| relation.oid);
+        self.rows.push(row![table(from.0), from.1, from.2 as i32, table(on.0), on.1, on.2 as i32, kind]);
+    }
+
+    /// Built-in types cannot be dropped, and have no rows.
+    fn uses_type(&mut self, from: Object, ty: DataType) {
+        if ty.is_own() || ty.extension().is_some_and(|name| self.view.extension(name).is_some()) {
+            self.add(from, of_type(ty), NORMAL);
+        }
+    }
+
+    /// The users' types that a stored expression names.
+    fn uses_types_in(&mut self, from: Object, text: &str) {
+        let view = self.view;
+        view.types().filter(|ty| references::mentions(text, ty.ty)).for_each(|ty| self.add(from, of_type(ty.ty), NORMAL));
+    }
+
+    fn user_type(&mut self, ty: &TypeDescriptor) {
+        let this = of_type(ty.ty);
+        self.add(this, schema(ty.schema), NORMAL);
+        if let Some(array) = ty.ty.array_type() {
+            self.add(of_type(array), this, INTERNAL);
+        }
+        match &ty.kind {
+            TypeKind::Enum(_) => {}
+            TypeKind::Composite(composite) => {
+                self.add(class(composite.relation), this, INTERNAL);
+                for (attribute, number) in composite.attributes.iter().zip(1..) {
+                    attribute.iter().for_each(|attribute| self.uses_type(column(composite.relation, number), attribute.ty));
+                }
+            }
+            TypeKind::Domain(domain) => self.domain(this, domain),
+            TypeKind::Range(range) => {
+                if let Some(multirange) = ty.ty.multirange_of() {
+                    self.add(of_type(multirange), this, INTERNAL);
+                }
+                self.uses_type(this, range.subtype);
+            }
+        }
+    }
+
+    fn domain(&mut self, this: Object, domain: &DomainDescriptor) {
+        self.uses_type(this, domain.base);
+        for check in &domain.checks {
+            self.add(constraint(check.oid), this, AUTOMATIC);
+            self.uses_types_in(constraint(check.oid), &check.expression);
+        }
+        domain.default.iter().for_each(|text| self.uses_types_in(this, text));
+        for used in domain_default(self.view, domain).map(|printed| relations_in(self.view, &printed)).unwrap_or_default() {
+            self.add(this, class(used), NORMAL);
+        }
+    }
+
+    fn relation(&mut self, relation: &RelationDescriptor) {
+        let this = class(relation.id);
+        self.add(this, schema(relation.schema), NORMAL);
+        relation.parents.iter().for_each(|parent| self.add(this, class(*parent), NORMAL));
+        relation.partition.iter().for_each(|of| self.add(this, class(of.parent), AUTOMATIC));
+        relation.of_type.iter().for_each(|ty| self.add(this, of_type(DataType(*ty)), NORMAL));
+        for policy in &relation.policies {
+            let policy_object = Object("pg_policy", policy.id, 0);
+            self.add(policy_object, this, AUTOMATIC);
+            policy.depends_on.iter().for_each(|on| self.add(policy_object, class(*on), NORMAL));
+        }
+        for statistics in &relation.statistics {
+            let object = Object("pg_statistic_ext", statistics.id, 0);
+            self.add(object, schema(statistics.schema), NORMAL);
+            statistics.columns.iter().for_each(|number| self.add(object, column(relation.id, *number), AUTOMATIC));
+        }
+        match &relation.kind {
+            RelationKind::Sequence(sequence) => {
+                if let Some((table, number)) = sequence.owned_by {
+                    // An identity column's sequence cannot be dropped on its own.
+                    let identity = self.view.catalog.relations.get(&table).and_then(|r| r.table()?.column(number)?.identity);
+                    self.add(this, column(table, number), if identity.is_some() { INTERNAL } else { AUTOMATIC });
+                }
+                return;
+            }
+            RelationKind::View(view) => self.query(relation.id, &view.depends_on),
+            RelationKind::Table(table) => {
+                relation.materialized.iter().for_each(|view| self.query(relation.id, &view.depends_on));
+                shown_indexes(table).for_each(|index| self.index(relation, table, index));
+                constraints(table).for_each(|each| self.constraint(relation, table, each));
+            }
+        }
+        self.add(of_type(DataType(relation.id)), this, INTERNAL);
+        shown_columns(relation).iter().for_each(|each| self.column(relation.id, each));
+    }
+
+    /// The query of a view belongs to its rule, which has the view's OID.
+    fn query(&mut self, view: Oid, reads: &[Oid]) {
+        let rule = Object("pg_rewrite", view, 0);
+        self.add(rule, class(view), INTERNAL);
+        reads.iter().for_each(|on| self.add(rule, class(*on), NORMAL));
+    }
+
+    fn column(&mut self, relation: Oid, descriptor: &ColumnDescriptor) {
+        let this = column(relation, descriptor.id);
+        self.uses_type(this, descriptor.ty);
+        let own = |name: &String| collation::own(&self.view.catalog, self.view.database, |collation| collation.name == *name);
+        if let Some(collation) = descriptor.collation.as_ref().and_then(own) {
+            self.add(this, Object("pg_collation", collation.id, 0), NORMAL);
+        }
+        if descriptor.identity.is_none() && (descriptor.default.is_some() || descriptor.generated.is_some()) {
+            let default = Object("pg_attrdef", default_oid(relation, descriptor.id), 0);
+            self.add(default, this, AUTOMATIC);
+            relations_in_default(self.view, descriptor).into_iter().for_each(|used| self.add(default, class(used), NORMAL));
+        }
+    }
+
+    fn index(&mut self, relation: &RelationDescriptor, table: &TableDescriptor, index: &IndexDescriptor) {
+        let this = class(index.oid);
+        if let Some(above) = relation.partition.as_ref().and_then(|_| self.view.above(index.oid)) {
+            self.add(this, class(above), PARTITION_PRIMARY);
+            self.add(this, class(relation.id), PARTITION_SECONDARY);
+        }
+        if let Some(ConstraintKind::Primary(oid) | ConstraintKind::Unique(oid)) = index.constraint {
+            return self.add(this, constraint(oid), INTERNAL);
+        }
+        key_columns(table, index).into_iter().for_each(|number| self.add(this, column(relation.id, number), AUTOMATIC));
+    }
+
+    fn constraint(&mut self, relation: &RelationDescriptor, table: &TableDescriptor, each: Constraint<'_>) {
+        let this = constraint(each.oid());
+        let columns = match each {
+            Constraint::Key(_, index, _) => key_columns(table, index).into_iter().collect(),
+            Constraint::Check(check) => columns_used(&check.expression, &table.columns),
+            Constraint::Foreign(key) => key.columns.clone(),
+        };
+        columns.into_iter().for_each(|number| self.add(this, column(relation.id, number), AUTOMATIC));
+        match each {
+            Constraint::Key(..) => {
+                if let Some(above) = self.view.constraint_above(relation, each.oid()) {
+                    self.add(this, constraint(above), PARTITION_PRIMARY);
+                    self.add(this, class(relation.id), PARTITION_SECONDARY);
+                }
+            }
+            Constraint::Check(_) => {}
+            Constraint::Foreign(key) => {
+                key.referenced_columns.iter().for_each(|number| self.add(this, column(key.referenced_table, *number), NORMAL));
+                if let Some(index) = self.view.referenced_index(key) {
+                    self.add(this, class(index.oid), NORMAL);
+                }
+            }
+        }
+    }
+}
+
+/// The columns of an index's keys; for an expression, those that it names.
+fn key_columns(table: &TableDescriptor, index: &IndexDescriptor) -> BTreeSet<u32> {
+    let columns = |id: u32| match table.column(id).filter(|column| column.index_expression) {
+        Some(column) => columns_used(column.generated.as_deref().unwrap_or_default(), &table.columns),
+        None => vec![id],
+    };
+    index.keys.iter().flat_map(|key| columns(key.column)).collect()
+}
