@@ -118,7 +118,8 @@ fn settle(expr: &mut Expr, cx: &mut EvalCx<'_>) {
         return;
     }
     children_mut(expr, &mut |operand| settle(operand, cx));
-    if let Expr::Subquery { plan, .. } = expr {
+    // A changed plan is no longer shared with the copies of its expression, and each of them would run.
+    if let Expr::Subquery { plan, volatile: false, .. } = expr {
         settle_node(Arc::make_mut(plan), cx);
     }
 }

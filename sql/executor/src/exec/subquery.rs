@@ -70,19 +70,32 @@ fn is_volatile(expr: &Expr) -> bool {
 
 /// The value of an expression that may contain subqueries and executor calls.
 pub async fn eval_suspending(expr: &Expr, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
-    let mut slots = Vec::new();
-    loop {
-        let pending = {
-            let mut ecx: EvalCx<'_> = cx.eval();
-            ecx.slots = std::mem::take(&mut slots);
-            let result = eval(expr, row, &mut ecx);
-            slots = std::mem::take(&mut ecx.slots);
-            match ecx.pending.take() {
-                None => return result,
-                Some(pending) => pending,
-            }
-        };
-        slots.push(resolve(pending, row, cx).await?);
+    SubqueryResults::default().eval(expr, row, cx).await
+}
+
+/// The subqueries that have run for one row. Expressions that are evaluated with it share them: the columns of
+/// `SET (a, b) = (SELECT …)` come from one run.
+#[derive(Default)]
+pub struct SubqueryResults(Vec<(usize, Slot)>);
+
+impl SubqueryResults {
+    /// The value of an expression over `row`, which is the same row in every call.
+    pub async fn eval(&mut self, expr: &Expr, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+        self.0.retain(|(_, slot)| matches!(slot, Slot::Rows(_)));
+        loop {
+            let pending = {
+                let mut ecx: EvalCx<'_> = cx.eval();
+                ecx.resumable = true;
+                ecx.slots = std::mem::take(&mut self.0);
+                let result = eval(expr, row, &mut ecx);
+                self.0 = std::mem::take(&mut ecx.slots);
+                match ecx.pending.take() {
+                    None => return result,
+                    Some(pending) => pending,
+                }
+            };
+            self.0.push(resolve(pending, row, cx).await?);
+        }
     }
 }
 
@@ -201,8 +214,9 @@ async fn project_suspending(exprs: &[&Expr], input: &RowBatch, around: u64, cx: 
     let mut out = RowBatch::with_capacity(exprs.len(), input.len);
     for (at, row) in input.rows().enumerate() {
         cx.state.rows_to_come = around + (input.len - at - 1) as u64;
+        let mut results = SubqueryResults::default();
         for expr in exprs {
-            let value = eval_suspending(expr, row, cx).await?;
+            let value = results.eval(expr, row, cx).await?;
             out.datums.push(value);
         }
         out.len += 1;

@@ -50,10 +50,10 @@ pub enum Expr {
     IsDistinct { left: Box<Expr>, right: Box<Expr>, negated: bool },
     /// Searched CASE (simple CASE is rewritten with `=`).
     Case { branches: Vec<(Expr, Expr)>, otherwise: Option<Box<Expr>>, ty: DataType },
-    /// `body`, in which `value` is computed once however often it is used.
-    Let { value: Box<Expr>, body: Box<Expr> },
-    /// The value of the nearest `Let` around.
-    Bound { ty: DataType },
+    /// `body`, in which `value` is computed once however often it is used. `Bound` refers to it by `slot`.
+    Let { slot: usize, value: Box<Expr>, body: Box<Expr> },
+    /// The value of the nearest enclosing `Let` with this slot.
+    Bound { slot: usize, ty: DataType },
     /// `COALESCE`
     Coalesce { args: Vec<Expr>, ty: DataType },
     /// `GREATEST` / `LEAST`
@@ -68,8 +68,9 @@ pub enum Expr {
     Row { fields: Vec<Expr> },
     /// A field of a record.
     Field { input: Box<Expr>, index: usize, ty: DataType },
-    /// A subquery. Its plan refers to the rows around it by `Outer`.
-    Subquery { plan: Arc<Plan>, kind: SubqueryKind, correlated: bool, ty: DataType },
+    /// A subquery. Its plan refers to the rows around it by `Outer`. Copies that share a plan share one run.
+    /// `volatile`: it calls a volatile function, at any depth.
+    Subquery { plan: Arc<Plan>, kind: SubqueryKind, correlated: bool, volatile: bool, ty: DataType },
     /// The next value of a column default that the executor must compute (`nextval`, advisory locks, …): FunctionBody::Executor by name.
     ExecutorCall { function: FunctionRef, args: Vec<Expr>, ty: DataType },
     /// A value that becomes one of a domain: what the domain demands is looked at.
@@ -116,7 +117,7 @@ impl Expr {
             | Expr::Param { ty, .. }
             | Expr::Call { ty, .. }
             | Expr::Case { ty, .. }
-            | Expr::Bound { ty }
+            | Expr::Bound { ty, .. }
             | Expr::Coalesce { ty, .. }
             | Expr::MinMax { ty, .. }
             | Expr::Subscript { ty, .. }

@@ -6,7 +6,7 @@
 //! lowered to physical nodes.
 //!
 //! Subqueries in expressions live in a table beside the tree ([`Subquery`]); until lowering, an `Expr::Subquery` carries
-//! its index there as a `CteScan` placeholder plan (`subquery_ref`).
+//! its index there as a `CteScan` placeholder plan (`subquery_ref`), whose cost is the subquery's size (`plan::size`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -245,10 +245,22 @@ pub struct Subquery {
     pub free: Vec<ColId>,
 }
 
-/// An expression that stands for a subquery of the table.
+impl Subquery {
+    /// An expression that stands for this subquery, which has this index in the table.
+    pub fn reference(&self, index: usize, kind: SubqueryKind, ty: DataType) -> Expr {
+        let mut expr = subquery_expr(index, kind, !self.free.is_empty(), ty);
+        if let Expr::Subquery { plan, volatile, .. } = &mut expr {
+            Arc::make_mut(plan).cost = super::size::of_tree(&self.rel) as f64;
+            *volatile = self.rel.calls_volatile();
+        }
+        expr
+    }
+}
+
+/// A placeholder for a subquery of the table, without its size and volatility. [`Subquery::reference`] adds them.
 pub fn subquery_expr(index: usize, kind: SubqueryKind, correlated: bool, ty: DataType) -> Expr {
     let plan = Plan { node: Node::CteScan { cte: index }, columns: Vec::new(), rows: 0.0, cost: 0.0 };
-    Expr::Subquery { plan: Arc::new(plan), kind, correlated, ty }
+    Expr::Subquery { plan: Arc::new(plan), kind, correlated, volatile: false, ty }
 }
 
 /// The index of a subquery placeholder.
@@ -273,7 +285,7 @@ pub fn children<'a>(expr: &'a Expr, f: &mut dyn FnMut(&'a Expr)) {
         | Expr::IsNull { input, .. }
         | Expr::IsBool { input, .. }
         | Expr::Field { input, .. } => f(input),
-        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right } => {
+        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right, .. } => {
             f(left);
             f(right);
         }
@@ -321,7 +333,7 @@ pub fn children_mut(expr: &mut Expr, f: &mut dyn FnMut(&mut Expr)) {
         | Expr::IsNull { input, .. }
         | Expr::IsBool { input, .. }
         | Expr::Field { input, .. } => f(input),
-        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right } => {
+        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right, .. } => {
             f(left);
             f(right);
         }
@@ -388,14 +400,20 @@ pub fn any(expr: &Expr, f: &dyn Fn(&Expr) -> bool) -> bool {
     found
 }
 
-/// Whether it calls something volatile.
-pub fn volatile(expr: &Expr) -> bool {
-    any(expr, &|e| match e {
+/// Whether this node itself is a call of a volatile function.
+pub fn is_volatile_call(expr: &Expr) -> bool {
+    match expr {
         Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => {
             function.0.volatility == crate::functions::Volatility::Volatile
         }
         _ => false,
-    })
+    }
+}
+
+/// Whether two evaluations over the same row can differ in value or effect. An uncorrelated subquery runs once for the
+/// statement, so its value is stable whatever it calls.
+pub fn volatile(expr: &Expr) -> bool {
+    any(expr, &|e| is_volatile_call(e) || matches!(e, Expr::Subquery { correlated: true, volatile: true, .. }))
 }
 
 /// Whether it has a subquery.
@@ -439,6 +457,10 @@ fn factor(branches: Vec<Expr>, out: &mut Vec<Expr>) {
         }
         let here: BTreeSet<String> = branch.iter().map(|e| format!("{e:?}")).collect();
         common.retain(|e| here.contains(e));
+    }
+    if common.is_empty() {
+        out.push(Expr::Or(split.into_iter().filter_map(conjunction).collect()));
+        return;
     }
     let mut once = common.clone();
     let mut rest = Vec::with_capacity(split.len());
@@ -595,8 +617,18 @@ impl Rel {
         }
     }
 
+    /// Whether the tree calls a volatile function, in its subqueries and CTEs too.
+    pub fn calls_volatile(&self) -> bool {
+        let mut found = false;
+        self.exprs(&mut |e| found = found || any(e, &|e| is_volatile_call(e) || matches!(e, Expr::Subquery { volatile: true, .. })));
+        self.inputs(&mut |input| found = found || input.calls_volatile());
+        found
+    }
+
     fn defined(&self, out: &mut ColSet) {
-        out.extend(self.outputs());
+        if !matches!(self, Rel::Filter { .. } | Rel::Join { .. } | Rel::Sort { .. } | Rel::Limit { .. } | Rel::With { .. }) {
+            out.extend(self.outputs());
+        }
         match self {
             Rel::Insert(i) => {
                 out.extend(i.new_row.iter().copied());

@@ -9,6 +9,7 @@
 //!   collation      texts that are not ordered by their bytes
 //!   optimize/      rewrites (constant folding, filter pushdown, decorrelation, column pruning), index selection, join order and method
 //!   eval           the value of an expression over a row
+//!   size           how large expressions are, and how much of them rewrites may copy
 //!   walk           what expressions and plans contain
 //!   weight         which plans begin on a thread that others need
 //!   explain        the plan as PostgreSQL-like text
@@ -27,6 +28,7 @@ pub mod node;
 pub mod optimize;
 pub mod same;
 pub mod sequence;
+mod size;
 pub mod walk;
 pub mod weight;
 

@@ -6,6 +6,7 @@
 //! * estimates are for EXPLAIN and for choosing, never for correctness.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
@@ -47,9 +48,23 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// How deep operators are nested, this one included. (Subqueries in expressions start anew.)
+    /// How deep operators are nested, this one and those of the CTEs that it reads included. (Subqueries in expressions start anew.)
     pub fn depth(&self) -> usize {
-        let one = |input: &Plan| stacker::maybe_grow(128 << 10, 1 << 20, || input.depth());
+        self.depth_with(&mut BTreeMap::new())
+    }
+
+    fn depth_with(&self, of_ctes: &mut BTreeMap<usize, usize>) -> usize {
+        match &self.node {
+            Node::CteScan { cte } => return of_ctes.get(cte).map_or(1, |depth| depth + 1),
+            Node::With { ctes, .. } => {
+                for cte in ctes {
+                    let depth = cte.plan.depth_with(of_ctes);
+                    of_ctes.insert(cte.id, depth);
+                }
+            }
+            _ => {}
+        }
+        let mut one = |input: &Plan| stacker::maybe_grow(128 << 10, 1 << 20, || input.depth_with(of_ctes));
         let below = match &self.node {
             Node::OneRow
             | Node::Empty

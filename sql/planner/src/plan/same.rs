@@ -47,10 +47,11 @@ pub fn same(a: &Expr, b: &Expr) -> bool {
             (t, n) == (u, m) && all_same(x, y)
         }
         (Expr::Field { input: x, index: i, ty: t }, Expr::Field { input: y, index: j, ty: u }) => (i, t) == (j, u) && same(x, y),
+        (Expr::Let { slot: s, value: a, body: b }, Expr::Let { slot: t, value: c, body: d }) => s == t && same(a, c) && same(b, d),
+        (Expr::Bound { slot: s, .. }, Expr::Bound { slot: t, .. }) => s == t,
         // Rare ones, by their printed form, which has everything.
         (Expr::Subscript { .. }, Expr::Subscript { .. })
         | (Expr::Subquery { .. }, Expr::Subquery { .. })
-        | (Expr::Let { .. }, Expr::Let { .. })
         | (Expr::Domain { .. }, Expr::Domain { .. }) => format!("{a:?}") == format!("{b:?}"),
         _ => false,
     }

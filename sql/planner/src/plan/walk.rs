@@ -16,7 +16,7 @@ pub fn for_each_operand<'e>(expr: &'e Expr, visit: &mut dyn FnMut(&'e Expr)) {
         Expr::Domain { input, .. } => visit(input),
         Expr::Cast { input, .. } | Expr::IsNull { input, .. } | Expr::IsBool { input, .. } | Expr::Field { input, .. } => visit(input),
         Expr::Not(input) => visit(input),
-        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right } => {
+        Expr::IsDistinct { left, right, .. } | Expr::Let { value: left, body: right, .. } => {
             visit(left);
             visit(right);
         }

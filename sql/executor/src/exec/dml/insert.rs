@@ -336,9 +336,10 @@ impl State {
         }
         let table = table_of(&insert.table)?;
         let mut new = old.clone();
+        let mut results = subquery::SubqueryResults::default();
         for (column, expr) in &update.assignments {
             let Some(ordinal) = table.columns.iter().position(|c| c.id == *column) else { continue };
-            new[ordinal] = subquery::eval_suspending(expr, &both, cx).await?;
+            new[ordinal] = results.eval(expr, &both, cx).await?;
         }
         check_row(&insert.table, &insert.checks, &mut new, cx)?;
         check_views(&insert.table, &insert.checks, &new, cx).await?;

@@ -103,10 +103,11 @@ async fn fill(
     row: &mut [Datum],
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
+    let mut results = subquery::SubqueryResults::default();
     for (column, expr) in values {
         let ordinal = table.columns.iter().position(|c| c.id == *column);
         let ordinal = ordinal.ok_or_else(|| SqlError::internal("MERGE sets a column that is gone"))?;
-        row[ordinal] = subquery::eval_suspending(expr, source, cx).await?;
+        row[ordinal] = results.eval(expr, source, cx).await?;
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ async fn correlated_subqueries_see_their_row() {
         },
         &[INT4],
     );
-    let scalar = Expr::Subquery { plan: Arc::new(inner), kind: SubqueryKind::Scalar, correlated: true, ty: INT4 };
+    let scalar = Expr::Subquery { plan: Arc::new(inner), kind: SubqueryKind::Scalar, correlated: true, volatile: false, ty: INT4 };
     let outer = plan(Node::Project { input: Box::new(numbers(&[1, 2, 2, 3])), exprs: vec![col(0, INT4), scalar] }, &[INT4, INT4]);
     assert_eq!(shown(&f.rows(outer).await), ["1 null", "2 2", "2 2", "3 3"]);
 }

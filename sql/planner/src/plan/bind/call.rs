@@ -308,9 +308,10 @@ impl Binder<'_> {
             let code = if place == super::recursion::TERM { SqlState::INVALID_RECURSION } else { SqlState::GROUPING_ERROR };
             return self.fail(span, code, format!("aggregate functions are not allowed in {place}"));
         }
-        // The same aggregate twice is computed once.
+        // The same aggregate twice is computed once, unless its arguments differ each time.
+        let is_stable = !call.args.iter().chain(&call.filter).any(volatile);
         let printed = format!("{call:?}");
-        if let Some((id, _)) = self.scopes[owner].aggregates.iter().find(|(_, c)| format!("{c:?}") == printed) {
+        if let Some((id, _)) = self.scopes[owner].aggregates.iter().find(|(_, c)| is_stable && format!("{c:?}") == printed) {
             let id = *id;
             return Ok(self.column_expr(id));
         }

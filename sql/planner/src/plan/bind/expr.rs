@@ -359,10 +359,11 @@ impl Binder<'_> {
     }
 
     fn case_parts(&mut self, operand: Option<&ast::Expr>, conditions: &[ast::CaseWhen], otherwise: Option<&ast::Expr>) -> Result<Expr> {
+        let mut once = Once::among([]);
         let subject = match operand {
             Some(x) => {
                 let bound = self.expr(x)?;
-                Some((Once::new(self.settle(bound)?), x.span()))
+                Some((once.share(self.settle(bound)?), x.span()))
             }
             None => None,
         };
@@ -381,7 +382,7 @@ impl Binder<'_> {
                 scope.no_sets = Some("CASE");
             }
             whens.push(match &subject {
-                Some((subject, span)) => self.operator("=", subject.place(), condition, *span, when.condition.span())?,
+                Some((subject, span)) => self.operator("=", subject.clone(), condition, *span, when.condition.span())?,
                 None => self.boolean(condition, "CASE/WHEN", when.condition.span())?,
             });
             results.push(self.expr(&when.result)?);
@@ -390,10 +391,7 @@ impl Binder<'_> {
         let (mut results, ty) = self.unify(results, "CASE", &spans)?;
         let otherwise = if otherwise.is_some() { Some(Box::new(results.remove(0))) } else { None };
         let case = Expr::Case { branches: whens.into_iter().zip(results).collect(), otherwise, ty };
-        Ok(match subject {
-            Some((subject, _)) => subject.around(case),
-            None => case,
-        })
+        Ok(once.around(case))
     }
 }
 

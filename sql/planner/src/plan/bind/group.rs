@@ -1,12 +1,17 @@
 //! GROUP BY, grouping sets, and what may stand beside an aggregate.
+//!
+//! As in PostgreSQL, an element of GROUP BY is an item of the select list: the one that it names by position or alias, or else the
+//! first equal one. That item is the group, by identity. Other expressions are matched with groups by equality, but constants
+//! never are: in `SELECT 1, sum(n) + 1 … GROUP BY ROLLUP (1)` only the first `1` becomes NULL.
 
 use sqlparser::ast::{self, GroupByExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::scope::SetCall;
-use super::select::{Item, filter};
+use super::select::{Item, Key, filter};
 use crate::error::{Result, SqlError, SqlState};
+use crate::functions::Volatility;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -14,9 +19,29 @@ use crate::plan::node::*;
 use crate::types::DataType;
 
 /// What a query groups by.
+#[derive(Default)]
 pub(super) struct Grouping {
     pub groups: Vec<(ColId, Expr)>,
     pub sets: Vec<Vec<usize>>,
+    /// Items of the select list that are groups: position and group column.
+    items: Vec<(usize, ColId)>,
+    /// Columns of FROM that subqueries read, with the group columns that hold their values.
+    read_by_subqueries: Vec<(ColId, ColId)>,
+}
+
+/// An element of GROUP BY, and the item of the select list that it is.
+struct Group {
+    expr: Expr,
+    item: Option<usize>,
+}
+
+/// Whether constant folding leaves a single value of an expression.
+fn is_constant(expr: &Expr) -> bool {
+    !any(expr, &|e| match e {
+        Expr::Column { .. } | Expr::Subquery { .. } => true,
+        Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => function.0.volatility != Volatility::Immutable,
+        _ => false,
+    })
 }
 
 /// Grouping sets of one query (PostgreSQL's limit).
@@ -36,7 +61,7 @@ impl Binder<'_> {
             if let Some(ExprNode::DistinctGrouping { first }) = exprs.first().and_then(ExprNode::of) { Some(first) } else { None };
         let exprs: Vec<&ast::Expr> = distinct.into_iter().chain(exprs.iter().skip(usize::from(distinct.is_some()))).collect();
         let special = exprs.iter().any(|e| is_special(e) || matches!(e, ast::Expr::Tuple(t) if t.is_empty()));
-        let mut groups: Vec<Expr> = Vec::new();
+        let mut groups: Vec<Group> = Vec::new();
         let mut sets: Vec<Vec<usize>> = vec![Vec::new()];
         for e in exprs {
             let options = self.group_options(e, items, &mut groups)?;
@@ -61,14 +86,20 @@ impl Binder<'_> {
         if !special {
             sets.clear();
         }
-        let groups = groups
-            .into_iter()
-            .map(|e| match &e {
-                Expr::Column { ordinal, .. } if sets.is_empty() && self.is_local(*ordinal) => (*ordinal, e),
-                _ => (self.column("?group?", e.ty(), -1), e),
-            })
-            .collect();
-        Ok(Some(Grouping { groups, sets }))
+        let mut grouping = Grouping { sets, ..Grouping::default() };
+        for Group { expr, item } in groups {
+            // Without grouping sets, equal expressions have equal values in every row.
+            let equal = grouping.groups.iter().find(|g| !special && same(&g.1, &expr) && !volatile(&expr)).map(|g| g.0);
+            let id = equal.unwrap_or_else(|| match &expr {
+                Expr::Column { ordinal, .. } if !special && self.is_local(*ordinal) => *ordinal,
+                _ => self.column("?group?", expr.ty(), -1),
+            });
+            if equal.is_none() {
+                grouping.groups.push((id, expr));
+            }
+            grouping.items.extend(item.map(|item| (item, id)));
+        }
+        Ok(Some(grouping))
     }
 
     /// Set-returning calls that are grouped by, which come before the groups, and the others, which come after them.
@@ -89,7 +120,7 @@ impl Binder<'_> {
     }
 
     /// The sets that an element of GROUP BY stands for.
-    fn group_options(&mut self, e: &ast::Expr, items: &[Item], groups: &mut Vec<Expr>) -> Result<Vec<Vec<usize>>> {
+    fn group_options(&mut self, e: &ast::Expr, items: &[Item], groups: &mut Vec<Group>) -> Result<Vec<Vec<usize>>> {
         let mut parts = |b: &mut Self, list: &[Vec<ast::Expr>]| -> Result<Vec<Vec<usize>>> {
             list.iter().map(|set| b.group_set(set, items, groups)).collect()
         };
@@ -127,11 +158,11 @@ impl Binder<'_> {
         self.scopes.last().is_some_and(|s| s.star.iter().any(|c| c.id == id) || s.entries.iter().any(|e| e.cols.iter().any(|c| c.id == id)))
     }
 
-    fn group_set(&mut self, set: &[ast::Expr], items: &[Item], groups: &mut Vec<Expr>) -> Result<Vec<usize>> {
+    fn group_set(&mut self, set: &[ast::Expr], items: &[Item], groups: &mut Vec<Group>) -> Result<Vec<usize>> {
         let mut out = Vec::new();
         for e in set {
             let bound = self.group_expr(e, items)?;
-            let at = match groups.iter().position(|g| same(g, &bound)) {
+            let at = match groups.iter().position(|g| g.item == bound.item && same(&g.expr, &bound.expr)) {
                 Some(at) => at,
                 None => {
                     groups.push(bound);
@@ -144,7 +175,7 @@ impl Binder<'_> {
     }
 
     /// An ordinal, an input column, an output name, or an expression: in this order.
-    fn group_expr(&mut self, e: &ast::Expr, items: &[Item]) -> Result<Expr> {
+    fn group_expr(&mut self, e: &ast::Expr, items: &[Item]) -> Result<Group> {
         let names: Vec<(ColId, String)> = items.iter().map(|i| (0, i.name.clone())).collect();
         let refuse = |b: &Self, bound: &Expr| -> Result<()> {
             let scope = b.scopes.last();
@@ -160,17 +191,15 @@ impl Binder<'_> {
         match e {
             ast::Expr::Value(v) if matches!(v.value, ast::Value::Number(..)) => {
                 if let Some(n) = self.output_position(e, &names, "GROUP BY")? {
-                    let bound = items[n].expr.clone();
-                    refuse(self, &bound)?;
-                    return Ok(bound);
+                    refuse(self, &items[n].expr)?;
+                    return Ok(Group { expr: items[n].expr.clone(), item: Some(n) });
                 }
             }
             ast::Expr::Identifier(ident) => {
                 let input = self.scopes.last().is_some_and(|s| s.star.iter().any(|c| c.name == ident.value));
-                if !input && let Some(item) = items.iter().find(|i| i.name == ident.value) {
-                    let bound = item.expr.clone();
-                    refuse(self, &bound)?;
-                    return Ok(bound);
+                if !input && let Some(n) = self.item_position(e, items, "GROUP BY")? {
+                    refuse(self, &items[n].expr)?;
+                    return Ok(Group { expr: items[n].expr.clone(), item: Some(n) });
                 }
             }
             _ => {}
@@ -179,7 +208,8 @@ impl Binder<'_> {
             b.scope()?.no_sets = None;
             b.expr(e)
         })?;
-        self.settle(bound)
+        let expr = self.settle(bound)?;
+        Ok(Group { item: items.iter().position(|item| same(&item.expr, &expr)), expr })
     }
 
     #[allow(clippy::too_many_arguments)]
@@ -191,7 +221,7 @@ impl Binder<'_> {
         groupings: Vec<(ColId, Vec<Expr>)>,
         having: Option<Expr>,
         items: &mut [Item],
-        order: &mut [(SortKey, Span)],
+        keys: Vec<&mut Key>,
         windows: &mut [super::scope::PendingWindow],
         set_calls: &mut [(ColId, crate::plan::expr::FunctionRef, Vec<Expr>, DataType)],
     ) -> Result<Rel> {
@@ -213,9 +243,12 @@ impl Binder<'_> {
             marks.push((id, ordinals));
         }
         let mut having = having;
+        for (item, id) in &grouping.items {
+            items[*item].expr = self.column_expr(*id);
+        }
         {
             let mut exprs: Vec<&mut Expr> = items.iter_mut().map(|i| &mut i.expr).collect();
-            exprs.extend(order.iter_mut().map(|o| &mut o.0.expr));
+            exprs.extend(keys.into_iter().filter_map(Key::own_expr));
             exprs.extend(having.as_mut());
             for w in windows.iter_mut() {
                 exprs.extend(w.partition.iter_mut());
@@ -230,8 +263,13 @@ impl Binder<'_> {
                 self.regroup(e, &mut grouping, &local)?;
             }
         }
-        let rel =
+        let mut rel =
             Rel::Aggregate(Box::new(AggregateRel { input: rel, groups: grouping.groups, sets: grouping.sets, calls, grouping: marks }));
+        if !grouping.read_by_subqueries.is_empty() {
+            let outputs = rel.outputs().into_iter().map(|id| (id, id)).chain(grouping.read_by_subqueries);
+            let exprs = outputs.map(|(id, from)| (id, Expr::Column { ordinal: from, ty: self.cols[from].ty })).collect();
+            rel = Rel::Project { input: Box::new(rel), exprs };
+        }
         Ok(match having {
             Some(pred) => filter(rel, pred),
             None => rel,
@@ -240,7 +278,7 @@ impl Binder<'_> {
 
     /// Rewrites an expression over FROM into one over the groups.
     fn regroup(&mut self, e: &mut Expr, grouping: &mut Grouping, local: &ColSet) -> Result<()> {
-        if let Some((id, g)) = grouping.groups.iter().find(|g| same(&g.1, e)) {
+        if let Some((id, g)) = grouping.groups.iter().find(|g| same(&g.1, e) && !is_constant(e)) {
             *e = Expr::Column { ordinal: *id, ty: g.ty() };
             return Ok(());
         }
@@ -264,11 +302,17 @@ impl Binder<'_> {
             Expr::Subquery { plan, .. } => {
                 let free = self.subqueries.get(subquery_ref(plan)).map(|s| s.free.clone()).unwrap_or_default();
                 for id in free {
-                    if !local.contains(&id) || grouping.groups.iter().any(|g| g.0 == id) || self.depends_on_group(id, grouping) {
+                    if !local.contains(&id) || grouping.groups.iter().any(|g| g.0 == id) {
                         continue;
                     }
-                    if grouping.groups.iter().any(|g| matches!(&g.1, Expr::Column { ordinal, .. } if *ordinal == id)) {
-                        return Err(SqlError::unsupported("a correlated subquery over grouping sets"));
+                    if let Some((group, _)) = grouping.groups.iter().find(|g| column(g) == Some(id)) {
+                        if !grouping.read_by_subqueries.contains(&(id, *group)) {
+                            grouping.read_by_subqueries.push((id, *group));
+                        }
+                        continue;
+                    }
+                    if self.depends_on_group(id, grouping) {
+                        continue;
                     }
                     let (span, name) = self.spans.get(&id).cloned().unwrap_or_else(|| (Span::empty(), self.cols[id].name.clone()));
                     let message = format!("subquery uses ungrouped column \"{name}\" from outer query");

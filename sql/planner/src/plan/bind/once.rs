@@ -1,26 +1,65 @@
-//! Operands that are computed once and used several times: those of `CASE x WHEN …` and `NULLIF`.
+//! Operands that are written once and used several times: those of `CASE x WHEN …`, `NULLIF`, `BETWEEN`, `IN` and row comparisons.
 //!
-//! Most operands give the same value each time. They are copied to every place, where indexes and leaseholders understand them. A volatile one stands in
-//! an [`Expr::Let`], and the places refer to it.
+//! A small operand that gives the same value each time is copied to every place, where indexes and leaseholders understand it.
+//! Any other is computed once in an [`Expr::Let`], and the places refer to it. So nested forms grow linearly.
 
 use crate::plan::expr::Expr;
-use crate::plan::logical::volatile;
+use crate::plan::logical::{children, children_mut, volatile};
+use crate::plan::size;
 
-/// Such an operand, while the expression around it is bound.
-pub(super) struct Once(Expr);
+/// Operands of up to this many nodes are copied.
+const COPIED_NODES_MAX: usize = 100;
+
+/// The shared operands of one construct, while it is bound.
+pub(super) struct Once {
+    values: Vec<(usize, Expr)>,
+    next_slot: usize,
+}
+
+fn first_free_slot(expr: &Expr) -> usize {
+    let mut free = if let Expr::Bound { slot, .. } = expr { slot + 1 } else { 0 };
+    children(expr, &mut |child| free = free.max(first_free_slot(child)));
+    free
+}
 
 impl Once {
-    pub fn new(operand: Expr) -> Self {
-        Once(operand)
+    /// `operands` may refer to the values of an enclosing construct, so new values get slots that they do not use. Slots
+    /// depend on nothing else: an expression that is written twice is bound to equal trees.
+    pub fn among<'e>(operands: impl IntoIterator<Item = &'e Expr>) -> Self {
+        Once { values: Vec::new(), next_slot: operands.into_iter().map(first_free_slot).max().unwrap_or(0) }
     }
 
-    /// What stands for the operand in one place.
-    pub fn place(&self) -> Expr {
-        if volatile(&self.0) { Expr::Bound { ty: self.0.ty() } } else { self.0.clone() }
+    /// Returns an expression for the operand that may be cloned to any number of places. The operand runs once.
+    pub fn share(&mut self, operand: Expr) -> Expr {
+        self.share_if(operand, &|e| volatile(e) || is_large(e))
     }
 
-    /// The whole expression, given the one that has the places.
-    pub fn around(self, body: Expr) -> Expr {
-        if volatile(&self.0) { Expr::Let { value: Box::new(self.0), body: Box::new(body) } } else { body }
+    /// The same where PostgreSQL defines the construct by repeating the operand: a small volatile one runs in each place.
+    pub fn repeat(&mut self, operand: Expr) -> Expr {
+        self.share_if(operand, &is_large)
     }
+
+    fn share_if(&mut self, mut operand: Expr, must_share: &dyn Fn(&Expr) -> bool) -> Expr {
+        if !must_share(&operand) {
+            return operand;
+        }
+        // A row constructor is compared field by field, so it stays one.
+        if matches!(operand, Expr::Row { .. }) {
+            children_mut(&mut operand, &mut |field| *field = self.share_if(std::mem::replace(field, Expr::And(Vec::new())), must_share));
+            return operand;
+        }
+        let (slot, ty) = (self.next_slot, operand.ty());
+        self.next_slot += 1;
+        self.values.push((slot, operand));
+        Expr::Bound { slot, ty }
+    }
+
+    /// Wraps `body` in the values that have been shared since the last call.
+    pub fn around(&mut self, body: Expr) -> Expr {
+        self.values.drain(..).rev().fold(body, |body, (slot, value)| Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
+    }
+}
+
+fn is_large(operand: &Expr) -> bool {
+    size::of_expr(operand) > COPIED_NODES_MAX
 }

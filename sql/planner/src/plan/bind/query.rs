@@ -415,6 +415,7 @@ impl Binder<'_> {
 
     fn with(&mut self, with: &ast::With) -> Result<Vec<CteRel>> {
         let mut out: Vec<CteRel> = Vec::new();
+        let mut defined = std::collections::BTreeSet::new();
         let tables = if with.recursive {
             match super::recursion::in_order(&with.cte_tables) {
                 Ok(tables) => tables,
@@ -427,7 +428,7 @@ impl Binder<'_> {
         };
         for cte in tables {
             let name = cte.alias.name.value.clone();
-            if out.iter().any(|c| c.name == name) {
+            if !defined.insert(name.clone()) {
                 return self.fail(
                     cte.alias.name.span,
                     SqlState::DUPLICATE_ALIAS,

@@ -1,14 +1,14 @@
 //! Subqueries of one row with several columns: `(a, b) < (SELECT x, y …)` and `SET (a, b) = (SELECT x, y …)`.
 //!
 //! The subquery becomes a scalar one whose value is a record, and its columns are fields of that. So all of them come from the same row.
-//! The exception is a correlated subquery in `SET`, which runs once for each column.
 
 use sqlparser::ast::{self, Spanned};
 
 use super::Binder;
+use super::once::Once;
 use crate::error::{Result, SqlState};
 use crate::plan::expr::{Expr, SubqueryKind};
-use crate::plan::logical::{ColId, Rel, Subquery, subquery_expr};
+use crate::plan::logical::Rel;
 use crate::types::DataType;
 
 /// An expression without its parentheses.
@@ -43,7 +43,6 @@ impl Binder<'_> {
         let row = self.expr(left)?;
         let width = if let Expr::Row { fields } = &row { fields.len() } else { 1 };
         let (index, _) = self.subquery(query)?;
-        let correlated = !self.subqueries[index].free.is_empty();
         let (record, types) = self.record_of(index);
         if let [ty] = types[..]
             && (ty == DataType::RECORD || ty.is_composite())
@@ -59,13 +58,10 @@ impl Binder<'_> {
             let message = if width < types.len() { "subquery has too many columns" } else { "subquery has too few columns" };
             return self.fail(left.span(), SqlState::SYNTAX_ERROR, message);
         }
-        if !correlated {
-            // It runs once however often it is named, and an index can be asked for its fields.
-            return self.row_comparison(name, row, Expr::Row { fields: fields(&record, &types) }, left.span()).map(Some);
-        }
-        let other = Expr::Row { fields: fields(&Expr::Bound { ty: DataType::RECORD }, &types) };
+        let mut once = Once::among([&row]);
+        let other = Expr::Row { fields: fields(&once.share(record), &types) };
         let body = self.row_comparison(name, row, other, left.span())?;
-        Ok(Some(Expr::Let { value: Box::new(record), body: Box::new(body) }))
+        Ok(Some(once.around(body)))
     }
 
     /// Makes one record of the columns of a subquery. Answers its value, and the types of the fields.
@@ -77,21 +73,12 @@ impl Binder<'_> {
         let input = Box::new(std::mem::replace(&mut subquery.rel, Rel::OneRow));
         subquery.rel = Rel::Project { input, exprs: vec![(id, Expr::Row { fields })] };
         subquery.cols = vec![id];
-        (subquery_expr(index, SubqueryKind::Scalar, !subquery.free.is_empty(), DataType::RECORD), types)
+        (subquery.reference(index, SubqueryKind::Scalar, DataType::RECORD), types)
     }
 
-    /// The value of each column of a subquery.
+    /// The value of each column of a subquery. The values share its plan, so it runs once for a row.
     pub(super) fn column_values(&mut self, index: usize) -> Vec<Expr> {
-        if self.subqueries[index].free.is_empty() {
-            let (record, types) = self.record_of(index);
-            return fields(&record, &types);
-        }
-        // One that refers to the row around it runs wherever it is named. A copy for each column can at least become a join.
-        let whole = self.subqueries[index].clone();
-        let value = |col: &ColId| {
-            self.subqueries.push(Subquery { cols: vec![*col], ..whole.clone() });
-            subquery_expr(self.subqueries.len() - 1, SubqueryKind::Scalar, true, self.cols[*col].ty)
-        };
-        whole.cols.iter().map(value).collect()
+        let (record, types) = self.record_of(index);
+        fields(&record, &types)
     }
 }

@@ -3,13 +3,14 @@
 //! ```text
 //!   FROM → WHERE → Aggregate → HAVING → Window… → ProjectSet → Project → DISTINCT → Sort → Limit
 //! ```
+//! With ORDER BY, set-returning and volatile items that are not sorted by are computed after the sort and DISTINCT ON.
+//!
 //! Expressions of the select list, HAVING and ORDER BY are bound over FROM first, with aggregate and window calls replaced by columns
 //! of their own; then, if the query groups, everything else in them must be made of group columns (`regroup`).
 
 use sqlparser::ast::{self, Distinct, SelectItem, Spanned};
 use sqlparser::tokenizer::Span;
 
-use super::group::Grouping;
 use super::names;
 use super::query::{Output, Tail};
 use super::scope::{Scope, SetCall};
@@ -24,6 +25,61 @@ use crate::types::{DataType, NO_TYPMOD};
 pub(super) struct Item {
     pub expr: Expr,
     pub name: String,
+}
+
+/// An expression of ORDER BY or DISTINCT ON.
+pub(super) enum Key {
+    /// The item of the select list at this position: its value, not another evaluation of its expression.
+    Item(usize),
+    /// An expression that the select list does not have.
+    Own(Expr),
+}
+
+impl Key {
+    pub fn own_expr(&mut self) -> Option<&mut Expr> {
+        match self {
+            Key::Item(_) => None,
+            Key::Own(expr) => Some(expr),
+        }
+    }
+
+    fn expr<'e>(&'e self, items: &'e [Item]) -> &'e Expr {
+        match self {
+            Key::Item(at) => &items[*at].expr,
+            Key::Own(expr) => expr,
+        }
+    }
+}
+
+/// An element of ORDER BY.
+struct OrderKey {
+    key: Key,
+    descending: bool,
+    nulls_first: bool,
+    span: Span,
+}
+
+impl OrderKey {
+    fn by(&self, expr: Expr) -> SortKey {
+        SortKey { expr, descending: self.descending, nulls_first: self.nulls_first }
+    }
+}
+
+/// What a SELECT does after its groups and windows.
+struct SelectOutput {
+    items: Vec<Item>,
+    sets: Vec<SetCall>,
+    order: Vec<OrderKey>,
+    /// DISTINCT ON.
+    on: Vec<Key>,
+    /// DISTINCT over all items.
+    distinct: bool,
+}
+
+impl SelectOutput {
+    fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.order.iter().map(|order| &order.key).chain(&self.on)
+    }
 }
 
 impl Binder<'_> {
@@ -97,8 +153,8 @@ impl Binder<'_> {
             None => None,
         };
         let mut order = self.order_by(&tail.order, &items)?;
-        let on = match &s.distinct {
-            Some(Distinct::On(exprs)) => self.distinct_on(exprs, &items)?,
+        let mut on = match &s.distinct {
+            Some(Distinct::On(exprs)) => exprs.iter().map(|e| self.key(e, &items, "DISTINCT ON")).collect::<Result<_>>()?,
             _ => Vec::new(),
         };
         self.bind_limits(&mut tail)?;
@@ -128,19 +184,20 @@ impl Binder<'_> {
         }
         let mut sets = sets;
         if grouped {
-            let grouping = grouping.unwrap_or(Grouping { groups: Vec::new(), sets: Vec::new() });
+            let grouping = grouping.unwrap_or_default();
             let below;
             (below, sets) = self.grouped_sets(&grouping, sets);
             rel = self.with_sets(rel, below);
-            rel = self.aggregate(rel, grouping, aggregates, groupings, having, &mut items, &mut order, &mut windows, &mut sets)?;
+            let keys = order.iter_mut().map(|order| &mut order.key).chain(&mut on).collect();
+            rel = self.aggregate(rel, grouping, aggregates, groupings, having, &mut items, keys, &mut windows, &mut sets)?;
         }
         for group in group_windows(windows) {
             let calls = group.iter().map(|w| (w.col, w.call.clone())).collect();
             let Some(first) = group.into_iter().next() else { continue };
             rel = Rel::Window { input: Box::new(rel), partition: first.partition, order: first.order, calls };
         }
-        rel = self.with_sets(rel, sets);
-        self.output(rel, items, order, on, distinct, s, tail)
+        let select = SelectOutput { items, sets, order, distinct: distinct && on.is_empty(), on };
+        if tail.locks.is_empty() { self.output(rel, select, tail) } else { self.locked_output(rel, select, tail) }
     }
 
     /// Set-returning calls; one whose arguments hold others stands above them.
@@ -159,99 +216,114 @@ impl Binder<'_> {
         rel
     }
 
-    /// Project, DISTINCT, Sort, Limit; locks.
-    #[allow(clippy::too_many_arguments)]
-    fn output(
-        &mut self,
-        mut rel: Rel,
-        items: Vec<Item>,
-        order: Vec<(SortKey, Span)>,
-        on: Vec<Expr>,
-        distinct: bool,
-        s: &ast::Select,
-        tail: Tail<'_>,
-    ) -> Result<(Rel, Output)> {
-        let mut exprs: Vec<(ColId, Expr)> = Vec::new();
-        let mut output: Output = Vec::new();
+    /// Locks come after the sort and before the limit; projecting comes last, so that the sort keys are over FROM's columns.
+    fn locked_output(&mut self, mut rel: Rel, select: SelectOutput, tail: Tail<'_>) -> Result<(Rel, Output)> {
         let local: ColSet = rel.outputs().into_iter().collect();
-        // What may do something else each time (`nextval`, `pg_advisory_lock`) is done for the rows that are answered, after they are sorted and limited.
-        let waits = |e: &Expr| volatile(e) && !order.iter().any(|(key, _)| same(&key.expr, e));
-        let may_wait = tail.locks.is_empty() && !distinct && on.is_empty() && !order.is_empty();
-        let mut late: Vec<(ColId, Expr)> = Vec::new();
-        for item in &items {
-            let id = if may_wait && waits(&item.expr) {
-                let id = self.new_column(&item.expr, &item.name);
-                late.push((id, item.expr.clone()));
-                id
-            } else {
-                self.output_column(&local, &mut exprs, &item.expr, &item.name)
+        let (mut exprs, mut output) = (Vec::new(), Vec::new());
+        for item in &select.items {
+            output.push((self.output_column(&local, &mut exprs, &item.expr, &item.name), item.name.clone()));
+        }
+        let mut targets = self.lock_targets(&tail.locks)?;
+        rel = self.lift_locks(rel, &mut targets);
+        let keys: Vec<SortKey> = select.order.iter().map(|order| order.by(order.key.expr(&select.items).clone())).collect();
+        if !keys.is_empty() {
+            rel = Rel::Sort { input: Box::new(rel), keys: keys.clone() };
+        }
+        rel = Rel::Lock { input: Box::new(rel), targets };
+        rel = limit(rel, tail, keys)?;
+        Ok((Rel::Project { input: Box::new(rel), exprs }, output))
+    }
+
+    /// Project, DISTINCT, Sort, DISTINCT ON, Limit.
+    fn output(&mut self, mut rel: Rel, mut select: SelectOutput, tail: Tail<'_>) -> Result<(Rel, Output)> {
+        let may_wait = !select.order.is_empty() && !select.distinct;
+        let set_columns: ColSet = select.sets.iter().map(|set| set.0).collect();
+        let has_sets = |b: &Self, e: &Expr| !set_columns.is_empty() && !columns(e, &b.subqueries).is_disjoint(&set_columns);
+        if !may_wait || select.keys().any(|key| has_sets(self, key.expr(&select.items))) {
+            rel = self.with_sets(rel, std::mem::take(&mut select.sets));
+        }
+        let local: ColSet = rel.outputs().into_iter().collect();
+        let (mut exprs, mut late, mut output) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, item) in select.items.iter().enumerate() {
+            let is_key = || select.keys().any(|key| matches!(key, Key::Item(item) if *item == at));
+            // A volatile item (`nextval`, `pg_advisory_lock`) runs only for the rows that are returned.
+            let waits = may_wait && volatile(&item.expr) && !is_key() || !select.sets.is_empty() && has_sets(self, &item.expr);
+            let id = match waits {
+                true => self.output_column(&set_columns, &mut late, &item.expr, &item.name),
+                false => self.output_column(&local, &mut exprs, &item.expr, &item.name),
             };
             output.push((id, item.name.clone()));
         }
-        if !tail.locks.is_empty() {
-            // Locks come after the sort and before the limit; projecting comes last, so that the sort keys are over FROM's columns.
-            let mut targets = self.lock_targets(&tail.locks)?;
-            rel = self.lift_locks(rel, &mut targets);
-            let keys: Vec<SortKey> = order.into_iter().map(|o| o.0).collect();
-            if !keys.is_empty() {
-                rel = Rel::Sort { input: Box::new(rel), keys: keys.clone() };
-            }
-            rel = Rel::Lock { input: Box::new(rel), targets };
-            rel = limit(rel, tail, keys)?;
-            return Ok((Rel::Project { input: Box::new(rel), exprs }, output));
-        }
         let visible = exprs.len();
-        let mut keys = Vec::new();
-        for (key, span) in order {
-            // Sorting by a constant of the list changes nothing, and constants are not looked for in it below.
-            if distinct
-                && on.is_empty()
-                && matches!(key.expr, Expr::Const { .. } | Expr::Param { .. })
-                && exprs[..visible].iter().any(|x| same(&x.1, &key.expr))
-            {
-                continue;
-            }
-            let id = self.sorted_column(&local, &mut exprs, &key.expr, "?sort?");
-            if exprs.len() > visible && distinct && on.is_empty() {
-                let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
-                return self.fail(span, SqlState::INVALID_COLUMN_REFERENCE, message);
-            }
-            keys.push(SortKey { expr: self.column_expr(id), ..key });
-        }
-        let mut on_keys = Vec::new();
-        for e in &on {
-            let id = self.sorted_column(&local, &mut exprs, e, "?on?");
-            on_keys.push(self.column_expr(id));
-        }
+        let (keys, on) = self.sort_columns(&select, &output, &local, &mut exprs)?;
         let mut used = ColSet::default();
-        late.iter().for_each(|(_, e)| columns_of(e, &self.subqueries, &mut used));
+        let computed_late = late.iter().map(|(_, e)| e).chain(select.sets.iter().flat_map(|set| &set.2));
+        computed_late.for_each(|e| columns_of(e, &self.subqueries, &mut used));
         for id in used.into_iter().filter(|id| local.contains(id)) {
             self.output_column(&local, &mut exprs, &Expr::Column { ordinal: id, ty: self.cols[id].ty }, "?late?");
         }
-        rel = Rel::Project { input: Box::new(rel), exprs: exprs.clone() };
-        if matches!(s.distinct, Some(Distinct::Distinct)) {
-            for (id, _) in &exprs {
-                if self.cols[*id].ty == DataType::JSON {
-                    return Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, "could not identify an equality operator for type json"));
-                }
+        let cols: Vec<ColId> = exprs.iter().map(|e| e.0).collect();
+        rel = Rel::Project { input: Box::new(rel), exprs };
+        if select.distinct {
+            if cols.iter().any(|id| self.cols[*id].ty == DataType::JSON) {
+                return Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, "could not identify an equality operator for type json"));
             }
-            rel = Rel::Distinct { input: Box::new(rel), cols: exprs.iter().map(|e| e.0).collect() };
-        }
-        if !on_keys.is_empty() {
-            self.check_distinct_on(&on_keys, &mut keys)?;
+            rel = Rel::Distinct { input: Box::new(rel), cols: cols.clone() };
         }
         if !keys.is_empty() {
             rel = Rel::Sort { input: Box::new(rel), keys: keys.clone() };
         }
-        if !on_keys.is_empty() {
-            rel = Rel::DistinctOn { input: Box::new(rel), keys: on_keys };
+        if !on.is_empty() {
+            rel = Rel::DistinctOn { input: Box::new(rel), keys: on };
         }
-        rel = limit(rel, tail, keys)?;
-        if exprs.len() > visible || !late.is_empty() {
-            let kept = exprs[..visible].iter().map(|(c, _)| (*c, self.column_expr(*c))).chain(late).collect();
+        rel = limit(self.with_sets(rel, select.sets), tail, keys)?;
+        if cols.len() > visible || !late.is_empty() {
+            let kept = cols[..visible].iter().map(|c| (*c, self.column_expr(*c))).chain(late).collect();
             rel = Rel::Project { input: Box::new(rel), exprs: kept };
         }
         Ok((rel, output))
+    }
+
+    /// The sort keys and the keys of DISTINCT ON as columns. Adds to `exprs` those that the select list lacks.
+    fn sort_columns(
+        &mut self,
+        select: &SelectOutput,
+        output: &Output,
+        local: &ColSet,
+        exprs: &mut Vec<(ColId, Expr)>,
+    ) -> Result<(Vec<SortKey>, Vec<Expr>)> {
+        let visible = exprs.len();
+        let mut column = |b: &mut Self, key: &Key, name: &str| {
+            let id = match key {
+                Key::Item(at) => output[*at].0,
+                // ORDER BY and DISTINCT ON share a value, even a volatile one.
+                Key::Own(e) => match exprs.iter().find(|x| same(&x.1, e) && !matches!(e, Expr::Column { .. })) {
+                    Some((id, _)) => *id,
+                    None => b.output_column(local, exprs, e, name),
+                },
+            };
+            (b.column_expr(id), exprs.len() > visible)
+        };
+        let mut keys = Vec::new();
+        for order in &select.order {
+            // Sorting by a constant of the list changes nothing.
+            if select.distinct
+                && matches!(order.key, Key::Item(at) if matches!(select.items[at].expr, Expr::Const { .. } | Expr::Param { .. }))
+            {
+                continue;
+            }
+            let (expr, is_extra) = column(self, &order.key, "?sort?");
+            if is_extra && select.distinct {
+                let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
+                return self.fail(order.span, SqlState::INVALID_COLUMN_REFERENCE, message);
+            }
+            keys.push(order.by(expr));
+        }
+        let on: Vec<Expr> = select.on.iter().map(|key| column(self, key, "?on?").0).collect();
+        if !on.is_empty() {
+            self.check_distinct_on(&on, &mut keys)?;
+        }
+        Ok((keys, on))
     }
 
     /// ORDER BY must begin with the DISTINCT ON expressions, in any order; those it lacks are sorted by last.
@@ -298,14 +370,6 @@ impl Binder<'_> {
     fn new_column(&mut self, e: &Expr, name: &str) -> ColId {
         let typmod = if let Expr::Cast { typmod, .. } = e { *typmod } else { -1 };
         self.column(name, e.ty(), typmod)
-    }
-
-    /// The same for what rows are sorted by: that is what they show, even if it would be another value the next time.
-    fn sorted_column(&mut self, local: &ColSet, exprs: &mut Vec<(ColId, Expr)>, e: &Expr, name: &str) -> ColId {
-        match exprs.iter().find(|x| volatile(e) && same(&x.1, e)) {
-            Some((id, _)) => *id,
-            None => self.output_column(local, exprs, e, name),
-        }
     }
 
     fn select_list(&mut self, projection: &[SelectItem]) -> Result<Vec<Item>> {
@@ -424,23 +488,28 @@ impl Binder<'_> {
         names::name_of(e).map_or_else(|| "?column?".to_owned(), |n| n.0)
     }
 
-    fn order_by(&mut self, keys: &[&ast::OrderByExpr], items: &[Item]) -> Result<Vec<(SortKey, Span)>> {
+    fn order_by(&mut self, keys: &[&ast::OrderByExpr], items: &[Item]) -> Result<Vec<OrderKey>> {
         let mut out = Vec::new();
-        for key in keys {
-            let span = key.expr.span();
-            let expr = match self.item_position(&key.expr, items, "ORDER BY")? {
-                Some(n) => items[n].expr.clone(),
-                None => {
-                    let bound = self.expr(&key.expr)?;
-                    self.settle(bound)?
-                }
-            };
-            out.push((self.sort_key(expr, &key.options, span)?, span));
+        for element in keys {
+            let span = element.expr.span();
+            let key = self.key(&element.expr, items, "ORDER BY")?;
+            let SortKey { descending, nulls_first, .. } = self.sort_key(key.expr(items).clone(), &element.options, span)?;
+            out.push(OrderKey { key, descending, nulls_first, span });
         }
         Ok(out)
     }
 
-    fn item_position(&self, e: &ast::Expr, items: &[Item], clause: &str) -> Result<Option<usize>> {
+    /// The item that a position or an output name means, else the first item with an equal expression, else the expression.
+    fn key(&mut self, e: &ast::Expr, items: &[Item], clause: &str) -> Result<Key> {
+        if let Some(at) = self.item_position(e, items, clause)? {
+            return Ok(Key::Item(at));
+        }
+        let bound = self.expr(e)?;
+        let bound = self.settle(bound)?;
+        Ok(items.iter().position(|item| same(&item.expr, &bound)).map_or(Key::Own(bound), Key::Item))
+    }
+
+    pub(super) fn item_position(&self, e: &ast::Expr, items: &[Item], clause: &str) -> Result<Option<usize>> {
         // Same names with the same expression are no ambiguity: number the distinct ones.
         let mut distinct: Vec<&Expr> = Vec::new();
         let wanted =
@@ -459,20 +528,6 @@ impl Binder<'_> {
             })
             .collect();
         self.output_position(e, &names, clause)
-    }
-
-    fn distinct_on(&mut self, exprs: &[ast::Expr], items: &[Item]) -> Result<Vec<Expr>> {
-        let mut out = Vec::new();
-        for e in exprs {
-            out.push(match self.item_position(e, items, "DISTINCT ON")? {
-                Some(n) => items[n].expr.clone(),
-                None => {
-                    let bound = self.expr(e)?;
-                    self.settle(bound)?
-                }
-            });
-        }
-        Ok(out)
     }
 }
 

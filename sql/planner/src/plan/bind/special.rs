@@ -166,6 +166,9 @@ impl Binder<'_> {
         let lower = self.expr(low)?;
         let upper = self.expr(high)?;
         let span = expr.span();
+        let mut once = Once::among([]);
+        let subject = once.repeat(subject);
+        let (lower, upper) = if symmetric { (once.repeat(lower), once.repeat(upper)) } else { (lower, upper) };
         let mut inside = |a: Expr, b: Expr| -> Result<Expr> {
             let from = self.operator(">=", subject.clone(), a, span, low.span())?;
             let to = self.operator("<=", subject.clone(), b, span, high.span())?;
@@ -173,6 +176,7 @@ impl Binder<'_> {
         };
         let test =
             if symmetric { Expr::Or(vec![inside(lower.clone(), upper.clone())?, inside(upper, lower)?]) } else { inside(lower, upper)? };
+        let test = once.around(test);
         Ok(if negated { Expr::Not(Box::new(test)) } else { test })
     }
 
@@ -198,13 +202,15 @@ impl Binder<'_> {
             "<" | "<=" | ">" | ">=" => {
                 // (a, b) < (c, d)  ⇔  a < c OR a = c AND (b < d)
                 let strict = &name[..1];
+                let mut once = Once::among(pairs.iter().flat_map(|(x, y)| [x, y]));
                 let mut pairs = pairs.into_iter().rev();
                 let Some((x, y)) = pairs.next() else { return Err(SqlError::internal("rows")) };
                 let mut test = self.operator(name, x, y, span, span)?;
                 for (x, y) in pairs {
+                    let (x, y) = (once.share(x), once.share(y));
                     let less = self.operator(strict, x.clone(), y.clone(), span, span)?;
                     let equal = self.operator("=", x, y, span, span)?;
-                    test = Expr::Or(vec![less, Expr::And(vec![equal, test])]);
+                    test = once.around(Expr::Or(vec![less, Expr::And(vec![equal, test])]));
                 }
                 Ok(test)
             }
@@ -263,13 +269,15 @@ impl Binder<'_> {
             let array = Expr::Array { elements, element: to, nested: false };
             return Ok(Expr::AnyAll { left: Box::new(left), array: Box::new(array), function: FunctionRef(resolved.call.def), all: false });
         }
+        let mut once = Once::among([]);
+        let left = if bound.len() > 1 { once.repeat(left) } else { left };
         let mut tests = Vec::with_capacity(bound.len());
         for (n, item) in bound.into_iter().enumerate() {
             tests.push(self.operator("=", left.clone(), item, span, item_span(n))?);
         }
         match tests.len() {
             1 => tests.pop().ok_or_else(|| SqlError::internal("IN list")),
-            _ => Ok(Expr::Or(tests)),
+            _ => Ok(once.around(Expr::Or(tests))),
         }
     }
 
@@ -338,7 +346,6 @@ impl Binder<'_> {
             casts.push((*col, resolved.call.arg_types[1]));
         }
         self.cast_subquery(index, &casts, span)?;
-        let correlated = !self.subqueries[index].free.is_empty();
         let kind = if coerced.len() == 1 {
             let (Some(left), Some(function)) = (coerced.pop(), functions.pop()) else { return Err(SqlError::internal("quantified")) };
             SubqueryKind::AnyAll { left: Box::new(left), function, all }
@@ -347,7 +354,7 @@ impl Binder<'_> {
         } else {
             return self.unsupported(span, "row comparison with ANY/ALL other than = ANY and <> ALL");
         };
-        Ok(subquery_expr(index, kind, correlated, DataType::BOOL))
+        Ok(self.subqueries[index].reference(index, kind, DataType::BOOL))
     }
 
     /// Casts output columns of a subquery where the comparison needs another type.
@@ -382,8 +389,7 @@ impl Binder<'_> {
 
     pub(super) fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Expr> {
         let (index, _) = self.subquery(query)?;
-        let correlated = !self.subqueries[index].free.is_empty();
-        let test = subquery_expr(index, SubqueryKind::Exists, correlated, DataType::BOOL);
+        let test = self.subqueries[index].reference(index, SubqueryKind::Exists, DataType::BOOL);
         Ok(if negated { Expr::Not(Box::new(test)) } else { test })
     }
 
@@ -392,8 +398,7 @@ impl Binder<'_> {
         let [col] = cols[..] else {
             return self.fail(query.span(), SqlState::SYNTAX_ERROR, "subquery must return only one column");
         };
-        let correlated = !self.subqueries[index].free.is_empty();
-        Ok(subquery_expr(index, SubqueryKind::Scalar, correlated, self.cols[col].ty))
+        Ok(self.subqueries[index].reference(index, SubqueryKind::Scalar, self.cols[col].ty))
     }
 
     pub(super) fn array_subquery(&mut self, query: &ast::Query, span: Span) -> Result<Expr> {
@@ -406,8 +411,7 @@ impl Binder<'_> {
         let Some(ty) = element.element().map(|_| element).or(element.array_type()) else {
             return self.fail(span, SqlState::UNDEFINED_OBJECT, format!("could not find array type for data type {}", element.name()));
         };
-        let correlated = !self.subqueries[index].free.is_empty();
-        Ok(subquery_expr(index, SubqueryKind::Array { element }, correlated, ty))
+        Ok(self.subqueries[index].reference(index, SubqueryKind::Array { element }, ty))
     }
 
     /// COALESCE, NULLIF, GREATEST, LEAST: not functions, though they look it.
@@ -435,22 +439,22 @@ impl Binder<'_> {
             }
             "nullif" => {
                 let [a, b] = args else { return Err(self.source.near("syntax error", "nullif", span.start)) };
-                let left = self.expr(a)?;
-                let right = self.expr(b)?;
-                let left = if right.ty() == DataType::UNKNOWN { self.settle(left)? } else { left };
-                let once = Once::new(left);
-                let left = once.place();
-                let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
-                let l = self.coerce(left.clone(), resolved.call.arg_types[0], a.span())?;
-                let r = self.coerce(right, resolved.call.arg_types[1], b.span())?;
-                let kept = if left.ty() == DataType::UNKNOWN { l.clone() } else { left };
-                let ty = kept.ty();
-                let test = call_expr(resolved.call.def, vec![l, r], DataType::BOOL);
-                let branches = vec![(test, Expr::Const { value: Datum::Null, ty })];
-                Ok(Some(once.around(Expr::Case { branches, otherwise: Some(Box::new(kept)), ty })))
+                self.null_if(a, b, span).map(Some)
             }
             _ => Ok(None),
         }
+    }
+
+    /// `NULLIF(a, b)`. The result is `a` as the comparison has promoted it: beside a `numeric`, an integer becomes one too.
+    fn null_if(&mut self, a: &ast::Expr, b: &ast::Expr, span: Span) -> Result<Expr> {
+        let (left, right) = (self.expr(a)?, self.expr(b)?);
+        let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
+        let mut once = Once::among([]);
+        let left = once.share(self.coerce(left, resolved.call.arg_types[0], a.span())?);
+        let right = self.coerce(right, resolved.call.arg_types[1], b.span())?;
+        let ty = left.ty();
+        let test = call_expr(resolved.call.def, vec![left.clone(), right], DataType::BOOL);
+        Ok(once.around(Expr::Case { branches: vec![(test, Self::null(ty))], otherwise: Some(Box::new(left)), ty }))
     }
 }
 

@@ -4,6 +4,7 @@
 //! executor calls (`nextval`). Meeting one, `eval` looks into [`EvalCx::slots`]; if the answer is not there it notes
 //! what it needs in [`EvalCx::pending`] and gives up with a marker error. The asynchronous driver (`subquery::eval_suspending`) fetches the answer,
 //! puts it into a slot and evaluates again. So CASE, AND, OR and COALESCE stay lazy, and there is one evaluator, not two.
+//! Volatile calls keep their results in slots too, so that the repeated evaluation takes the same branches.
 
 mod among;
 mod domain;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::error::{Result, SqlError};
-use crate::functions::{EvalContext, FunctionBody, FunctionDef};
+use crate::functions::{EvalContext, FunctionBody, FunctionDef, Volatility};
 use crate::plan::expr::Expr;
 use crate::plan::node::Plan;
 use crate::types::{DataType, Datum};
@@ -33,12 +34,14 @@ pub struct EvalCx<'a> {
     pub params: &'a [Datum],
     /// Rows of enclosing queries, the nearest last.
     pub outer: &'a [Arc<[Datum]>],
-    /// Answers to subqueries and executor calls of the row at hand, by address of their expression.
+    /// Answers to subqueries and executor calls of the row at hand, by address of the subquery's plan or of the call.
     pub slots: Vec<(usize, Slot)>,
     /// What evaluation stopped for.
     pub pending: Option<Pending>,
-    /// The value of the nearest `Expr::Let`.
-    bound: Datum,
+    /// Evaluation may be suspended and repeated: results of volatile calls are kept in `slots`.
+    pub resumable: bool,
+    /// Slots and values of the enclosing `Expr::Let`s, the nearest last.
+    bound: Vec<(usize, Datum)>,
     depth: u32,
 }
 
@@ -76,7 +79,7 @@ pub enum Pending {
 impl<'a> EvalCx<'a> {
     /// Ready to evaluate.
     pub fn new(functions: EvalContext<'a>, params: &'a [Datum], outer: &'a [Arc<[Datum]>]) -> Self {
-        EvalCx { functions, params, outer, slots: Vec::new(), pending: None, bound: Datum::Null, depth: 0 }
+        EvalCx { functions, params, outer, slots: Vec::new(), pending: None, resumable: false, bound: Vec::new(), depth: 0 }
     }
 
     fn slot(&self, id: usize) -> Option<&Slot> {
@@ -151,6 +154,9 @@ pub fn constant<'c>(expr: &'c Expr, cx: &'c EvalCx<'_>) -> Option<&'c Datum> {
 fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     match expr {
         Expr::Column { .. } | Expr::Const { .. } | Expr::Param { .. } | Expr::Outer { .. } => eval(expr, row, cx),
+        Expr::Call { function, args, .. } if cx.resumable && function.0.volatility == Volatility::Volatile => {
+            special::remembered(expr, cx, |cx| call(function.0, args, row, cx))
+        }
         Expr::Call { function, args, .. } => call(function.0, args, row, cx),
         Expr::Cast { input, from, to, typmod, explicit } => {
             let value = eval(input, row, cx)?;
@@ -187,8 +193,11 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
             }
             otherwise.as_ref().map_or(Ok(Datum::Null), |e| eval(e, row, cx))
         }
-        Expr::Let { value, body } => with_bound(eval(value, row, cx)?, body, row, cx),
-        Expr::Bound { .. } => Ok(cx.bound.clone()),
+        Expr::Let { slot, value, body } => with_bound(*slot, eval(value, row, cx)?, body, row, cx),
+        Expr::Bound { slot, .. } => match cx.bound.iter().rfind(|(known, _)| known == slot) {
+            Some((_, value)) => Ok(value.clone()),
+            None => Err(SqlError::internal(format!("operand {slot} is used outside of its expression"))),
+        },
         Expr::Coalesce { args, .. } => {
             for arg in args {
                 let value = eval(arg, row, cx)?;
@@ -218,11 +227,11 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     }
 }
 
-/// The value of `body`, in which `Expr::Bound` is `value`.
-fn with_bound(value: Datum, body: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
-    let around = std::mem::replace(&mut cx.bound, value);
+/// The value of `body`, in which the `Expr::Bound` of this slot is `value`.
+fn with_bound(slot: usize, value: Datum, body: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+    cx.bound.push((slot, value));
     let result = eval(body, row, cx);
-    cx.bound = around;
+    cx.bound.pop();
     result
 }
 

@@ -201,6 +201,17 @@ fn slot_id(expr: &Expr) -> usize {
     std::ptr::from_ref(expr) as usize
 }
 
+/// The result that `call` gave for this expression before evaluation was suspended, or else its result now.
+pub fn remembered(expr: &Expr, cx: &mut EvalCx<'_>, call: impl FnOnce(&mut EvalCx<'_>) -> Result<Datum>) -> Result<Datum> {
+    let slot = slot_id(expr);
+    if let Some(Slot::Value(value)) = cx.slot(slot) {
+        return Ok(value.clone());
+    }
+    let value = call(cx)?;
+    cx.slots.push((slot, Slot::Value(value.clone())));
+    Ok(value)
+}
+
 /// A call that the executor makes; its value is in a slot, or asked for.
 pub fn executor_call(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let Expr::ExecutorCall { function, args, .. } = expr else { return Err(SqlError::internal("not an executor call")) };
@@ -218,7 +229,7 @@ pub fn executor_call(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<
 /// A subquery; its rows are in a slot, or asked for.
 pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let Expr::Subquery { plan, kind, correlated, .. } = expr else { return Err(SqlError::internal("not a subquery")) };
-    let slot = slot_id(expr);
+    let slot = Arc::as_ptr(plan) as usize;
     let Some(Slot::Rows(rows)) = cx.slot(slot).cloned() else {
         let rows_max = match kind {
             SubqueryKind::Scalar => 2,

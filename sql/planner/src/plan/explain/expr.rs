@@ -33,6 +33,10 @@ fn symbol(function: FunctionRef) -> Option<&'static str> {
     OPERATORS.get(&function.0.oid).copied()
 }
 
+fn operand_name(slot: usize) -> String {
+    if slot == 0 { "operand".to_owned() } else { format!("operand{slot}") }
+}
+
 impl Printer<'_> {
     /// As the value of a property: in parentheses if it is a condition.
     pub fn top(&self, e: &Expr, names: &[String]) -> String {
@@ -119,8 +123,8 @@ impl Printer<'_> {
                 (Some(op), [a]) => format!("({op} {})", s(a)),
                 _ => format!("{}({})", function.0.name, self.list(args, names)),
             },
-            Expr::Let { value, body } => format!("({} WITH operand = {})", s(body), s(value)),
-            Expr::Bound { .. } => "operand".to_owned(),
+            Expr::Let { slot, value, body } => format!("({} WITH {} = {})", s(body), operand_name(*slot), s(value)),
+            Expr::Bound { slot, .. } => operand_name(*slot),
             Expr::Domain { input, checks } => format!("({})::{}", s(input), checks.shown),
             Expr::Cast { input, to, typmod, .. } => format!("({})::{}", s(input), crate::types::format_type(*to, *typmod)),
             Expr::And(args) => format!("({})", args.iter().map(s).collect::<Vec<_>>().join(" AND ")),

@@ -219,8 +219,7 @@ impl<'a> Own<'a> {
     pub fn is_known(&self, e: &Expr) -> bool {
         let subqueries = self.request.subqueries;
         columns(e, subqueries).is_disjoint(&self.columns)
-            && !volatile(e)
-            && (!has_subquery(e) || self.request.terms && has_one_value(e, subqueries, &self.columns))
+            && if has_subquery(e) { self.request.terms && has_one_value(e, subqueries, &self.columns) } else { !volatile(e) }
     }
 }
 

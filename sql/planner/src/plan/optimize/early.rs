@@ -8,11 +8,13 @@
 //! ```
 //! A left join with one partner at most for each row neither adds rows nor takes any away. The order is made once more above, of a few rows.
 
+use super::limits::COPIES_MAX;
 use super::lower::Lowerer;
 use super::unique::one_partner;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, SetOpKind, SortKey};
+use crate::plan::size::inline;
 
 impl Lowerer<'_> {
     /// The tree in which `count` rows are taken below the joins; `None` if that is not the same, or no news.
@@ -21,8 +23,7 @@ impl Lowerer<'_> {
             Rel::Project { input, exprs } => {
                 let mut keys = keys.to_vec();
                 for key in &mut keys {
-                    substitute(&mut key.expr, &|c| exprs.iter().find(|e| e.0 == c).map(|e| e.1.clone()));
-                    if volatile(&key.expr) || has_subquery(&key.expr) {
+                    if !inline(&mut key.expr, exprs, COPIES_MAX) || volatile(&key.expr) || has_subquery(&key.expr) {
                         return None;
                     }
                 }

@@ -54,6 +54,15 @@ fn immutable_cast(from: DataType, to: DataType) -> bool {
 
 /// Folds in place.
 pub fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
+    if let Expr::Let { slot, value, body } = expr {
+        fold_in_place(value, cx);
+        if constant(value).is_none() {
+            return fold_in_place(body, cx);
+        }
+        replace_bound(body, *slot, value);
+        *expr = std::mem::replace(body, boolean(None));
+        return fold_in_place(expr, cx);
+    }
     children_mut(expr, &mut |e| fold_in_place(e, cx));
     let folded = match expr {
         Expr::Call { function, args, ty } if function.0.volatility == Volatility::Immutable => {
@@ -120,6 +129,15 @@ pub fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
     };
     if let Some(folded) = folded {
         *expr = folded;
+    }
+}
+
+/// Puts a constant in the places that refer to this slot.
+fn replace_bound(expr: &mut Expr, slot: usize, by: &Expr) {
+    match expr {
+        Expr::Bound { slot: own, .. } if *own == slot => *expr = by.clone(),
+        Expr::Let { slot: own, value, .. } if *own == slot => replace_bound(value, slot, by),
+        _ => children_mut(expr, &mut |child| replace_bound(child, slot, by)),
     }
 }
 

@@ -181,7 +181,10 @@ fn partial(call: &AggregateCall) -> bool {
 
 /// Whether it can be evaluated at the leaseholder, as far as the planner can tell.
 pub(super) fn pushable(e: &Expr) -> bool {
-    !any(e, &|x| matches!(x, Expr::Outer { .. } | Expr::Subquery { .. } | Expr::ExecutorCall { .. } | Expr::Row { .. })) && !volatile(e)
+    let stays = |x: &Expr| {
+        matches!(x, Expr::Outer { .. } | Expr::Subquery { .. } | Expr::ExecutorCall { .. } | Expr::Row { .. } | Expr::Let { .. })
+    };
+    !any(e, &stays) && !volatile(e)
 }
 
 /// Whether rows that come in this order come group by group: the groups are columns that lead the order, in any sequence.

@@ -1,7 +1,9 @@
 //! Common table expressions that are read once and have no effects are put where they are read, as PostgreSQL does.
 
+use rustc_hash::FxHashMap;
+
 use super::pushdown::Rewriter;
-use crate::functions::Volatility;
+use crate::cancel::hurry_or_unwind;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 
@@ -9,71 +11,56 @@ impl Rewriter<'_> {
     /// CTEs that are read once and have no effects are put in the place where they are read, as PostgreSQL does.
     pub(super) fn inline_ctes(&mut self, rel: Rel) -> Rel {
         let rel = map_inputs(rel, &mut |r| self.inline_ctes(r));
-        let Rel::With { ctes, mut body } = rel else { return rel };
-        let mut kept: Vec<CteRel> = Vec::new();
-        let mut pending: Vec<CteRel> = ctes.into_iter().rev().collect();
-        while let Some(cte) = pending.pop() {
-            let mut count = 0;
-            count_scans(&body, cte.id, &mut count);
-            pending.iter().for_each(|c| count_scans(&c.rel, cte.id, &mut count));
-            // A CTE read inside a subquery of an expression stays: it may run many times there.
-            let mut hidden = 0;
-            self.subqueries.iter().for_each(|s| count_scans(&s.rel, cte.id, &mut hidden));
-            let mut effects = cte.modifies || matches!(cte.rel, Rel::Recursive { .. });
-            effects |= has_effects(&cte.rel);
-            let wanted = match cte.materialized {
-                Some(true) => false,
-                Some(false) => count == 1,
-                None => count == 1,
-            };
-            if count == 0 && hidden == 0 && !effects {
-                continue;
-            }
-            if wanted && hidden == 0 && !effects {
-                let mut done = false;
-                for c in &mut pending {
-                    replace_scan(&mut c.rel, &cte, self.cols, &mut done);
-                }
-                replace_scan(&mut body, &cte, self.cols, &mut done);
-            } else {
-                kept.push(cte);
+        if !matches!(rel, Rel::With { .. }) {
+            return rel;
+        }
+        hurry_or_unwind();
+        let (mut reads, mut reads_in_subqueries) = (FxHashMap::default(), FxHashMap::default());
+        count_scans(&rel, &mut reads);
+        self.subqueries.iter().for_each(|s| count_scans(&s.rel, &mut reads_in_subqueries));
+        let Rel::With { ctes, body } = rel else { return rel };
+        let (mut kept, mut inlined) = (Vec::new(), FxHashMap::default());
+        for mut cte in ctes {
+            // A CTE that is read inside a subquery of an expression stays: it may run many times there.
+            let must_stay = reads_in_subqueries.contains_key(&cte.id)
+                || cte.modifies
+                || matches!(cte.rel, Rel::Recursive { .. })
+                || writes_or_locks(&cte.rel)
+                || cte.rel.calls_volatile();
+            cte.rel = replace_scans(cte.rel, &mut inlined, self.cols);
+            match reads.get(&cte.id) {
+                None if !must_stay => {}
+                Some(1) if !must_stay && cte.materialized != Some(true) => _ = inlined.insert(cte.id, cte),
+                _ => kept.push(cte),
             }
         }
-        if kept.is_empty() { *body } else { Rel::With { ctes: kept, body } }
+        let body = replace_scans(*body, &mut inlined, self.cols);
+        if kept.is_empty() { body } else { Rel::With { ctes: kept, body: Box::new(body) } }
     }
 }
 
-fn has_effects(rel: &Rel) -> bool {
+fn writes_or_locks(rel: &Rel) -> bool {
     let mut found = matches!(rel, Rel::Insert(_) | Rel::Update(_) | Rel::Delete(_) | Rel::Merge(_) | Rel::Lock { .. });
-    rel.exprs(&mut |e| found = found || any(e, &|x| matches!(x, Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } if function.0.volatility == Volatility::Volatile)));
-    rel.inputs(&mut |i| found = found || has_effects(i));
+    rel.inputs(&mut |i| found = found || writes_or_locks(i));
     found
 }
 
-fn count_scans(rel: &Rel, id: usize, count: &mut usize) {
-    if matches!(rel, Rel::CteScan { cte, .. } if *cte == id) {
-        *count += 1;
+fn count_scans(rel: &Rel, counts: &mut FxHashMap<usize, usize>) {
+    if let Rel::CteScan { cte, .. } = rel {
+        *counts.entry(*cte).or_default() += 1;
     }
-    rel.inputs(&mut |i| count_scans(i, id, count));
+    rel.inputs(&mut |i| count_scans(i, counts));
 }
 
-fn replace_scan(rel: &mut Rel, cte: &CteRel, infos: &[ColInfo], done: &mut bool) {
-    if *done {
-        return;
-    }
-    if let Rel::CteScan { cte: id, cols } = rel
-        && *id == cte.id
+/// Moves the CTEs that a tree reads out of `ctes` and into the tree.
+fn replace_scans(rel: Rel, ctes: &mut FxHashMap<usize, CteRel>, infos: &[ColInfo]) -> Rel {
+    if let Rel::CteScan { cte, cols } = &rel
+        && let Some(cte) = ctes.remove(cte)
     {
         let exprs = cols.iter().zip(&cte.cols).map(|(to, from)| (*to, Expr::Column { ordinal: *from, ty: infos[*from].ty })).collect();
-        *rel = Rel::Project { input: Box::new(cte.rel.clone()), exprs };
-        *done = true;
-        return;
+        return Rel::Project { input: Box::new(cte.rel), exprs };
     }
-    let taken = std::mem::replace(rel, Rel::OneRow);
-    *rel = map_inputs(taken, &mut |mut r| {
-        replace_scan(&mut r, cte, infos, done);
-        r
-    });
+    map_inputs(rel, &mut |input| replace_scans(input, ctes, infos))
 }
 
 /// Rebuilds a node with its children changed.

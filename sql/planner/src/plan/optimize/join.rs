@@ -28,6 +28,8 @@ use crate::types::casts::{CastContext, find_cast};
 
 /// Left rows up to which running the right side once for each of them is thought about.
 const FEW: f64 = 100.0;
+/// How often a statement tries that. Each trial plans the right side again, with all joins inside it.
+const LATERAL_TRIALS_MAX: usize = 64;
 
 /// By so much looking rows up one by one must be cheaper than reading everything: if there are more of them than was thought, only the former costs more.
 const RISK: f64 = 1.25;
@@ -103,7 +105,7 @@ impl Lowerer<'_> {
         let lateral = right.free(&self.subqueries).iter().any(|c| lcols.contains(c));
         if lateral {
             let each = self.first_of_each_row(&left, right, kind, on, need)?;
-            let nested = self.nested(left, right, kind, on, &inner, true)?;
+            let nested = self.lateral(left, right, kind, on, &inner)?;
             return Ok(each.filter(|each| each.plan.cost < nested.plan.cost).unwrap_or(nested));
         }
         let (equal, residual) = self.equalities(on, &lcols, &rcols);
@@ -118,15 +120,16 @@ impl Lowerer<'_> {
             return Ok(lookup);
         }
         if equal.is_empty() {
-            return self.nested(left, right, kind, on, &inner, false);
+            return self.nested(left, whole, kind, on, false);
         }
         // A few left rows and a right side of more than one table: the conditions may do more inside of it. What locks rows is run once. Of a system table hashing makes
         // no more rows than have a partner, and makes them once.
         let may_repeat = !matches!(right, Rel::Table(_) | Rel::System { .. }) && is_quiet(right, &self.subqueries);
-        if left.plan.rows <= FEW && kind != JoinKind::Full && may_repeat {
+        if left.plan.rows <= FEW && kind != JoinKind::Full && may_repeat && self.lateral_trials < LATERAL_TRIALS_MAX {
+            self.lateral_trials += 1;
             let filtered = Rel::Filter { input: Box::new(right.clone()), preds: on.to_vec() };
             let pushed = Rewriter { cx: self.cx, cols: &mut self.cols, subqueries: &mut self.subqueries }.rewrite(filtered);
-            let lateral = self.nested(left.clone(), &pushed, kind, &[], need, true)?;
+            let lateral = self.lateral(left.clone(), &pushed, kind, &[], need)?;
             if lateral.plan.cost < hash_cost {
                 return Ok(lateral);
             }
@@ -189,15 +192,15 @@ impl Lowerer<'_> {
         Ok(Phys { plan: self.plan(node, &layout, rows, cost), layout, order: Vec::new() })
     }
 
-    fn nested(&mut self, left: Phys, right: &Rel, kind: JoinKind, on: &[Expr], need: &ColSet, lateral: bool) -> Result<Phys> {
-        if lateral {
-            self.outer.push(left.layout.clone());
-        }
+    /// A nested loop that runs its right side for each left row.
+    fn lateral(&mut self, left: Phys, right: &Rel, kind: JoinKind, on: &[Expr], need: &ColSet) -> Result<Phys> {
+        self.outer.push(left.layout.clone());
         let lowered = self.lower(right, need, &[], None);
-        if lateral {
-            self.outer.pop();
-        }
-        let right = lowered?;
+        self.outer.pop();
+        self.nested(left, lowered?, kind, on, true)
+    }
+
+    fn nested(&mut self, left: Phys, right: Phys, kind: JoinKind, on: &[Expr], lateral: bool) -> Result<Phys> {
         let layout = joined(&left.layout, &right.layout, kind);
         let both: Vec<ColId> = left.layout.iter().chain(&right.layout).copied().collect();
         let predicate = self.predicate(on, &both)?;

@@ -32,6 +32,15 @@ pub(super) struct Phys {
     pub order: Vec<OrderCol>,
 }
 
+/// A lowered subquery.
+struct Subplan {
+    plan: Arc<Plan>,
+    /// Layouts of the enclosing rows that it was made for; empty if it is not correlated.
+    outer: Vec<Vec<ColId>>,
+    /// What lowering it took. Each use counts that again, because walks over the plan visit each use.
+    steps: usize,
+}
+
 /// Lowers one statement.
 pub(super) struct Lowerer<'a> {
     pub cx: &'a PlanContext<'a>,
@@ -39,8 +48,12 @@ pub(super) struct Lowerer<'a> {
     pub subqueries: Vec<Subquery>,
     /// Layouts of the rows around, innermost last.
     pub outer: Vec<Vec<ColId>>,
-    /// Plans of subqueries that look at nothing around them: where one is asked in two places, it is the same one, and run once.
-    subplans: FxHashMap<usize, Arc<Plan>>,
+    /// The last plan of each subquery. Copies of its expression share the plan, and so its run.
+    subplans: FxHashMap<usize, Subplan>,
+    /// How many more nodes may be lowered (see [`super::limits`]).
+    steps_left: usize,
+    /// How often the right side of a join was also planned as a lateral one.
+    pub lateral_trials: usize,
     /// Rows of common table expressions that are planned.
     ctes: FxHashMap<usize, f64>,
     /// How often something was planned both ways.
@@ -52,13 +65,15 @@ pub(super) struct Lowerer<'a> {
 }
 
 impl<'a> Lowerer<'a> {
-    pub fn new(cx: &'a PlanContext<'a>, cols: Vec<ColInfo>, subqueries: Vec<Subquery>) -> Self {
+    pub fn new(cx: &'a PlanContext<'a>, cols: Vec<ColInfo>, subqueries: Vec<Subquery>, steps_left: usize) -> Self {
         Lowerer {
             cx,
             cols,
             subqueries,
             outer: Vec::new(),
             subplans: FxHashMap::default(),
+            steps_left,
+            lateral_trials: 0,
             ctes: FxHashMap::default(),
             trials: 0,
             in_either: false,
@@ -89,10 +104,15 @@ impl<'a> Lowerer<'a> {
         if phys.layout == ids {
             return phys.plan;
         }
-        // Two projections in a row are one.
+        // Two projections in a row are one, unless a volatile value is picked twice.
         let Phys { plan, layout, .. } = phys;
         let place = |id: &ColId| layout.iter().position(|c| c == id);
-        if let Node::Project { input, exprs } = plan.node {
+        let repeats_volatile = |exprs: &[Expr]| {
+            ids.iter().enumerate().any(|(at, id)| place(id).is_some_and(|n| volatile(&exprs[n])) && ids[..at].contains(id))
+        };
+        if matches!(&plan.node, Node::Project { exprs, .. } if !repeats_volatile(exprs))
+            && let Node::Project { input, exprs } = plan.node
+        {
             let exprs = ids.iter().filter_map(|id| place(id).map(|n| exprs[n].clone())).collect();
             return Plan { node: Node::Project { input, exprs }, columns: self.outputs(ids), rows: plan.rows, cost: plan.cost };
         }
@@ -145,14 +165,7 @@ impl<'a> Lowerer<'a> {
                 }
                 let index = subquery_ref(plan);
                 *correlated = self.subqueries.get(index).is_some_and(|s| !s.free.is_empty());
-                let known = self.subplans.get(&index).filter(|_| !*correlated).cloned();
-                *plan = match known {
-                    Some(known) => known,
-                    None => Arc::new(self.subplan(index, layout, matches!(kind, SubqueryKind::Exists))?),
-                };
-                if !*correlated {
-                    self.subplans.insert(index, plan.clone());
-                }
+                *plan = self.shared_subplan(index, layout, *correlated, matches!(kind, SubqueryKind::Exists))?;
                 Ok(())
             }
             other => {
@@ -165,6 +178,25 @@ impl<'a> Lowerer<'a> {
                 result
             }
         }
+    }
+
+    fn shared_subplan(&mut self, index: usize, layout: &[ColId], correlated: bool, exists: bool) -> Result<Arc<Plan>> {
+        let outer = if correlated { self.outer.iter().cloned().chain([layout.to_vec()]).collect() } else { Vec::new() };
+        if let Some(known) = self.subplans.get(&index).filter(|known| known.outer == outer) {
+            let plan = known.plan.clone();
+            self.spend(known.steps)?;
+            return Ok(plan);
+        }
+        let before = self.steps_left;
+        let plan = Arc::new(self.subplan(index, layout, exists)?);
+        self.subplans.insert(index, Subplan { plan: plan.clone(), outer, steps: before - self.steps_left });
+        Ok(plan)
+    }
+
+    fn spend(&mut self, steps: usize) -> Result<()> {
+        hurry_or_unwind();
+        self.steps_left = self.steps_left.checked_sub(steps).ok_or_else(super::limits::too_complex)?;
+        Ok(())
     }
 
     fn subplan(&mut self, index: usize, layout: &[ColId], exists: bool) -> Result<Plan> {
@@ -180,6 +212,7 @@ impl<'a> Lowerer<'a> {
 
     /// Lowers a tree.
     pub fn lower(&mut self, rel: &Rel, need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
+        self.spend(1)?;
         stacker::maybe_grow(256 << 10, 4 << 20, || self.lower_inner(rel, need, want, limit))
     }
 

@@ -19,6 +19,7 @@
 //!   unique      where there is one row at most
 //!   lower       nodes one by one: columns pruned, numbers turned into ordinals, sorts left out where an index gives the order
 //!   modify      INSERT, UPDATE, DELETE, row locks
+//!   limits      how much planning may copy, repeat and nest
 //!   estimate    rows
 //!   selectivity which share of them passes a condition
 //!   cost        figures
@@ -36,6 +37,7 @@ mod group;
 mod index_union;
 mod inline;
 mod join;
+mod limits;
 mod lower;
 mod modify;
 mod order;
@@ -59,20 +61,24 @@ use super::{PlanContext, expr::Expr};
 use crate::cancel;
 use crate::error::Result;
 
+/// Nodes of a tree that take as much stack as one level of nested syntax.
+const NODES_PER_LEVEL: usize = 8;
+
 /// Makes a bound statement a plan whose columns are its output.
 ///
 /// # Errors
 /// What cannot be planned; what [`cancel::check`] says, for huge statements take their time.
 pub fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
+    let budget = limits::budget(&bound.rel, &finished.subqueries)?;
     // Rewrites have no errors of their own, and change nothing but the tree that they were given: they may be left by unwinding.
-    cancel::catch(|| rewrite_and_lower(bound, finished, cx))?
+    crate::front::with_stack(budget.depth / NODES_PER_LEVEL, || cancel::catch(|| rewrite_and_lower(bound, finished, cx, budget.steps)))?
 }
 
-fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
+fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>, steps: usize) -> Result<Plan> {
     let Finished { mut cols, mut subqueries, .. } = finished;
     let rel = pushdown::Rewriter { cx, cols: &mut cols, subqueries: &mut subqueries }.rewrite(bound.rel);
     let ids: Vec<ColId> = bound.output.iter().map(|o| o.0).collect();
-    let mut lowerer = lower::Lowerer::new(cx, cols, subqueries);
+    let mut lowerer = lower::Lowerer::new(cx, cols, subqueries, steps);
     let need: ColSet = ids.iter().copied().collect();
     let phys = lowerer.lower(&rel, &need, &[], None)?;
     let mut plan = if bound.returns_rows { lowerer.exactly(phys, &ids) } else { phys.plan };

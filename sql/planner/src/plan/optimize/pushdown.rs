@@ -15,6 +15,8 @@ use crate::types::{DataType, Datum};
 use rustc_hash::FxHashMap;
 
 use super::fold::fold_in_place;
+use super::limits::{CONDITION_COPIES_MAX, COPIES_MAX};
+use crate::plan::size::{can_inline, inline};
 
 /// What the rewrites need.
 pub(super) struct Rewriter<'a> {
@@ -29,9 +31,11 @@ fn above_lock(rel: Rel) -> (Rel, Vec<(ColId, Expr)>) {
         Rel::Project { input, exprs } if !exprs.iter().any(|(_, e)| volatile(e) || has_subquery(e)) => (*input, exprs),
         Rel::Sort { input, mut keys } if !keys.iter().any(|k| has_subquery(&k.expr)) => {
             let (input, exprs) = above_lock(*input);
-            for key in &mut keys {
-                substitute(&mut key.expr, &|c| exprs.iter().find(|e| e.0 == c).map(|e| e.1.clone()));
+            if !keys.iter().all(|key| can_inline(&key.expr, &exprs, COPIES_MAX)) {
+                let input = Box::new(Rel::Project { input: Box::new(input), exprs });
+                return (Rel::Sort { input, keys }, Vec::new());
             }
+            keys.iter_mut().for_each(|key| _ = inline(&mut key.expr, &exprs, COPIES_MAX));
             (Rel::Sort { input: Box::new(input), keys }, exprs)
         }
         other => (other, Vec::new()),
@@ -124,8 +128,9 @@ impl Rewriter<'_> {
                 let (mut down, mut up) = (Vec::new(), Vec::new());
                 for mut p in preds {
                     let own: ColSet = self.columns(&p).intersection(&outputs).copied().collect();
-                    if plain && own.is_subset(&groups) && !own.is_empty() && !volatile(&p) && !has_subquery(&p) {
-                        substitute(&mut p, &|c| a.groups.iter().find(|g| g.0 == c).map(|g| g.1.clone()));
+                    let is_stable = |g: &(ColId, Expr)| !own.contains(&g.0) || !volatile(&g.1);
+                    let movable = plain && own.is_subset(&groups) && !own.is_empty() && a.groups.iter().all(is_stable);
+                    if movable && !volatile(&p) && !has_subquery(&p) && inline(&mut p, &a.groups, CONDITION_COPIES_MAX) {
                         down.push(p);
                     } else {
                         up.push(p);
@@ -148,7 +153,10 @@ impl Rewriter<'_> {
                 self.filter(if exprs.is_empty() { locked } else { Rel::Project { input: Box::new(locked), exprs } }, up)
             }
             Rel::SetOp { kind, all, cols, left, left_cols, right, right_cols } => {
-                let (down, up): (Vec<Expr>, Vec<Expr>) = preds.into_iter().partition(|p| !volatile(p) && !has_subquery(p));
+                // Below EXCEPT a condition would see the rows that are removed: it must not fail on them or tell equal values apart.
+                let movable =
+                    |p: &Expr| if kind == SetOpKind::Except { super::barrier::may_pass(p) } else { !volatile(p) && !has_subquery(p) };
+                let (down, up): (Vec<Expr>, Vec<Expr>) = preds.into_iter().partition(movable);
                 let to = |side: &[ColId], infos: &[ColInfo], p: &Expr| {
                     let mut p = p.clone();
                     substitute(&mut p, &|c| {
@@ -157,12 +165,7 @@ impl Rewriter<'_> {
                     p
                 };
                 let l: Vec<Expr> = down.iter().map(|p| to(&left_cols, self.cols, p)).collect();
-                let r: Vec<Expr> = match kind {
-                    // What EXCEPT removes need not be filtered, but may be.
-                    SetOpKind::Union | SetOpKind::Intersect | SetOpKind::Except => {
-                        down.iter().map(|p| to(&right_cols, self.cols, p)).collect()
-                    }
-                };
+                let r: Vec<Expr> = down.iter().map(|p| to(&right_cols, self.cols, p)).collect();
                 let left = Box::new(self.push(*left, l));
                 let right = Box::new(self.push(*right, r));
                 self.filter(Rel::SetOp { kind, all, cols, left, left_cols, right, right_cols }, up)
@@ -235,7 +238,7 @@ impl Rewriter<'_> {
         }
     }
 
-    /// Two projections become one where that computes nothing twice and leaves out nothing that has effects.
+    /// Two projections become one where that computes little twice and leaves out nothing that has effects.
     fn merge_projects(&self, input: Rel, exprs: &mut [(ColId, Expr)]) -> Rel {
         let Rel::Project { input: inner, exprs: below } = input else { return input };
         let mut uses: FxHashMap<ColId, usize> = FxHashMap::default();
@@ -246,7 +249,7 @@ impl Rewriter<'_> {
             matches!(e, Expr::Column { .. } | Expr::Const { .. } | Expr::Param { .. })
                 || (!volatile(e) && !has_subquery(e) && uses.get(c).is_none_or(|n| *n <= 1))
         });
-        if !simple || exprs.iter().any(|(_, e)| has_subquery(e)) {
+        if !simple || exprs.iter().any(|(_, e)| has_subquery(e) || !can_inline(e, &below, COPIES_MAX)) {
             return Rel::Project { input: inner, exprs: below };
         }
         let below: FxHashMap<ColId, Expr> = below.into_iter().collect();
@@ -268,8 +271,7 @@ impl Rewriter<'_> {
             // A subquery's own references to this projection cannot be rewritten in place; plain columns keep their number.
             let through_subquery = has_subquery(&p)
                 && exprs.iter().any(|(c, e)| used.contains(c) && !matches!(e, Expr::Column { ordinal, .. } if ordinal == c));
-            if movable && !through_subquery && !volatile(&p) {
-                substitute(&mut p, &|c| exprs.iter().find(|e| e.0 == c).map(|e| e.1.clone()));
+            if movable && !through_subquery && !volatile(&p) && inline(&mut p, &exprs, CONDITION_COPIES_MAX) {
                 fold_in_place(&mut p, self.cx);
                 conjuncts(p, &mut down);
             } else {
@@ -485,7 +487,11 @@ impl Rewriter<'_> {
             Expr::Not(inner) => (&**inner, true),
             other => (other, false),
         };
-        let Expr::Subquery { plan, kind, .. } = test else { return (rel, Some(p)) };
+        let Expr::Subquery { plan, kind, correlated, volatile: calls_volatile, .. } = test else { return (rel, Some(p)) };
+        // A join would change how often volatile calls run. The list of an uncorrelated IN is read once either way.
+        if *calls_volatile && (*correlated || matches!(kind, SubqueryKind::Exists)) {
+            return (rel, Some(p));
+        }
         let index = subquery_ref(plan);
         let Some(subquery) = self.subqueries.get(index) else { return (rel, Some(p)) };
         let outputs: ColSet = rel.outputs().into_iter().collect();
@@ -614,10 +620,10 @@ fn is_stored(rel: &Rel, col: ColId) -> bool {
     }
 }
 
-/// The subquery that an expression is, casts aside.
+/// The subquery that an expression is, casts aside, if it calls nothing volatile.
 fn scalar(e: &Expr) -> Option<usize> {
     match e {
-        Expr::Subquery { plan, kind: SubqueryKind::Scalar, .. } => Some(subquery_ref(plan)),
+        Expr::Subquery { plan, kind: SubqueryKind::Scalar, volatile: false, .. } => Some(subquery_ref(plan)),
         Expr::Cast { input, .. } => scalar(input),
         _ => None,
     }

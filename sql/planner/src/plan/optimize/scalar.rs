@@ -10,6 +10,7 @@
 //! A row without a partner gets what the subquery gives over no rows: NULL, and 0 for `count`.
 
 use super::fold::fold;
+use super::limits::COPIES_MAX;
 use super::lower::{Lowerer, Phys};
 use super::pushdown::{Rewriter, comparison};
 use super::unique::one_partner;
@@ -18,6 +19,7 @@ use crate::functions::registry::ComparisonKind;
 use crate::plan::expr::{Expr, SubqueryKind};
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, Node, Plan};
+use crate::plan::size::inline;
 use crate::types::{DataType, Datum};
 
 /// Rows around from which on a join is thought about.
@@ -115,16 +117,15 @@ impl Lowerer<'_> {
 
     /// An aggregate over all rows that match: one for each group.
     fn of_groups(&mut self, rel: &Rel, value: ColId, outer: &ColSet) -> Option<Joined> {
-        let (mut exprs, mut inner) = (vec![(value, self.column(value))], rel);
+        let (mut result, mut inner) = (self.column(value), rel);
         // Projections over the aggregate: what the value is made of.
-        while let Rel::Project { input, exprs: below } = inner {
-            for (_, e) in &mut exprs {
-                substitute(e, &|c| below.iter().find(|b| b.0 == c).map(|b| b.1.clone()));
+        while let Rel::Project { input, exprs } = inner {
+            if !inline(&mut result, exprs, COPIES_MAX) {
+                return None;
             }
             inner = input;
         }
         let Rel::Aggregate(a) = inner else { return None };
-        let (_, result) = exprs.pop()?;
         if !a.groups.is_empty() || !a.sets.is_empty() || !a.grouping.is_empty() || has_subquery(&result) || volatile(&result) {
             return None;
         }

@@ -25,7 +25,7 @@ pub(super) fn has_one_value(e: &Expr, subqueries: &[Subquery], own: &ColSet) -> 
         }
         _ => false,
     };
-    !volatile(e) && !any(e, &blocks)
+    !any(e, &|x| is_volatile_call(x) || blocks(x))
 }
 
 /// Whether nobody can tell how often a tree is run.
