@@ -309,5 +309,6 @@ pub fn open_node(plan: &Plan, analyze: bool) -> Box<dyn Operator> {
         Node::Delete(delete) => Box::new(dml::delete::DeleteOperator::new(open(&delete.source), delete)),
         Node::Merge(merge) => Box::new(dml::merge::MergeOperator::new(open(&merge.source))),
     };
+    let operator = if plan.guarantees.is_some() { Box::new(guarantees::Checked::new(operator)) } else { operator };
     if analyze { Box::new(basic::Instrumented::new(operator)) } else { operator }
 }

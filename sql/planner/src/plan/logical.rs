@@ -259,7 +259,7 @@ impl Subquery {
 
 /// A placeholder for a subquery of the table, without its size and volatility. [`Subquery::reference`] adds them.
 pub fn subquery_expr(index: usize, kind: SubqueryKind, correlated: bool, ty: DataType) -> Expr {
-    let plan = Plan { node: Node::CteScan { cte: index }, columns: Vec::new(), rows: 0.0, cost: 0.0 };
+    let plan = Plan { node: Node::CteScan { cte: index }, columns: Vec::new(), rows: 0.0, cost: 0.0, guarantees: None };
     Expr::Subquery { plan: Arc::new(plan), kind, correlated, volatile: false, ty }
 }
 
@@ -657,29 +657,5 @@ impl Rel {
         let mut free: Vec<ColId> = used.into_iter().filter(|c| !defined.contains(c)).collect();
         free.sort_unstable();
         free
-    }
-
-    /// Whether rows of it never have NULL in this column.
-    pub fn not_null(&self, col: ColId, infos: &[ColInfo]) -> bool {
-        match self {
-            Rel::Table(t) => t.cols.iter().any(|c| c.0 == col) && infos[col].not_null,
-            Rel::Filter { input, .. } | Rel::Sort { input, .. } | Rel::Limit { input, .. } | Rel::Distinct { input, .. } => {
-                input.not_null(col, infos)
-            }
-            Rel::Project { input, exprs } => exprs.iter().any(|(c, e)| {
-                *c == col
-                    && match e {
-                        Expr::Column { ordinal, .. } => input.not_null(*ordinal, infos),
-                        Expr::Const { value, .. } => !matches!(value, crate::types::Datum::Null),
-                        _ => false,
-                    }
-            }),
-            Rel::Join { left, right, kind, .. } => match kind {
-                JoinKind::Inner => left.not_null(col, infos) || right.not_null(col, infos),
-                JoinKind::Left | JoinKind::Semi | JoinKind::Anti => left.not_null(col, infos),
-                JoinKind::Full => false,
-            },
-            _ => false,
-        }
     }
 }

@@ -45,6 +45,19 @@ pub struct Plan {
     pub rows: f64,
     /// Estimated total cost, in PostgreSQL-like units.
     pub cost: f64,
+    /// What the optimizer has derived about the rows. Only debug builds set it, and the executor then checks it.
+    pub guarantees: Option<Arc<Guarantees>>,
+}
+
+/// Properties of a node's rows, within one run of it. Columns are ordinals.
+#[derive(Debug)]
+pub struct Guarantees {
+    /// Sets of columns in which no two rows have equal, non-NULL values.
+    pub keys: Vec<Vec<usize>>,
+    /// Columns that are never NULL.
+    pub not_null: Vec<usize>,
+    /// The order of the rows; each key is a column.
+    pub order: Vec<SortKey>,
 }
 
 impl Plan {

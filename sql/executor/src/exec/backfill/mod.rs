@@ -193,7 +193,7 @@ fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>, lock: Option<L
         extent: Extent::Whole,
         derived: Derived::default(),
     };
-    Ok(Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: 0.0, cost: 0.0 })
+    Ok(Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: 0.0, cost: 0.0, guarantees: None })
 }
 
 /// Writes the entries of all rows into an index that everybody maintains and nobody reads yet. The caller's transaction only reads: its snapshot must be from after the moment

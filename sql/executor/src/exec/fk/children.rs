@@ -229,5 +229,6 @@ fn scan_plan(key: &ForeignKey, table: &TableDescriptor, columns: &[u32], keys: &
         columns: output,
         rows: 0.0,
         cost: 0.0,
+        guarantees: None,
     }
 }

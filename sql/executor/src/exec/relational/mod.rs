@@ -8,6 +8,7 @@ pub mod cte;
 pub mod distinct;
 mod first_rows;
 pub mod group;
+pub(super) mod guarantees;
 pub mod hash_join;
 pub mod held;
 pub mod limit;

@@ -133,7 +133,7 @@ fn over_sorted(plan: &Plan, class: &Class) -> Result<Box<Plan>> {
     numbers.sort_unstable();
     let calls = numbers.into_iter().map(|call| AggregateCall { order: Vec::new(), ..aggregate.calls[call].clone() }).collect();
     let sorted = Aggregate {
-        input: Plan { node: sort, columns: input.columns.clone(), rows: input.rows, cost: input.cost },
+        input: Plan { node: sort, columns: input.columns.clone(), rows: input.rows, cost: input.cost, guarantees: None },
         groups: aggregate.groups.clone(),
         sets: Vec::new(),
         calls,
@@ -141,7 +141,13 @@ fn over_sorted(plan: &Plan, class: &Class) -> Result<Box<Plan>> {
         sorted: true,
         phase: aggregate.phase,
     };
-    Ok(Box::new(Plan { node: Node::Aggregate(Box::new(sorted)), columns: plan.columns.clone(), rows: plan.rows, cost: plan.cost }))
+    Ok(Box::new(Plan {
+        node: Node::Aggregate(Box::new(sorted)),
+        columns: plan.columns.clone(),
+        rows: plan.rows,
+        cost: plan.cost,
+        guarantees: None,
+    }))
 }
 
 /// Rows on disk that are read several times.

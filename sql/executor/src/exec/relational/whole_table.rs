@@ -80,7 +80,7 @@ fn whole(lookup: &Scan, rows: u64) -> Result<Option<(Plan, Vec<Expr>)>> {
         derived: Derived::default(),
         ..lookup.clone()
     };
-    Ok(Some((Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: rows as f64, cost: 0.0 }, keys)))
+    Ok(Some((Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: rows as f64, cost: 0.0, guarantees: None }, keys)))
 }
 
 fn join<'p>(plan: &'p Plan, right: &'p Plan, keys: &'p [Expr]) -> Result<Join<'p>> {

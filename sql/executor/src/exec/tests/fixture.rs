@@ -285,7 +285,7 @@ impl Fixture {
 
 pub fn plan(node: Node, types: &[DataType]) -> Plan {
     let columns = types.iter().map(|ty| OutputColumn { name: "c".into(), ty: *ty, typmod: -1, origin: None }).collect();
-    Plan { node, columns, rows: 1.0, cost: 1.0 }
+    Plan { node, columns, rows: 1.0, cost: 1.0, guarantees: None }
 }
 
 pub fn col(ordinal: usize, ty: DataType) -> Expr {

@@ -380,6 +380,8 @@ pub(super) fn coerced(request: &Request<'_>, table: &TableDescriptor, column: u3
     if text(from) && text(to) {
         return match value {
             Expr::Const { value, .. } => Some(Expr::Const { value: value.clone(), ty: to }),
+            // A cast to `name` would cut a long text.
+            _ if to == DataType::NAME => Some(value.clone()),
             other => Some(Expr::Cast { input: Box::new(other.clone()), from, to, typmod: -1, explicit: false }),
         };
     }

@@ -10,7 +10,7 @@
 
 use super::limits::COPIES_MAX;
 use super::lower::Lowerer;
-use super::unique::one_partner;
+use super::properties::one_partner;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, SetOpKind, SortKey};

@@ -4,6 +4,7 @@ use super::access::OrderCol;
 use super::barrier::may_pass;
 use super::cost;
 use super::lower::{Lowerer, Phys};
+use super::properties::order;
 use crate::error::Result;
 use crate::functions::FunctionBody;
 use crate::plan::expr::Expr;
@@ -80,6 +81,7 @@ impl Lowerer<'_> {
             }
             scan.aggregate = Some(PartialAggregate { groups: groups.clone(), calls: lowered.clone() });
             input.columns = columns;
+            input.guarantees = None;
             input.rows = rows;
             input.cost = cost;
             cost += rows * cost::ROW;
@@ -87,8 +89,8 @@ impl Lowerer<'_> {
             // Groups come first in what the scan yields now. Arguments stay as they were: the final phase uses only their types.
             final_groups = a.groups.iter().enumerate().map(|(n, g)| Expr::Column { ordinal: n, ty: g.1.ty() }).collect();
         }
-        let sorted = phase == AggregatePhase::Complete && a.sets.is_empty() && streams(&a.groups, &phys.order);
-        let order = if sorted { renumbered(&a.groups, &phys.order) } else { Vec::new() };
+        let sorted = phase == AggregatePhase::Complete && a.sets.is_empty() && order::is_grouped(&a.groups, &phys.order);
+        let order = if sorted { order::after_projection(&a.groups, &phys.order) } else { Vec::new() };
         let node = Node::Aggregate(Box::new(Aggregate {
             input,
             groups: final_groups,
@@ -185,21 +187,4 @@ pub(super) fn pushable(e: &Expr) -> bool {
         matches!(x, Expr::Outer { .. } | Expr::Subquery { .. } | Expr::ExecutorCall { .. } | Expr::Row { .. } | Expr::Let { .. })
     };
     !any(e, &stays) && !volatile(e)
-}
-
-/// Whether rows that come in this order come group by group: the groups are columns that lead the order, in any sequence.
-fn streams(groups: &[(ColId, Expr)], order: &[OrderCol]) -> bool {
-    !groups.is_empty()
-        && order.len() >= groups.len()
-        && order[..groups.len()].iter().all(|o| groups.iter().any(|g| matches!(&g.1, Expr::Column { ordinal, .. } if *ordinal == o.col)))
-        && groups.iter().all(|g| matches!(&g.1, Expr::Column { ordinal, .. } if order[..groups.len()].iter().any(|o| o.col == *ordinal)))
-}
-
-fn renumbered(groups: &[(ColId, Expr)], order: &[OrderCol]) -> Vec<OrderCol> {
-    order
-        .iter()
-        .map_while(|o| {
-            groups.iter().find(|g| matches!(&g.1, Expr::Column { ordinal, .. } if *ordinal == o.col)).map(|g| OrderCol { col: g.0, ..*o })
-        })
-        .collect()
 }

@@ -13,10 +13,10 @@ use super::cost;
 use super::each::{Best, may_hold};
 use super::lower::{Lowerer, Phys};
 use super::order::Group;
+use super::properties::{one_partner, order};
 use super::pushdown::{Rewriter, comparison};
 use super::scalar::runs;
 use super::semi::is_inner;
-use super::unique::one_partner;
 use super::values::{is_quiet, table_of};
 use crate::error::Result;
 use crate::functions::registry::ComparisonKind;
@@ -169,7 +169,7 @@ impl Lowerer<'_> {
             let lk: Vec<SortKey> = keys.iter().map(|(n, o)| sort(&left_keys[*n], o)).collect();
             let rk: Vec<SortKey> = keys.iter().map(|(n, o)| sort(&right_keys[*n], o)).collect();
             let cost = left.plan.cost + right.plan.cost + cost::hash(l, r, false) + rows * cost::ROW;
-            let order = left.order.clone();
+            let order = order::after_join(kind, &left.order);
             let node =
                 Node::MergeJoin { left: Box::new(left.plan), right: Box::new(right.plan), kind, left_keys: lk, right_keys: rk, residual };
             return Ok(Phys { plan: self.plan(node, &layout, rows, cost), layout, order });
@@ -212,7 +212,7 @@ impl Lowerer<'_> {
         };
         let runs = if lateral { l.max(1.0) } else { 1.0 };
         let cost = left.plan.cost + right.plan.cost * runs + l * r * cost::CONDITION + rows * cost::ROW;
-        let order = left.order.clone();
+        let order = order::after_join(kind, &left.order);
         let node = Node::NestedLoop { left: Box::new(left.plan), right: Box::new(right.plan), kind, predicate, lateral };
         Ok(Phys { plan: self.plan(node, &layout, rows, cost), layout, order })
     }
@@ -295,7 +295,7 @@ impl Lowerer<'_> {
         };
         let each = each + path.rows * residual.as_ref().map_or(0.0, runs);
         let cost = left.plan.cost + cost::ROUND * (1.0 + probes / 1000.0) + probes * each + rows * cost::ROW;
-        let order = left.order.clone();
+        let order = order::after_join(kind, &left.order);
         let node = Node::LookupJoin { left: Box::new(left.plan.clone()), kind, lookup: Box::new(scan), residual };
         Ok(Some(Phys { plan: self.plan(node, &layout, rows, cost), layout, order }))
     }
@@ -347,6 +347,10 @@ fn same_type(left: Expr, right: Expr) -> Option<(Expr, Expr)> {
     }
     if l == r {
         return Some((left, right));
+    }
+    // A cast to `name` would cut a long text.
+    if matches!((l, r), (DataType::TEXT, DataType::NAME)) {
+        return Some((left, cast(right, r, l)));
     }
     // Zones make the conversion between the timestamp types depend on settings; it is still one value for the whole statement.
     if find_cast(l, r, CastContext::Implicit).is_some() {

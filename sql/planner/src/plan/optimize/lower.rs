@@ -11,6 +11,7 @@ use super::access::{self, OrderCol, Path, Range, Request};
 use super::cost;
 use super::estimate::Estimates;
 use super::group::where_kept;
+use super::properties;
 use super::prune::Partitions;
 use super::pushdown::Rewriter;
 use super::regions;
@@ -96,7 +97,7 @@ impl<'a> Lowerer<'a> {
     }
 
     pub fn plan(&self, node: Node, layout: &[ColId], rows: f64, cost: f64) -> Plan {
-        Plan { node, columns: self.outputs(layout), rows, cost }
+        Plan { node, columns: self.outputs(layout), rows, cost, guarantees: None }
     }
 
     /// The same rows with exactly these columns in this order.
@@ -114,11 +115,11 @@ impl<'a> Lowerer<'a> {
             && let Node::Project { input, exprs } = plan.node
         {
             let exprs = ids.iter().filter_map(|id| place(id).map(|n| exprs[n].clone())).collect();
-            return Plan { node: Node::Project { input, exprs }, columns: self.outputs(ids), rows: plan.rows, cost: plan.cost };
+            return self.plan(Node::Project { input, exprs }, ids, plan.rows, plan.cost);
         }
         let exprs = ids.iter().filter_map(|id| place(id).map(|n| Expr::Column { ordinal: n, ty: self.cols[*id].ty })).collect();
         let (rows, cost) = (plan.rows, plan.cost + plan.rows * cost::ROW * 0.1);
-        Plan { node: Node::Project { input: Box::new(plan), exprs }, columns: self.outputs(ids), rows, cost }
+        self.plan(Node::Project { input: Box::new(plan), exprs }, ids, rows, cost)
     }
 
     /// An expression over rows of this layout.
@@ -213,7 +214,14 @@ impl<'a> Lowerer<'a> {
     /// Lowers a tree.
     pub fn lower(&mut self, rel: &Rel, need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
         self.spend(1)?;
-        stacker::maybe_grow(256 << 10, 4 << 20, || self.lower_inner(rel, need, want, limit))
+        stacker::maybe_grow(256 << 10, 4 << 20, || {
+            let mut phys = self.lower_inner(rel, need, want, limit)?;
+            // Internal statements look for the rows that violate a new constraint.
+            if cfg!(debug_assertions) && self.cx.role.is_some() {
+                phys.plan.guarantees = properties::guarantees(rel, &phys, &self.cols).map(Arc::new).or(phys.plan.guarantees);
+            }
+            Ok(phys)
+        })
     }
 
     fn lower_inner(&mut self, rel: &Rel, need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
@@ -543,14 +551,7 @@ impl<'a> Lowerer<'a> {
         let inner_want = if inner_want.len() == want.len() { inner_want } else { Vec::new() };
         let phys = self.lower(input, &inner, &inner_want, limit)?;
         let ids: Vec<ColId> = kept.iter().map(|e| e.0).collect();
-        let order: Vec<OrderCol> = phys
-            .order
-            .iter()
-            .map_while(|o| {
-                let out = kept.iter().find(|e| matches!(&e.1, Expr::Column { ordinal, .. } if *ordinal == o.col));
-                out.map(|e| OrderCol { col: e.0, ..*o })
-            })
-            .collect();
+        let order = properties::order::after_projection(exprs, &phys.order);
         if kept.iter().all(|e| matches!(&e.1, Expr::Column { ordinal, .. } if *ordinal == e.0)) {
             // Nothing is computed: the parent picks by number.
             return Ok(Phys { order, ..phys });

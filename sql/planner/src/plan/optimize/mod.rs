@@ -16,7 +16,7 @@
 //!   order       join order; classes: equalities that follow from others
 //!   join        join method
 //!   semi        semi joins that begin at their other side
-//!   unique      where there is one row at most
+//!   properties  keys, order and nullability of rows
 //!   lower       nodes one by one: columns pruned, numbers turned into ordinals, sorts left out where an index gives the order
 //!   modify      INSERT, UPDATE, DELETE, row locks
 //!   limits      how much planning may copy, repeat and nest
@@ -41,6 +41,7 @@ mod limits;
 mod lower;
 mod modify;
 mod order;
+mod properties;
 mod prune;
 mod pushdown;
 mod regions;
@@ -49,7 +50,6 @@ mod selectivity;
 mod semi;
 mod skip_scan;
 mod terms;
-mod unique;
 mod values;
 
 pub use pushdown::comparison;

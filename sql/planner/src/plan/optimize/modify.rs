@@ -8,6 +8,7 @@ use meridian_txn::api::LockWait;
 use super::access::OrderCol;
 use super::cost;
 use super::lower::{Lowerer, Phys};
+use super::properties::order;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -41,7 +42,7 @@ impl Lowerer<'_> {
         if let Some(alone) = &alone {
             let phys = self.lower(alone, need, want, limit)?;
             if matches!(&phys.plan.node, Node::Scan(scan) if scan.filter.is_none()) {
-                return Ok(phys);
+                return Ok(Phys { order: order::after_lock(targets, &phys.order), ..phys });
             }
         }
         let by_index_union = match &alone {
@@ -67,7 +68,7 @@ impl Lowerer<'_> {
         }
         let (rows, cost) = (phys.plan.rows, phys.plan.cost + cost::ROUND + phys.plan.rows * cost::FETCH);
         let node = Node::LockRows { input: Box::new(phys.plan), targets: lowered, below };
-        Ok(Phys { plan: self.plan(node, &phys.layout, rows, cost), layout: phys.layout, order: phys.order })
+        Ok(Phys { plan: self.plan(node, &phys.layout, rows, cost), layout: phys.layout, order: order::after_lock(targets, &phys.order) })
     }
 
     /// Rows to lock, with what it takes to find and to judge them.

@@ -16,6 +16,7 @@ use rustc_hash::FxHashMap;
 
 use super::fold::fold_in_place;
 use super::limits::{CONDITION_COPIES_MAX, COPIES_MAX};
+use super::properties::{at_most_one_row, rejects_nulls};
 use crate::plan::size::{can_inline, inline};
 
 /// What the rewrites need.
@@ -296,7 +297,7 @@ impl Rewriter<'_> {
             conjuncts(p, &mut conditions);
         }
         conditions.retain(|p| !matches!(p, Expr::Const { value: Datum::Bool(true), .. }));
-        if kind == JoinKind::Left && preds.iter().any(|p| self.rejects_nulls(p, &rcols)) {
+        if kind == JoinKind::Left && preds.iter().any(|p| rejects_nulls(p, &rcols)) {
             kind = JoinKind::Inner;
         }
         if kind == JoinKind::Left
@@ -377,9 +378,9 @@ impl Rewriter<'_> {
         let only: ColSet = std::iter::once(*ordinal).collect();
         // A row value is NULL if all of its fields are.
         *ty != DataType::RECORD
-            && !ty.is_composite()
+            && !ty.base().is_composite()
             && rcols.contains(ordinal)
-            && (right.not_null(*ordinal, self.cols) || on.iter().any(|condition| self.rejects_nulls(condition, &only)))
+            && (right.not_null(*ordinal, self.cols) || on.iter().any(|condition| rejects_nulls(condition, &only)))
     }
 
     /// Left rows without a partner, and NULL in the place of one.
@@ -418,18 +419,14 @@ impl Rewriter<'_> {
         let mut new_left = Vec::new();
         let mut new_right = Vec::new();
         for p in here {
-            let Expr::Call { function, args, .. } = p else { continue };
-            let [Expr::Column { ordinal: a, ty: ta }, Expr::Column { ordinal: b, ty: tb }] = &args[..] else { continue };
-            if ta != tb || comparison(*function) != Some(ComparisonKind::Eq) {
-                continue;
-            }
-            let (l, r) = if lcols.contains(a) && rcols.contains(b) { (*a, *b) } else { (*b, *a) };
+            let Some((a, b, ty, _)) = super::classes::pair(p) else { continue };
+            let Some((l, r)) = [(a, b), (b, a)].into_iter().find(|(l, r)| lcols.contains(l) && rcols.contains(r)) else { continue };
             let copy = |preds: &[Expr], from: ColId, to: ColId, out: &mut Vec<Expr>| {
                 for q in preds {
                     if let Some((c, f, value)) = equals_constant(q)
                         && c == from
                     {
-                        let column = Expr::Column { ordinal: to, ty: *ta };
+                        let column = Expr::Column { ordinal: to, ty };
                         out.push(Expr::Call { function: f, args: vec![column, value.clone()], ty: DataType::BOOL });
                     }
                 }
@@ -446,36 +443,6 @@ impl Rewriter<'_> {
         };
         add(to_left, new_left);
         add(to_right, new_right);
-    }
-
-    /// Whether the condition cannot be true when all of these columns are NULL.
-    fn rejects_nulls(&self, p: &Expr, cols: &ColSet) -> bool {
-        // Without elements ANY is false and ALL is true, for NULL too.
-        fn has_elements(array: &Expr) -> bool {
-            match array {
-                Expr::Const { value: Datum::Array(array), .. } => !array.elements.is_empty(),
-                Expr::Array { elements, nested: false, .. } => !elements.is_empty(),
-                _ => false,
-            }
-        }
-        fn strict_in(e: &Expr, cols: &ColSet) -> bool {
-            match e {
-                Expr::Column { ordinal, .. } => cols.contains(ordinal),
-                Expr::Call { function, args, .. } => function.0.strict && args.iter().any(|a| strict_in(a, cols)),
-                Expr::Cast { input, .. } | Expr::Not(input) => strict_in(input, cols),
-                Expr::AnyAll { left, array, .. } => has_elements(array) && strict_in(left, cols),
-                _ => false,
-            }
-        }
-        match p {
-            Expr::And(args) => args.iter().any(|a| self.rejects_nulls(a, cols)),
-            Expr::Or(args) => args.iter().all(|a| self.rejects_nulls(a, cols)),
-            Expr::IsNull { input, negated: true } => strict_in(input, cols),
-            Expr::IsBool { input, value: Some(_), negated: false } => strict_in(input, cols),
-            Expr::AnyAll { left, all: false, .. } => strict_in(left, cols),
-            Expr::Call { .. } | Expr::Column { .. } | Expr::AnyAll { .. } | Expr::Not(_) => strict_in(p, cols),
-            _ => false,
-        }
     }
 
     /// A subquery condition over `rel` as a semi or anti join; other conditions are given back.
@@ -552,7 +519,7 @@ impl Rewriter<'_> {
             return None;
         };
         let subquery = self.subqueries.get(scalar(&args[at])?)?;
-        if !subquery.free.is_empty() || !at_most_one(&subquery.rel) || !rel.outputs().contains(ordinal) || is_stored(rel, *ordinal) {
+        if !subquery.free.is_empty() || !at_most_one_row(&subquery.rel) || !rel.outputs().contains(ordinal) || is_stored(rel, *ordinal) {
             return None;
         }
         let col = subquery.cols[0];
@@ -634,33 +601,6 @@ fn replace_scalar(e: &mut Expr, by: &Expr) {
         Expr::Cast { input, .. } => replace_scalar(input, by),
         other => *other = by.clone(),
     }
-}
-
-fn at_most_one(rel: &Rel) -> bool {
-    match rel {
-        Rel::OneRow => true,
-        Rel::Values { rows, .. } => rows.len() <= 1,
-        Rel::Aggregate(a) => a.groups.is_empty() && a.sets.is_empty(),
-        Rel::Filter { input, preds } => match &**input {
-            Rel::Table(t) => by_unique_key(t, preds),
-            other => at_most_one(other),
-        },
-        Rel::Project { input, .. } | Rel::Sort { input, .. } => at_most_one(input),
-        _ => false,
-    }
-}
-
-/// Whether every key column of some unique index must equal a constant.
-fn by_unique_key(t: &TableRel, preds: &[Expr]) -> bool {
-    let Some(table) = t.table.table() else { return false };
-    let fixed = |id: u32| {
-        let col = t.cols.iter().find(|c| c.1 == id).map(|c| c.0);
-        preds.iter().any(|p| equals_constant(p).is_some_and(|(c, _, _)| Some(c) == col))
-    };
-    table
-        .all_indexes()
-        .filter(|i| (i.unique || i.id == table.primary.id) && i.predicate.is_none())
-        .any(|i| i.declared().iter().all(|k| fixed(k.column)))
 }
 
 fn has_executor_call(e: &Expr) -> bool {

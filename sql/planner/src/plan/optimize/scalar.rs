@@ -12,8 +12,8 @@
 use super::fold::fold;
 use super::limits::COPIES_MAX;
 use super::lower::{Lowerer, Phys};
+use super::properties::{equality_preserves_distinctness, one_partner};
 use super::pushdown::{Rewriter, comparison};
-use super::unique::one_partner;
 use crate::error::Result;
 use crate::functions::registry::ComparisonKind;
 use crate::plan::expr::{Expr, SubqueryKind};
@@ -153,8 +153,8 @@ impl Lowerer<'_> {
             let of_inner = |e: &Expr| columns(e, &self.subqueries).is_disjoint(outer);
             let at = args.iter().position(of_inner)?;
             // Groups are to be just what the condition tells apart.
-            let alike = |a: DataType, b: DataType| a == b || is_integer(a) && is_integer(b);
-            if args.len() != 2 || !columns(&args[1 - at], &self.subqueries).is_subset(outer) || !alike(args[0].ty(), args[1].ty()) {
+            let other = args.get(1 - at)?;
+            if !columns(other, &self.subqueries).is_subset(outer) || !equality_preserves_distinctness(args[at].ty(), other.ty()) {
                 return None;
             }
             let key = self.fresh("key", args[at].ty());
@@ -255,10 +255,6 @@ fn is_plain(rel: &Rel) -> bool {
         Rel::Join { left, right, kind: JoinKind::Inner, .. } => is_plain(left) && is_plain(right),
         _ => false,
     }
-}
-
-fn is_integer(ty: DataType) -> bool {
-    matches!(ty, DataType::INT2 | DataType::INT4 | DataType::INT8)
 }
 
 /// Whether nothing in a tree can fail: as a join, it is computed for rows that nobody asks for.

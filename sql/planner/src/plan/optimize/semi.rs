@@ -11,8 +11,8 @@
 use super::access::OrderCol;
 use super::cost;
 use super::lower::{Lowerer, Phys};
+use super::properties::{equality_preserves_distinctness, one_partner};
 use super::scalar::TRIALS;
-use super::unique::one_partner;
 use crate::error::Result;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -65,6 +65,9 @@ impl Lowerer<'_> {
             let Expr::Call { function, args, ty } = p else { return None };
             let at = args.iter().position(|arg| !columns(arg, &self.subqueries).is_disjoint(&rcols))?;
             let Expr::Column { ordinal, ty: of } = args[at] else { return None };
+            if !equality_preserves_distinctness(of, args[1 - at].ty()) {
+                return None;
+            }
             // Of its values each is there once now: what is known of the column is no help.
             self.cols.push(ColInfo { origin: None, ..self.cols[ordinal].clone() });
             let new = self.cols.len() - 1;

@@ -11,6 +11,7 @@ use super::access::{OrderCol, Path, Request, Sarg, covers, implied, path, sargs}
 use super::cost;
 use super::estimate::Estimates;
 use super::lower::{Lowerer, Phys};
+use super::properties::order;
 use super::prune::{Partitions, partitions};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::error::Result;
@@ -165,10 +166,10 @@ impl Lowerer<'_> {
                 }
                 let Some(found) = self.firsts(input, &groups, &needed, want, then)? else { return Ok(None) };
                 let layout: Vec<ColId> = kept.iter().map(|e| e.0).collect();
-                let exprs = kept.iter().map(|e| self.expr(&e.1, &found.layout)).collect::<Result<Vec<_>>>()?;
+                let lowered = kept.iter().map(|e| self.expr(&e.1, &found.layout)).collect::<Result<Vec<_>>>()?;
                 let (rows, cost) = (found.plan.rows, found.plan.cost);
-                let plan = self.plan(Node::Project { input: Box::new(found.plan), exprs }, &layout, rows, cost);
-                Ok(Some(Phys { plan, layout, order: found.order }))
+                let plan = self.plan(Node::Project { input: Box::new(found.plan), exprs: lowered }, &layout, rows, cost);
+                Ok(Some(Phys { plan, layout, order: order::after_projection(exprs, &found.order) }))
             }
             Rel::Table(t) => self.firsts_of(t, groups, need, want, then),
             _ => Ok(None),

@@ -1,0 +1,33 @@
+//! Order: what operators keep of the order of their input. An order begins at a sort or at an index (`access::Path::order`).
+
+use crate::plan::expr::Expr;
+use crate::plan::logical::{ColId, LockRel};
+use crate::plan::node::JoinKind;
+use crate::plan::optimize::access::OrderCol;
+
+/// The order after a join that goes through its left rows in turn. A full join adds the unmatched right rows at the end.
+pub fn after_join(kind: JoinKind, left: &[OrderCol]) -> Vec<OrderCol> {
+    if kind == JoinKind::Full { Vec::new() } else { left.to_vec() }
+}
+
+/// The order in terms of computed columns, up to the first column that is not among them unchanged.
+pub fn after_projection(exprs: &[(ColId, Expr)], input: &[OrderCol]) -> Vec<OrderCol> {
+    let output = |col: ColId| exprs.iter().find(|(_, e)| matches!(e, Expr::Column { ordinal, .. } if *ordinal == col)).map(|e| e.0);
+    input.iter().map_while(|o| Some(OrderCol { col: output(o.col)?, ..*o })).collect()
+}
+
+/// The order after rows are locked. A locked row is replaced by its newest version, in which only the primary key is sure to be the same.
+pub fn after_lock(targets: &[LockRel], input: &[OrderCol]) -> Vec<OrderCol> {
+    let may_change = |target: &LockRel, col: ColId| {
+        let is_key = |id: u32| target.table.table().is_some_and(|table| table.primary.keys.iter().any(|k| k.column == id));
+        target.cols.iter().any(|(own, id)| *own == col && !is_key(*id))
+    };
+    input.iter().copied().take_while(|o| !targets.iter().any(|target| may_change(target, o.col))).collect()
+}
+
+/// Whether rows in this order come group by group: the groups are columns that lead the order, in any sequence.
+pub fn is_grouped(groups: &[(ColId, Expr)], order: &[OrderCol]) -> bool {
+    let Some(leading) = order.get(..groups.len()).filter(|leading| !leading.is_empty()) else { return false };
+    let is = |e: &Expr, o: &OrderCol| matches!(e, Expr::Column { ordinal, .. } if *ordinal == o.col);
+    leading.iter().all(|o| groups.iter().any(|g| is(&g.1, o))) && groups.iter().all(|g| leading.iter().any(|o| is(&g.1, o)))
+}
