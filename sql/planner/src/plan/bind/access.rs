@@ -49,19 +49,20 @@ impl Binder<'_> {
         typmod: i32,
         span: Span,
     ) -> Result<Expr> {
-        let nested = elements.iter().any(|e| matches!(e, ast::Expr::Array(_)));
-        let mut out = Vec::with_capacity(elements.len());
+        let mut bound = Vec::with_capacity(elements.len());
         for e in elements {
+            bound.push(match e {
+                ast::Expr::Array(inner) => self.array_of_type(&inner.elem, array, element, typmod, e.span())?,
+                _ => self.expr(e)?,
+            });
+        }
+        let nested = bound.iter().any(|value| value.ty().element().is_some() && value.ty() != element);
+        let mut out = Vec::with_capacity(elements.len());
+        for (e, value) in elements.iter().zip(bound) {
             out.push(match e {
-                ast::Expr::Array(inner) if nested => self.array_of_type(&inner.elem, array, element, typmod, e.span())?,
-                _ => {
-                    let bound = self.expr(e)?;
-                    if bound.ty().element().is_some() {
-                        let whole = self.array(elements, span)?;
-                        return self.cast(whole, array, typmod, span);
-                    }
-                    self.cast(bound, element, typmod, e.span())?
-                }
+                ast::Expr::Array(_) => value,
+                _ if nested => self.cast(value, array, typmod, span)?,
+                _ => self.cast(value, element, typmod, e.span())?,
             });
         }
         Ok(Expr::Array { elements: out, element, nested })
@@ -93,6 +94,7 @@ impl Binder<'_> {
             ast::Expr::CompoundFieldAccess { root, access_chain } => match access_chain.split_last() {
                 Some((AccessExpr::Dot(ast::Expr::Wildcard(_)), before)) => {
                     let value = if before.is_empty() { self.expr(root)? } else { self.access(root, before)? };
+                    super::once::check_expansion(&value)?;
                     self.fields_of(value, root.span()).map(Some)
                 }
                 _ => Ok(None),

@@ -350,6 +350,11 @@ impl Binder<'_> {
                     self.aliased(rel, entry, alias)
                 }
                 RelationKind::View(view) => {
+                    self.view_references += 1;
+                    if self.view_references > super::MAX_VIEW_REFERENCES {
+                        let message = format!("the statement refers to views more than {} times", super::MAX_VIEW_REFERENCES);
+                        return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message));
+                    }
                     let view = view.clone();
                     self.view(&relation, &schema, &view, alias)
                 }

@@ -74,9 +74,26 @@ fn formula(function: &str, order: &[ast::OrderByExpr], filter: &str) -> String {
     }
 }
 
+/// Hypothetical-set aggregates in the subqueries of the arguments of one.
+const NESTED_CALLS_MAX: usize = 2;
+
+fn nested_calls(f: &ast::Function) -> usize {
+    let mut count = 0;
+    let _: ControlFlow<()> = ast::visit_expressions(f, |e| {
+        let is_call = matches!(e, ast::Expr::Function(inner) if !inner.within_group.is_empty() && is_hypothetical(&inner.name.to_string()));
+        count += usize::from(is_call);
+        ControlFlow::Continue(())
+    });
+    count
+}
+
+fn is_hypothetical(name: &str) -> bool {
+    matches!(name.trim_start_matches("pg_catalog."), "rank" | "dense_rank" | "percent_rank" | "cume_dist")
+}
+
 impl Binder<'_> {
     pub(super) fn hypothetical(&mut self, name: &str, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<Expr> {
-        if !matches!(name, "rank" | "dense_rank" | "percent_rank" | "cume_dist") {
+        if !is_hypothetical(name) {
             let message = format!("{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP");
             return self.fail(span, SqlState::WRONG_OBJECT_TYPE, message);
         }
@@ -87,6 +104,10 @@ impl Binder<'_> {
                 "To use the hypothetical-set aggregate {name}, the number of hypothetical direct arguments (here {given}) must match the number of ordering columns (here {wanted})."
             ));
             return Err(self.at(span, error));
+        }
+        // The formula repeats its arguments, so each level of nesting would multiply the statement.
+        if nested_calls(f) > NESTED_CALLS_MAX {
+            return self.fail(span, SqlState::STATEMENT_TOO_COMPLEX, "hypothetical-set aggregates are nested too deeply");
         }
         let filter = if f.filter.is_some() { "\"f 0\"" } else { "true" };
         let value = formula(name, &f.within_group, filter);

@@ -90,6 +90,8 @@ pub use view_target::shown_through;
 const MAX_EXPR_DEPTH: usize = 1200;
 /// Views within views.
 pub const MAX_VIEW_DEPTH: usize = 64;
+/// References to views in one statement, those inside views included. Each is bound by itself, so views that read views multiply.
+const MAX_VIEW_REFERENCES: usize = 4096;
 /// Columns in one select list (PostgreSQL's limit).
 const MAX_COLUMNS: usize = 1664;
 
@@ -150,6 +152,7 @@ pub struct Binder<'a> {
     pub(super) lock_targets: Vec<object_locks::Target>,
     pub(super) notices: Vec<SqlError>,
     pub(super) view_depth: usize,
+    pub(super) view_references: usize,
     pub(super) expr_depth: usize,
     /// Locking clauses of the query whose FROM is being bound.
     pub(super) from_locks: Vec<locking::LockingClause>,
@@ -209,6 +212,7 @@ impl<'a> Binder<'a> {
             lock_targets: Vec::new(),
             notices: Vec::new(),
             view_depth: 0,
+            view_references: 0,
             expr_depth: 0,
             from_locks: Vec::new(),
             pushed_locks: Vec::new(),

@@ -3,12 +3,15 @@
 //! A small operand that gives the same value each time is copied to every place, where indexes and leaseholders understand it.
 //! Any other is computed once in an [`Expr::Let`], and the places refer to it. So nested forms grow linearly.
 
+use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
 use crate::plan::logical::{children, children_mut, volatile};
 use crate::plan::size;
 
 /// Operands of up to this many nodes are copied.
 const COPIED_NODES_MAX: usize = 100;
+/// The largest `x` in a `(x).*` that stands inside another expression.
+const EXPANDED_NODES_MAX: usize = 10_000;
 
 /// The shared operands of one construct, while it is bound.
 pub(super) struct Once {
@@ -62,4 +65,13 @@ impl Once {
 
 fn is_large(operand: &Expr) -> bool {
     size::of_expr(operand) > COPIED_NODES_MAX
+}
+
+/// Refuses a large `x` in `(x).*`. As in PostgreSQL that stands for a copy of `x` for each field, so nesting multiplies it.
+pub(super) fn check_expansion(record: &Expr) -> Result<()> {
+    if size::of_expr(record) <= EXPANDED_NODES_MAX {
+        return Ok(());
+    }
+    Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "the expression before \".*\" is too large to be repeated for each field")
+        .hint("Compute it in a subquery in FROM."))
 }
