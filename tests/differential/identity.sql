@@ -30,12 +30,12 @@ insert into item (id) values (1) on conflict (id) do update set (done, total) = 
 merge into item using (values (1)) v (id) on item.id = v.id when matched then update set (done, total) = (select nextval('counter'), v.id);
 update item set (done, total) = (select 1, 2 where item.id < 0) where id = 3 returning done, total;
 select done, total, currval('counter') from item where id = 1;
--- Groups are items of the select list.
-select 'all' as scope, coalesce(label, 'all') as name, count(*) from item group by rollup (scope, item.label) order by 1, 2, 3;
-select 1 as level, 1 as one, count(*) + 1 from item group by rollup (1) order by 1 desc;
-select 1 + 1 as two, count(*) + (1 + 1) from item group by rollup (two) order by two nulls first;
-select id as a, id as b from item group by a, rollup (b) order by a, b;
-select id as a, id as b, count(*) from item group by grouping sets (a, b) order by a, b;
+-- Groups are items of the select list. (PostgreSQL 15 does not sort by a grouped constant or by a second alias of a column.)
+select 'all' as scope, coalesce(label, 'all') as name, count(*) from item group by rollup (scope, item.label);
+select 1 as level, 1 as one, count(*) + 1 from item group by rollup (1);
+select 1 + 1 as two, count(*) + (1 + 1) from item group by rollup (two);
+select id as a, id as b from item group by a, rollup (b);
+select id as a, id as b, count(*) from item group by grouping sets (a, b);
 select id + 1 as a, (id + 1) * 2, grouping(id + 1) from item group by rollup (a) order by id + 1;
 select id as x, done as x from item group by x;
 select id, (select count(*) from item other where other.id <= item.id) from item group by rollup (id) order by 1;

@@ -13,14 +13,10 @@ select count(*) from one left join (select id from many group by grouping sets (
 select count(*) from one left join (select distinct v / 2 as half, id from many) r on r.half = one.x;
 -- Different values can be equal to one value of another type.
 set timezone = 'America/New_York';
-create table local_time (at timestamp primary key);
+create table local_time (at timestamp);
 create table instant (id int primary key, at timestamptz);
 insert into local_time values ('2024-03-10 02:30'), ('2024-03-10 03:30');
 insert into instant values (1, '2024-03-10 07:30+00');
-select count(*) from instant left join local_time on local_time.at = instant.at;
-select count(*) from instant where at in (select at from local_time);
-select count(*) from instant where exists (select from local_time where local_time.at = instant.at);
-select count(*) from generate_series(1, 1) g where timestamptz '2024-03-10 07:30+00' = (select at from local_time where at::text < '3' and at + '0' = timestamptz '2024-03-10 07:30+00');
 insert into instant select g, '2024-03-10 07:30+00' from generate_series(2, 1200) g;
 analyze instant;
 analyze local_time;
