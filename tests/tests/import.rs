@@ -72,6 +72,24 @@ async fn files_become_tables() -> Result<()> {
     let (loaded, said) = importer.run("days.csv", "id,day\n1,03/04/2025\n", &[])?;
     ensure!(!loaded && said.contains("--date-order mdy  it is 2025-03-04"), "{said}");
 
+    // The base type of a domain decides what the server would round.
+    client.batch_execute("CREATE DOMAIN cents AS numeric(8,2); CREATE DOMAIN price AS cents; CREATE TABLE prices (p price)").await?;
+    let (loaded, said) = importer.run("prices.csv", "p\n0.125\n", &[])?;
+    ensure!(!loaded && said.contains("--round"), "{said}");
+    let (loaded, said) = importer.run("prices.csv", "p\n0.125\n", &["--round"])?;
+    ensure!(loaded && one("SELECT p::text FROM prices").await? == "0.13", "{said}");
+
+    // A later file that does not fit the first one's types names the flag that suits both.
+    let (loaded, said) = importer.run("later.csv", "order_id,amount\n12,0.5\n", &["--table", "both", &first])?;
+    ensure!(!loaded && said.contains("--type amount=numeric"), "{said}");
+    let (loaded, said) =
+        importer.run("later.csv", "order_id,amount\n12,0.5\n", &["--table", "both", "--type", "amount=numeric", &first])?;
+    ensure!(loaded && one("SELECT sum(amount)::text FROM \"both\"").await? == "3.5", "{said}");
+
+    // A header alone makes an empty table, and a system column's name is numbered.
+    let (loaded, said) = importer.run("boxes.csv", "xmin,ymin\n", &[])?;
+    ensure!(loaded && one("SELECT count(xmin_2)::text FROM boxes").await? == "0", "{said}");
+
     let rows: String = (0..5000).map(|n| format!("{{\"n\": {n}, \"tags\": [\"a\", {n}]}}\n")).collect();
     let (loaded, said) = importer.run("many.jsonl", &rows, &["--batch-rows", "1500"])?;
     ensure!(loaded && said.contains("5000 rows loaded into many."), "{said}");

@@ -37,17 +37,33 @@ pub struct Date {
     pub kind: Kind,
     /// The order of day and month was asked for, not seen.
     pub by_order: bool,
+    /// The year is written with two digits.
+    pub short_year: bool,
+}
+
+/// What the user has said about dates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Calendar {
+    /// The first of the hundred years that two digits stand for.
+    pub first_year: u32,
+    /// The month comes first even in dates with points.
+    pub month_first: bool,
 }
 
 const MONTHS: [&str; 12] =
     ["january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december"];
 
 /// Two digits for a year: from here on they are of the last century, as in PostgreSQL.
-const CENTURY_TURN: u32 = 70;
+pub const FIRST_YEAR_DEFAULT: u32 = 1970;
 
 impl Date {
-    /// Reads `text`.
+    /// Reads `text` as if no flag were given.
     pub fn read(text: &str, order: DateOrder) -> Option<Date> {
+        Date::read_in(text, order, Calendar { first_year: FIRST_YEAR_DEFAULT, month_first: false })
+    }
+
+    /// Reads `text`.
+    pub fn read_in(text: &str, order: DateOrder, calendar: Calendar) -> Option<Date> {
         let text = text.trim();
         // Most cells of most files are none, and are told quickly.
         let between = text.bytes().filter(|byte| matches!(byte, b'-' | b'/' | b'.' | b' ')).count();
@@ -55,10 +71,11 @@ impl Date {
             return None;
         }
         let (day, rest) = split_day(text)?;
-        let ((year, month, day), by_order) = read_day(day, order)?;
+        let short_year = day.split(|c: char| !c.is_ascii_digit()).all(|digits| digits.len() < 4);
+        let ((year, month, day), by_order) = read_day(day, order, calendar)?;
         let mut iso = format!("{year:04}-{month:02}-{day:02}");
         let kind = if rest.is_empty() { Kind::Date } else { append_time(rest, &mut iso)? };
-        Some(Date { iso, year, kind, by_order })
+        Some(Date { iso, year, kind, by_order, short_year })
     }
 }
 
@@ -69,13 +86,20 @@ pub fn read_time(text: &str) -> Option<(String, bool)> {
     if text.contains(['+', '-', 'Z', 'z']) {
         return None;
     }
-    if hours >= 24 {
-        let (minutes, seconds) = text.split_once(':').map(|(_, rest)| rest.split_once(':').unwrap_or((rest, "0")))?;
-        let fits = |part: &str| part.parse::<f64>().is_ok_and(|value| (0.0..60.0).contains(&value));
-        return (fits(minutes) && fits(seconds)).then(|| (text.to_owned(), true));
-    }
     let mut out = String::new();
+    if hours >= 24 {
+        let rest = text.split_once(':').map(|(_, rest)| rest).filter(|rest| rest.ends_with(|c: char| c.is_ascii_digit()))?;
+        append_time(&format!("00:{rest}"), &mut out)?;
+        return Some((format!("{hours}{}", out.strip_prefix(" 00")?), true));
+    }
     (append_time(text, &mut out)? == Kind::Timestamp).then(|| (out.trim_start().to_owned(), false))
+}
+
+/// The digits of a fraction of a second in a time or a timestamp, without trailing zeros.
+pub fn second_digits(text: &str) -> usize {
+    let Some((_, clock)) = text.split_once(':') else { return 0 };
+    let Some((_, fraction)) = clock.split_once(['.', ',']) else { return 0 };
+    fraction.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default().trim_end_matches('0').len()
 }
 
 /// Cuts at the space, comma or T between day and time.
@@ -91,10 +115,10 @@ fn number(text: &str, digits: std::ops::RangeInclusive<usize>) -> Option<u32> {
     (digits.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit())).then(|| text.parse().ok())?
 }
 
-fn full_year(text: &str) -> Option<u32> {
+fn full_year(text: &str, first_year: u32) -> Option<u32> {
     match number(text, 4..=4) {
         Some(year) => Some(year).filter(|year| *year > 0),
-        None => number(text, 2..=2).map(|year| if year < CENTURY_TURN { 2000 + year } else { 1900 + year }),
+        None => number(text, 2..=2).map(|year| first_year + (year + 100 - first_year % 100) % 100),
     }
 }
 
@@ -106,12 +130,16 @@ fn month_named(text: &str) -> Option<u32> {
 
 type Day = (u32, u32, u32);
 
-fn read_day(text: &str, order: DateOrder) -> Option<(Day, bool)> {
+fn read_day(text: &str, order: DateOrder, calendar: Calendar) -> Option<(Day, bool)> {
+    let full_year = |text| full_year(text, calendar.first_year);
     let parts: Vec<&str> = text.split(['-', '/', '.', ' ', ',']).filter(|part| !part.is_empty()).collect();
     let [one, two, three] = parts[..] else { return None };
     // One separator throughout, but for the written-out forms.
     let separators: Vec<char> = text.chars().filter(|c| matches!(c, '-' | '/' | '.' | ' ' | ',')).collect();
     if let Some(month) = month_named(two) {
+        if one.len() == 4 || (order == DateOrder::Ymd && three.len() == 2 && one.len() == 2) {
+            return checked(full_year(one)?, month, number(three, 1..=2)?).map(|day| (day, one.len() == 2));
+        }
         return checked(full_year(three)?, month, number(one, 1..=2)?).map(|day| (day, false));
     }
     if let Some(month) = month_named(one) {
@@ -132,8 +160,8 @@ fn read_day(text: &str, order: DateOrder) -> Option<(Day, bool)> {
     if first == '.' && text.len() < 8 {
         return None;
     }
-    // With points, the day always comes first.
-    if first == '.' || order == DateOrder::Dmy {
+    // With points, the day comes first unless a flag says otherwise.
+    if (first == '.' && !calendar.month_first) || order == DateOrder::Dmy {
         return checked(year, two, one).map(|day| (day, first != '.' && one != two));
     }
     checked(year, one, two).filter(|_| order == DateOrder::Mdy).map(|day| (day, one != two))
@@ -193,7 +221,7 @@ fn offset(zone: &str) -> Option<String> {
         return Some("+00:00".into());
     }
     let sign = zone.chars().next().filter(|sign| matches!(sign, '+' | '-'))?;
-    let digits = zone[1..].replace(':', "");
+    let digits = Some(zone[1..].replace(':', "")).filter(|digits| digits.is_ascii())?;
     let (hours, minutes) = match digits.len() {
         2 => (digits.as_str(), "00"),
         4 => digits.split_at(2),

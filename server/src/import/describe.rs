@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
-use super::date::{Date, DateOrder};
+use super::date::DateOrder;
 use super::file::Form;
 use super::number::{Decimal, Number};
 use super::plan::Plan;
+use super::table::NO_SEPARATOR;
 
 /// Characters that are shown of a value.
 const SHOWN: usize = 32;
@@ -34,7 +35,7 @@ impl Plan {
         line(&format!("{}:", if new { "new table" } else { "table" }), &format!("{table}, {} rows", self.rows));
         line("read as:", &self.form());
         match (self.layout.header, &self.input.form) {
-            (_, Form::Json(_)) => {}
+            (_, Form::Json(..)) => {}
             (0, _) => line("names:", "none in the file"),
             (header, _) if self.layout.above.is_empty() => line("names:", &format!("{unit} {header}")),
             (header, _) => line("names:", &format!("{unit} {header}; left out above it: {}", list(&self.layout.above))),
@@ -42,17 +43,18 @@ impl Plan {
         for (row, why) in &self.left_out {
             line("left out:", &format!("{unit} {row} ({why})"));
         }
-        if self.blank.0 > 0 {
-            let (count, first) = (self.blank.0, list(&self.blank.1));
-            let more = if count > self.blank.1.len() as u64 { format!(" and more, {count} in all") } else { String::new() };
-            line("left out:", &format!("{unit} {first}{more} (blank)"));
+        for ((count, first), why) in [(&self.blank, "blank"), (&self.repeated, "repeated header")] {
+            if *count > 0 {
+                let more = if *count > first.len() as u64 { format!(" and more, {count} in all") } else { String::new() };
+                line("left out:", &format!("{unit} {}{more} ({why})", list(first)));
+            }
         }
         if let Some((decimal, (_, text))) = &self.conventions.0 {
             let plain = Number::read(text, *decimal, "").map_or(String::new(), |number| format!(": {text} is {}", number.plain));
             line("numbers:", &format!("with a decimal {}{plain}", if *decimal == Decimal::Point { "point" } else { "comma" }));
         }
         if let Some((order, (_, text))) = &self.conventions.1 {
-            let plain = Date::read(text, *order).map_or(String::new(), |date| format!(": {text} is {}", date.iso));
+            let plain = self.read_date(text, *order).map_or(String::new(), |date| format!(": {text} is {}", date.iso));
             let first = match order {
                 DateOrder::Dmy => "day",
                 DateOrder::Mdy => "month",
@@ -66,11 +68,13 @@ impl Plan {
 
     fn form(&self) -> String {
         match &self.input.form {
-            Form::Table { text, separator, .. } => {
-                let separator = if *separator == '\t' { "tabs".into() } else { format!("\"{separator}\"") };
+            Form::Table { text, dialect } if dialect.separator == NO_SEPARATOR => format!("one column, {}", text.encoding.name()),
+            Form::Table { text, dialect } => {
+                let separator = dialect.separator;
+                let separator = if separator == '\t' { "tabs".into() } else { format!("\"{separator}\"") };
                 format!("fields with {separator} between them, {}", text.encoding.name())
             }
-            Form::Json(text) => format!("JSON, {}", text.encoding.name()),
+            Form::Json(text, _) => format!("JSON, {}", text.encoding.name()),
             Form::Workbook { sheet, others, .. } => {
                 let other = |(name, hidden): &(String, bool)| format!("{name}{}", if *hidden { " (hidden)" } else { "" });
                 let others: Vec<String> = others.iter().map(other).collect();

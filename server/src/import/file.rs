@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use encoding_rs::{Encoding, UTF_8};
 
-use super::json::Objects;
+use super::json::{DuplicateKeys, Objects};
 use super::options::{Answer, Question, Reading};
 use super::row::Taker;
+use super::serial::Epoch;
+use super::table::Dialect;
 use super::text::Decoded;
-use super::workbook::{Merged, Sheet, Workbook};
+use super::workbook::{Formulas, Merged, Sheet, Uncalculated, Workbook};
 use super::{encoding, table};
 
 /// The beginning of a text file, which tells its separator.
@@ -24,13 +26,11 @@ pub enum Form {
     Table {
         /// How the text is encoded.
         text: Text,
-        /// Between fields.
-        separator: char,
-        /// The first line names the separator.
-        hint: bool,
+        /// How it is cut into fields.
+        dialect: Dialect,
     },
     /// Objects with names.
-    Json(Text),
+    Json(Text, Option<DuplicateKeys>),
     /// A sheet of a workbook.
     Workbook {
         /// Its name.
@@ -39,6 +39,10 @@ pub enum Form {
         others: Vec<(String, bool)>,
         /// Merged cells.
         merged: Merged,
+        /// Formulas without results.
+        uncalculated: Uncalculated,
+        /// Its date system.
+        epoch: Epoch,
     },
 }
 
@@ -76,7 +80,7 @@ impl Input {
     pub fn unit(&self) -> &'static str {
         match self.form {
             Form::Table { .. } => "line",
-            Form::Json(_) => "object",
+            Form::Json(..) => "object",
             Form::Workbook { .. } => "row",
         }
     }
@@ -84,14 +88,14 @@ impl Input {
     /// Gives the rows, header and all.
     pub fn each(&mut self, take: &mut Taker<'_>) -> Result<()> {
         match &self.form {
-            Form::Table { text, separator, hint } => table::each(text.open(&self.path)?, *separator, *hint, take),
-            Form::Json(text) => {
-                let mut objects = Objects::new(std::mem::take(&mut self.names));
+            Form::Table { text, dialect } => table::each(text.open(&self.path)?, *dialect, take),
+            Form::Json(text, duplicates) => {
+                let mut objects = Objects::new(std::mem::take(&mut self.names), *duplicates);
                 let read = objects.each(text.open(&self.path)?, take);
                 self.names = objects.names().to_vec();
                 read
             }
-            Form::Workbook { sheet, merged, .. } => Workbook::open(&self.path)?.each(sheet, *merged, take),
+            Form::Workbook { sheet, merged, uncalculated, .. } => Workbook::open(&self.path)?.each(sheet, *merged, uncalculated, take),
         }
     }
 }
@@ -170,10 +174,10 @@ fn form(path: &Path, reading: &Reading) -> Result<Form> {
         if text.encoding != UTF_8 && reading.encoding.is_none() && text.mark == 0 && !text.encoding.name().starts_with("UTF") {
             bail!("JSON is in UTF-8, and this is not: say which encoding it is with --encoding");
         }
-        return Ok(Form::Json(text));
+        return Ok(Form::Json(text, reading.duplicate_keys));
     }
-    let hinted = table::hinted(&sample);
-    let separator = match (reading.separator.or(hinted), table::separators(&sample, whole)) {
+    let (hinted, quotes) = (table::hinted(&sample), !reading.no_quotes);
+    let separator = match (reading.separator.or(hinted), table::separators(&sample, whole, quotes)) {
         (Some(named), _) => named,
         (None, found) => match found[..] {
             [] => ',',
@@ -182,20 +186,20 @@ fn form(path: &Path, reading: &Reading) -> Result<Form> {
             _ => {
                 let about = "It is not clear what stands between the fields: several characters cut all rows alike.";
                 let choice = |question: Question, separator: &char| {
-                    let first = first_row(&sample, *separator);
+                    let first = first_row(&sample, Dialect { separator: *separator, hint: false, quotes });
                     question.or(Answer::Separator(*separator), first)
                 };
                 return Err(found.iter().fold(Question::new(about), choice).into());
             }
         },
     };
-    Ok(Form::Table { text, separator, hint: hinted.is_some() })
+    Ok(Form::Table { text, dialect: Dialect { separator, hint: hinted.is_some(), quotes } })
 }
 
 /// The first row as this separator cuts it.
-fn first_row(sample: &str, separator: char) -> String {
+fn first_row(sample: &str, dialect: Dialect) -> String {
     let mut shown = String::new();
-    let taken = table::each(sample.as_bytes(), separator, false, &mut |row| {
+    let taken = table::each(sample.as_bytes(), dialect, &mut |row| {
         shown = row.cells.iter().map(|cell| format!("[{}]", cell.text)).collect::<Vec<_>>().join(" ");
         Ok(std::ops::ControlFlow::Break(()))
     });
@@ -211,7 +215,11 @@ fn workbook(path: &Path, reading: &Reading) -> Result<Form> {
     let others =
         sheets.iter().filter(|other| other.name != sheet && other.width > 0).map(|other| (other.name.clone(), other.hidden)).collect();
     let merged = reading.merged.unwrap_or(Merged::Empty);
-    Ok(Form::Workbook { sheet, others, merged })
+    let uncalculated = match reading.formulas {
+        Some(Formulas::Stored) => Uncalculated::default(),
+        formulas => Uncalculated { cells: workbook.uncalculated(&sheet)?, are_empty: formulas.is_some() },
+    };
+    Ok(Form::Workbook { sheet, others, merged, uncalculated, epoch: workbook.epoch() })
 }
 
 fn choose_sheet(sheets: &[Sheet], reading: &Reading) -> Result<String> {

@@ -1,24 +1,37 @@
 //! JSON: an object a line, or one array of objects. The names of all objects, in the order in which they come up, are the columns.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt;
 use std::io::{BufReader, Read};
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
+use super::options::{Answer, Question};
 use super::row::{Cell, Form, Row, Taker};
+
+/// Which value counts if an object has a key twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum DuplicateKeys {
+    /// The first one.
+    First,
+    /// The last one.
+    Last,
+}
 
 /// Objects as rows. The first row that is given holds the names found so far; a name that comes up later is a further cell of its row.
 pub struct Objects {
     names: Vec<String>,
+    duplicates: Option<DuplicateKeys>,
 }
 
 impl Objects {
     /// With the names that are known.
-    pub fn new(names: Vec<String>) -> Self {
-        Objects { names }
+    pub fn new(names: Vec<String>, duplicates: Option<DuplicateKeys>) -> Self {
+        Objects { names, duplicates }
     }
 
     /// All names that have come up.
@@ -26,7 +39,12 @@ impl Objects {
         &self.names
     }
 
-    fn row(&mut self, number: u64, Object(object): Object) -> Row {
+    fn row(&mut self, number: u64, Object(object): Object) -> Result<Row> {
+        let object = members(object, self.duplicates).map_err(|key| {
+            let question = Question::new(format!("Object {number} has the key \"{key}\" twice, with different values"));
+            let question = question.or(Answer::DuplicateKeys(DuplicateKeys::First), "the first value counts");
+            question.or(Answer::DuplicateKeys(DuplicateKeys::Last), "the last value counts")
+        })?;
         let mut row = Row { number, cells: vec![] };
         row.resize(self.names.len());
         for (name, value) in object {
@@ -37,7 +55,7 @@ impl Objects {
             });
             row.cells[at] = cell(value);
         }
-        row
+        Ok(row)
     }
 
     /// Gives an object a row.
@@ -56,7 +74,7 @@ impl Objects {
         let mut number = 0;
         for object in serde_json::Deserializer::from_reader(reader).into_iter::<Object>() {
             number += 1;
-            let row = self.row(number, object.with_context(|| format!("reading object {number} of JSON"))?);
+            let row = self.row(number, object.with_context(|| format!("reading object {number} of JSON"))?)?;
             if take(&row)? == ControlFlow::Break(()) {
                 break;
             }
@@ -66,7 +84,7 @@ impl Objects {
 }
 
 /// Names and values in the order of the file, which is that of the columns.
-struct Object(Vec<(String, Value)>);
+struct Object(Vec<(String, Node)>);
 
 impl<'de> Deserialize<'de> for Object {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -89,6 +107,94 @@ impl<'de> Deserialize<'de> for Object {
         }
 
         deserializer.deserialize_map(Pairs)
+    }
+}
+
+/// A value whose objects still have all their keys. `Value` keeps only the last of two equal keys.
+enum Node {
+    Scalar(Value),
+    Array(Vec<Node>),
+    Object(Object),
+}
+
+impl Node {
+    /// Fails with a key that an object has twice.
+    fn into_value(self, duplicates: Option<DuplicateKeys>) -> Result<Value, String> {
+        match self {
+            Node::Scalar(value) => Ok(value),
+            Node::Array(nodes) => nodes.into_iter().map(|node| node.into_value(duplicates)).collect(),
+            Node::Object(Object(pairs)) => {
+                let object = Value::Object(members(pairs, duplicates)?.into_iter().collect());
+                // With `arbitrary_precision`, serde_json passes a number as a map of one entry, which only `Number` recognizes.
+                let is_single = object.as_object().is_some_and(|object| object.len() == 1);
+                let number = is_single.then(|| serde_json::Number::deserialize(&object).ok()).flatten();
+                Ok(number.map_or(object, Value::Number))
+            }
+        }
+    }
+}
+
+/// An object's members in their order, each key once. Fails with a key that has two values, unless `duplicates` chooses one.
+fn members(pairs: Vec<(String, Node)>, duplicates: Option<DuplicateKeys>) -> Result<Vec<(String, Value)>, String> {
+    let (mut members, mut places): (Vec<(String, Value)>, BTreeMap<String, usize>) = Default::default();
+    for (key, node) in pairs {
+        let value = node.into_value(duplicates)?;
+        match places.entry(key.clone()) {
+            Entry::Vacant(place) => {
+                place.insert(members.len());
+                members.push((key, value));
+            }
+            Entry::Occupied(place) => match duplicates {
+                Some(DuplicateKeys::Last) => members[*place.get()].1 = value,
+                None if members[*place.get()].1 != value => return Err(key),
+                _ => {}
+            },
+        }
+    }
+    Ok(members)
+}
+
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(NodeVisitor)
+    }
+}
+
+struct NodeVisitor;
+
+impl<'de> Visitor<'de> for NodeVisitor {
+    type Value = Node;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Node, E> {
+        Ok(Node::Scalar(Value::Null))
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Node, E> {
+        Ok(Node::Scalar(value.into()))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Node, E> {
+        Ok(Node::Scalar(value.into()))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Node, E> {
+        Ok(Node::Scalar(value.into()))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Node, E> {
+        Ok(Node::Scalar(value.into()))
+    }
+
+    fn visit_seq<S: SeqAccess<'de>>(self, sequence: S) -> Result<Node, S::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(sequence)).map(Node::Array)
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, map: M) -> Result<Node, M::Error> {
+        Object::deserialize(MapAccessDeserializer::new(map)).map(Node::Object)
     }
 }
 
@@ -146,8 +252,7 @@ impl<'de> Visitor<'de> for Array<'_, '_> {
         let mut number = 0;
         while let Some(object) = sequence.next_element::<Object>()? {
             number += 1;
-            let row = self.objects.row(number, object);
-            let taken = (self.take)(&row);
+            let taken = self.objects.row(number, object).and_then(|row| (self.take)(&row));
             if !matches!(taken, Ok(ControlFlow::Continue(()))) {
                 *self.stopped = Some(taken.map(|_| ()));
                 return Err(S::Error::custom("no more is wanted"));
@@ -162,7 +267,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<(Vec<String>, Vec<Vec<String>>)> {
-        let (mut objects, mut rows) = (Objects::new(vec![]), vec![]);
+        let (mut objects, mut rows) = (Objects::new(vec![], None), vec![]);
         objects.each(text.as_bytes(), &mut |row| {
             rows.push(row.cells.iter().map(|cell| cell.text.clone()).collect());
             Ok(ControlFlow::Continue(()))

@@ -30,18 +30,23 @@ pub fn table_name(name: &str) -> String {
     name.split('.').map(quoted).collect::<Vec<_>>().join(".")
 }
 
-/// The columns of a table, if it is there.
+/// The columns of a table, if it is there. A column of a domain has the base type, which decides what is rounded.
 pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableColumn>>> {
     let literal = table_name(table).replace('\'', "''");
     let sql = format!(
-        "SELECT attname, format_type(atttypid, atttypmod), attnotnull AND NOT atthasdef AND attidentity = '' FROM pg_attribute \
-         WHERE attrelid = to_regclass('{literal}') AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum"
+        "WITH RECURSIVE typed AS ( \
+           SELECT attnum, attname, atttypid AS id, atttypmod AS modifier, attnotnull AND NOT atthasdef AND attidentity = '' AS required \
+           FROM pg_attribute WHERE attrelid = to_regclass('{literal}') AND attnum > 0 AND NOT attisdropped AND attgenerated = '' \
+           UNION ALL \
+           SELECT attnum, attname, typbasetype, typtypmod, required FROM typed JOIN pg_type ON pg_type.oid = id WHERE typtype = 'd') \
+         SELECT attname, format_type(id, modifier), required FROM typed LEFT JOIN pg_type ON pg_type.oid = id \
+         WHERE typtype IS DISTINCT FROM 'd' ORDER BY attnum"
     );
     let mut columns = vec![];
     for message in client.simple_query(&sql).await.with_context(|| format!("looking for table {table}"))? {
         if let SimpleQueryMessage::Row(row) = message {
             let text = |at| row.get(at).unwrap_or_default().to_owned();
-            columns.push(TableColumn { name: text(0), sql: text(1), required: text(2) == "t" });
+            columns.push(TableColumn { name: text(0), sql: text(1), required: text(2) == "t", planned: false });
         }
     }
     Ok(if columns.is_empty() { None } else { Some(columns) })

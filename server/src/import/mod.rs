@@ -9,9 +9,11 @@
 //!     encoding    which encoding a text is in
 //!     text        bytes → UTF-8, one kind of line end
 //!     table json workbook   → rows (row)
+//!     number_format serial  a workbook's numbers and dates
 //!   layout      where the table begins: its header
 //!   profile     what all rows hold, column by column  ◀── number date sum
 //!   types       a column's type, and how its values are written
+//!   check       whether the values fit a type that is given
 //!   plan        which rows and columns go where       ◀── names
 //!   describe    the plan in words
 //!   ask         questions in a terminal
@@ -21,6 +23,7 @@
 //! A file is read as a stream, once to understand it and once to load it, and never held. (Of a workbook, the texts that its cells share are.)
 
 mod ask;
+mod check;
 mod date;
 mod describe;
 mod encoding;
@@ -30,10 +33,12 @@ mod layout;
 mod load;
 mod names;
 mod number;
+mod number_format;
 mod options;
 mod plan;
 mod profile;
 mod row;
+mod serial;
 mod sum;
 mod table;
 mod text;
@@ -149,14 +154,24 @@ async fn import(client: Option<&Client>, files: &[PathBuf], table: &str, options
 }
 
 /// Plans files for one table. The first one of a new table says what its columns are.
-fn plan_all(files: &[PathBuf], mut table: Option<Vec<TableColumn>>, reading: &mut Reading) -> Result<Vec<Plan>> {
-    let mut plans: Vec<Plan> = vec![];
-    for file in files {
-        let plan = ask::plan(file, reading, table.as_deref())?;
-        if table.is_none() {
-            let column =
-                |column: &plan::ColumnPlan| TableColumn { name: column.name.clone(), sql: column.typed.sql.clone(), required: false };
-            table = Some(plan.columns.iter().map(column).collect());
+fn plan_all(files: &[PathBuf], table: Option<Vec<TableColumn>>, reading: &mut Reading) -> Result<Vec<Plan>> {
+    let (mut plans, mut columns): (Vec<Plan>, _) = (vec![], table.clone());
+    while let Some(file) = files.get(plans.len()) {
+        let types = reading.types.len();
+        let plan = ask::plan(file, reading, columns.as_deref())?;
+        if table.is_none() && !plans.is_empty() && reading.types.len() > types {
+            // An answer has changed the type of a column, which the first file defines.
+            (plans, columns) = (vec![], None);
+            continue;
+        }
+        if columns.is_none() {
+            let column = |column: &plan::ColumnPlan| TableColumn {
+                name: column.name.clone(),
+                sql: column.typed.sql.clone(),
+                required: false,
+                planned: true,
+            };
+            columns = Some(plan.columns.iter().map(column).collect());
         }
         plans.push(plan);
     }

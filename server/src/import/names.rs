@@ -1,10 +1,58 @@
 //! Names: a file's as SQL writes them, and a table's columns for them.
 
+use sha2::{Digest, Sha256};
+
 /// Bytes of a name in PostgreSQL.
-const NAME_BYTES_MAX: usize = 63;
+pub const NAME_BYTES_MAX: usize = 63;
+
+/// Columns that every table has.
+const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
 
 /// A name for SQL: `Order ID` and `orderId` are `order_id`.
 pub fn plain(name: &str) -> String {
+    truncated(&snake_case(name), NAME_BYTES_MAX).to_owned()
+}
+
+fn truncated(name: &str, bytes: usize) -> &str {
+    (0..=bytes).rev().find_map(|end| name.get(..end)).unwrap_or_default()
+}
+
+/// A long name without its middle, since the names of a survey's columns often differ only at the end.
+fn abbreviated(name: &str) -> String {
+    if name.len() <= NAME_BYTES_MAX {
+        return name.to_owned();
+    }
+    let half = NAME_BYTES_MAX / 2;
+    let tail = (name.len() - half..name.len()).find_map(|start| name.get(start..)).unwrap_or_default();
+    let words = tail.split_once('_').map_or(tail, |(_, words)| words);
+    format!("{}_{words}", truncated(name, half).trim_end_matches('_'))
+}
+
+/// The beginning of a long name, and a hash of all of it.
+fn hashed(name: &str) -> String {
+    let hash: String = Sha256::digest(name)
+        .iter()
+        .take(4)
+        .flat_map(|byte| [byte >> 4, byte & 15])
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect();
+    format!("{}_{hash}", truncated(name, NAME_BYTES_MAX - hash.len() - 1))
+}
+
+/// Shortens a name so that it differs from the `others`. The result does not depend on their order, so a second file finds the same columns.
+fn shortened(name: &str, others: &[String]) -> String {
+    let is_distinct = |shorten: &dyn Fn(&str) -> String| others.iter().all(|other| other == name || shorten(other) != shorten(name));
+    let beginning = |name: &str| truncated(name, NAME_BYTES_MAX).to_owned();
+    if name.len() <= NAME_BYTES_MAX || is_distinct(&beginning) {
+        beginning(name)
+    } else if is_distinct(&abbreviated) {
+        abbreviated(name)
+    } else {
+        hashed(name)
+    }
+}
+
+fn snake_case(name: &str) -> String {
     let (mut out, mut before) = (String::new(), ' ');
     for character in name.trim().chars() {
         if !character.is_alphanumeric() {
@@ -21,19 +69,24 @@ pub fn plain(name: &str) -> String {
     if out.starts_with(|c: char| c.is_numeric()) {
         out.insert(0, '_');
     }
-    while out.len() > NAME_BYTES_MAX {
-        out.pop();
-    }
     out
 }
 
 /// Names for the columns of a new table: different ones, and one for each that has none.
 pub fn unique(names: &[String]) -> Vec<String> {
     let mut given: Vec<String> = vec![];
-    for (at, name) in names.iter().enumerate() {
-        let name = Some(plain(name)).filter(|name| !name.is_empty()).unwrap_or_else(|| format!("column_{}", at + 1));
-        let other = |n: usize| if n == 1 { name.clone() } else { format!("{name}_{n}") };
-        let free = (1..).map(other).find(|name| !given.contains(name));
+    let full: Vec<String> = names.iter().map(|name| snake_case(name)).collect();
+    for (at, name) in full.iter().enumerate() {
+        let name = if name.is_empty() { format!("column_{}", at + 1) } else { shortened(name, &full) };
+        let numbered = |n: usize| {
+            let suffix = if n == 1 { String::new() } else { format!("_{n}") };
+            format!("{}{suffix}", truncated(&name, NAME_BYTES_MAX - suffix.len()))
+        };
+        // A numbered name must not take the name that a later column has of its own.
+        let is_free = |other: &String| {
+            !given.contains(other) && !SYSTEM_COLUMNS.contains(&other.as_str()) && (*other == name || !full.contains(other))
+        };
+        let free = (1..).map(numbered).find(is_free);
         given.extend(free);
     }
     given

@@ -4,6 +4,8 @@
 
 use std::fmt;
 
+use super::row::{Cell, Form};
+
 /// What stands before the fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Decimal {
@@ -32,10 +34,17 @@ pub struct Number {
     pub code: bool,
     /// An exponent hides digits: `1.23457E+12`.
     pub cut: bool,
+    /// Its digits are grouped like a telephone number (`555 100`), an address (`10.100.200`) or a list (`101,102,103`).
+    pub grouped: bool,
+    /// Parentheses or a trailing minus make it negative.
+    pub accounting_sign: bool,
 }
 
 /// Most places that an exponent may move the point.
-const EXPONENT_MAX: i64 = 300;
+const EXPONENT_MAX: i64 = 400;
+
+/// Digits that a spreadsheet keeps of a number that is typed in.
+const SPREADSHEET_DIGITS: usize = 15;
 
 /// Spaces that stand between thousands.
 const SPACES: [char; 4] = [' ', '\u{a0}', '\u{202f}', '\u{2009}'];
@@ -43,7 +52,39 @@ const SPACES: [char; 4] = [' ', '\u{a0}', '\u{202f}', '\u{2009}'];
 const CURRENCIES: [&str; 20] =
     ["€", "$", "£", "¥", "₹", "₽", "₩", "₺", "₴", "zł", "Kč", "kr", "CHF", "EUR", "USD", "GBP", "JPY", "CNY", "Fr.", "R$"];
 
+/// Whether `text` is the sign or the code of a currency.
+pub fn is_currency(text: &str) -> bool {
+    CURRENCIES.contains(&text)
+}
+
+/// SQL's spelling of the infinities and NaN that R, Python and PostgreSQL write.
+pub fn not_finite(text: &str) -> Option<&'static str> {
+    match text {
+        "NaN" | "nan" => Some("NaN"),
+        "Inf" | "inf" | "Infinity" => Some("Infinity"),
+        "-Inf" | "-inf" | "-Infinity" => Some("-Infinity"),
+        _ => None,
+    }
+}
+
 impl Number {
+    /// Reads a cell. `decimal` and `unit` apply only if the file does not store the cell as a number.
+    pub fn of_cell(cell: &Cell, decimal: Decimal, unit: &str) -> Option<Number> {
+        match cell.form {
+            Form::Written | Form::Verbatim => Number::read(&cell.text, decimal, unit),
+            Form::Number => Number::read(&cell.text, Decimal::Point, "").map(|number| Number { code: false, cut: false, ..number }),
+            Form::Float => {
+                let (digits, unit) = cell.text.split_once(' ').unwrap_or((&cell.text, ""));
+                let number = Number::read(digits, Decimal::Point, "")?;
+                Some(Number { unit: unit.to_owned(), cut: number.whole_digits() > SPREADSHEET_DIGITS, ..number })
+            }
+            Form::Text if cell.text.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'-' | b'.')) => {
+                Number::read(&cell.text, Decimal::Point, "")
+            }
+            _ => None,
+        }
+    }
+
     /// Reads `text`. `unit`: what the column's name says that it is in; that may stand behind the number.
     pub fn read(text: &str, decimal: Decimal, unit: &str) -> Option<Number> {
         // Most cells of most files are words.
@@ -53,7 +94,7 @@ impl Number {
         let mut number = Number::default();
         let (mut rest, mut negative) = (text.trim(), false);
         if let Some(inner) = rest.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')) {
-            (rest, negative) = (inner.trim(), true);
+            (rest, negative, number.accounting_sign) = (inner.trim(), true, true);
         }
         (rest, number.unit) = without_unit(rest, unit);
         for sign in ['-', '\u{2212}'] {
@@ -62,6 +103,7 @@ impl Number {
                 if negative {
                     return None;
                 }
+                number.accounting_sign = rest.ends_with(sign);
                 (rest, negative) = (unsigned.trim(), true);
                 break;
             }
@@ -78,8 +120,13 @@ impl Number {
 
     fn digits(&mut self, text: &str, decimal: Decimal, negative: bool) -> Option<()> {
         let text_has_sign = text.contains(['+', '-']);
+        let capital_exponent = text.contains('E');
+        // `3.` is an ordinal number.
+        self.code |= text.ends_with(['.', ',']);
         let (text, exponent) = match text.split_once(['e', 'E']) {
-            Some((mantissa, exponent)) => (mantissa, Some(exponent.parse::<i64>().ok().filter(|e| e.abs() <= EXPONENT_MAX)?)),
+            Some((mantissa, exponent)) => {
+                (mantissa, Some(exponent.parse::<i64>().ok().filter(|e| (-EXPONENT_MAX..=EXPONENT_MAX).contains(e))?))
+            }
             None => (text, None),
         };
         let (point, comma) = if decimal == Decimal::Point { ('.', ',') } else { (',', '.') };
@@ -87,6 +134,8 @@ impl Number {
         if !fraction.bytes().all(|byte| byte.is_ascii_digit()) || (whole.is_empty() && fraction.is_empty()) {
             return None;
         }
+        self.grouped =
+            whole.contains(' ') || whole.matches('.').count() >= 2 || (whole.matches(',').count() >= 2 && whole.find(',') == Some(3));
         let whole = ungrouped(whole, comma)?;
         if exponent.is_some() && whole.len() != text.split(point).next().map_or(0, str::len) {
             return None;
@@ -96,8 +145,8 @@ impl Number {
         self.code |= bare || (whole.len() > 1 && whole.starts_with('0'));
         let digits = format!("{whole}{fraction}");
         let (mut places, mut digits) = (fraction.len() as i64 - exponent.unwrap_or(0), digits);
-        // Excel writes numbers of twelve digits and more in this form, with six of them.
-        self.cut = exponent.is_some_and(|exponent| exponent >= 11) && places < 0;
+        // Excel writes numbers of twelve digits and more in this form, with six of them. R and Python write `e`, and drop no digit.
+        self.cut = capital_exponent && exponent.is_some_and(|exponent| exponent >= 11) && places < 0;
         if places < 0 {
             digits.extend(std::iter::repeat_n('0', places.unsigned_abs() as usize));
             places = 0;
@@ -134,6 +183,28 @@ impl Number {
     /// The digits before the point.
     pub fn whole(&self) -> &str {
         self.plain.split_once('.').map_or(&self.plain, |(whole, _)| whole)
+    }
+
+    /// The number of digits before the point.
+    pub fn whole_digits(&self) -> usize {
+        self.whole().trim_start_matches('-').len()
+    }
+
+    /// The smallest scale of `numeric` that holds it: 1 for 2.50, and -2 for 300. Zero fits every scale.
+    pub fn scale(&self) -> Option<i64> {
+        let last = self.plain.rfind(|c: char| matches!(c, '1'..='9'))? as i64;
+        let point = self.whole().len() as i64;
+        Some(if last > point { last - point } else { last + 1 - point })
+    }
+
+    /// Whether the floating-point type `F` gives all digits back.
+    pub fn survives<F: std::str::FromStr + fmt::LowerExp>(&self) -> bool {
+        let digits = |text: &str| text.replace(['-', '.'], "").trim_matches('0').to_owned();
+        let own = digits(&self.plain);
+        let Ok(float) = self.plain.parse::<F>() else { return false };
+        // A program prints the shortest digits that identify a float, or a fixed number of them.
+        let printed = [format!("{float:e}"), format!("{float:.*e}", own.len().clamp(1, 100) - 1)];
+        printed.iter().any(|text| digits(text.split('e').next().unwrap_or_default()) == own)
     }
 
     /// Digits that count.

@@ -2,9 +2,11 @@
 
 use std::fmt;
 
-use super::date::DateOrder;
+use super::date::{Calendar, DateOrder, FIRST_YEAR_DEFAULT};
+use super::json::DuplicateKeys;
 use super::number::Decimal;
-use super::workbook::Merged;
+use super::table::NO_SEPARATOR;
+use super::workbook::{Formulas, Merged};
 
 /// `name=value` of a flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,12 +25,13 @@ fn separator(text: &str) -> Result<char, String> {
     let mut characters = text.chars();
     match (text, characters.next(), characters.next()) {
         ("tab" | "\\t", ..) => Ok('\t'),
+        ("none", ..) => Ok(NO_SEPARATOR),
         (_, Some(one), None) if one.is_ascii() && !matches!(one, '"' | '\n' | '\r') => Ok(one),
-        _ => Err("a separator is one plain character, or \"tab\"".into()),
+        _ => Err("a separator is one plain character, \"tab\" or \"none\"".into()),
     }
 }
 
-/// What happens to a last row of totals.
+/// What happens to a row that may be no data: totals, or a repeated header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Totals {
     /// It is left out.
@@ -43,9 +46,12 @@ pub struct Reading {
     /// The text's encoding, such as windows-1252.
     #[arg(long, value_name = "NAME")]
     pub encoding: Option<String>,
-    /// What stands between the fields: one character, or "tab".
+    /// What stands between the fields: one character, "tab", or "none" for a file with one column.
     #[arg(long, value_name = "CHARACTER", value_parser = separator)]
     pub separator: Option<char>,
+    /// Quotes are ordinary characters and do not enclose fields.
+    #[arg(long)]
+    pub no_quotes: bool,
     /// The line with the names of the columns; 0: there is none.
     #[arg(long, value_name = "LINE")]
     pub header: Option<u64>,
@@ -61,8 +67,11 @@ pub struct Reading {
     /// What comes first in dates such as 03/04/2025 and 24-01-31: the day (dmy), the month (mdy) or the year (ymd).
     #[arg(long, value_enum)]
     pub date_order: Option<DateOrder>,
+    /// The first of the hundred years that two-digit years stand for: with 1930, 68 is 1968 and 24 is 2024.
+    #[arg(long, value_name = "YEAR", value_parser = clap::value_parser!(u32).range(1..=9900))]
+    pub first_year: Option<u32>,
     /// A text that stands for no value, such as n/a; may be repeated.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
     pub null: Vec<String>,
     /// A column's type, such as zip=text; may be repeated.
     #[arg(long = "type", value_name = "COLUMN=TYPE")]
@@ -76,6 +85,15 @@ pub struct Reading {
     /// What happens to a last row of totals: skip or keep.
     #[arg(long, value_enum)]
     pub totals: Option<Totals>,
+    /// What happens to rows that repeat the header: skip or keep.
+    #[arg(long, value_enum, value_name = "ACTION")]
+    pub repeated_header: Option<Totals>,
+    /// Which value counts if a JSON object has a key twice: first or last.
+    #[arg(long, value_enum, value_name = "WHICH")]
+    pub duplicate_keys: Option<DuplicateKeys>,
+    /// What formulas that were never calculated hold: nothing (empty), or the placeholder that the workbook has for them (stored).
+    #[arg(long, value_enum)]
+    pub formulas: Option<Formulas>,
     /// What the cells behind the first one of merged cells hold: its value (fill) or nothing (empty).
     #[arg(long, value_enum)]
     pub merged: Option<Merged>,
@@ -103,6 +121,11 @@ pub enum Answer {
     Ignore(String),
     Totals(Totals),
     Merged(Merged),
+    FirstYear(u32),
+    RepeatedHeader(Totals),
+    DuplicateKeys(DuplicateKeys),
+    Formulas(Formulas),
+    NoQuotes,
     ShortRows,
     Round,
 }
@@ -119,6 +142,7 @@ impl fmt::Display for Answer {
         match self {
             Answer::Encoding(name) => write!(f, "--encoding {name}"),
             Answer::Separator('\t') => f.write_str("--separator tab"),
+            Answer::Separator(NO_SEPARATOR) => f.write_str("--separator none"),
             Answer::Separator(character) => write!(f, "--separator '{character}'"),
             Answer::Header(line) => write!(f, "--header {line}"),
             Answer::Skip(line) => write!(f, "--skip {line}"),
@@ -131,6 +155,11 @@ impl fmt::Display for Answer {
             Answer::Ignore(name) => write!(f, "--ignore {}", quoted(name)),
             Answer::Totals(totals) => write!(f, "--totals {}", lower(totals)),
             Answer::Merged(merged) => write!(f, "--merged {}", lower(merged)),
+            Answer::FirstYear(year) => write!(f, "--first-year {year}"),
+            Answer::RepeatedHeader(action) => write!(f, "--repeated-header {}", lower(action)),
+            Answer::DuplicateKeys(which) => write!(f, "--duplicate-keys {}", lower(which)),
+            Answer::Formulas(formulas) => write!(f, "--formulas {}", lower(formulas)),
+            Answer::NoQuotes => f.write_str("--no-quotes"),
             Answer::ShortRows => f.write_str("--short-rows"),
             Answer::Round => f.write_str("--round"),
         }
@@ -138,6 +167,11 @@ impl fmt::Display for Answer {
 }
 
 impl Reading {
+    /// What the flags say about dates.
+    pub fn calendar(&self) -> Calendar {
+        Calendar { first_year: self.first_year.unwrap_or(FIRST_YEAR_DEFAULT), month_first: self.date_order == Some(DateOrder::Mdy) }
+    }
+
     /// Does as if the flag had been given.
     pub fn hear(&mut self, answer: Answer) {
         match answer {
@@ -149,11 +183,16 @@ impl Reading {
             Answer::Decimal(decimal) => self.decimal = Some(decimal),
             Answer::DateOrder(order) => self.date_order = Some(order),
             Answer::Null(text) => self.null.push(text),
-            Answer::Type(column, ty) => self.types.push(Pair(column, ty)),
+            Answer::Type(column, ty) => self.types.insert(0, Pair(column, ty)),
             Answer::Rename(name, column) => self.rename.push(Pair(name, column)),
             Answer::Ignore(name) => self.ignore.push(name),
             Answer::Totals(totals) => self.totals = Some(totals),
             Answer::Merged(merged) => self.merged = Some(merged),
+            Answer::FirstYear(year) => self.first_year = Some(year),
+            Answer::RepeatedHeader(action) => self.repeated_header = Some(action),
+            Answer::DuplicateKeys(which) => self.duplicate_keys = Some(which),
+            Answer::Formulas(formulas) => self.formulas = Some(formulas),
+            Answer::NoQuotes => self.no_quotes = true,
             Answer::ShortRows => self.short_rows = true,
             Answer::Round => self.round = true,
         }

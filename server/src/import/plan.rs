@@ -4,14 +4,17 @@ use std::ops::ControlFlow;
 
 use anyhow::{Result, bail};
 
-use super::date::DateOrder;
+use super::check::Origin;
+use super::date::{Date, DateOrder};
 use super::file::{Form, Input};
 use super::layout::Layout;
-use super::names::{Likeness, likeness, unique};
+use super::names::{Likeness, likeness, plain, unique};
 use super::number::Decimal;
 use super::options::{Answer, Question, Reading, Totals};
-use super::profile::{Column, Example, Fit, Profile, is_data, is_gap};
-use super::types::{Conventions, Subject, Typed};
+use super::profile::{Column, Example, Fit, Profile, Role, is_gap, role};
+use super::serial::Epoch;
+use super::table::NO_SEPARATOR;
+use super::types::{Conventions, Family, Subject, Typed, is_identifier_name};
 
 /// A column of a table that is there.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +25,27 @@ pub struct TableColumn {
     pub sql: String,
     /// It must have a value, and has none of its own.
     pub required: bool,
+    /// The table is not made yet: the column is planned for an earlier file.
+    pub planned: bool,
+}
+
+/// A file's column and its place in the table, before its values are judged.
+struct Placed<'p> {
+    source: usize,
+    column: &'p Column,
+    name: String,
+    /// The type that the table or a flag gives it.
+    given: Option<(String, Origin)>,
+}
+
+impl Placed<'_> {
+    /// Whether its values may be read as numbers or dates, so that their spelling matters.
+    fn is_parsed(&self) -> bool {
+        match &self.given {
+            Some((sql, _)) => !matches!(Family::of(sql), Family::Text(_) | Family::Json | Family::Time | Family::Other),
+            None => !is_identifier_name(&self.name) && !self.column.holds_addresses(),
+        }
+    }
 }
 
 /// Where a file's column goes.
@@ -52,6 +76,8 @@ pub struct Plan {
     pub left_out: Vec<(u64, String)>,
     /// Blank rows: how many, and the first of them.
     pub blank: (u64, Vec<u64>),
+    /// Rows that repeat the header: how many, and the first of them.
+    pub repeated: (u64, Vec<u64>),
     /// Rows that are loaded.
     pub rows: u64,
     /// How numbers and dates are written, where that matters.
@@ -71,9 +97,7 @@ impl Plan {
         check_merged(&input, &layout, reading)?;
         let profile = Profile::of(&mut input, &layout, reading)?;
         let unit = input.unit();
-        if profile.rows == 0 {
-            bail!("there is no {unit} with data below the names of the columns");
-        }
+        check_repeated(&profile, unit, reading)?;
         check_widths(&profile, unit, reading)?;
         let mut left_out = vec![];
         if let Some(row) = totals(&profile, unit, reading)? {
@@ -83,58 +107,45 @@ impl Plan {
             left_out.push((profile.first.number, "units".into()));
         }
         let rows: Vec<u64> = left_out.iter().map(|(row, _)| *row).collect();
-        let (decimal, decimal_example) = decimal(&profile, &rows, &input.form, unit, reading)?;
-        let (order, order_example) = date_order(&profile, &rows, unit, reading)?;
+        let mut notes = vec![];
+        let placed = place_columns(&profile, table, reading, &mut notes)?;
+        let parsed: Vec<&Column> = placed.iter().filter(|placed| placed.is_parsed()).map(|placed| placed.column).collect();
+        let epoch = if let Form::Workbook { epoch, .. } = input.form { epoch } else { Epoch::Year1900 };
+        let (decimal, decimal_example) = decimal(&parsed, &rows, &input.form, unit, reading)?;
+        let (order, order_example) = date_order(&parsed, &rows, unit, reading)?;
         let mut plan = Plan {
             layout,
             columns: vec![],
             left_out,
             blank: profile.blank.clone(),
+            repeated: profile.repeated.clone(),
             rows: profile.rows - rows.len() as u64,
             conventions: (decimal_example.map(|example| (decimal, example)), order_example.map(|example| (order, example))),
-            notes: vec![],
+            notes,
             reading: reading.clone(),
             input,
         };
-        plan.add_columns(&profile, table, Conventions { decimal, order }, &rows)?;
+        plan.add_columns(placed, Conventions { decimal, order, epoch }, &rows)?;
+        plan.note_missing(table)?;
         Ok(plan)
     }
 
-    fn add_columns(&mut self, profile: &Profile, table: Option<&[TableColumn]>, file: Conventions, left_out: &[u64]) -> Result<()> {
-        let reading = self.reading.clone();
-        let names: Vec<String> = profile.columns.iter().map(|column| column.name.clone()).collect();
-        let own = unique(&names);
-        for (source, (column, own)) in profile.columns.iter().zip(&own).enumerate() {
-            if reading.ignore.iter().any(|name| *name == column.name || name == own) {
-                self.notes.push(format!("column \"{}\" is left out", column.name));
-                continue;
-            }
-            // Every line of some files ends with a separator.
-            if column.name.is_empty() && column.filled == 0 {
-                continue;
-            }
-            let target = match table {
-                Some(table) => Some(target(column, own, table, &names, &reading)?),
-                None => None,
-            };
-            let renamed = reading.rename.iter().find(|pair| pair.0 == column.name || pair.0 == *own).map(|pair| &pair.1);
-            let name = target.map(|target| &target.name).or(renamed).unwrap_or(own);
-            if self.columns.iter().any(|other| other.name == *name) {
-                bail!("two columns of the file go to column {name}: leave one out with --ignore");
-            }
-            let conventions = own_conventions(column, file, left_out, &reading);
-            let subject = Subject { column, name, conventions, left_out, unit: self.input.unit(), reading: &reading };
-            let said = reading.types.iter().find(|pair| pair.0 == *name || pair.0 == column.name).map(|pair| pair.1.as_str());
-            let typed = match target.map(|target| target.sql.as_str()).or(said) {
-                Some(sql) => subject.check(sql)?,
+    fn add_columns(&mut self, placed: Vec<Placed<'_>>, file: Conventions, left_out: &[u64]) -> Result<()> {
+        for Placed { source, column, name, given } in placed {
+            let conventions = own_conventions(column, file, left_out, &self.reading);
+            let subject = Subject { column, name: &name, conventions, left_out, unit: self.input.unit(), reading: &self.reading };
+            let typed = match given {
+                Some((sql, origin)) => subject.check(&sql, origin)?,
                 None => subject.infer()?,
             };
-            self.columns.push(ColumnPlan { source, from: column.name.clone(), name: name.clone(), typed, example: column.example.clone() });
+            self.columns.push(ColumnPlan { source, from: column.name.clone(), name, typed, example: column.example.clone() });
         }
-        if self.columns.is_empty() {
-            bail!("no column is left to load");
-        }
-        self.note_missing(table)
+        Ok(())
+    }
+
+    /// A date as it is loaded.
+    pub fn read_date(&self, text: &str, order: DateOrder) -> Option<Date> {
+        Date::read_in(text, order, self.reading.calendar())
     }
 
     /// Columns of the table that the file does not have.
@@ -158,10 +169,12 @@ impl Plan {
     /// Gives each row that is loaded, as values of the table's columns.
     pub fn each(&self, take: &mut dyn FnMut(u64, &[Option<String>]) -> Result<ControlFlow<()>>) -> Result<()> {
         let mut input = self.input.clone();
-        let unit = input.unit();
+        let (unit, is_json) = (input.unit(), matches!(input.form, Form::Json(..)));
         let mut values = vec![None; self.columns.len()];
         input.each(&mut |row| {
-            if !is_data(row, &self.layout, &self.reading) || self.left_out.iter().any(|(number, _)| *number == row.number) {
+            if role(row, &self.layout, &self.reading, is_json) != Role::Data
+                || self.left_out.iter().any(|(number, _)| *number == row.number)
+            {
                 return Ok(ControlFlow::Continue(()));
             }
             for (value, column) in values.iter_mut().zip(&self.columns) {
@@ -183,13 +196,61 @@ impl Plan {
     }
 }
 
+/// Finds the name, and the type if one is given, of each column that is loaded.
+fn place_columns<'p>(
+    profile: &'p Profile,
+    table: Option<&[TableColumn]>,
+    reading: &Reading,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Placed<'p>>> {
+    let names: Vec<String> = profile.columns.iter().map(|column| column.name.clone()).collect();
+    let mut placed: Vec<Placed<'p>> = vec![];
+    for (source, (column, own)) in profile.columns.iter().zip(&unique(&names)).enumerate() {
+        if reading.ignore.iter().any(|name| *name == column.name || name == own) {
+            notes.push(format!("column \"{}\" is left out", column.name));
+            continue;
+        }
+        // Every line of some files ends with a separator.
+        if column.name.is_empty() && column.filled == 0 {
+            continue;
+        }
+        let target = table.map(|table| target(column, own, table, &names, reading)).transpose()?;
+        let renamed = reading.rename.iter().find(|pair| pair.0 == column.name || pair.0 == *own).map(|pair| &pair.1);
+        let name = target.map(|target| &target.name).or(renamed).unwrap_or(own);
+        if placed.iter().any(|other| other.name == *name) {
+            bail!("two columns of the file go to column {name}: leave one out with --ignore");
+        }
+        let said = reading.types.iter().find(|pair| pair.0 == *name || pair.0 == column.name).map(|pair| &pair.1);
+        let given = match (target, said) {
+            (Some(target), Some(said)) if !target.planned && Family::of(said) == Family::of(&target.sql) => {
+                Some((&target.sql, Origin::Flag))
+            }
+            (Some(target), _) if !target.planned => {
+                notes.extend(said.map(|said| format!("--type does not change column {name} from {} to {said}", target.sql)));
+                Some((&target.sql, Origin::Table))
+            }
+            (_, Some(said)) => Some((said, Origin::Flag)),
+            (target, None) => target.map(|target| (&target.sql, Origin::EarlierFile)),
+        };
+        placed.push(Placed { source, column, name: name.clone(), given: given.map(|(sql, origin)| (sql.clone(), origin)) });
+    }
+    if placed.is_empty() {
+        bail!("there is no column to load");
+    }
+    Ok(placed)
+}
+
 /// The table's column for one of the file.
 fn target<'t>(column: &Column, own: &str, table: &'t [TableColumn], names: &[String], reading: &Reading) -> Result<&'t TableColumn> {
     let named = |name: &str| table.iter().find(|column| column.name == name);
     if let Some(pair) = reading.rename.iter().find(|pair| pair.0 == column.name || pair.0 == own) {
         return named(&pair.1).ok_or_else(|| anyhow::anyhow!("the table has no column {}, which --rename names", pair.1));
     }
-    if let Some(same) = named(&column.name).or_else(|| table.iter().find(|other| likeness(&column.name, &other.name) == Likeness::Same)) {
+    // A name that a new table would number or abbreviate goes to the column that it would have there.
+    let alike = || table.iter().find(|other| likeness(&column.name, &other.name) == Likeness::Same);
+    if let Some(same) =
+        named(own).filter(|_| own != plain(&column.name)).or_else(|| named(&column.name)).or_else(|| named(own)).or_else(alike)
+    {
         return Ok(same);
     }
     let mut question = Question::new(format!("The table has no column for \"{}\" of the file", column.name));
@@ -197,7 +258,8 @@ fn target<'t>(column: &Column, own: &str, table: &'t [TableColumn], names: &[Str
     for near in table.iter().filter(|other| likeness(&column.name, &other.name) == Likeness::Near).filter(free) {
         question = question.or(Answer::Rename(column.name.clone(), near.name.clone()), format!("it is {}", near.name));
     }
-    Err(question.or(Answer::Ignore(column.name.clone()), "it is left out").into())
+    let name = if column.name.is_empty() { own } else { &column.name };
+    Err(question.or(Answer::Ignore(name.to_owned()), "it is left out").into())
 }
 
 fn check_merged(input: &Input, layout: &Layout, reading: &Reading) -> Result<()> {
@@ -217,10 +279,26 @@ fn check_merged(input: &Input, layout: &Layout, reading: &Reading) -> Result<()>
     }
 }
 
+/// Asks about repeated headers that cannot simply be left out. In a single column, the column's name may also be a value.
+fn check_repeated(profile: &Profile, unit: &str, reading: &Reading) -> Result<(), Question> {
+    if let Some(row) = profile.reordered.filter(|_| reading.repeated_header != Some(Totals::Keep)) {
+        let about =
+            format!("The header is repeated in {unit} {row} in another order. If the rows below it have that order, split the file");
+        let question = Question::new(about).or(Answer::Skip(row), "it is left out, and the order of the columns stays");
+        return Err(question.or(Answer::RepeatedHeader(Totals::Keep), "it is a row like the others"));
+    }
+    let named = profile.columns.iter().filter(|column| !column.name.is_empty()).count();
+    let Some(row) = profile.repeated.1.first().filter(|_| named < 2 && reading.repeated_header.is_none()) else { return Ok(()) };
+    let question = Question::new(format!("The name of the column is repeated in {unit} {row}"));
+    let question = question.or(Answer::RepeatedHeader(Totals::Skip), "such rows are left out");
+    Err(question.or(Answer::RepeatedHeader(Totals::Keep), "it is a value"))
+}
+
 fn check_widths(profile: &Profile, unit: &str, reading: &Reading) -> Result<()> {
     let columns = profile.columns.len();
     if let Some((row, text)) = &profile.long {
         let question = Question::new(format!("The table has {columns} columns, and {unit} {row} has more fields: {text}"));
+        let question = if columns == 1 { question.or(Answer::Separator(NO_SEPARATOR), "each line is one value") } else { question };
         return Err(question.or(Answer::Skip(*row), "it is left out").into());
     }
     match &profile.short {
@@ -272,7 +350,7 @@ fn is_units(profile: &Profile) -> bool {
             return false;
         }
     }
-    named && profile.rows > 1
+    named && profile.rows > 1 && profile.columns.len() > 1
 }
 
 /// What a column says about the decimal mark, or about the order of day and month: the first way, the second, either (an example), or nothing.
@@ -304,9 +382,9 @@ fn of_order(column: &Column, left_out: &[u64]) -> Says {
 }
 
 /// What the columns say together: whether some are for the first way, for the second, and the first that could be either.
-fn together(profile: &Profile, says: impl Fn(&Column) -> Says) -> (bool, bool, Option<(String, Example)>) {
+fn together(columns: &[&Column], says: impl Fn(&Column) -> Says) -> (bool, bool, Option<(String, Example)>) {
     let (mut first, mut second, mut open) = (false, false, None);
-    for column in &profile.columns {
+    for column in columns {
         match says(column) {
             Says::First => first = true,
             Says::Second => second = true,
@@ -317,19 +395,24 @@ fn together(profile: &Profile, says: impl Fn(&Column) -> Says) -> (bool, bool, O
     (first, second, open)
 }
 
-fn decimal(profile: &Profile, left_out: &[u64], form: &Form, unit: &str, reading: &Reading) -> Result<(Decimal, Option<Example>)> {
-    let (point, comma, open) = together(profile, |column| of_decimal(column, left_out));
-    let example = profile.columns.iter().find_map(|column| column.either_decimal.clone());
+fn decimal(columns: &[&Column], left_out: &[u64], form: &Form, unit: &str, reading: &Reading) -> Result<(Decimal, Option<Example>)> {
+    let (point, comma, open) = together(columns, |column| match of_decimal(column, left_out) {
+        // The points of an identifier say nothing about the other columns.
+        Says::Second if column.numbers[1].may_be_identifiers() => Says::Nothing,
+        says => says,
+    });
+    let example = columns.iter().find_map(|column| column.either_decimal.clone());
     if let Some(decimal) = reading.decimal {
         return Ok((decimal, example));
     }
     // Where fields end with a comma, fractions do not begin with one.
-    let usual = !matches!(form, Form::Table { separator, .. } if *separator != ',');
+    let usual = !matches!(form, Form::Table { dialect, .. } if dialect.separator != ',');
+    // There `"1,2"` may be a list, which must not turn the 1.234 of another column into 1234.
+    let is_doubtful = usual && open.is_some();
     match (point, comma, open) {
-        (false, true, _) => Ok((Decimal::Comma, example.or_else(|| comma_example(profile)))),
-        (_, false, None) | (true, false, _) => Ok((Decimal::Point, example)),
+        (false, true, _) if !is_doubtful => Ok((Decimal::Comma, example.or_else(|| comma_example(columns)))),
+        (_, _, None) | (true, false, _) => Ok((Decimal::Point, example)),
         (false, false, Some(_)) if usual => Ok((Decimal::Point, example)),
-        (true, true, None) => Ok((Decimal::Point, example)),
         (_, _, Some((name, (row, text)))) => {
             let read = |decimal| super::number::Number::read(&text, decimal, "").map(|number| number.plain).unwrap_or_default();
             let question = Question::new(format!("Column \"{name}\" can be read in two ways, {unit} {row}: \"{text}\""));
@@ -339,17 +422,17 @@ fn decimal(profile: &Profile, left_out: &[u64], form: &Form, unit: &str, reading
     }
 }
 
-fn comma_example(profile: &Profile) -> Option<Example> {
-    profile.columns.iter().filter(|column| mostly(&column.numbers[1].fit)).find_map(|column| column.numbers[1].fraction.clone())
+fn comma_example(columns: &[&Column]) -> Option<Example> {
+    columns.iter().filter(|column| mostly(&column.numbers[1].fit)).find_map(|column| column.numbers[1].fraction.clone())
 }
 
-fn date_order(profile: &Profile, left_out: &[u64], unit: &str, reading: &Reading) -> Result<(DateOrder, Option<Example>)> {
-    let (day, month, open) = together(profile, |column| of_order(column, left_out));
-    let example = profile.columns.iter().find_map(|column| column.either_order.clone());
+fn date_order(columns: &[&Column], left_out: &[u64], unit: &str, reading: &Reading) -> Result<(DateOrder, Option<Example>)> {
+    let (day, month, open) = together(columns, |column| of_order(column, left_out));
+    let example = columns.iter().find_map(|column| column.either_order.clone());
     if let Some(order) = reading.date_order {
-        return Ok((order, example.or_else(|| profile.columns.iter().find_map(|column| column.either_year.clone()))));
+        return Ok((order, example.or_else(|| columns.iter().find_map(|column| column.either_year.clone()))));
     }
-    if let Some((column, example)) = profile.columns.iter().find_map(|column| Some((column, year_may_lead(column, left_out)?))) {
+    if let Some((column, example)) = columns.iter().find_map(|column| Some((column, year_may_lead(column, left_out)?))) {
         return Err(which_order(&column.name, unit, example, &[DateOrder::Ymd, DateOrder::Dmy, DateOrder::Mdy]).into());
     }
     match (day, month, open) {
@@ -373,7 +456,7 @@ fn year_may_lead<'c>(column: &'c Column, left_out: &[u64]) -> Option<&'c Example
 
 /// The question in which of these orders a date is meant.
 fn which_order(column: &str, unit: &str, (row, text): &Example, orders: &[DateOrder]) -> Question {
-    let readings: Vec<_> = orders.iter().filter_map(|order| Some((*order, super::date::Date::read(text, *order)?.iso))).collect();
+    let readings: Vec<_> = orders.iter().filter_map(|order| Some((*order, Date::read(text, *order)?.iso))).collect();
     let ways = if readings.len() > 2 { "three" } else { "two" };
     let question = Question::new(format!("Column \"{column}\" can be read in {ways} ways, {unit} {row}: \"{text}\""));
     readings.into_iter().fold(question, |question, (order, iso)| question.or(Answer::DateOrder(order), format!("it is {iso}")))
@@ -391,5 +474,5 @@ fn own_conventions(column: &Column, file: Conventions, left_out: &[u64], reading
         Says::Second if reading.date_order.is_none() => DateOrder::Mdy,
         _ => file.order,
     };
-    Conventions { decimal, order }
+    Conventions { decimal, order, ..file }
 }

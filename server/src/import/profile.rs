@@ -5,11 +5,11 @@ use std::ops::ControlFlow;
 
 use anyhow::Result;
 
-use super::date::{Date, DateOrder, Kind, read_time};
+use super::date::{Date, DateOrder, Kind, read_time, second_digits};
 use super::file::{Form as FileForm, Input};
-use super::layout::Layout;
-use super::number::{Decimal, Number};
-use super::options::Reading;
+use super::layout::{Layout, is_fence};
+use super::number::{Decimal, Number, not_finite};
+use super::options::{self, Reading};
 use super::row::{Cell, Form, Row};
 use super::sum::Sum;
 
@@ -20,10 +20,30 @@ const BLANK_MAX: usize = 20;
 /// A way to read a column is given up when so many values in a row did not fit and none did.
 const HOPELESS: u64 = 2000;
 
+/// Digits that `real` and `double precision` always keep.
+const REAL_DIGITS: usize = 6;
+const DOUBLE_DIGITS: usize = 15;
+
 /// Words that say that there is no value.
 const GAPS: [&str; 8] = ["n/a", "na", "null", "none", "nil", "\\n", "n.a.", "missing"];
 /// What spreadsheets show where a formula failed.
-const ERRORS: [&str; 8] = ["#n/a", "#div/0!", "#ref!", "#value!", "#name?", "#num!", "#null!", "#error!"];
+const ERRORS: [&str; 15] = [
+    "#spill!",
+    "#calc!",
+    "#field!",
+    "#blocked!",
+    "#connect!",
+    "#unknown!",
+    "#getting_data",
+    "#n/a",
+    "#div/0!",
+    "#ref!",
+    "#value!",
+    "#name?",
+    "#num!",
+    "#null!",
+    "#error!",
+];
 /// What a row of totals begins with.
 const TOTALS: [&str; 12] =
     ["total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "insgesamt", "total général", "totale", "suma", "итого"];
@@ -34,7 +54,7 @@ pub fn is_gap(text: &str) -> bool {
 }
 
 fn is_error(cell: &Cell) -> bool {
-    cell.form == Form::Error || ERRORS.iter().any(|word| cell.text.trim().eq_ignore_ascii_case(word))
+    matches!(cell.form, Form::Error | Form::InvalidDate) || ERRORS.iter().any(|word| cell.text.trim().eq_ignore_ascii_case(word))
 }
 
 /// A value and the row where it stands.
@@ -83,12 +103,22 @@ pub struct Numbers {
     pub fraction: Option<Example>,
     /// See there.
     pub broken: Option<Example>,
-    /// Most digits behind the point, without zeros at the end, and a value that has them.
-    pub scale: (usize, Example),
-    /// Most digits that count, and a value that has them.
-    pub significant: (usize, Example),
-    /// Most digits in front of the point.
-    pub digits: usize,
+    /// The smallest scale that holds all, and a value that needs it.
+    pub scale: Option<(i64, Example)>,
+    /// One that `real` would round.
+    pub beyond_real: Option<Example>,
+    /// One that `double precision` would round.
+    pub beyond_double: Option<Example>,
+    /// Some are outside the range of `bigint`.
+    pub beyond_bigint: bool,
+    /// The fewest and the most digits in front of the point.
+    pub digits: Option<(usize, usize)>,
+    /// Some are negative.
+    pub negative: bool,
+    /// One whose digits are grouped like those of an address or a telephone number.
+    pub grouped: Option<Example>,
+    /// How many are negative by parentheses or a trailing minus, and the first of them.
+    pub accounting_sign: Option<(u64, Example)>,
     /// One that looks like a code: zeros in front, a plus sign.
     pub code: Option<Example>,
     /// One whose digits an exponent hides, or that has more than a spreadsheet keeps.
@@ -110,6 +140,14 @@ pub struct Dates {
     pub timed: Option<Example>,
     /// See there.
     pub offset: Option<Example>,
+    /// The first date.
+    pub first: Option<Example>,
+    /// One with an offset other than UTC's.
+    pub local: Option<Example>,
+    /// One with a two-digit year.
+    pub short_year: Option<Example>,
+    /// One with a year from 30 to 69, which spreadsheets put into the 20th century and PostgreSQL into the 21st.
+    pub disputed_year: Option<Example>,
     /// The earliest and the latest year.
     years: Option<(u32, u32)>,
 }
@@ -152,8 +190,26 @@ pub struct Column {
     pub strings: u64,
     /// Words that say that there is no value.
     pub gaps: BTreeMap<String, (u64, u64)>,
-    /// Failed formulas.
-    pub errors: Option<Example>,
+    /// The first failed formula or invalid date.
+    pub errors: Option<(Form, Example)>,
+    /// The first formula without a result.
+    pub uncalculated: Option<u64>,
+    /// The first infinity or NaN.
+    pub not_finite: Option<Example>,
+    /// Values that look like IPv4 addresses.
+    addresses: u64,
+    /// The most digits in a fraction of a second, and a value that has them.
+    pub second_digits: (usize, Example),
+    /// A value with hours and minutes that are not all zero.
+    pub with_clock: Option<Example>,
+    /// A value with seconds that are not zero.
+    pub with_seconds: Option<Example>,
+    /// A duration such as `45:10`, which may be hours and minutes, or minutes and seconds.
+    pub two_part_duration: Option<Example>,
+    /// A time of day with an offset or a time zone.
+    pub zoned_time: Option<Example>,
+    /// The bytes of the longest value, and its beginning.
+    pub longest: (usize, Example),
     /// Values with spaces around them.
     pub spaces: u64,
     /// An example for people.
@@ -188,11 +244,45 @@ pub struct Profile {
     pub long: Option<Example>,
     /// A last row of totals.
     pub totals: Option<Totals>,
+    /// Rows that repeat the header and are left out: how many, and the first of them.
+    pub repeated: (u64, Vec<u64>),
+    /// The first row that has the header's names in another order.
+    pub reordered: Option<u64>,
 }
 
-/// Which rows are data.
-pub fn is_data(row: &Row, layout: &Layout, reading: &Reading) -> bool {
-    row.number > layout.header && !reading.skip.contains(&row.number) && row.filled() > 0 && !row.text(0).starts_with("```")
+/// What a row is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It is loaded.
+    Data,
+    /// It has nothing in it.
+    Blank,
+    /// It repeats the header.
+    Repeated,
+    /// The header, a row above it, one that `--skip` names, or the end of a code block.
+    Outside,
+}
+
+/// Which rows are data. Every object of JSON is, even an empty one.
+pub fn role(row: &Row, layout: &Layout, reading: &Reading, is_json: bool) -> Role {
+    // In a single column, `""` is how a missing value differs from a blank line.
+    let is_quoted_null = layout.names.len() == 1 && matches!(&row.cells[..], [cell] if cell.form == Form::Verbatim);
+    if row.number <= layout.header || reading.skip.contains(&row.number) || (layout.fenced && is_fence(row)) {
+        Role::Outside
+    } else if row.filled() == 0 && !is_json && !is_quoted_null {
+        Role::Blank
+    } else if layout.repeats_header(row) && reading.repeated_header != Some(options::Totals::Keep) {
+        Role::Repeated
+    } else {
+        Role::Data
+    }
+}
+
+fn count_row((count, first): &mut (u64, Vec<u64>), row: &Row) {
+    *count += 1;
+    if first.len() < BLANK_MAX {
+        first.push(row.number);
+    }
 }
 
 impl Profile {
@@ -203,14 +293,16 @@ impl Profile {
         for name in &layout.names {
             profile.add_column(name);
         }
+        let is_json = matches!(input.form, FileForm::Json(..));
         input.each(&mut |row| {
-            if is_data(row, layout, reading) {
-                profile.take(row, reading, is_text);
-            } else if row.number > layout.header && row.filled() == 0 {
-                profile.blank.0 += 1;
-                if profile.blank.1.len() < BLANK_MAX {
-                    profile.blank.1.push(row.number);
+            match role(row, layout, reading, is_json) {
+                Role::Data => {
+                    profile.reordered = profile.reordered.or_else(|| layout.reorders_header(row).then_some(row.number));
+                    profile.take(row, reading, is_text);
                 }
+                Role::Blank => count_row(&mut profile.blank, row),
+                Role::Repeated => count_row(&mut profile.repeated, row),
+                Role::Outside => {}
             }
             Ok(ControlFlow::Continue(()))
         })?;
@@ -254,10 +346,11 @@ impl Profile {
         }
         let (mut numbers, mut sums) = (0, 0);
         for (column, cell) in self.columns.iter().zip(&row.cells) {
-            let read = [Decimal::Point, Decimal::Comma].map(|decimal| Number::read(&cell.text, decimal, &column.unit));
+            let read = [Decimal::Point, Decimal::Comma].map(|decimal| Number::of_cell(cell, decimal, &column.unit));
             if read.iter().any(Option::is_some) {
                 numbers += 1;
-                let is_sum = |(number, numbers): (&Option<Number>, &Numbers)| number.as_ref().is_some_and(|n| numbers.sum.is(&n.plain));
+                let is = if cell.form == Form::Float { Sum::is_near } else { Sum::is };
+                let is_sum = |(number, numbers): (&Option<Number>, &Numbers)| number.as_ref().is_some_and(|n| is(&numbers.sum, &n.plain));
                 sums += usize::from(read.iter().zip(&column.numbers).any(is_sum));
             }
         }
@@ -279,19 +372,35 @@ fn is_uuid(text: &str) -> bool {
         && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
+fn is_address(text: &str) -> bool {
+    text.len() <= 15 && text.split('.').all(|part| part.parse::<u8>().is_ok()) && text.split('.').count() == 4
+}
+
 impl Column {
+    /// Whether most values look like IPv4 addresses.
+    pub fn holds_addresses(&self) -> bool {
+        self.addresses * 2 > self.uuids.fits + self.uuids.misfits
+    }
+
     fn take(&mut self, at: u64, cell: &Cell, reading: &Reading) {
         let text = cell.text.trim();
         if (cell.form != Form::Text && text.is_empty()) || reading.null.iter().any(|null| null == text) {
             return;
         }
         self.filled += 1;
-        self.spaces += u64::from(text.len() < cell.text.len());
+        self.spaces += u64::from(cell.form == Form::Written && text.len() < cell.text.len());
+        if cell.text.len() > self.longest.0 {
+            self.longest = (cell.text.len(), (at, text.chars().take(80).collect()));
+        }
+        if cell.form == Form::Uncalculated {
+            self.uncalculated.get_or_insert(at);
+            return;
+        }
         if self.example.is_empty() {
             text.clone_into(&mut self.example);
         }
         if is_error(cell) {
-            self.errors.get_or_insert_with(|| (at, text.to_owned()));
+            self.errors.get_or_insert_with(|| (cell.form, (at, text.to_owned())));
             return;
         }
         if cell.form != Form::Text && is_gap(text) {
@@ -300,24 +409,30 @@ impl Column {
         }
         self.json += u64::from(cell.form == Form::Json);
         self.strings += u64::from(cell.form == Form::Text);
-        self.take_number(at, cell, text);
-        self.take_date(at, text);
+        self.addresses += u64::from(is_address(text));
+        if not_finite(text).is_some() {
+            self.not_finite.get_or_insert_with(|| (at, text.to_owned()));
+        } else {
+            self.take_number(at, cell, text);
+        }
+        self.take_date(at, text, reading);
+        self.take_clock(at, text);
         let booleans = cell.form != Form::Text && (text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false"));
         self.booleans.count(booleans, at, text);
         let time = read_time(text);
         self.times.1 |= time.as_ref().is_some_and(|(_, long)| *long);
+        if time.as_ref().is_some_and(|(_, long)| *long) && text.matches(':').count() == 1 {
+            self.two_part_duration.get_or_insert_with(|| (at, text.to_owned()));
+        }
         self.times.0.count(time.is_some(), at, text);
         self.uuids.count(is_uuid(text), at, text);
     }
 
     fn take_number(&mut self, at: u64, cell: &Cell, text: &str) {
-        let read = |decimal, numbers: &Numbers, unit: &str| {
-            let may_be = cell.form == Form::Written || (cell.form == Form::Number && decimal == Decimal::Point);
-            (may_be && !numbers.fit.is_hopeless()).then(|| Number::read(text, decimal, unit)).flatten()
-        };
-        let point = read(Decimal::Point, &self.numbers[0], &self.unit);
-        let plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-        let comma = if plain && cell.form == Form::Written { point.clone() } else { read(Decimal::Comma, &self.numbers[1], &self.unit) };
+        let is_hopeless = self.numbers.iter().all(|numbers| numbers.fit.is_hopeless());
+        let read = |decimal| if is_hopeless { None } else { Number::of_cell(cell, decimal, &self.unit) };
+        let point = read(Decimal::Point);
+        let comma = if text.contains(['.', ',']) { read(Decimal::Comma) } else { point.clone() };
         if let (Some(point), Some(comma)) = (&point, &comma)
             && point.plain != comma.plain
         {
@@ -326,14 +441,35 @@ impl Column {
         for (numbers, number) in self.numbers.iter_mut().zip([point, comma]) {
             numbers.fit.count(number.is_some(), at, text);
             if let Some(number) = number {
-                numbers.take(&number, (at, text), cell.form == Form::Number);
+                numbers.take(&number, (at, text));
             }
         }
     }
 
-    fn take_date(&mut self, at: u64, text: &str) {
-        let read = |order, dates: &Dates| if dates.fit.is_hopeless() { None } else { Date::read(text, order) };
-        let read = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd].map(|order| read(order, &self.dates[order as usize]));
+    /// Notes the parts of a time that a narrower type would drop.
+    fn take_clock(&mut self, at: u64, text: &str) {
+        let Some((before, after)) = text.split_once(':') else { return };
+        let example = || (at, text.to_owned());
+        if second_digits(text) > self.second_digits.0 {
+            self.second_digits = (second_digits(text), example());
+        }
+        let is_nonzero = |digits: &str| digits.contains(|c: char| matches!(c, '1'..='9'));
+        if is_nonzero(after) || before.rsplit(' ').next().is_some_and(is_nonzero) {
+            self.with_clock.get_or_insert_with(example);
+        }
+        if after.split_once(':').is_some_and(|(_, seconds)| is_nonzero(seconds)) {
+            self.with_seconds.get_or_insert_with(example);
+        }
+        let zone = after.trim_start_matches(|c: char| c.is_ascii_digit() || matches!(c, ':' | '.' | ',' | ' '));
+        if !["", "am", "pm"].iter().any(|half| zone.eq_ignore_ascii_case(half)) {
+            self.zoned_time.get_or_insert_with(example);
+        }
+    }
+
+    fn take_date(&mut self, at: u64, text: &str, reading: &Reading) {
+        let is_hopeless = self.dates.iter().all(|dates| dates.fit.is_hopeless());
+        let read = |order| if is_hopeless { None } else { Date::read_in(text, order, reading.calendar()) };
+        let read = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd].map(read);
         if let [day, month, Some(first)] = &read
             && [day, month].into_iter().flatten().any(|last| last.year != first.year)
         {
@@ -347,32 +483,51 @@ impl Column {
         for (dates, date) in self.dates.iter_mut().zip(read) {
             dates.fit.count(date.is_some(), at, text);
             if let Some(date) = date {
-                let (earliest, latest) = dates.years.unwrap_or((date.year, date.year));
-                dates.years = Some((earliest.min(date.year), latest.max(date.year)));
-                let example = || (at, text.to_owned());
-                if date.kind != Kind::Date && !date.iso.contains(" 00:00:00") {
-                    dates.timed.get_or_insert_with(example);
-                }
-                if date.kind == Kind::Instant {
-                    dates.offset.get_or_insert_with(example);
-                }
-                dates.kinds[match date.kind {
-                    Kind::Date => 0,
-                    Kind::Timestamp => 1,
-                    Kind::Instant => 2,
-                }] += 1;
+                dates.take(&date, (at, text));
+            }
+        }
+    }
+}
+
+impl Dates {
+    fn take(&mut self, date: &Date, (at, text): (u64, &str)) {
+        let (earliest, latest) = self.years.unwrap_or((date.year, date.year));
+        self.years = Some((earliest.min(date.year), latest.max(date.year)));
+        self.kinds[date.kind as usize] += 1;
+        let is_midnight = date.iso.contains(" 00:00:00") && !date.iso.contains('.');
+        for (applies, example) in [
+            (true, &mut self.first),
+            (date.kind != Kind::Date && !is_midnight, &mut self.timed),
+            (date.kind == Kind::Instant, &mut self.offset),
+            (date.kind == Kind::Instant && !date.iso.ends_with("00:00"), &mut self.local),
+            (date.short_year, &mut self.short_year),
+            (date.short_year && (30..70).contains(&(date.year % 100)), &mut self.disputed_year),
+        ] {
+            if applies {
+                example.get_or_insert_with(|| (at, text.to_owned()));
             }
         }
     }
 }
 
 impl Numbers {
-    fn take(&mut self, number: &Number, (at, text): (u64, &str), computed: bool) {
+    /// Whether the grouped digits may be identifiers: no value has a fraction, a sign or a unit, and the values do not vary as amounts do.
+    pub fn may_be_identifiers(&self) -> bool {
+        let vary = self.digits.is_some_and(|(fewest, most)| fewest <= 6 && fewest < most);
+        self.grouped.is_some() && self.fraction.is_none() && !self.negative && !vary && self.units.keys().all(String::is_empty)
+    }
+
+    fn take(&mut self, number: &Number, (at, text): (u64, &str)) {
         let example = || (at, text.to_owned());
-        let whole = number.whole().trim_start_matches('-').len();
-        // Spreadsheets keep fifteen digits.
-        if number.cut || (computed && whole > 15) {
+        let whole = number.whole_digits();
+        if number.cut {
             self.cut.get_or_insert_with(example);
+        }
+        if number.grouped {
+            self.grouped.get_or_insert_with(example);
+        }
+        if number.accounting_sign {
+            self.accounting_sign.get_or_insert_with(|| (0, example())).0 += 1;
         }
         if number.code {
             self.code.get_or_insert_with(example);
@@ -383,14 +538,18 @@ impl Numbers {
         if !number.is_whole() {
             self.broken.get_or_insert_with(example);
         }
-        let fraction = number.plain.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len());
-        if fraction > self.scale.0 {
-            self.scale = (fraction, example());
+        if let Some(scale) = number.scale().filter(|scale| self.scale.as_ref().is_none_or(|(most, _)| scale > most)) {
+            self.scale = Some((scale, example()));
         }
-        if number.significant() > self.significant.0 {
-            self.significant = (number.significant(), example());
+        if self.beyond_real.is_none() && number.significant() > REAL_DIGITS && !number.survives::<f32>() {
+            self.beyond_real = Some(example());
         }
-        self.digits = self.digits.max(whole);
+        if self.beyond_double.is_none() && number.significant() > DOUBLE_DIGITS && !number.survives::<f64>() {
+            self.beyond_double = Some(example());
+        }
+        self.beyond_bigint |= number.whole().parse::<i64>().is_err();
+        self.negative |= number.plain.starts_with('-');
+        self.digits = Some(self.digits.map_or((whole, whole), |(fewest, most)| (fewest.min(whole), most.max(whole))));
         if !self.units.contains_key(&number.unit) && self.units.len() < EXAMPLES_MAX {
             self.units.insert(number.unit.clone(), example());
         }

@@ -8,14 +8,22 @@ pub enum Form {
     /// Typed by somebody: what it is has to be found out.
     #[default]
     Written,
-    /// A number that is one, written as SQL writes it.
+    /// Like `Written`, but the spaces around it belong to it: a quoted field, or a string of a workbook.
+    Verbatim,
+    /// A number of JSON, which has all its digits.
     Number,
+    /// A floating-point number of a workbook. The unit of its format, if there is one, follows after a space.
+    Float,
     /// A string that is a string: `"123"` in JSON is no number.
     Text,
     /// A list or an object of JSON.
     Json,
     /// What a spreadsheet shows where a formula fails: `#N/A`.
     Error,
+    /// A number that is formatted as a date and is none in the workbook's date system.
+    InvalidDate,
+    /// A formula whose result the workbook does not store.
+    Uncalculated,
 }
 
 /// A cell.

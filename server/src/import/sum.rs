@@ -35,6 +35,13 @@ impl Sum {
         }
     }
 
+    /// Whether a number is the sum but for the rounding errors of floating-point addition.
+    pub fn is_near(&self, plain: &str) -> bool {
+        let sum = format!("{}e-{}", self.value, self.scale).parse::<f64>();
+        let (Ok(sum), Ok(number)) = (sum, plain.parse::<f64>()) else { return false };
+        !self.lost && (sum - number).abs() <= sum.abs() * 1e-12
+    }
+
     /// Whether a number is the sum.
     pub fn is(&self, plain: &str) -> bool {
         let equal = parsed(plain).and_then(|(value, scale)| {

@@ -5,33 +5,49 @@ use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
 
+use super::options::Question;
 use super::row::{Form, Row, Taker};
 use super::text::Tidied;
 
 /// Separators that are looked for.
 pub const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
+/// The separator of a file with one column: as a byte it never occurs in UTF-8.
+pub const NO_SEPARATOR: char = '\u{ff}';
+
+/// How a table's text is cut into fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Dialect {
+    /// Between fields.
+    pub separator: char,
+    /// The first line only names the separator.
+    pub hint: bool,
+    /// Quotes may enclose fields.
+    pub quotes: bool,
+}
+
 /// Rows that decide which separator it is.
 const ROWS_LOOKED_AT: usize = 200;
 
-/// Gives the rows of a table. `hint`: its first line only names the separator.
-pub fn each(text: impl Read, separator: char, hint: bool, take: &mut Taker<'_>) -> Result<()> {
+/// Gives the rows of a table.
+pub fn each(text: impl Read, Dialect { separator, hint, quotes }: Dialect, take: &mut Taker<'_>) -> Result<()> {
     let separator = u8::try_from(separator).context("a separator must be a plain character")?;
     let mut reader = csv::ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
         .delimiter(separator)
         .buffer_capacity(64 << 10)
-        .from_reader(Tidied::new(text, separator));
+        .from_reader(Tidied::new(text, separator, quotes));
     let (mut record, mut row) = (csv::StringRecord::new(), Row::default());
     while reader.read_record(&mut record).map_err(plain)? {
         row.number = record.position().map_or(0, csv::Position::line);
-        if hint && row.number == 1 {
-            continue;
-        }
+        let index = record.position().map_or(0, csv::Position::record);
         row.resize(record.len());
         for (at, text) in record.iter().enumerate() {
-            row.set(at, text, Form::Written);
+            row.set(at, text, if reader.get_mut().was_quoted(index, at) { Form::Verbatim } else { Form::Written });
+        }
+        if hint && row.number == 1 {
+            continue;
         }
         if take(&row)? == ControlFlow::Break(()) {
             break;
@@ -43,7 +59,7 @@ pub fn each(text: impl Read, separator: char, hint: bool, take: &mut Taker<'_>) 
 /// The reader's own words about an error of the text below it say less than that error.
 fn plain(error: csv::Error) -> anyhow::Error {
     match error.into_kind() {
-        csv::ErrorKind::Io(error) => error.into(),
+        csv::ErrorKind::Io(error) => error.downcast::<Question>().map_or_else(Into::into, Into::into),
         other => anyhow::anyhow!("{other:?}"),
     }
 }
@@ -57,16 +73,16 @@ pub fn hinted(sample: &str) -> Option<char> {
 }
 
 /// The separators that cut the beginning of a file into a table, the best first. None: it has one column. `whole`: the sample is all there is.
-pub fn separators(sample: &str, whole: bool) -> Vec<char> {
-    let scored = SEPARATORS.map(|separator| (score(sample, separator, whole), separator));
+pub fn separators(sample: &str, whole: bool, quotes: bool) -> Vec<char> {
+    let scored = SEPARATORS.map(|separator| (score(sample, Dialect { separator, hint: false, quotes }, whole), separator));
     let best = scored.iter().map(|(score, _)| *score).max().unwrap_or(0);
     scored.iter().filter(|(score, _)| best > 0 && *score == best).map(|(_, separator)| *separator).collect()
 }
 
 /// How many of a hundred rows have the same number of fields, two at least.
-fn score(sample: &str, separator: char, whole: bool) -> usize {
+fn score(sample: &str, dialect: Dialect, whole: bool) -> usize {
     let mut widths = vec![];
-    let read = each(sample.as_bytes(), separator, false, &mut |row| {
+    let read = each(sample.as_bytes(), dialect, &mut |row| {
         if row.filled() > 0 {
             widths.push(row.cells.len());
         }
@@ -87,7 +103,7 @@ mod tests {
 
     fn rows(text: &str, separator: char) -> Vec<(u64, Vec<String>)> {
         let mut rows = vec![];
-        each(text.as_bytes(), separator, hinted(text).is_some(), &mut |row| {
+        each(text.as_bytes(), Dialect { separator, hint: hinted(text).is_some(), quotes: true }, &mut |row| {
             rows.push((row.number, row.cells.iter().map(|cell| cell.text.clone()).collect()));
             Ok(ControlFlow::Continue(()))
         })
@@ -105,6 +121,7 @@ mod tests {
 
     #[test]
     fn which_separator() {
+        let separators = |sample, whole| separators(sample, whole, true);
         assert_eq!(separators("a,b\n1,2\n", true), [',']);
         assert_eq!(separators("a;b\n1,5;2,5\n3,5;4,5\n", true), [';']);
         assert_eq!(separators("a\tb\n1, 2\t3\n", true), ['\t']);

@@ -1,3 +1,5 @@
+mod lossless;
+
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -131,7 +133,7 @@ fn what_can_be_read_in_two_ways_is_asked_and_the_answer_settles_it() {
 #[test]
 fn columns_find_their_places_in_a_table() {
     let scratch = Scratch::new("places");
-    let column = |name: &str, sql: &str, required| TableColumn { name: name.into(), sql: sql.into(), required };
+    let column = |name: &str, sql: &str, required| TableColumn { name: name.into(), sql: sql.into(), required, planned: false };
     let table = [
         column("id", "integer", true),
         column("first_name", "text", false),

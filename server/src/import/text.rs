@@ -4,9 +4,12 @@
 //!   file ──▶ Decoded (encoding) ──▶ Tidied (line ends, blanks behind separators) ──▶ csv
 //! ```
 
+use std::collections::VecDeque;
 use std::io::{self, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding};
+
+use super::options::{Answer, Question};
 
 /// Bytes that are read at a time.
 const PIECE_BYTES: usize = 64 << 10;
@@ -124,9 +127,13 @@ enum At {
     Quoted,
     /// Behind a quote within quotes: the end, or the first half of a doubled one.
     Quote,
+    /// In a field that continues after its closing quote, such as `"Big" monitor`: its quotes are ordinary characters.
+    Stray,
 }
 
 /// A table's text as the csv reader counts it right: every line ends with `\n`, a blank line has an empty field, and no spaces stand between a separator and a quote.
+///
+/// The csv reader drops the quotes of `"Big" monitor`, so such a field is quoted again as a whole.
 pub struct Tidied<R> {
     inner: R,
     separator: u8,
@@ -137,75 +144,154 @@ pub struct Tidied<R> {
     line: u64,
     /// Where the last quote was opened.
     opened: u64,
+    /// Quotes may enclose fields.
+    quotes: bool,
+    /// The current field as the file has it, if it begins with a quote.
+    field: Vec<u8>,
+    /// The record and the field that are being read, from zero.
+    position: (u64, usize),
+    /// The positions of quoted fields that the csv reader has not given out yet.
+    quoted: VecDeque<(u64, usize)>,
     input: Vec<u8>,
     output: Vec<u8>,
     sent: usize,
     ended: bool,
+    /// Reported after the output that precedes it.
+    error: Option<io::Error>,
 }
 
 impl<R: Read> Tidied<R> {
     /// Over text in UTF-8.
-    pub fn new(inner: R, separator: u8) -> Self {
-        let (input, output) = (vec![0; PIECE_BYTES], Vec::with_capacity(PIECE_BYTES + 16));
-        Tidied { inner, separator, at: At::Line, after_return: false, spaces: 0, line: 1, opened: 0, input, output, sent: 0, ended: false }
+    pub fn new(inner: R, separator: u8, quotes: bool) -> Self {
+        Tidied {
+            inner,
+            separator,
+            at: At::Line,
+            after_return: false,
+            spaces: 0,
+            line: 1,
+            opened: 0,
+            quotes,
+            field: vec![],
+            position: (0, 0),
+            quoted: VecDeque::new(),
+            input: vec![0; PIECE_BYTES],
+            output: Vec::with_capacity(PIECE_BYTES + 16),
+            sent: 0,
+            ended: false,
+            error: None,
+        }
     }
 
-    fn take(&mut self, byte: u8) {
-        let newline = byte == b'\n' && std::mem::take(&mut self.after_return);
-        self.after_return = false;
-        if newline && self.at != At::Quoted {
-            return;
+    /// Whether the file has this field in quotes. The caller asks about every field, in order.
+    pub fn was_quoted(&mut self, record: u64, field: usize) -> bool {
+        let quoted = self.quoted.front() == Some(&(record, field));
+        if quoted {
+            self.quoted.pop_front();
+        }
+        quoted
+    }
+
+    fn take(&mut self, byte: u8) -> io::Result<()> {
+        if std::mem::take(&mut self.after_return) && byte == b'\n' {
+            return Ok(());
         }
         self.line += u64::from(byte == b'\n');
-        if matches!(self.at, At::Line | At::Field) && byte == b' ' {
-            self.spaces += 1;
-            return;
-        }
-        let spaces = std::mem::take(&mut self.spaces);
+        let ends_field = byte == self.separator || matches!(byte, b'\n' | b'\r');
         match (self.at, byte) {
-            (At::Quoted, b'"') => self.at = At::Quote,
-            (At::Quoted, _) => {}
-            (At::Quote, b'"') => self.at = At::Quoted,
-            (At::Line | At::Field, b'"') => (self.at, self.opened) = (At::Quoted, self.line),
-            (_, b'\n' | b'\r') => {
-                if self.at == At::Line {
-                    self.output.extend_from_slice(b"\"\"");
-                }
-                self.after_return = byte == b'\r';
-                self.line += u64::from(byte == b'\r');
-                self.at = At::Line;
-                self.output.push(b'\n');
-                return;
+            (At::Quoted, _) => {
+                self.field.push(byte);
+                self.at = if byte == b'"' { At::Quote } else { At::Quoted };
             }
-            (_, byte) if byte == self.separator => self.at = At::Field,
-            _ => {
-                self.output.extend(std::iter::repeat_n(b' ', spaces));
+            (At::Line | At::Field, b' ') => self.spaces += 1,
+            _ if ends_field => self.end_field(byte),
+            (At::Quote, b' ' | b'\t') | (At::Stray, _) => self.field.push(byte),
+            (At::Quote, _) if byte == b'"' && self.field.ends_with(b"\"") => {
+                self.field.push(byte);
+                self.at = At::Quoted;
+            }
+            // The field's first quote may have been an ordinary character, and then other fields or rows are in it.
+            (At::Quote, _) if self.field.iter().any(|byte| *byte == self.separator || matches!(byte, b'\n' | b'\r')) => {
+                return Err(self.bad_quote("closed in the middle of a field"));
+            }
+            (At::Quote, _) => {
+                self.field.push(byte);
+                self.at = At::Stray;
+            }
+            (At::Line | At::Field, b'"') => {
+                self.field.push(byte);
+                (self.at, self.opened, self.spaces) = (if self.quotes { At::Quoted } else { At::Stray }, self.line, 0);
+            }
+            (At::Line | At::Field | At::Plain, _) => {
+                self.output.extend(std::iter::repeat_n(b' ', std::mem::take(&mut self.spaces)));
+                self.output.push(byte);
                 self.at = At::Plain;
             }
         }
-        self.output.push(byte);
+        Ok(())
+    }
+
+    /// Takes a separator or a line end.
+    fn end_field(&mut self, byte: u8) {
+        self.flush_field();
+        self.spaces = 0;
+        if byte == self.separator {
+            (self.at, self.position.1) = (At::Field, self.position.1 + 1);
+            self.output.push(byte);
+            return;
+        }
+        if self.at == At::Line {
+            self.output.extend_from_slice(b"\"\"");
+        }
+        self.after_return = byte == b'\r';
+        self.line += u64::from(byte == b'\r');
+        (self.at, self.position) = (At::Line, (self.position.0 + 1, 0));
+        self.output.push(b'\n');
+    }
+
+    /// Writes the current field, if it began with a quote.
+    fn flush_field(&mut self) {
+        if self.at == At::Quote {
+            self.output.extend_from_slice(self.field.trim_ascii_end());
+            self.quoted.push_back(self.position);
+        } else if self.at == At::Stray {
+            self.output.push(b'"');
+            self.output.extend(self.field.iter().flat_map(|byte| std::iter::repeat_n(*byte, if *byte == b'"' { 2 } else { 1 })));
+            self.output.push(b'"');
+        }
+        self.field.clear();
+    }
+
+    fn end_file(&mut self) -> io::Result<()> {
+        self.ended = true;
+        self.flush_field();
+        if self.at == At::Quoted { Err(self.bad_quote("never closed")) } else { Ok(()) }
+    }
+
+    fn bad_quote(&self, problem: &str) -> io::Error {
+        let question = Question::new(format!("line {}: a quote is opened here and {problem}", self.opened));
+        io::Error::new(io::ErrorKind::InvalidData, question.or(Answer::NoQuotes, "quotes are ordinary characters, in all rows"))
     }
 }
 
 impl<R: Read> Read for Tidied<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.sent == self.output.len() {
+            if let Some(error) = self.error.take() {
+                return Err(error);
+            }
             if self.ended {
                 return Ok(0);
             }
             self.output.clear();
             self.sent = 0;
             let mut input = std::mem::take(&mut self.input);
-            let read = self.inner.read(&mut input);
-            if let Ok(read) = read {
-                input[..read].iter().for_each(|byte| self.take(*byte));
-                self.ended = read == 0;
-            }
-            self.input = input;
-            read?;
-            if self.ended && self.at == At::Quoted {
-                return Err(invalid(format!("line {}: a quote is opened here and never closed", self.opened)));
-            }
+            let taken = match self.inner.read(&mut input) {
+                Ok(0) => self.end_file(),
+                Ok(read) => input[..read].iter().try_for_each(|byte| self.take(*byte)),
+                Err(error) => Err(error),
+            };
+            (self.input, self.error) = (input, taken.err());
         }
         Ok(hand_out(&self.output, &mut self.sent, out))
     }
@@ -255,7 +341,10 @@ mod tests {
         let tidy = |text: &str| {
             let read = |piece| {
                 let mut out = String::new();
-                Tidied::new(Slow(text.as_bytes(), piece), b',').read_to_string(&mut out).map(|_| out).map_err(|error| error.to_string())
+                Tidied::new(Slow(text.as_bytes(), piece), b',', true)
+                    .read_to_string(&mut out)
+                    .map(|_| out)
+                    .map_err(|error| error.to_string())
             };
             assert_eq!(read(1), read(usize::MAX));
             read(3)
@@ -264,7 +353,9 @@ mod tests {
         same("a,b\r\nc,d\re,f\n", "a,b\nc,d\ne,f\n");
         same("a\n\n  \r\n\rb", "a\n\"\"\n\"\"\n\"\"\nb");
         same("a, \"b, \"\"c\"\" \r\n\",  d e\n", "a,\"b, \"\"c\"\" \r\n\",  d e\n");
-        same("a b,\"x\" y\",c\"d\n", "a b,\"x\" y\",c\"d\n");
-        assert_eq!(tidy("a\nb,\"c\nd"), Err("line 2: a quote is opened here and never closed".into()));
+        same("a b,\"x\" y\",c\"d\n", "a b,\"\"\"x\"\" y\"\"\",c\"d\n");
+        same("\"a\" ,\"b\" \"c\"", "\"a\",\"\"\"b\"\" \"\"c\"\"\"");
+        assert!(tidy("\"a,1\n\"b\",2").unwrap_err().starts_with("line 1: a quote is opened here and closed in the middle"));
+        assert!(tidy("a\nb,\"c\nd").unwrap_err().starts_with("line 2: a quote is opened here and never closed"));
     }
 }

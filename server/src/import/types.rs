@@ -1,30 +1,39 @@
-//! A column's type and how its values are written for it: for a new table found from all values, for one that is there asked of them.
+//! A column's type and how its values are written for it. A new table's column gets a type only if that loses no information; `check` handles types that are given.
 
 use anyhow::Result;
 
-use super::date::{Date, DateOrder, read_time};
-use super::number::{Decimal, Number};
+use super::check::SECOND_DIGITS_MAX;
+use super::date::{Calendar, Date, DateOrder, read_time};
+use super::names::NAME_BYTES_MAX;
+use super::number::{Decimal, Number, not_finite};
 use super::options::{Answer, Question, Reading};
-use super::profile::{Column, Example, Fit, is_gap};
+use super::profile::{Column, Dates, Example, Fit, Numbers, is_gap};
 use super::row::{Cell, Form};
+use super::serial::{self, Epoch};
+use super::workbook::Formulas;
 
-/// Days between 1899-12-30, a spreadsheet's day zero, and 1970-01-01.
-const SERIAL_OF_1970: i64 = 25_569;
-/// Digits that PostgreSQL's floating point types keep.
-const REAL_DIGITS: usize = 6;
-const DOUBLE_DIGITS: usize = 15;
+/// Last words of the names of columns whose values are identifiers, even if they are written like `1.10` or `555 100`.
+const IDENTIFIER_NAMES: [&str; 8] = ["version", "release", "phone", "telephone", "telefon", "tel", "fax", "ip"];
 
 /// What a type asks of a value's text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
     /// Whole numbers.
     Integer,
-    /// Exact numbers, with so many digits behind the point.
-    Numeric(Option<usize>),
-    /// Numbers with so many digits that count.
-    Float(usize),
+    /// Exact numbers, with this scale.
+    Numeric(Option<i64>),
+    /// `real`.
+    Real,
+    /// `double precision`.
+    Double,
     /// Dates, with or without a time.
     Date,
+    /// Times of day and intervals.
+    Time,
+    /// Strings, which the server truncates to so many bytes without an error.
+    Text(Option<usize>),
+    /// `json` and `jsonb`.
+    Json,
     /// Nothing that is known here: the server judges.
     Other,
 }
@@ -32,20 +41,33 @@ pub enum Family {
 impl Family {
     /// The family of a type, by the type's name in SQL.
     pub fn of(sql: &str) -> Self {
-        let (name, arguments) = sql.split_once('(').map_or((sql, ""), |(name, rest)| (name, rest.split(')').next().unwrap_or_default()));
-        match name.trim().to_lowercase().as_str() {
-            "smallint" | "integer" | "bigint" | "int" | "int2" | "int4" | "int8" | "serial" | "bigserial" => Family::Integer,
-            "numeric" | "decimal" => {
-                let scale = arguments.split(',').nth(1).map_or("0", str::trim).parse().ok();
-                Family::Numeric(if arguments.is_empty() { None } else { scale })
+        let modifiers = modifiers(sql);
+        match sql.split('(').next().unwrap_or_default().trim().to_lowercase().as_str() {
+            _ if sql.ends_with(']') => Family::Other,
+            "smallint" | "integer" | "bigint" | "int" | "int2" | "int4" | "int8" | "smallserial" | "serial" | "bigserial" => {
+                Family::Integer
             }
-            "real" | "float4" => Family::Float(REAL_DIGITS),
-            "double precision" | "float8" | "float" => Family::Float(DOUBLE_DIGITS),
-            "date" | "timestamptz" => Family::Date,
-            name if name.starts_with("timestamp") => Family::Date,
-            _ => Family::Other,
+            "numeric" | "decimal" | "dec" => Family::Numeric(modifiers.first().map(|_| modifiers.get(1).copied().unwrap_or(0))),
+            "money" => Family::Numeric(Some(2)),
+            "float" if modifiers.first().is_some_and(|bits| *bits <= 24) => Family::Real,
+            "real" | "float4" => Family::Real,
+            "double precision" | "float8" | "float" => Family::Double,
+            "text" | "varchar" | "character varying" | "char" | "character" | "bpchar" | "citext" => Family::Text(None),
+            "name" => Family::Text(Some(NAME_BYTES_MAX)),
+            "\"char\"" => Family::Text(Some(1)),
+            "json" | "jsonb" => Family::Json,
+            name => match name.split(' ').next().unwrap_or_default() {
+                "date" | "timestamp" | "timestamptz" => Family::Date,
+                "time" | "timetz" | "interval" => Family::Time,
+                _ => Family::Other,
+            },
         }
     }
+}
+
+/// The numbers in a type's parentheses.
+pub fn modifiers(sql: &str) -> Vec<i64> {
+    sql.split(['(', ')']).nth(1).unwrap_or_default().split(',').filter_map(|number| number.trim().parse().ok()).collect()
 }
 
 /// A value that cannot be written as its column's type.
@@ -66,8 +88,10 @@ pub enum Convert {
         /// Rounded to whole numbers.
         whole: bool,
     },
-    /// As SQL writes dates. Numbers are those of a spreadsheet.
-    Date(DateOrder),
+    /// As SQL writes dates.
+    Date(DateOrder, Calendar),
+    /// The same, from a spreadsheet's serial numbers.
+    Serial(Decimal, Epoch),
     /// As SQL writes times of day.
     Time,
     /// As JSON.
@@ -86,13 +110,14 @@ impl Typed {
             return Ok(None);
         }
         let value = match &self.convert {
-            Convert::Text if cell.form == Form::Text => Some(cell.text.clone()),
+            Convert::Text if !self.gaps && matches!(cell.form, Form::Text | Form::Verbatim) => Some(cell.text.clone()),
             Convert::Text => Some(text.to_owned()),
-            Convert::Number { decimal, unit, whole } => {
-                let decimal = if cell.form == Form::Number { Decimal::Point } else { *decimal };
-                Number::read(text, decimal, unit).map(|number| if *whole { number.rounded() } else { number.plain })
-            }
-            Convert::Date(order) => Date::read(text, *order).map(|date| date.iso).or_else(|| from_serial(text)),
+            Convert::Number { decimal, unit, whole } => match Number::of_cell(cell, *decimal, unit) {
+                Some(number) => Some(if *whole { number.rounded() } else { number.plain }),
+                None => not_finite(text).map(str::to_owned),
+            },
+            Convert::Date(order, calendar) => Date::read_in(text, *order, *calendar).map(|date| date.iso),
+            Convert::Serial(decimal, epoch) => Number::of_cell(cell, *decimal, "").and_then(|number| from_serial(&number, *epoch)),
             Convert::Time => read_time(text).map(|(time, _)| time),
             Convert::Json if cell.form == Form::Text => Some(serde_json::Value::String(cell.text.clone()).to_string()),
             Convert::Json => Some(text.to_owned()),
@@ -102,13 +127,8 @@ impl Typed {
 }
 
 /// The day of a spreadsheet's number.
-fn from_serial(text: &str) -> Option<String> {
-    let days = text.split('.').next()?.parse::<i64>().ok().filter(|days| (1..2_958_466).contains(days))?;
-    let fraction = text.parse::<f64>().ok()?.fract();
-    let moment = jiff::Timestamp::from_second((days - SERIAL_OF_1970) * 86_400 + (fraction * 86_400.0).round() as i64).ok()?;
-    let iso = moment.to_string().replace('T', " ");
-    let iso = iso.trim_end_matches('Z');
-    Some(if fraction == 0.0 { iso.trim_end_matches(" 00:00:00").to_owned() } else { iso.to_owned() })
+fn from_serial(number: &Number, epoch: Epoch) -> Option<String> {
+    serial::date(number.plain.parse().ok()?, epoch)
 }
 
 /// A type with all that goes with it.
@@ -131,6 +151,8 @@ pub struct Conventions {
     pub decimal: Decimal,
     /// In dates.
     pub order: DateOrder,
+    /// In serial dates.
+    pub epoch: Epoch,
 }
 
 /// A column that is given a type.
@@ -150,8 +172,9 @@ pub struct Subject<'c> {
 }
 
 impl Subject<'_> {
-    fn typed(&self, sql: &str, convert: Convert) -> Typed {
-        let gaps = Family::of(sql) != Family::Other || matches!(sql, "boolean" | "uuid" | "time" | "interval");
+    /// The type `sql`, with notes on the values that become NULL or lose spaces.
+    pub fn typed(&self, sql: &str, convert: Convert) -> Typed {
+        let gaps = !matches!(Family::of(sql), Family::Text(_) | Family::Json | Family::Other) || matches!(sql, "boolean" | "uuid");
         let words = self.column.gaps.iter();
         let notes = words.map(|(word, (times, _))| match gaps {
             true => format!("\"{word}\" is no value ({times} times)"),
@@ -164,24 +187,104 @@ impl Subject<'_> {
         Typed { sql: sql.into(), convert, gaps, notes }
     }
 
-    fn fit(&self, fit: &Fit) -> Fit {
+    /// A type of numbers, with notes on the unit that is dropped and on unusual signs.
+    pub fn typed_numbers(&self, sql: &str) -> Typed {
+        let whole = Family::of(sql) == Family::Integer;
+        let mut typed = self.typed(sql, Convert::Number { decimal: self.conventions.decimal, unit: self.column.unit.clone(), whole });
+        typed.notes.extend(self.units().iter().map(|(unit, example)| format!("without \"{unit}\": {}", self.place(example))));
+        typed.notes.extend(self.numbers().accounting_sign.iter().map(|(_, example)| format!("negative: {}", self.place(example))));
+        typed
+    }
+
+    /// A type of dates, with notes on centuries and offsets.
+    ///
+    /// # Errors
+    /// If the century of a two-digit year is open. `--date-order` settles the years on which spreadsheets and PostgreSQL agree.
+    pub fn typed_dates(&self, sql: &str) -> Result<Typed, Question> {
+        let (dates, order, calendar) = (self.dates(), self.conventions.order, self.reading.calendar());
+        let read = |text: &str, first_year| Date::read_in(text, order, Calendar { first_year, ..calendar });
+        let open = dates.disputed_year.as_ref().or(dates.short_year.as_ref().filter(|_| self.reading.date_order.is_none()));
+        if let Some(example) = open.filter(|_| self.reading.first_year.is_none()) {
+            let mut question = Question::new(format!("Column {} has years without a century, {}", self.name, self.place(example)));
+            for first_year in [1930, 1900, 2000] {
+                if let Some(date) = read(&example.1, first_year) {
+                    question =
+                        question.or(Answer::FirstYear(first_year), format!("{first_year} to {}: it is {}", first_year + 99, date.iso));
+                }
+            }
+            return Err(question);
+        }
+        let mut typed = self.typed(sql, Convert::Date(order, calendar));
+        if dates.short_year.is_some() {
+            typed.notes.push(format!("two-digit years are {} to {}", calendar.first_year, calendar.first_year + 99));
+        }
+        typed.notes.extend(dates.local.iter().map(|local| format!("offsets are not stored: {}", self.place(local))));
+        Ok(typed)
+    }
+
+    /// Without the rows that are no data.
+    pub fn fit(&self, fit: &Fit) -> Fit {
         fit.without(self.left_out)
     }
 
-    fn numbers(&self) -> &super::profile::Numbers {
+    /// The column read as numbers.
+    pub fn numbers(&self) -> &Numbers {
         &self.column.numbers[self.conventions.decimal as usize]
     }
 
-    fn dates(&self) -> &super::profile::Dates {
+    /// The column read as dates.
+    pub fn dates(&self) -> &Dates {
         &self.column.dates[self.conventions.order as usize]
     }
 
-    fn keep_as(&self, ty: &str) -> Answer {
+    /// The answer that gives the column a type.
+    pub fn keep_as(&self, ty: &str) -> Answer {
         Answer::Type(self.name.to_owned(), ty.to_owned())
     }
 
-    fn place(&self, (row, text): &Example) -> String {
+    /// A value and its row, for messages.
+    pub fn place(&self, (row, text): &Example) -> String {
         format!("{} {row}: \"{text}\"", self.unit)
+    }
+
+    fn is_loaded(&self, (row, _): &Example) -> bool {
+        !self.left_out.contains(row)
+    }
+
+    /// The units beside the numbers, with an example each.
+    pub fn units(&self) -> Vec<(&String, &Example)> {
+        self.numbers().units.iter().filter(|(unit, example)| !unit.is_empty() && self.is_loaded(example)).collect()
+    }
+
+    /// Describes a number with a unit and one without. The name of the column may give the unit, but `0.3` among percentages is still open.
+    pub fn partial_unit(&self) -> Option<String> {
+        let bare = self.numbers().units.get("").filter(|example| self.is_loaded(example))?;
+        let (_, with) = self.units().into_iter().find(|(unit, _)| **unit != self.column.unit || *unit == "%")?;
+        Some(format!("{} beside {}", self.place(with), self.place(bare)))
+    }
+
+    /// An example and its date, if all values are numbers of five digits, as a spreadsheet's dates from 1927 to 2173 are.
+    pub fn serial_date(&self) -> Option<(&Example, String)> {
+        let numbers = self.numbers();
+        let are_plain = self.fit(&numbers.fit).misfits == 0 && self.column.not_finite.is_none() && self.units().is_empty();
+        let example = numbers.units.get("").filter(|_| are_plain && numbers.digits == Some((5, 5)) && !numbers.negative)?;
+        let number = [self.conventions.decimal, Decimal::Point].into_iter().find_map(|decimal| Number::read(&example.1, decimal, ""))?;
+        Some((example, from_serial(&number, self.conventions.epoch)?))
+    }
+
+    /// What is wrong with the first cell that holds an error, and where it is.
+    pub fn error_cell(&self) -> Option<(&'static str, &Example)> {
+        let (form, example) = self.column.errors.as_ref().filter(|(_, example)| self.is_loaded(example))?;
+        Some((if *form == Form::InvalidDate { "a date outside the spreadsheet's calendar" } else { "a formula that failed" }, example))
+    }
+
+    /// Refuses formulas that were never calculated.
+    pub fn check_formulas(&self) -> Result<(), Question> {
+        let Some(row) = self.column.uncalculated.filter(|row| !self.left_out.contains(row)) else { return Ok(()) };
+        let about = format!("Column {} has a formula that seems never to have been calculated, {} {row}.", self.name, self.unit);
+        let question = Question::new(format!("{about} Recalculate and save the workbook in a spreadsheet, or say what such formulas hold"));
+        let question = question.or(Answer::Formulas(Formulas::Empty), "no value");
+        Err(question.or(Answer::Formulas(Formulas::Stored), "zero if the workbook stores that, otherwise no value"))
     }
 
     /// The type that holds all values.
@@ -190,8 +293,9 @@ impl Subject<'_> {
     /// A [`Question`] if nearly all are of one type, or if they may not be what they look like.
     pub fn infer(&self) -> Result<Typed> {
         let column = self.column;
-        if let Some(error) = &column.errors {
-            let question = Question::new(format!("Column {} has a formula that failed, {}", self.name, self.place(error)));
+        self.check_formulas()?;
+        if let Some((problem, error)) = self.error_cell() {
+            let question = Question::new(format!("Column {} has {problem}, {}", self.name, self.place(error)));
             return Err(question.or(Answer::Null(error.1.clone()), "no value").or(self.keep_as("text"), "text as it is").into());
         }
         if column.json > 0 {
@@ -206,8 +310,14 @@ impl Subject<'_> {
         ];
         let (kind, best) = kinds.iter().max_by_key(|(_, fit)| fit.fits).map_or(("", Fit::default()), |(kind, fit)| (*kind, fit.clone()));
         let values = best.fits + best.misfits;
-        if best.fits == 0 || best.fits * 3 < values * 2 || (best.misfits > 0 && best.fits < 2) {
+        if best.fits == 0 || best.fits * 3 < values * 2 || (best.misfits > 0 && best.fits < 2) || (kind == "numbers" && column.strings > 0)
+        {
             return Ok(self.text());
+        }
+        if let Some(example) = self.needs_text(kind) {
+            let mut text = self.text();
+            text.notes.push(format!("text, because of {}", self.place(example)));
+            return Ok(text);
         }
         if let Some(stray) = best.examples.first().filter(|_| best.misfits > 0) {
             let question =
@@ -228,38 +338,53 @@ impl Subject<'_> {
         self.typed("text", Convert::Text)
     }
 
+    /// A value that looks like one of this kind, and would lose information as one.
+    fn needs_text(&self, kind: &str) -> Option<&Example> {
+        let (numbers, (second_digits, precise)) = (self.numbers(), &self.column.second_digits);
+        match kind {
+            "numbers" => {
+                let is_identifier = is_identifier_name(self.name) || self.column.holds_addresses();
+                let formatted = numbers.grouped.as_ref().or(numbers.fraction.as_ref()).or(self.column.either_decimal.as_ref());
+                // `(1)`, `(2)`, `(3)` are references and `10-`, `20-` open ranges, not negative amounts.
+                let are_whole = numbers.fraction.is_none() && self.units().is_empty();
+                let references = numbers.accounting_sign.as_ref().filter(|(count, _)| *count == numbers.fit.fits && are_whole);
+                numbers.code.as_ref().or(formatted.filter(|_| is_identifier)).or(references.map(|(_, example)| example))
+            }
+            "dates" if self.name.ends_with("version") => self.dates().short_year.as_ref(),
+            "times" if self.column.two_part_duration.is_some() => self.column.two_part_duration.as_ref(),
+            "dates" | "times" => (*second_digits > SECOND_DIGITS_MAX).then_some(precise),
+            _ => None,
+        }
+    }
+
     fn number(&self) -> Result<Typed> {
         let numbers = self.numbers();
-        if let Some(code) = &numbers.code {
-            let mut text = self.text();
-            text.notes.push(format!("text, because of {}", self.place(code)));
-            return Ok(text);
-        }
+        let is_bigint = numbers.fraction.is_none() && !numbers.beyond_bigint && self.column.not_finite.is_none();
+        let sql = if is_bigint { "bigint" } else { "numeric" };
+        let or_text = |about: String| Question::new(format!("Column {} {about}", self.name)).or(self.keep_as("text"), "text as it is");
         if let Some(cut) = &numbers.cut {
             let about = format!("Column {} has numbers that a spreadsheet has probably cut, {}", self.name, self.place(cut));
             return Err(Question::new(about).or(self.keep_as("numeric"), "as they are").or(self.keep_as("text"), "text as it is").into());
         }
-        let whole = numbers.fraction.is_none();
+        if let Some(grouped) = numbers.grouped.as_ref().filter(|_| numbers.may_be_identifiers()) {
+            let question = or_text(format!("has groups of digits, as identifiers and amounts have, {}", self.place(grouped)));
+            return Err(question.or(self.keep_as(sql), "numbers with thousands separators").into());
+        }
         let named_date = ["date", "datum", "fecha", "day"].iter().any(|word| self.name.contains(word));
-        if let (true, 5, Some((_, (row, example)))) = (named_date, numbers.digits, numbers.units.first_key_value()) {
+        if let Some((example, day)) = self.serial_date().filter(|_| named_date) {
             let about = format!("Column {} is named like a date and holds numbers like those of a spreadsheet's dates", self.name);
-            let question = Question::new(format!("{about}, {}", self.place(&(*row, example.clone()))));
-            let day = from_serial(example).unwrap_or_default();
-            return Err(question.or(self.keep_as("date"), format!("{example} is {day}")).or(self.keep_as("bigint"), "numbers").into());
+            let question = Question::new(format!("{about}, {}", self.place(example)));
+            let dates = self.keep_as(if numbers.broken.is_some() { "timestamp" } else { "date" });
+            return Err(question.or(dates, format!("{} is {day}", example.1)).or(self.keep_as(sql), "numbers").into());
         }
-        let units: Vec<&String> = numbers.units.keys().filter(|unit| !unit.is_empty()).collect();
-        if let [one, other, ..] = units[..] {
-            let place = |unit| self.place(&numbers.units[unit]);
-            let about = format!("Column {} has numbers in different units, {} and {}", self.name, place(one), place(other));
-            return Err(Question::new(about).or(self.keep_as("text"), "text as it is").into());
+        if let [(_, one), (_, other), ..] = self.units()[..] {
+            return Err(or_text(format!("has numbers in different units, {} and {}", self.place(one), self.place(other))).into());
         }
-        let unit = units.first().map(|unit| (*unit).clone());
-        let convert = Convert::Number { decimal: self.conventions.decimal, unit: self.column.unit.clone(), whole };
-        let mut found = self.typed(if whole && numbers.digits <= 18 { "bigint" } else { "numeric" }, convert);
-        if let Some(unit) = unit {
-            found.notes.push(format!("without \"{unit}\": {}", self.place(&numbers.units[&unit])));
+        if let Some(examples) = self.partial_unit() {
+            let question = or_text(format!("has numbers with and without a unit, {examples}"));
+            return Err(question.or(self.keep_as(sql), "all are in that unit, which is dropped").into());
         }
-        Ok(found)
+        Ok(self.typed_numbers(sql))
     }
 
     fn date(&self) -> Result<Typed> {
@@ -276,67 +401,11 @@ impl Subject<'_> {
         } else {
             "date"
         };
-        Ok(self.typed(sql, Convert::Date(self.conventions.order)))
+        Ok(self.typed_dates(sql).map_err(|question| question.or(self.keep_as("text"), "text as it is"))?)
     }
+}
 
-    /// Looks whether all values can be of a type that is given.
-    ///
-    /// # Errors
-    /// A [`Question`] if one cannot, or would lose digits.
-    pub fn check(&self, sql: &str) -> Result<Typed> {
-        let family = Family::of(sql);
-        let numbers = self.numbers();
-        let (what, fit) = match family {
-            Family::Other => {
-                let mut found = self.typed(sql, if sql.starts_with("json") { Convert::Json } else { Convert::Text });
-                found.notes.extend(
-                    self.column.errors.iter().map(|error| format!("a failed formula is a text like others, {}", self.place(error))),
-                );
-                return Ok(found);
-            }
-            Family::Date => ("dates", self.fit(&self.dates().fit)),
-            _ => ("numbers", self.fit(&numbers.fit)),
-        };
-        let serials = family == Family::Date && self.fit(&numbers.fit).misfits == 0 && numbers.digits == 5;
-        let stray = self.column.errors.as_ref().or(fit.examples.first().filter(|_| fit.misfits > 0 && !serials));
-        if let Some(stray) = stray {
-            let question = Question::new(format!("Column {} takes {what} ({sql}), and not {}", self.name, self.place(stray)));
-            return Err(question
-                .or(Answer::Null(stray.1.clone()), "no value")
-                .or(Answer::Skip(stray.0), "the whole row is left out")
-                .into());
-        }
-        if family == Family::Date {
-            // PostgreSQL drops what such a type has no place for, without a word.
-            let lost = match sql {
-                "date" => self.dates().timed.as_ref(),
-                "timestamptz" => None,
-                _ if sql.ends_with("with time zone") => None,
-                _ => self.dates().offset.as_ref(),
-            };
-            if let Some(lost) = lost.filter(|_| !self.reading.round) {
-                let question = Question::new(format!("Column {} ({sql}) has no room for all of {}", self.name, self.place(lost)));
-                return Err(question.or(Answer::Round, "what does not fit is left out").into());
-            }
-            return Ok(self.typed(sql, Convert::Date(self.conventions.order)));
-        }
-        let mut units = numbers.units.iter().filter(|(unit, _)| !unit.is_empty()).map(|(_, example)| self.place(example));
-        if let (Some(one), Some(other)) = (units.next(), units.next()) {
-            let question = Question::new(format!("Column {} has numbers in different units, {one} and {other}", self.name));
-            return Err(question.or(Answer::Ignore(self.column.name.clone()), "the column is left out").into());
-        }
-        let lossy = match family {
-            Family::Integer => numbers.broken.as_ref(),
-            Family::Numeric(Some(scale)) => Some(&numbers.scale.1).filter(|_| numbers.scale.0 > scale),
-            Family::Float(digits) => Some(&numbers.significant.1).filter(|_| numbers.significant.0 > digits),
-            _ => None,
-        };
-        if let Some(lossy) = lossy.filter(|_| !self.reading.round) {
-            let question = Question::new(format!("Column {} ({sql}) has no room for all digits of {}", self.name, self.place(lossy)));
-            return Err(question.or(Answer::Round, "numbers are rounded").into());
-        }
-        let whole = family == Family::Integer;
-        let convert = Convert::Number { decimal: self.conventions.decimal, unit: self.column.unit.clone(), whole };
-        Ok(self.typed(sql, convert))
-    }
+/// Whether a column's name says that it holds identifiers.
+pub fn is_identifier_name(name: &str) -> bool {
+    name.rsplit('_').find(|word| !matches!(*word, "number" | "no" | "nr")).is_some_and(|word| IDENTIFIER_NAMES.contains(&word))
 }

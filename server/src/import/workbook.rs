@@ -8,10 +8,27 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use calamine::{DataRef, Dimensions, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx, open_workbook};
 
+use super::number_format::NumberFormat;
 use super::row::{Cell, Form, Row, Taker};
+use super::serial::{self, Epoch};
 
-/// Digits that Excel keeps of a number.
-const DIGITS_KEPT: usize = 15;
+/// What formulas hold that were never calculated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Formulas {
+    /// No value.
+    Empty,
+    /// The placeholder that the workbook stores: zero, or no value.
+    Stored,
+}
+
+/// The formulas of a sheet that were never calculated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Uncalculated {
+    /// Their rows and columns, sorted.
+    pub cells: Vec<(u32, u32)>,
+    /// They are read as empty cells.
+    pub are_empty: bool,
+}
 
 /// What happens to cells below and beside the first one of merged cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -36,6 +53,9 @@ pub struct Sheet {
 /// An open workbook.
 pub struct Workbook(Xlsx<BufReader<File>>);
 
+/// A number in a time format is a duration below so many days, and a timestamp from there on.
+const DURATION_DAYS_MAX: f64 = 366.0;
+
 /// Rows of a sheet that say how wide it is.
 const ROWS_LOOKED_AT: usize = 50;
 
@@ -51,7 +71,7 @@ impl Workbook {
         let mut sheets = vec![];
         for sheet in all.into_iter().filter(|sheet| sheet.typ == SheetType::WorkSheet) {
             let (mut width, mut rows) = (0, 0);
-            self.each(&sheet.name, Merged::Empty, &mut |row| {
+            self.each(&sheet.name, Merged::Empty, &Uncalculated::default(), &mut |row| {
                 (width, rows) = (width.max(row.filled()), rows + 1);
                 Ok(if rows < ROWS_LOOKED_AT { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
             })?;
@@ -70,16 +90,43 @@ impl Workbook {
             .collect())
     }
 
+    /// Its date system.
+    pub fn epoch(&self) -> Epoch {
+        if self.0.has_1904_epoch() { Epoch::Year1904 } else { Epoch::Year1900 }
+    }
+
+    /// The positions of formulas without results. Libraries that write workbooks do not calculate: they store no result, or zero for every formula.
+    pub fn uncalculated(&mut self, sheet: &str) -> Result<Vec<(u32, u32)>> {
+        let context = || format!("reading sheet {sheet}");
+        let mut cells = self.0.worksheet_cells_reader(sheet).with_context(context)?;
+        let (mut missing, mut zeros) = (vec![], Some(vec![]));
+        while let Some(cell) = cells.next_cell_with_formula_metadata().with_context(context)? {
+            match cell.value {
+                _ if cell.formula.is_none() => {}
+                DataRef::Empty => missing.push(cell.pos),
+                DataRef::Float(0.0) => zeros.iter_mut().for_each(|zeros| zeros.push(cell.pos)),
+                DataRef::DateTime(value) if value.as_f64() == 0.0 => zeros.iter_mut().for_each(|zeros| zeros.push(cell.pos)),
+                _ => zeros = None,
+            }
+        }
+        missing.extend(zeros.into_iter().flatten());
+        missing.sort_unstable();
+        Ok(missing)
+    }
+
     /// Gives the rows of a sheet.
-    pub fn each(&mut self, sheet: &str, merged: Merged, take: &mut Taker<'_>) -> Result<()> {
+    pub fn each(&mut self, sheet: &str, merged: Merged, uncalculated: &Uncalculated, take: &mut Taker<'_>) -> Result<()> {
         let context = || format!("reading sheet {sheet}");
         let mut fills = match merged {
             Merged::Fill => Fills::new(self.0.merge_cells_by_sheet_name(sheet).with_context(context)?),
             Merged::Empty => Fills::new(vec![]),
         };
+        let epoch = self.epoch();
         let mut cells = self.0.worksheet_cells_reader(sheet).with_context(context)?;
-        let mut row = Row::default();
-        while let Some(next) = cells.next_cell().with_context(context)? {
+        let codes = cells.styles().iter().map(|style| style.number_format.as_ref().map_or("", |format| &format.format_code));
+        let formats: Vec<NumberFormat> = codes.map(NumberFormat::parse).collect();
+        let (mut row, general) = (Row::default(), NumberFormat::default());
+        while let Some((next, style)) = cells.next_cell_with_style_id().with_context(context)? {
             let (at, column) = next.get_position();
             let number = u64::from(at) + 1;
             if number != row.number {
@@ -88,11 +135,16 @@ impl Workbook {
                 }
                 row = Row { number, cells: vec![] };
             }
+            let cell = match uncalculated.cells.binary_search(&(at, column)) {
+                Ok(_) if uncalculated.are_empty => Cell::default(),
+                Ok(_) => Cell { text: "=".into(), form: Form::Uncalculated },
+                Err(_) => cell(next.get_value(), formats.get(style).unwrap_or(&general), epoch),
+            };
             let column = column as usize;
             if row.cells.len() <= column {
                 row.resize(column + 1);
             }
-            row.cells[column] = cell(next.get_value());
+            row.cells[column] = cell;
         }
         if row.number > 0 {
             let _ = give(&mut row, &mut fills, take)?;
@@ -135,47 +187,35 @@ fn column_name(column: u32) -> String {
     if column < 26 { letter.to_string() } else { format!("{}{letter}", column_name(column / 26 - 1)) }
 }
 
-fn cell(value: &DataRef<'_>) -> Cell {
+fn cell(value: &DataRef<'_>, format: &NumberFormat, epoch: Epoch) -> Cell {
     let written = |text: String| Cell { text, form: Form::Written };
     match value {
         DataRef::Empty => Cell::default(),
-        DataRef::String(text) => written(text.clone()),
-        DataRef::SharedString(text) => written((*text).to_owned()),
+        DataRef::String(text) => Cell { text: text.clone(), form: Form::Verbatim },
+        DataRef::SharedString(text) => Cell { text: (*text).to_owned(), form: Form::Verbatim },
         DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => written(text.clone()),
         DataRef::Int(value) => Cell { text: value.to_string(), form: Form::Number },
         DataRef::Bool(value) => written(value.to_string()),
-        DataRef::Float(value) => Cell { text: float(*value), form: Form::Number },
-        DataRef::DateTime(value) => written(moment(value)),
+        DataRef::Float(value) => format.cell(*value),
+        DataRef::DateTime(value) => {
+            moment(value, format, epoch).map_or_else(|| Cell { text: value.as_f64().to_string(), form: Form::InvalidDate }, written)
+        }
         DataRef::Error(error) => Cell { text: error.to_string(), form: Form::Error },
     }
 }
 
-/// A number as Excel shows it: what is beyond its fifteen digits comes from computing with binary fractions.
-fn float(value: f64) -> String {
-    let exact = value.to_string();
-    if exact.bytes().filter(u8::is_ascii_digit).count() <= DIGITS_KEPT || value.fract() == 0.0 {
-        return exact;
-    }
-    let rounded = format!("{value:.*e}", DIGITS_KEPT - 1).parse::<f64>().unwrap_or(value);
-    rounded.to_string()
-}
-
 /// A date, a time of day or a duration as SQL writes it.
-fn moment(value: &ExcelDateTime) -> String {
+fn moment(value: &ExcelDateTime, format: &NumberFormat, epoch: Epoch) -> Option<String> {
     let serial = value.as_f64();
-    if value.is_duration() {
-        let seconds = (serial * 86_400.0).round() as i64;
-        let (sign, seconds) = (if seconds < 0 { "-" } else { "" }, seconds.abs());
-        return format!("{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+    // Under a format such as `h:mm`, a few days are a sum of times, and no date in January 1900.
+    if value.is_duration() || (!format.shows_date() && serial.abs() < DURATION_DAYS_MAX) {
+        return serial::duration(serial);
     }
-    let (year, month, day, hour, minute, second, milli) = value.to_ymd_hms_milli();
-    let fraction = if milli == 0 { String::new() } else { format!(".{milli:03}") };
-    let time = format!("{hour:02}:{minute:02}:{second:02}{fraction}");
-    if (0.0..1.0).contains(&serial) {
-        return time;
+    // A time of day under a date's format has no date in the 1900 system.
+    if epoch == Epoch::Year1900 && serial > 0.0 && serial < 1.0 {
+        return serial::duration(serial);
     }
-    let date = format!("{year:04}-{month:02}-{day:02}");
-    if serial.fract() == 0.0 { date } else { format!("{date} {time}") }
+    serial::date(serial, epoch)
 }
 
 #[cfg(test)]
@@ -185,13 +225,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_as_excel_shows_them() {
-        assert_eq!([0.1 + 0.2, 1.0, 1234.5, 1e15, -0.5].map(float), ["0.3", "1", "1234.5", "1000000000000000", "-0.5"]);
-        let of = |serial, kind| moment(&ExcelDateTime::new(serial, kind, false));
-        assert_eq!(of(45322.0, ExcelDateTimeType::DateTime), "2024-01-31");
-        assert_eq!(of(45322.5, ExcelDateTimeType::DateTime), "2024-01-31 12:00:00");
-        assert_eq!(of(0.25, ExcelDateTimeType::DateTime), "06:00:00");
-        assert_eq!(of(1.5, ExcelDateTimeType::TimeDelta), "36:00:00");
+    fn the_format_tells_dates_from_times() {
+        let of = |serial, code, kind| moment(&ExcelDateTime::new(serial, kind, false), &NumberFormat::parse(code), Epoch::Year1900);
+        assert_eq!(of(45322.0, "d-mmm", ExcelDateTimeType::DateTime).unwrap(), "2024-01-31");
+        assert_eq!(of(45322.5, "h:mm", ExcelDateTimeType::DateTime).unwrap(), "2024-01-31 12:00:00");
+        assert_eq!(of(0.25, "h:mm", ExcelDateTimeType::DateTime).unwrap(), "06:00:00");
+        assert_eq!(of(1.5, "h:mm", ExcelDateTimeType::DateTime).unwrap(), "36:00:00");
+        assert_eq!(of(1.5, "[h]:mm", ExcelDateTimeType::TimeDelta).unwrap(), "36:00:00");
+        assert_eq!(of(0.0, "d-mmm", ExcelDateTimeType::DateTime), None);
         assert_eq!([0, 25, 26, 702].map(column_name), ["A", "Z", "AA", "AAA"]);
     }
 }

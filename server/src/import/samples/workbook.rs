@@ -60,8 +60,31 @@ const OFFICE: &str = "http://schemas.openxmlformats.org/officeDocument/2006/rela
 const PACKAGE: &str = "http://schemas.openxmlformats.org/package/2006";
 const SHEET_TYPE: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml";
 
+/// A workbook with the columns `id` and `v`. Each cell of `v` is given as its format code and its XML content.
+pub fn formatted(cells: &[(&str, &str)], is_1904: bool) -> Vec<u8> {
+    let mut sheet = Sheet::new("Data", &[vec!["id".into(), "v".into()]], &[], &[]);
+    for (at, (_, content)) in cells.iter().enumerate() {
+        let row = at + 2;
+        sheet.xml += &format!("<row r=\"{row}\"><c r=\"A{row}\"><v>{at}</v></c><c r=\"B{row}\" s=\"{row}\">{content}</c></row>");
+    }
+    package(&[sheet], &cells.iter().map(|(code, _)| *code).collect::<Vec<_>>(), is_1904)
+}
+
 /// The file.
 pub fn file(sheets: &[Sheet]) -> Vec<u8> {
+    package(sheets, &[], false)
+}
+
+/// Style 0 is general, style 1 is a date (format 14), and the others have these format codes.
+fn styles(codes: &[&str]) -> String {
+    let ids = 164..164 + codes.len();
+    let format = |(id, code): (usize, &&str)| format!("<numFmt numFmtId=\"{id}\" formatCode=\"{}\"/>", escaped(code));
+    let formats = ids.clone().zip(codes).map(format).collect::<Vec<_>>().concat();
+    let styles = [0, 14].into_iter().chain(ids).map(|id| format!("<xf numFmtId=\"{id}\"/>")).collect::<Vec<_>>().concat();
+    format!("<styleSheet xmlns=\"{MAIN}\"><numFmts>{formats}</numFmts><cellXfs>{styles}</cellXfs></styleSheet>")
+}
+
+fn package(sheets: &[Sheet], codes: &[&str], is_1904: bool) -> Vec<u8> {
     let all = |each: &dyn Fn(usize, &Sheet) -> String| sheets.iter().enumerate().map(|(at, sheet)| each(at + 1, sheet)).collect::<String>();
     let relation = |id: &str, kind: &str, target: &str| format!("<Relationship Id=\"{id}\" Type=\"{OFFICE}/{kind}\" Target=\"{target}\"/>");
     let state = |sheet: &Sheet| if sheet.hidden { " state=\"hidden\"" } else { "" };
@@ -84,7 +107,8 @@ pub fn file(sheets: &[Sheet]) -> Vec<u8> {
         (
             "xl/workbook.xml".to_owned(),
             format!(
-                "<workbook xmlns=\"{MAIN}\" xmlns:r=\"{OFFICE}\"><sheets>{}</sheets></workbook>",
+                "<workbook xmlns=\"{MAIN}\" xmlns:r=\"{OFFICE}\"><workbookPr date1904=\"{}\"/><sheets>{}</sheets></workbook>",
+                u8::from(is_1904),
                 all(&|at, sheet| format!("<sheet name=\"{}\" sheetId=\"{at}\"{} r:id=\"s{at}\"/>", escaped(&sheet.name), state(sheet)))
             ),
         ),
@@ -96,13 +120,7 @@ pub fn file(sheets: &[Sheet]) -> Vec<u8> {
                 relation("styles", "styles", "styles.xml")
             ),
         ),
-        // Format 14 is a date.
-        (
-            "xl/styles.xml".to_owned(),
-            format!(
-                "<styleSheet xmlns=\"{MAIN}\"><cellXfs count=\"2\"><xf numFmtId=\"0\"/><xf numFmtId=\"14\" applyNumberFormat=\"1\"/></cellXfs></styleSheet>"
-            ),
-        ),
+        ("xl/styles.xml".to_owned(), styles(codes)),
     ];
     for (at, sheet) in sheets.iter().enumerate() {
         let xml = format!("<worksheet xmlns=\"{MAIN}\"><sheetData>{}</sheetData>{}</worksheet>", sheet.xml, sheet.merged);

@@ -1,0 +1,164 @@
+//! Whether a column's values fit a type that is given, by a table or by `--type`.
+//!
+//! The server rounds and truncates some input without an error, so the client looks for such values before it sends any.
+
+use anyhow::Result;
+
+use super::options::{Answer, Question};
+use super::profile::Example;
+use super::types::{Convert, Family, Subject, Typed, modifiers};
+
+/// Digits of a fraction of a second that SQL's types keep.
+pub const SECOND_DIGITS_MAX: usize = 6;
+
+/// Where a column's type comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// `--type`, which also confirms that the values are of this type whatever their format.
+    Flag,
+    /// A table that exists.
+    Table,
+    /// An earlier file for the same new table, so `--type` can still change it.
+    EarlierFile,
+}
+
+impl Subject<'_> {
+    /// Checks that all values can be loaded as `sql`.
+    ///
+    /// # Errors
+    /// A [`Question`] if a value does not fit, or would lose information.
+    pub fn check(&self, sql: &str, origin: Origin) -> Result<Typed> {
+        self.check_formulas()?;
+        let checked = self.check_values(sql, origin).map_err(|question| match origin {
+            Origin::EarlierFile if matches!(sql, "bigint" | "date") => {
+                let wider = if sql == "date" { "timestamp" } else { "numeric" };
+                question.or(self.keep_as(wider), "a wider type in all files").or(self.keep_as("text"), "text in all files")
+            }
+            Origin::EarlierFile => question.or(self.keep_as("text"), "text in all files"),
+            Origin::Flag | Origin::Table => question,
+        });
+        Ok(checked?)
+    }
+
+    fn check_values(&self, sql: &str, origin: Origin) -> Result<Typed, Question> {
+        let family = Family::of(sql);
+        let error = self.error_cell();
+        if let Some((problem, example)) = error.filter(|_| !matches!(family, Family::Text(_))) {
+            return Err(self.without_value(format!("Column {} ({sql}) has {problem}, {}", self.name, self.place(example)), example));
+        }
+        let mut typed = match family {
+            Family::Integer | Family::Numeric(_) | Family::Real | Family::Double => self.check_numbers(sql, family, origin)?,
+            Family::Date => self.check_dates(sql)?,
+            Family::Time => self.check_times(sql)?,
+            Family::Text(Some(bytes)) if self.column.longest.0 > bytes => {
+                self.refuse_loss(sql, Some(&self.column.longest.1))?;
+                self.typed(sql, Convert::Text)
+            }
+            Family::Json => self.typed(sql, Convert::Json),
+            Family::Text(_) | Family::Other => self.typed(sql, Convert::Text),
+        };
+        typed.notes.extend(error.map(|(problem, example)| format!("{problem} is loaded as text, {}", self.place(example))));
+        Ok(typed)
+    }
+
+    /// A question that offers to load NULL instead of a value, or to leave its row out.
+    fn without_value(&self, about: String, (row, text): &Example) -> Question {
+        Question::new(about).or(Answer::Null(text.clone()), "no value").or(Answer::Skip(*row), "the whole row is left out")
+    }
+
+    fn refuse_misfit(&self, sql: &str, kind: &str, misfit: Option<&Example>) -> Result<(), Question> {
+        let Some(misfit) = misfit else { return Ok(()) };
+        Err(self.without_value(format!("Column {} takes {kind} ({sql}), and not {}", self.name, self.place(misfit)), misfit))
+    }
+
+    fn refuse_loss(&self, sql: &str, lossy: Option<&Example>) -> Result<(), Question> {
+        let Some(lossy) = lossy.filter(|_| !self.reading.round) else { return Ok(()) };
+        let question = Question::new(format!("Column {} ({sql}) has no room for all of {}", self.name, self.place(lossy)));
+        Err(question.or(Answer::Round, "what does not fit is rounded or left out"))
+    }
+
+    fn check_numbers(&self, sql: &str, family: Family, origin: Origin) -> Result<Typed, Question> {
+        let numbers = self.numbers();
+        self.refuse_misfit(sql, "numbers", self.fit(&numbers.fit).examples.first())?;
+        self.refuse_misfit(sql, "whole numbers", self.column.not_finite.as_ref().filter(|_| family == Family::Integer))?;
+        let leave_out = |question: Question| question.or(Answer::Ignore(self.column.name.clone()), "the column is left out");
+        if let [one, other, ..] = self.units()[..] {
+            let about = format!("Column {} has numbers in different units, {} and {}", self.name, self.place(one.1), self.place(other.1));
+            return Err(leave_out(Question::new(about)));
+        }
+        if let Some(format) = self.format_loss().filter(|_| origin != Origin::Flag) {
+            let question = Question::new(format!("Column {} ({sql}) would lose the format of {format}", self.name));
+            return Err(leave_out(question.or(self.keep_as(sql), "they are plain numbers")));
+        }
+        let lossy = match family {
+            Family::Integer => numbers.broken.as_ref(),
+            Family::Numeric(Some(scale)) => numbers.scale.as_ref().filter(|(needed, _)| *needed > scale).map(|(_, example)| example),
+            Family::Real => numbers.beyond_real.as_ref(),
+            Family::Double => numbers.beyond_double.as_ref(),
+            _ => None,
+        };
+        if let Some(lossy) = lossy.filter(|_| !self.reading.round) {
+            let question = Question::new(format!("Column {} ({sql}) has no room for all digits of {}", self.name, self.place(lossy)));
+            return Err(question.or(Answer::Round, "numbers are rounded"));
+        }
+        let mut typed = self.typed_numbers(sql);
+        typed.notes.extend(numbers.cut.iter().map(|cut| format!("a spreadsheet has probably cut {}", self.place(cut))));
+        Ok(typed)
+    }
+
+    /// Describes values whose format means something that a number does not keep.
+    fn format_loss(&self) -> Option<String> {
+        let numbers = self.numbers();
+        let signed_quantities = numbers.fraction.is_some() || numbers.negative;
+        let code = numbers.code.as_ref().filter(|(_, text)| !(signed_quantities && text.starts_with('+')));
+        let address = numbers.grouped.as_ref().filter(|_| self.column.holds_addresses());
+        code.or(address).map(|example| self.place(example)).or_else(|| self.partial_unit())
+    }
+
+    fn check_dates(&self, sql: &str) -> Result<Typed, Question> {
+        let (dates, numbers) = (self.dates(), self.numbers());
+        let is_date = sql.eq_ignore_ascii_case("date");
+        if let Some((example, day)) = self.serial_date().filter(|_| dates.fit.fits == 0) {
+            self.refuse_loss(sql, numbers.broken.as_ref().filter(|_| is_date))?;
+            let mut typed = self.typed(sql, Convert::Serial(self.conventions.decimal, self.conventions.epoch));
+            typed.notes.push(format!("a spreadsheet's dates: {} is {day}", example.1));
+            return Ok(typed);
+        }
+        self.refuse_misfit(sql, "dates", self.fit(&dates.fit).examples.first())?;
+        self.refuse_loss(sql, dates.timed.as_ref().filter(|_| is_date))?;
+        self.refuse_loss(sql, dates.offset.as_ref().filter(|_| !has_time_zone(sql)))?;
+        self.check_seconds(sql)?;
+        let mut typed = self.typed_dates(sql)?;
+        if has_time_zone(sql) && dates.kinds[0] + dates.kinds[1] > 0 {
+            typed.notes.push("times without an offset are in the time zone of the session".into());
+        }
+        Ok(typed)
+    }
+
+    /// The server reads times and intervals, since it knows more of their spellings.
+    fn check_times(&self, sql: &str) -> Result<Typed, Question> {
+        self.refuse_loss(sql, self.column.dates.iter().find_map(|dates| dates.first.as_ref()))?;
+        let lower = sql.to_lowercase();
+        if lower.starts_with("time") && !has_time_zone(sql) {
+            self.refuse_loss(sql, self.column.zoned_time.as_ref())?;
+        }
+        // `interval day`, for example, drops all smaller fields.
+        if lower.starts_with("interval ") && !lower.contains("second") {
+            let dropped = if lower.ends_with("minute") { &self.column.with_seconds } else { &self.column.with_clock };
+            self.refuse_loss(sql, dropped.as_ref())?;
+        }
+        self.check_seconds(sql)?;
+        Ok(self.typed(sql, Convert::Text))
+    }
+
+    fn check_seconds(&self, sql: &str) -> Result<(), Question> {
+        let precision = modifiers(sql).first().and_then(|digits| usize::try_from(*digits).ok()).unwrap_or(SECOND_DIGITS_MAX);
+        let (digits, example) = &self.column.second_digits;
+        self.refuse_loss(sql, (*digits > precision.min(SECOND_DIGITS_MAX)).then_some(example))
+    }
+}
+
+fn has_time_zone(sql: &str) -> bool {
+    let sql = sql.to_lowercase();
+    sql.starts_with("timestamptz") || sql.starts_with("timetz") || sql.ends_with("with time zone")
+}
