@@ -372,15 +372,17 @@ impl Lookup {
 
     fn sequence_parameters(&self, oid: Oid) -> Result<Datum> {
         match self.view.class(oid) {
-            Some(Class::Relation(RelationDescriptor { kind: RelationKind::Sequence(s), .. })) => Ok(Datum::Record(Arc::from([
-                Datum::Int8(s.start),
-                Datum::Int8(s.min),
-                Datum::Int8(s.max),
-                Datum::Int8(s.increment),
-                Datum::Bool(s.cycle),
-                Datum::Int8(s.cache),
-                Datum::Oid(s.ty.0),
-            ]))),
+            Some(Class::Relation(RelationDescriptor { kind: RelationKind::Sequence(s), .. })) => {
+                Ok(Datum::Record(crate::types::Record::from([
+                    Datum::Int8(s.start),
+                    Datum::Int8(s.min),
+                    Datum::Int8(s.max),
+                    Datum::Int8(s.increment),
+                    Datum::Bool(s.cycle),
+                    Datum::Int8(s.cache),
+                    Datum::Oid(s.ty.0),
+                ])))
+            }
             _ => Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("sequence with OID {oid} does not exist"))),
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{FunctionBody, ScalarFn};
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{Array, DataType, Datum, Interval, Jsonb, Numeric};
+use crate::types::{Array, DataType, Datum, Interval, Jsonb, Numeric, Record};
 
 /// One entry of a topic: key in `pg_proc.txt`, body.
 pub(super) type Entry = (&'static str, FunctionBody);
@@ -47,7 +47,7 @@ getters! {
     numeric -> &Arc<Numeric>, "numeric" { Datum::Numeric(v) => v }
     jsonb -> &Arc<Jsonb>, "jsonb" { Datum::Jsonb(v) => v }
     array -> &Arc<Array>, "array" { Datum::Array(v) => v }
-    record -> &[Datum], "record" { Datum::Record(v) => v }
+    record -> &Record, "record" { Datum::Record(v) => v }
     text -> &str, "text" { Datum::Text(v) => v, Datum::Json(v) => v }
 }
 

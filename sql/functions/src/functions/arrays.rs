@@ -113,7 +113,7 @@ fn bucket(value: &Datum, thresholds: &Array) -> Result<Datum> {
 /// Comparison operators.
 pub(super) const COMPARISON: &[Entry] = six! {
     "array_eq" "array_ne" "array_lt" "array_le" "array_gt" "array_ge": |x| order(&x[0], &x[1])?;
-    "record_eq" "record_ne" "record_lt" "record_le" "record_gt" "record_ge": |x| order(&x[0], &x[1])?;
+    "record_eq" "record_ne" "record_lt" "record_le" "record_gt" "record_ge": |x| super::records::record_order(&x[0], &x[1])?;
     "oidvectoreq" "oidvectorne" "oidvectorlt" "oidvectorle" "oidvectorgt" "oidvectorge": |x| order(&x[0], &x[1])?;
 };
 

@@ -21,17 +21,26 @@ thread_local! {
 /// `(text, name of a collation)`: the text. It says, until the plan is made, that COLLATE stands there. Nobody can call it by name.
 pub static COLLATED: FunctionDef = function("collate", DataType::TEXT, |_, x| Ok(x[0].clone()));
 
-/// `(text, locale, whether different texts may be equal)`: the sort key. Nobody can call it by name either.
+/// `(text, locale, whether different texts may be equal)`: the sort key; of an array of texts, an array of keys. It has no name in SQL.
 pub static SORT_KEY: FunctionDef = function("sort_key", DataType::BYTEA, |_, x| {
-    let (Some(text), Some(locale)) = (x[0].as_str(), x[1].as_str()) else { return Err(SqlError::internal("a sort key of no text")) };
+    let locale = x[1].as_str().ok_or_else(|| SqlError::internal("a sort key without a locale"))?;
+    let by_bytes_last = x[2] != Datum::Bool(true);
+    let Datum::Array(texts) = &x[0] else { return key_of(&x[0], DataType::TEXT, locale, by_bytes_last) };
+    let elements = texts.elements.iter().map(|text| key_of(text, texts.element, locale, by_bytes_last)).collect::<Result<_>>()?;
+    Ok(Datum::Array(crate::types::Array { element: DataType::BYTEA, dims: texts.dims.clone(), elements }.into()))
+});
+
+fn key_of(value: &Datum, ty: DataType, locale: &str, by_bytes_last: bool) -> Result<Datum> {
+    let Some(text) = value.as_str() else { return Ok(Datum::Null) };
+    let text = if ty == DataType::BPCHAR { text.trim_end_matches(' ') } else { text };
     let mut key = sort_key(locale, text)?;
-    if x[2] != Datum::Bool(true) {
+    if by_bytes_last {
         // What the language does not tell apart is ordered by its bytes. No key has a zero in it.
         key.push(0);
         key.extend_from_slice(text.as_bytes());
     }
     Ok(Datum::Bytea(key.into()))
-});
+}
 
 /// `(text, name of a function)`: the text with those i and I already changed whose case that function would change wrongly in Turkish and Azerbaijani.
 /// There the capital of i is İ, and the small letter of I is ı. Nobody can call it by name.

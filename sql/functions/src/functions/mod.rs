@@ -30,6 +30,7 @@ pub mod order;
 mod partition;
 mod random;
 mod ranges;
+pub mod records;
 mod regexp;
 pub mod registry;
 pub mod resolve;
@@ -47,6 +48,7 @@ mod text_basic;
 pub use coerce::select_common_type;
 pub use extension::amcheck::{MERIDIAN_CHECK_OID, is_check_function};
 use format::read_strictly;
+pub use json::JSON_RECORDS;
 pub use like::{like_escape, like_prefix};
 pub use partition::{has_partition_hash, hash_remainder};
 pub use regexp::{like_regex, similar_to_regexp};
@@ -270,12 +272,16 @@ pub fn ordered_set_direct_arguments(def: &FunctionDef) -> Option<usize> {
     }
 }
 
-/// Aggregates see no session, so what a `timestamptz` looks like in JSON must be settled before: the binder wraps that argument of
-/// `json_agg`, `jsonb_agg`, `json_object_agg` and `jsonb_object_agg` in the answered function.
+/// Accumulators see neither session nor catalog. If the JSON form of an argument of `json_agg`, `jsonb_agg`, `json_object_agg` or
+/// `jsonb_object_agg` depends on them, the binder converts the argument with the answered function.
 pub fn json_aggregate_wrapper(def: &FunctionDef, argument: DataType) -> Option<&'static str> {
-    match (def.name, argument) {
-        ("json_agg" | "json_object_agg", DataType::TIMESTAMPTZ | DataType::TIMESTAMPTZ_ARRAY) => Some("to_json"),
-        ("jsonb_agg" | "jsonb_object_agg", DataType::TIMESTAMPTZ | DataType::TIMESTAMPTZ_ARRAY) => Some("to_jsonb"),
+    use DataType as T;
+    let ty = argument.stored();
+    let is_fixed = ty.is_string()
+        || matches!(ty, T::BOOL | T::INT2 | T::INT4 | T::INT8 | T::NUMERIC | T::UUID | T::DATE | T::TIMESTAMP | T::JSON | T::JSONB);
+    match def.name {
+        "json_agg" | "json_object_agg" if !is_fixed => Some("to_json"),
+        "jsonb_agg" | "jsonb_object_agg" if !is_fixed => Some("to_jsonb"),
         _ => None,
     }
 }

@@ -10,12 +10,13 @@
 //! deterministic collation only the same bytes are equal: joins, groups, keys and indexes are as ever. Under others equality is that of keys, and what would need more than a
 //! comparison is refused.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
 use super::PlanContext;
-use super::bind::Finished;
+use super::bind::{Bound, Finished};
 use super::expr::{Expr, FunctionRef, SubqueryKind};
 use super::logical::*;
 use super::node::{AggregateCall, MergeAction, OnConflict, RowChecks, SetOpKind, SortKey};
@@ -23,7 +24,9 @@ use crate::catalog::collation::{Order, order};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::collation::{COLLATED, SORT_KEY, TURKIC, is_turkic};
+use crate::functions::records::{NAMED_ROW, WITHOUT_DROPPED};
 use crate::functions::registry::function_by_oid;
+use crate::types::own::{OwnKind, attributes};
 use crate::types::{DataType, Datum};
 
 /// The comparisons of keys, each with the same of `text`, `character`, `name`, `name` with `text`, and `text` with `name`: OIDs in `pg_proc`.
@@ -43,20 +46,74 @@ const SEARCHES: [&str; 7] = ["position", "strpos", "replace", "split_part", "sta
 const COLLECT: Oid = 2335;
 
 /// What an expression's texts are ordered by.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 struct Collated {
+    /// `None`: the default collation.
+    name: Option<Arc<str>>,
     /// `None`: their bytes.
     order: Option<Arc<Order>>,
     /// COLLATE says so.
     explicit: bool,
+    /// A second collation that applies with the same right.
+    conflict: Option<Arc<str>>,
+    /// Of a row that holds texts with a collation: each field's type and collation.
+    fields: Option<Arc<[(DataType, Collated)]>>,
 }
 
 impl Collated {
+    /// The collation of what is made of both.
     fn or(self, other: Collated) -> Collated {
-        let first = self.explicit || (self.order.is_some() && !other.explicit);
-        if first { self } else { other }
+        match (&self.name, &other.name) {
+            _ if self.explicit != other.explicit => [other, self].into_iter().find(|one| one.explicit).unwrap_or_default(),
+            (Some(a), Some(b)) if a != b => Collated { conflict: other.name, ..self },
+            (None, _) if self.fields.is_none() => other,
+            _ => Collated { conflict: self.conflict.or(other.conflict), ..self },
+        }
+    }
+
+    /// Whether values are not ordered by their bytes, or a field is not.
+    fn has_order(&self) -> bool {
+        self.any_order(&|_| true)
+    }
+
+    fn any_order(&self, test: &dyn Fn(&Order) -> bool) -> bool {
+        self.order.as_deref().is_some_and(test) || self.fields.iter().flat_map(|all| all.iter()).any(|field| field.1.any_order(test))
+    }
+
+    fn is_nondeterministic(&self) -> bool {
+        self.any_order(&|order| !order.deterministic)
+    }
+
+    fn of_fields(fields: Vec<(DataType, Collated)>) -> Collated {
+        let is_collated = fields.iter().any(|field| field.1 != Collated::default());
+        Collated { fields: is_collated.then(|| fields.into()), ..Collated::default() }
+    }
+
+    /// Itself, unless two collations apply. `implicit` describes the place, for those that no COLLATE names.
+    fn determined(self, implicit: impl FnOnce(&str, &str) -> SqlError) -> Result<Collated> {
+        let (Some(a), Some(b)) = (&self.name, &self.conflict) else { return Ok(self) };
+        if self.explicit {
+            let message = format!("collation mismatch between explicit collations \"{a}\" and \"{b}\"");
+            return Err(SqlError::new(SqlState::of("42P21"), message));
+        }
+        Err(implicit(a, b))
+    }
+
+    fn for_comparison(self) -> Result<Collated> {
+        self.determined(|_, _| {
+            SqlError::new(SqlState::of("42P22"), "could not determine which collation to use for string comparison").hint(SET_COLLATION)
+        })
+    }
+
+    fn for_sorting(self) -> Result<Collated> {
+        self.determined(|a, b| {
+            SqlError::new(SqlState::of("42P21"), format!("collation mismatch between implicit collations \"{a}\" and \"{b}\""))
+                .hint("You can choose the collation by applying the COLLATE clause to one or both expressions.")
+        })
     }
 }
+
+const SET_COLLATION: &str = "Use the COLLATE clause to set the collation explicitly.";
 
 /// Rewrites a bound statement.
 ///
@@ -64,15 +121,7 @@ impl Collated {
 /// `0A000` for what is not done with such texts.
 pub fn resolve(rel: &mut Rel, finished: &mut Finished, cx: &PlanContext<'_>) -> Result<()> {
     let mut subqueries = std::mem::take(&mut finished.subqueries);
-    let outputs = subqueries.iter().map(|s| s.cols.clone()).collect();
-    let mut pass = Pass { cx, infos: &mut finished.cols, of_columns: FxHashMap::default(), outputs, ctes: FxHashMap::default() };
-    // Subqueries see columns of what is around them, and the other way round.
-    let mut known = usize::MAX;
-    while known != pass.of_columns.len() {
-        known = pass.of_columns.len();
-        pass.learn(rel);
-        subqueries.iter().for_each(|subquery| pass.learn(&subquery.rel));
-    }
+    let mut pass = Pass::over(rel, &subqueries, &mut finished.cols, cx);
     pass.rel(rel)?;
     for subquery in &mut subqueries {
         pass.rel(&mut subquery.rel)?;
@@ -81,10 +130,25 @@ pub fn resolve(rel: &mut Rel, finished: &mut Finished, cx: &PlanContext<'_>) -> 
     Ok(())
 }
 
+/// The collations of a query's output columns, by name.
+pub fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -> Result<Vec<Option<String>>> {
+    let pass = Pass::over(&bound.rel, &finished.subqueries, &mut finished.cols, cx);
+    let of = |(id, column): &(ColId, String)| {
+        let collated = pass.of_column(*id).determined(|_, _| {
+            let message = format!("no collation was derived for column \"{column}\" with collatable type {}", pass.infos[*id].ty.name());
+            SqlError::new(SqlState::of("42P22"), message).hint(SET_COLLATION)
+        })?;
+        Ok(collated.name.map(|name| name.to_string()))
+    };
+    bound.output.iter().map(of).collect()
+}
+
 struct Pass<'a> {
     cx: &'a PlanContext<'a>,
     infos: &'a mut Vec<ColInfo>,
-    of_columns: FxHashMap<ColId, Arc<Order>>,
+    of_columns: FxHashMap<ColId, Collated>,
+    /// The values of the enclosing `Let`s, by slot; the nearest last.
+    shared: RefCell<Vec<(usize, Collated)>>,
     /// Columns of the subqueries of expressions.
     outputs: Vec<Vec<ColId>>,
     /// Columns of common table expressions, and (`true`) of the first part of recursive ones.
@@ -95,9 +159,8 @@ fn is_text(ty: DataType) -> bool {
     matches!(ty.stored(), DataType::TEXT | DataType::VARCHAR | DataType::BPCHAR | DataType::NAME)
 }
 
-/// An array of texts hands their collation on.
-fn has_collation(ty: DataType) -> bool {
-    is_text(ty.stored().element().unwrap_or(ty))
+fn is_row(ty: DataType) -> bool {
+    ty == DataType::RECORD || ty.is_composite()
 }
 
 fn refuse<T>(what: &str) -> Result<T> {
@@ -105,30 +168,93 @@ fn refuse<T>(what: &str) -> Result<T> {
         .hint("An expression like lower(column), or a column of type citext, can be used where case is not to matter."))
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    /// One that knows the collations of all columns.
+    fn over(rel: &Rel, subqueries: &[Subquery], infos: &'a mut Vec<ColInfo>, cx: &'a PlanContext<'a>) -> Self {
+        let outputs = subqueries.iter().map(|s| s.cols.clone()).collect();
+        let mut pass = Pass { cx, infos, of_columns: FxHashMap::default(), shared: RefCell::default(), outputs, ctes: FxHashMap::default() };
+        // Subqueries see columns of what is around them, and the other way round. Each round settles one more level.
+        for _ in 0..=2 * subqueries.len() + 1 {
+            let known = pass.of_columns.clone();
+            pass.learn(rel);
+            subqueries.iter().for_each(|subquery| pass.learn(&subquery.rel));
+            if known == pass.of_columns {
+                break;
+            }
+        }
+        pass
+    }
+
+    fn named(&self, name: &str, explicit: bool) -> Collated {
+        let order = order(self.cx.catalog, self.cx.database, name);
+        Collated { name: (name != "default").then(|| name.into()), order, explicit, ..Collated::default() }
+    }
+
+    fn of_column(&self, id: ColId) -> Collated {
+        self.of_columns.get(&id).cloned().unwrap_or_default()
+    }
+
+    /// The fields of a table's row type have the collations of its columns.
+    fn of_row_type(&self, ty: DataType) -> Collated {
+        let (Some(OwnKind::Row(relation)), Some(attributes)) = (ty.own_kind(), attributes(ty)) else { return Collated::default() };
+        let columns = self.cx.catalog.relations.get(&relation).and_then(|relation| relation.table()).map_or(&[][..], |t| &t.columns[..]);
+        let field = |attribute: &Option<crate::types::own::Attribute>| {
+            let Some(attribute) = attribute else { return (DataType::TEXT, Collated::default()) };
+            let name = columns.iter().find(|column| *column.name == *attribute.name).and_then(|column| column.collation.as_deref());
+            (attribute.ty, name.map_or_else(|| self.of_row_type(attribute.ty), |name| self.named(name, false)))
+        };
+        Collated::of_fields(attributes.iter().map(field).collect())
+    }
+
     /// The collation of an expression's value.
     fn of(&self, e: &Expr) -> Collated {
-        if !has_collation(e.ty()) {
+        let part = e.ty().stored().element().unwrap_or(e.ty().base());
+        if !is_text(part) && !is_row(part) {
             return Collated::default();
         }
-        match e {
-            Expr::Column { ordinal, .. } => Collated { order: self.of_columns.get(ordinal).cloned(), explicit: false },
-            Expr::Call { function, args, .. } if *function == FunctionRef(&COLLATED) => {
-                let name = match args.get(1) {
-                    Some(Expr::Const { value, .. }) => value.as_str().unwrap_or_default(),
-                    _ => "",
-                };
-                Collated { order: order(self.cx.catalog, self.cx.database, name), explicit: true }
+        let of_fields = |fields: &[Expr]| Collated::of_fields(fields.iter().map(|field| (field.ty(), self.of(field))).collect());
+        let found = match e {
+            Expr::Column { ordinal, .. } => self.of_column(*ordinal),
+            Expr::Call { function, args, .. } if *function == FunctionRef(&COLLATED) => match args.get(1) {
+                Some(Expr::Const { value, .. }) => self.named(value.as_str().unwrap_or_default(), true),
+                _ => Collated::default(),
+            },
+            Expr::Call { function, args, .. } if *function == FunctionRef(&NAMED_ROW) => of_fields(&args[1..]),
+            Expr::Call { function, args, .. } if *function == FunctionRef(&WITHOUT_DROPPED) => {
+                let (fields, attributes) = (self.of(&args[0]).fields.unwrap_or_default(), attributes(args[0].ty()).unwrap_or_default());
+                Collated::of_fields(fields.iter().zip(attributes.iter()).filter(|(_, a)| a.is_some()).map(|(f, _)| f.clone()).collect())
+            }
+            Expr::Row { fields } => of_fields(fields),
+            Expr::Let { slot, value, body } => self.with_shared(*slot, self.of(value), || self.of(body)),
+            Expr::Bound { slot, .. } => self.shared.borrow().iter().rfind(|one| one.0 == *slot).map(|one| one.1.clone()).unwrap_or_default(),
+            Expr::Field { input, index, .. } => {
+                self.of(input).fields.and_then(|fields| Some(fields.get(*index)?.1.clone())).unwrap_or_default()
             }
             Expr::Subquery { plan, kind: SubqueryKind::Scalar | SubqueryKind::Array { .. }, .. } => {
-                let column = self.outputs.get(subquery_ref(plan)).and_then(|cols| cols.first());
-                Collated { order: column.and_then(|id| self.of_columns.get(id)).cloned(), explicit: false }
+                self.outputs.get(subquery_ref(plan)).and_then(|cols| cols.first()).map(|id| self.of_column(*id)).unwrap_or_default()
             }
             _ => {
                 let mut found = Collated::default();
                 children(e, &mut |child| found = std::mem::take(&mut found).or(self.of(child)));
                 found
             }
+        };
+        self.as_type(found, part)
+    }
+
+    fn with_shared<T>(&self, slot: usize, collated: Collated, work: impl FnOnce() -> T) -> T {
+        self.shared.borrow_mut().push((slot, collated));
+        let result = work();
+        self.shared.borrow_mut().pop();
+        result
+    }
+
+    /// What holds of a collation for values, or elements, of this type.
+    fn as_type(&self, found: Collated, ty: DataType) -> Collated {
+        match found.fields {
+            _ if is_text(ty) => Collated { fields: None, ..found },
+            Some(fields) if is_row(ty) => Collated { fields: Some(fields), ..Collated::default() },
+            _ => self.of_row_type(ty),
         }
     }
 
@@ -136,22 +262,32 @@ impl Pass<'_> {
         exprs.into_iter().fold(Collated::default(), |found, e| found.or(self.of(e)))
     }
 
-    fn note(&mut self, id: ColId, order: Option<Arc<Order>>) {
-        if let Some(order) = order.filter(|_| has_collation(self.infos[id].ty)) {
-            self.of_columns.entry(id).or_insert(order);
+    fn note(&mut self, id: ColId, collated: Collated) {
+        let ty = self.infos[id].ty;
+        let collated = self.as_type(Collated { explicit: false, ..collated }, ty.stored().element().unwrap_or(ty.base()));
+        if collated == Collated::default() {
+            self.of_columns.remove(&id);
+        } else {
+            self.of_columns.insert(id, collated);
         }
     }
 
     fn follow(&mut self, to: &[ColId], from: &[ColId]) {
         for (to, from) in to.iter().zip(from) {
-            self.note(*to, self.of_columns.get(from).cloned());
+            self.note(*to, self.of_column(*from));
         }
+    }
+
+    /// The collation of an operand of a set operation, where COLLATE in its select list still counts as explicit.
+    fn of_operand(&self, rel: &Rel, id: ColId) -> Collated {
+        let made = if let Rel::Project { exprs, .. } = rel { exprs.iter().find(|e| e.0 == id) } else { None };
+        made.map_or_else(|| self.of_column(id), |(_, e)| self.of(e))
     }
 
     fn note_table(&mut self, table: &RelationDescriptor, cols: impl Iterator<Item = (ColId, u32)>) {
         for (id, column) in cols {
             let name = table.table().and_then(|t| t.column(column)).and_then(|c| c.collation.as_deref());
-            self.note(id, name.and_then(|name| order(self.cx.catalog, self.cx.database, name)));
+            self.note(id, name.map(|name| self.named(name, false)).unwrap_or_default());
         }
     }
 
@@ -173,20 +309,21 @@ impl Pass<'_> {
             Rel::Table(t) => self.note_table(&t.table, t.cols.iter().copied()),
             Rel::Values { cols, rows } => {
                 for (n, id) in cols.iter().enumerate() {
-                    self.note(*id, self.of_all(rows.iter().filter_map(|row| row.get(n))).order);
+                    self.note(*id, self.of_all(rows.iter().filter_map(|row| row.get(n))));
                 }
             }
-            Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_all(args).order)),
-            Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e).order)),
-            Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note(*id, self.of_all(args).order)),
+            Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_all(args))),
+            Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e))),
+            Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note(*id, self.of_all(args))),
             Rel::Aggregate(a) => {
-                a.groups.iter().for_each(|(id, e)| self.note(*id, self.of(e).order));
-                a.calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args).order));
+                a.groups.iter().for_each(|(id, e)| self.note(*id, self.of(e)));
+                a.calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args)));
             }
-            Rel::Window { calls, .. } => calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args).order)),
-            Rel::SetOp { cols, left_cols, right_cols, .. } => {
-                self.follow(cols, left_cols);
-                self.follow(cols, right_cols);
+            Rel::Window { calls, .. } => calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args))),
+            Rel::SetOp { cols, left, left_cols, right, right_cols, .. } => {
+                for (id, (l, r)) in cols.iter().zip(left_cols.iter().zip(right_cols)) {
+                    self.note(*id, self.of_operand(left, *l).or(self.of_operand(right, *r)));
+                }
             }
             Rel::Recursive { cols, base_cols, .. } => self.follow(cols, base_cols),
             Rel::CteScan { cte: id, cols } | Rel::WorkTable { id, cols } => {
@@ -237,7 +374,7 @@ impl Pass<'_> {
                 self.all(partition)?;
                 self.keys(order)?;
                 for (_, call) in calls {
-                    if matches!(call.function.0.name, "min" | "max") && self.of_all(&call.args).order.is_some() {
+                    if matches!(call.function.0.name, "min" | "max") && self.of_all(&call.args).has_order() {
                         return refuse("min or max as a window function, over texts that a language orders,");
                     }
                     self.all(&mut call.args)?;
@@ -341,7 +478,15 @@ impl Pass<'_> {
             let collated = self.of_all(&call.args);
             let is_extreme = matches!(call.function.0.name, "min" | "max") && is_text(call.ty);
             let order = collated.order.clone().filter(|_| is_extreme);
+            if matches!(call.function.0.name, "min" | "max") && collated.clone().for_comparison()?.has_order() && !is_extreme {
+                return refuse("min or max of arrays of texts that a language orders");
+            }
             if call.distinct {
+                // The values come sorted.
+                if call.order.is_empty() && collated.has_order() && call.function.0.name != "count" {
+                    let args = call.args.iter().take(call.function.0.args.len());
+                    call.order = args.map(|arg| SortKey { expr: arg.clone(), descending: false, nulls_first: false }).collect();
+                }
                 self.must_be_bytes(collated, "DISTINCT")?;
             }
             self.all(&mut call.args)?;
@@ -368,11 +513,9 @@ impl Pass<'_> {
 
     fn keys(&self, keys: &mut [SortKey]) -> Result<()> {
         for key in keys {
-            let order = self.of(&key.expr).order.filter(|_| is_text(key.expr.ty()));
+            let collated = self.of(&key.expr).for_sorting()?;
             self.expr(&mut key.expr)?;
-            if let Some(order) = order {
-                by_key(&mut key.expr, &order);
-            }
+            by_key(&mut key.expr, &collated)?;
         }
         Ok(())
     }
@@ -382,19 +525,20 @@ impl Pass<'_> {
     }
 
     fn must_be_bytes(&self, collated: Collated, place: &str) -> Result<()> {
-        match collated.order {
-            Some(order) if !order.deterministic => refuse(&format!("{place} with texts whose collation is nondeterministic")),
-            _ => Ok(()),
-        }
+        if collated.is_nondeterministic() { refuse(&format!("{place} with texts whose collation is nondeterministic")) } else { Ok(()) }
     }
 
     fn columns_must_be_bytes(&self, cols: &[ColId], place: &str) -> Result<()> {
-        let collated = |id| Collated { order: self.of_columns.get(id).cloned(), explicit: false };
-        cols.iter().try_for_each(|id| self.must_be_bytes(collated(id), place))
+        cols.iter().try_for_each(|id| self.must_be_bytes(self.of_column(*id), place))
     }
 
     /// Rewrites an expression; COLLATE has done its work then.
     fn expr(&self, e: &mut Expr) -> Result<()> {
+        if let Expr::Let { slot, value, body } = e {
+            let collated = self.of(value);
+            self.expr(value)?;
+            return self.with_shared(*slot, collated, || self.expr(body));
+        }
         let order = self.compares_by(e)?;
         self.keep_dots(e);
         let mut result = Ok(());
@@ -407,20 +551,16 @@ impl Pass<'_> {
         if let Some(order) = order {
             match e {
                 Expr::Call { function, args, .. } => {
-                    args.iter_mut().for_each(|arg| by_key(arg, &order));
+                    args.iter_mut().try_for_each(|arg| by_key(arg, &order))?;
                     *function = of_keys(function)?;
                 }
                 Expr::IsDistinct { left, right, .. } => {
-                    by_key(left, &order);
-                    by_key(right, &order);
+                    by_key(left, &order)?;
+                    by_key(right, &order)?;
                 }
                 Expr::AnyAll { left, array, function, .. } => {
-                    let Expr::Array { elements, element, nested: false } = &mut **array else {
-                        return refuse("a comparison by ANY or ALL with an array, under this collation,");
-                    };
-                    by_key(left, &order);
-                    elements.iter_mut().for_each(|e| by_key(e, &order));
-                    *element = DataType::BYTEA;
+                    by_key(left, &order)?;
+                    by_key(array, &order)?;
                     *function = of_keys(function)?;
                 }
                 _ => {}
@@ -449,7 +589,7 @@ impl Pass<'_> {
     }
 
     /// What a comparison has to compare keys for.
-    fn compares_by(&self, e: &Expr) -> Result<Option<Arc<Order>>> {
+    fn compares_by(&self, e: &Expr) -> Result<Option<Collated>> {
         let (collated, function) = match e {
             Expr::Call { function, args, .. } => {
                 if let Some(pattern) = search_of(function) {
@@ -457,34 +597,29 @@ impl Pass<'_> {
                     let message = format!("nondeterministic collations are not supported for {pattern}");
                     return if nondeterministic { Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)) } else { Ok(None) };
                 }
-                if e.ty() == DataType::BOOL && args.iter().any(|arg| arg.ty().is_array()) {
-                    self.must_be_bytes(self.of_all(args), "a comparison of arrays")?;
-                }
-                if place(function).is_none() {
+                if is_equality(function).is_none() {
+                    if e.ty() == DataType::BOOL && args.iter().any(|arg| arg.ty().is_array()) {
+                        self.must_be_bytes(self.of_all(args), "a comparison of arrays")?;
+                    }
                     return Ok(None);
                 }
                 (self.of_all(args), function)
             }
             Expr::AnyAll { left, array, function, .. } => {
-                let elements = if let Expr::Array { elements, .. } = &**array { &elements[..] } else { &[] };
-                (self.of(left).or(self.of_all(elements)), function)
+                if let Some(pattern) = search_of(function) {
+                    self.must_be_bytes(self.of(left).or(self.of(array)), pattern)?;
+                }
+                (self.of(left).or(self.of(array)), function)
             }
-            Expr::IsDistinct { left, right, .. } if is_text(left.ty()) => {
-                let order = self.of(left).or(self.of(right)).order;
-                return Ok(order.filter(|order| !order.deterministic));
-            }
+            Expr::IsDistinct { left, right, .. } => return Ok(Some(self.of(left).or(self.of(right))).filter(Collated::is_nondeterministic)),
             Expr::MinMax { args, .. } => {
-                return if self.of_all(args).order.is_some() {
-                    refuse("GREATEST or LEAST of texts that a language orders")
-                } else {
-                    Ok(None)
-                };
+                return if self.of_all(args).has_order() { refuse("GREATEST or LEAST of texts that a language orders") } else { Ok(None) };
             }
             Expr::Subquery { plan, kind, .. } => {
                 let right = self.outputs.get(subquery_ref(plan)).map_or(&[][..], |cols| &cols[..]);
                 match kind {
-                    SubqueryKind::AnyAll { left, function, .. } if place(function).is_some_and(|at| at >= EQUALITIES) => {
-                        if self.of(left).order.is_some() || right.iter().any(|id| self.of_columns.contains_key(id)) {
+                    SubqueryKind::AnyAll { left, function, .. } if is_equality(function) == Some(false) => {
+                        if self.of(left).has_order() || right.iter().any(|id| self.of_column(*id).has_order()) {
                             return refuse("a comparison by ANY or ALL with a subquery, of texts that a language orders,");
                         }
                     }
@@ -497,8 +632,11 @@ impl Pass<'_> {
             }
             _ => return Ok(None),
         };
-        let is_equality = place(function).is_some_and(|at| at < EQUALITIES);
-        Ok(collated.order.filter(|order| place(function).is_some() && !(is_equality && order.deterministic)))
+        Ok(match is_equality(function) {
+            Some(true) => Some(collated).filter(Collated::is_nondeterministic),
+            Some(false) => Some(collated.for_comparison()?).filter(Collated::has_order),
+            None => None,
+        })
     }
 }
 
@@ -516,27 +654,57 @@ fn place(function: &FunctionRef) -> Option<usize> {
     COMPARISONS.iter().position(|(_, of_texts)| of_texts.contains(&function.0.oid))
 }
 
+/// Of a comparison of texts, arrays or rows: whether it asks for equality or its contrary, and not for order.
+fn is_equality(function: &FunctionRef) -> Option<bool> {
+    match function.0.name.strip_prefix("array_").or(function.0.name.strip_prefix("record_")) {
+        Some("eq" | "ne") => Some(true),
+        Some("lt" | "le" | "gt" | "ge") => Some(false),
+        _ => place(function).map(|at| at < EQUALITIES),
+    }
+}
+
+/// The same comparison for keys. Those of arrays and rows are arrays and rows.
 fn of_keys(of_texts: &FunctionRef) -> Result<FunctionRef> {
-    let at = place(of_texts).ok_or_else(|| SqlError::internal("no comparison of texts"))?;
-    function(COMPARISONS[at].0)
+    place(of_texts).map_or(Ok(*of_texts), |at| function(COMPARISONS[at].0))
 }
 
 fn function(oid: Oid) -> Result<FunctionRef> {
     function_by_oid(oid).map(FunctionRef).ok_or_else(|| SqlError::internal(format!("no function {oid}")))
 }
 
-fn by_key(text: &mut Expr, order: &Order) {
-    let old = std::mem::replace(text, Expr::And(vec![]));
-    *text = sort_key(old, order);
+/// Replaces a text, an array of texts or a row by its key.
+fn by_key(value: &mut Expr, collated: &Collated) -> Result<()> {
+    if !collated.has_order() {
+        return Ok(());
+    }
+    let old = std::mem::replace(value, Expr::And(vec![]));
+    *value = match (&collated.order, &collated.fields) {
+        (Some(order), _) => sort_key(old, order),
+        (None, Some(fields)) if !old.ty().is_array() && (matches!(old, Expr::Row { .. }) || !volatile(&old)) => row_key(old, fields)?,
+        _ => return refuse("this comparison of rows with texts that a language orders"),
+    };
+    Ok(())
+}
+
+/// The row of the keys of a row's fields.
+fn row_key(mut row: Expr, fields: &[(DataType, Collated)]) -> Result<Expr> {
+    if let Expr::Row { fields: values } = &mut row {
+        values.iter_mut().zip(fields).try_for_each(|(value, field)| by_key(value, &field.1))?;
+        return Ok(row);
+    }
+    let field = |(index, field): (usize, &(DataType, Collated))| Expr::Field { input: Box::new(row.clone()), index, ty: field.0 };
+    let keys = row_key(Expr::Row { fields: fields.iter().enumerate().map(field).collect() }, fields)?;
+    Ok(Expr::Case { branches: vec![(Expr::IsNull { input: Box::new(row), negated: true }, keys)], otherwise: None, ty: DataType::RECORD })
 }
 
 fn sort_key(text: Expr, order: &Order) -> Expr {
     // Trailing blanks of `character` do not count.
-    let text = match text.ty() {
+    let ty = if text.ty().base().is_array() { DataType::BYTEA_ARRAY } else { DataType::BYTEA };
+    let text = match text.ty().base() {
         from @ DataType::BPCHAR => Expr::Cast { input: Box::new(text), from, to: DataType::TEXT, typmod: -1, explicit: false },
         _ => text,
     };
     let locale = Expr::Const { value: Datum::text(&order.locale), ty: DataType::TEXT };
     let equal = Expr::Const { value: Datum::Bool(!order.deterministic), ty: DataType::BOOL };
-    Expr::Call { function: FunctionRef(&SORT_KEY), args: vec![text, locale, equal], ty: DataType::BYTEA }
+    Expr::Call { function: FunctionRef(&SORT_KEY), args: vec![text, locale, equal], ty }
 }

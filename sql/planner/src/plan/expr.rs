@@ -42,7 +42,7 @@ pub enum Expr {
     Or(Vec<Expr>),
     /// `NOT`
     Not(Box<Expr>),
-    /// `IS NULL` (`IS NOT NULL` when negated); row-wise for records as PostgreSQL's.
+    /// Whether the value itself is NULL (or is not, when negated). `IS NULL` of a row, which looks at the fields, is a call.
     IsNull { input: Box<Expr>, negated: bool },
     /// `IS [NOT] TRUE/FALSE/UNKNOWN`: `Some(b)` tests for a value, `None` for unknown.
     IsBool { input: Box<Expr>, value: Option<bool>, negated: bool },
@@ -64,7 +64,7 @@ pub enum Expr {
     Array { elements: Vec<Expr>, element: DataType, nested: bool },
     /// `a[i]`, `a[l:u]`
     Subscript { input: Box<Expr>, indices: Vec<(Option<Expr>, Option<Expr>, bool)>, ty: DataType },
-    /// `ROW(…)`
+    /// A row constructor, `ROW(…)`. Whole rows of relations are described in `bind::whole_row`.
     Row { fields: Vec<Expr> },
     /// A field of a record.
     Field { input: Box<Expr>, index: usize, ty: DataType },

@@ -560,6 +560,36 @@ impl Rel {
         }
     }
 
+    /// Calls `f` on each child node, to change it.
+    pub fn inputs_mut(&mut self, f: &mut dyn FnMut(&mut Rel)) {
+        match self {
+            Rel::OneRow | Rel::Empty { .. } | Rel::Values { .. } | Rel::Table(_) | Rel::System { .. } | Rel::Function { .. } => {}
+            Rel::CteScan { .. } | Rel::WorkTable { .. } => {}
+            Rel::Filter { input, .. }
+            | Rel::Project { input, .. }
+            | Rel::ProjectSet { input, .. }
+            | Rel::Window { input, .. }
+            | Rel::Sort { input, .. }
+            | Rel::Limit { input, .. }
+            | Rel::Distinct { input, .. }
+            | Rel::DistinctOn { input, .. }
+            | Rel::Lock { input, .. } => f(input),
+            Rel::Join { left, right, .. } | Rel::SetOp { left, right, .. } | Rel::Recursive { base: left, step: right, .. } => {
+                f(left);
+                f(right);
+            }
+            Rel::Aggregate(a) => f(&mut a.input),
+            Rel::With { ctes, body } => {
+                ctes.iter_mut().for_each(|c| f(&mut c.rel));
+                f(body);
+            }
+            Rel::Insert(i) => f(&mut i.source),
+            Rel::Update(u) => f(&mut u.source),
+            Rel::Delete(d) => f(&mut d.source),
+            Rel::Merge(m) => f(&mut m.source),
+        }
+    }
+
     /// Calls `f` on each expression of this node (not of its children).
     pub fn exprs<'a>(&'a self, f: &mut dyn FnMut(&'a Expr)) {
         match self {

@@ -7,6 +7,8 @@
 //!   bind/          AST + catalog → logical tree: names, types, coercions, subqueries, aggregates, DML
 //!   asked sequence what a statement asks for, found out while it is bound, and what calls of nextval and its kin ask for
 //!   collation      texts that are not ordered by their bytes
+//!   modifier       lengths and precisions of expressions
+//!   padding        `character` values of different lengths as keys
 //!   optimize/      rewrites (constant folding, filter pushdown, decorrelation, column pruning), index selection, join order and method
 //!   eval           the value of an expression over a row
 //!   size           how large expressions are, and how much of them rewrites may copy
@@ -24,8 +26,10 @@ pub mod eval;
 pub mod explain;
 pub mod expr;
 pub mod logical;
+pub mod modifier;
 pub mod node;
 pub mod optimize;
+mod padding;
 pub mod same;
 pub mod sequence;
 mod size;
@@ -146,11 +150,9 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
             }
             param_types.resize(parsed.parameters, None);
         }
-        let mut binder = bind::Binder::new(cx, &parsed.source, param_types).with_variables(parsed.variables.clone());
-        let mut bound = binder.statement(ast)?;
+        let (mut bound, mut finished) = bind::statement(parsed, ast, cx, param_types, bind::Options::default())?;
         let command = bound.command;
         let returns_rows = bound.returns_rows;
-        let mut finished = binder.finish()?;
         let relations = finished.relations.clone();
         let asked = Arc::new(finished.asked.clone());
         let (cacheable, notices) = (finished.cacheable, finished.notices.clone());
@@ -162,6 +164,7 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
         if finished.collated {
             collation::resolve(&mut bound.rel, &mut finished, cx)?;
         }
+        padding::resolve(&mut bound.rel, &mut finished)?;
         let plan = optimize::optimize(bound, finished, cx)?;
         if plan.depth() > MAX_PLAN_DEPTH {
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "the statement's plan is nested too deeply")
@@ -180,5 +183,18 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
             denied,
             asked,
         })
+    })
+}
+
+/// The collation of each output column of a query, by name; `None` for the default.
+///
+/// # Errors
+/// As for the query; `42P22` if a column is made of texts with different collations.
+pub fn output_collations(parsed: &Parsed, cx: &PlanContext<'_>) -> Result<Vec<Option<String>>> {
+    let Statement::Query { ast, .. } = &parsed.statement else { return Err(SqlError::internal("only queries have collations")) };
+    crate::front::with_stack(parsed.depth, || {
+        let options = bind::Options { explicit_collations: true, is_stored: true, ..bind::Options::default() };
+        let (bound, mut finished) = bind::statement(parsed, ast, cx, &mut Vec::new(), options)?;
+        collation::of_output(&bound, &mut finished, cx)
     })
 }

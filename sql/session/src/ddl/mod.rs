@@ -222,6 +222,8 @@ pub struct QueryShape {
     pub text: String,
     /// Relations it reads.
     pub depends_on: Vec<Oid>,
+    /// The collation of each column; `None` for the default.
+    pub collations: Vec<Option<String>>,
 }
 
 /// One DDL statement at work.

@@ -89,7 +89,8 @@ impl DdlRun<'_> {
             // PostgreSQL: an untyped literal becomes text.
             let ty = if *ty == DataType::UNKNOWN { DataType::TEXT } else { *ty };
             self.may_use(ty)?;
-            push_column(&relation.name, table, plain_column(name.clone(), ty, *typmod))?;
+            let collation = shape.collations.get(position).cloned().flatten();
+            push_column(&relation.name, table, ColumnDescriptor { collation, ..plain_column(name.clone(), ty, *typmod) })?;
         }
         if let Some(locality) = &create.options.locality {
             if create.materialized && matches!(locality, LocalityClause::Row(_)) {

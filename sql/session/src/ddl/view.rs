@@ -31,7 +31,8 @@ impl DdlRun<'_> {
                 return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
             }
             let ty = if ty == DataType::UNKNOWN { DataType::TEXT } else { ty };
-            columns.push(view_column(position as u32 + 1, name, ty, typmod));
+            let collation = shape.collations.get(position).cloned().flatten();
+            columns.push(ColumnDescriptor { collation, ..view_column(position as u32 + 1, name, ty, typmod) });
         }
         let view = ViewDescriptor { columns, query: shape.text, depends_on: shape.depends_on };
         self.tell_tables_of_places(&view.query, &view.depends_on)?;
@@ -62,6 +63,10 @@ impl DdlRun<'_> {
                 let message = format!("cannot change name of view column \"{}\" to \"{}\"", old.name, new.name);
                 return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message)
                     .hint("Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead."));
+            }
+            // Release f8569f15 stored no modifier for computed columns. Its views can be replaced by the same text.
+            if new.ty == old.ty && old.typmod == crate::types::NO_TYPMOD {
+                new.typmod = old.typmod;
             }
             if (new.ty, new.typmod) != (old.ty, old.typmod) {
                 let show = |c: &ColumnDescriptor| crate::types::format_type(c.ty, c.typmod);

@@ -40,7 +40,7 @@ fn check_domain(frame: &Frame, slot: usize, row: Datum, host: &impl Host) -> Res
     }
 }
 
-/// The fields of a row value: those of its composite type, else `f1`, `f2`, ….
+/// The fields of a row value: those of its composite type, else its own.
 fn fields_of(row: &Typed) -> Option<(Arc<[Field]>, Vec<Datum>)> {
     let Datum::Record(values) = &row.value else { return None };
     if let Some(attributes) = attributes(row.ty) {
@@ -54,8 +54,8 @@ fn fields_of(row: &Typed) -> Option<(Arc<[Field]>, Vec<Datum>)> {
         }
         return Some((fields.into(), kept));
     }
-    let field = |(at, value): (usize, &Datum)| Field { name: format!("f{}", at + 1), ty: value.natural_type(), typmod: NO_TYPMOD };
-    Some((values.iter().enumerate().map(field).collect(), values.to_vec()))
+    let field = |at: usize| Field { name: values.name_at(at).to_string(), ty: values.type_at(at), typmod: NO_TYPMOD };
+    Some(((0..values.len()).map(field).collect(), values.to_vec()))
 }
 
 /// A row goes into what INTO or a loop names. `None`: there is no row, and everything becomes NULL.

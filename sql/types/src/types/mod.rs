@@ -26,6 +26,7 @@ pub mod other;
 pub mod own;
 pub mod range;
 mod record;
+mod record_value;
 pub mod text_io;
 mod type_table;
 
@@ -42,7 +43,8 @@ pub use name::split_name;
 pub use numeric::Numeric;
 pub use other::Other;
 pub use range::{Multirange, Range};
-pub use record::named_fields;
+pub use record::{named_fields, record_fields};
+pub use record_value::Record;
 pub use text_io::{Io, parse_text, to_text, type_by_name, write_text};
 
 /// A type, by its OID in `pg_type`.
@@ -127,7 +129,7 @@ pub enum Datum {
     /// `oid` and the `reg…` types
     Oid(u32),
     /// A row value
-    Record(Arc<[Datum]>),
+    Record(Record),
     /// `void`
     Void,
     /// A value of an enum: its type, and where its label stands

@@ -1,39 +1,43 @@
 //! Rows as values: text and binary forms of `record`, of composite types and of the row types of tables.
 //!
 //! The fields of a composite value stand at the numbers of their attributes: a dropped attribute keeps its place, which is NULL, and one that is younger than a stored value is
-//! behind its end. Of an anonymous `record` the fields' types are those that the values have by themselves.
+//! behind its end. An anonymous `record` carries the names and types of its fields.
 
 use std::sync::Arc;
 
 use super::binary_io::{Cursor, parse_binary, short, write_sized};
 use super::own::{Attribute, attributes, check};
 use super::text_io::{Io, parse_with, write_with};
-use super::{DataType, Datum};
+use super::{DataType, Datum, Record};
 use crate::error::{Result, SqlError, SqlState};
 
-/// The fields of a row with their names and types; those of an anonymous record are `f1`, `f2`, ….
+/// The fields of a row with their names and types. Dropped attributes are left out.
+pub fn record_fields(ty: DataType, row: &Record) -> Vec<(Arc<str>, DataType, &Datum)> {
+    match attributes(ty) {
+        Some(_) => named_fields(ty, row),
+        None => row.iter().enumerate().map(|(at, value)| (row.name_at(at), row.type_at(at), value)).collect(),
+    }
+}
+
+/// The same for bare values: without a composite type, the names are `f1`, `f2`, ….
 pub fn named_fields(ty: DataType, values: &[Datum]) -> Vec<(Arc<str>, DataType, &Datum)> {
-    let attributes = attributes(ty);
-    let names: Vec<Arc<str>> = match &attributes {
-        Some(attributes) => attributes.iter().flatten().map(|a| a.name.clone()).collect(),
-        None => (1..=values.len()).map(|n| format!("f{n}").into()).collect(),
+    let Some(attributes) = attributes(ty) else {
+        return values.iter().enumerate().map(|(at, value)| (format!("f{}", at + 1).into(), value.natural_type(), value)).collect();
     };
-    names.into_iter().zip(fields(attributes.as_deref(), values)).map(|(name, (ty, value))| (name, ty, value)).collect()
+    let live = attributes.iter().enumerate().filter_map(|(at, attribute)| Some((attribute.as_ref()?, at)));
+    live.map(|(attribute, at)| (attribute.name.clone(), attribute.ty, values.get(at).unwrap_or(&Datum::Null))).collect()
 }
 
 /// The fields that are there, with their types.
-fn fields<'a>(attributes: Option<&[Option<Attribute>]>, values: &'a [Datum]) -> Vec<(DataType, &'a Datum)> {
+fn fields<'a>(attributes: Option<&[Option<Attribute>]>, row: &'a Record) -> Vec<(DataType, &'a Datum)> {
     match attributes {
-        None => values.iter().map(|value| (value.natural_type(), value)).collect(),
-        Some(attributes) => {
-            let there = attributes.iter().enumerate().filter_map(|(at, a)| Some((a.as_ref()?.ty, at)));
-            there.map(|(ty, at)| (ty, values.get(at).unwrap_or(&Datum::Null))).collect()
-        }
+        None => row.iter().enumerate().map(|(at, value)| (row.type_at(at), value)).collect(),
+        Some(attributes) => attributes.iter().enumerate().filter_map(|(at, a)| Some((a.as_ref()?.ty, row.value_at(at)))).collect(),
     }
 }
 
 /// Appends `(1,"a b",)`.
-pub(super) fn write(ty: DataType, values: &[Datum], io: &Io<'_>, out: &mut String) {
+pub(super) fn write(ty: DataType, values: &Record, io: &Io<'_>, out: &mut String) {
     let attributes = attributes(ty);
     out.push('(');
     for (i, (ty, value)) in fields(attributes.as_deref(), values).into_iter().enumerate() {
@@ -160,7 +164,7 @@ pub(super) fn parse(ty: DataType, text: &str, io: &Io<'_>) -> Result<Datum> {
 }
 
 /// Appends the number of fields, and each with its type and length.
-pub(super) fn write_binary(ty: DataType, values: &[Datum], out: &mut Vec<u8>) {
+pub(super) fn write_binary(ty: DataType, values: &Record, out: &mut Vec<u8>) {
     let attributes = attributes(ty);
     let fields = fields(attributes.as_deref(), values);
     out.extend_from_slice(&(fields.len() as i32).to_be_bytes());

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Result, SqlError};
 use crate::exec::eval::{EvalCx, eval};
 use crate::exec::value;
+use crate::functions::records::PLAIN_ROW;
 use crate::functions::{FunctionDef, Volatility};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::weight::is_heavy;
@@ -153,6 +154,11 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
         }};
     }
     Ok(Some(match expr {
+        // A leaseholder's records have no names and types.
+        Expr::Row { .. }
+        | Expr::Const { ty: DataType::RECORD | DataType::RECORD_ARRAY, .. }
+        | Expr::Param { ty: DataType::RECORD | DataType::RECORD_ARRAY, .. }
+        | Expr::Outer { ty: DataType::RECORD | DataType::RECORD_ARRAY, .. } => return Ok(None),
         Expr::Const { value, ty } => WireExpr::Const(value.clone(), *ty),
         Expr::Param { ty, .. } | Expr::Outer { ty, .. } => WireExpr::Const(eval(expr, &[], cx)?, *ty),
         Expr::Column { ordinal, ty } => WireExpr::Column(*ordinal as u32, *ty),
@@ -183,6 +189,8 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
         Expr::And(args) => WireExpr::And(many!(args)),
         Expr::Or(args) => WireExpr::Or(many!(args)),
         Expr::Not(input) => WireExpr::Not(boxed!(input)),
+        // On the wire, `IsNull` of a row looks at its fields.
+        Expr::IsNull { input, .. } if is_row(input) => return Ok(None),
         Expr::IsNull { input, negated } => WireExpr::IsNull(boxed!(input), *negated),
         Expr::IsBool { input, value, negated } => WireExpr::IsBool(boxed!(input), *value, *negated),
         Expr::IsDistinct { left, right, negated } => WireExpr::IsDistinct(boxed!(left), boxed!(right), *negated),
@@ -221,10 +229,13 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
             }
             WireExpr::Subscript(boxed!(input), out, *ty)
         }
-        Expr::Row { fields } => WireExpr::Row(many!(fields)),
         Expr::Field { input, index, ty } => WireExpr::Field(boxed!(input), *index as u32, *ty),
         Expr::Subquery { .. } | Expr::ExecutorCall { .. } | Expr::Domain { .. } | Expr::Let { .. } | Expr::Bound { .. } => return Ok(None),
     }))
+}
+
+fn is_row(e: &Expr) -> bool {
+    e.ty() == DataType::RECORD || e.ty().base().is_composite()
 }
 
 /// Converts back.
@@ -239,7 +250,10 @@ pub fn from_wire(wire: WireExpr) -> Result<Expr> {
         WireExpr::And(args) => Expr::And(many(args)?),
         WireExpr::Or(args) => Expr::Or(many(args)?),
         WireExpr::Not(input) => Expr::Not(boxed(input)?),
-        WireExpr::IsNull(input, negated) => Expr::IsNull { input: boxed(input)?, negated },
+        WireExpr::IsNull(input, negated) => match from_wire(*input)? {
+            row if is_row(&row) => crate::plan::bind::row_null_test(row, negated),
+            value => Expr::IsNull { input: Box::new(value), negated },
+        },
         WireExpr::IsBool(input, value, negated) => Expr::IsBool { input: boxed(input)?, value, negated },
         WireExpr::IsDistinct(left, right, negated) => Expr::IsDistinct { left: boxed(left)?, right: boxed(right)?, negated },
         WireExpr::Case(branches, otherwise, ty) => Expr::Case {
@@ -261,7 +275,7 @@ pub fn from_wire(wire: WireExpr) -> Result<Expr> {
                 .collect::<Result<Vec<_>>>()?,
             ty,
         },
-        WireExpr::Row(fields) => Expr::Row { fields: many(fields)? },
+        WireExpr::Row(fields) => Expr::Call { function: FunctionRef(&PLAIN_ROW), args: many(fields)?, ty: DataType::RECORD },
         WireExpr::Field(input, index, ty) => Expr::Field { input: boxed(input)?, index: index as usize, ty },
     })
 }

@@ -26,6 +26,8 @@ pub struct CallSpec {
     orders: Vec<Order>,
     filter: Option<usize>,
     distinct: bool,
+    /// With DISTINCT: the types of the arguments that are compared, unless these are all arguments as they are.
+    key_types: Option<std::sync::Arc<[DataType]>>,
     /// Rows come in the order that it wants, so that equal arguments come one after the other.
     is_in_order: bool,
     /// Keeps its input (`array_agg`, `string_agg`): counts against memory.
@@ -33,6 +35,12 @@ pub struct CallSpec {
     merges: bool,
     /// Columns of its partial state.
     pub partial: usize,
+}
+
+/// See [`CallSpec::key_types`]. Arguments beyond the declared ones are derived from those, and are not compared.
+pub(super) fn key_types(call: &AggregateCall) -> Option<std::sync::Arc<[DataType]>> {
+    let types = || call.args.iter().take(call.function.0.args.len()).map(|arg| arg.ty().base());
+    (call.distinct && (types().len() < call.args.len() || types().any(|ty| ty == DataType::BPCHAR))).then(|| types().collect())
 }
 
 /// The calls of an aggregation, and the expressions that make the projected row.
@@ -76,6 +84,7 @@ impl<'p> GroupSpec<'p> {
                 orders: call.order.iter().map(Order::of).collect(),
                 filter,
                 distinct: call.distinct && !merges,
+                key_types: key_types(call),
                 is_in_order: false,
                 collects: partial.is_empty(),
                 merges,
@@ -157,6 +166,10 @@ impl CallSpec {
         let (different, rows) = (|| value::KeyMap::new(self.args.len()), || HeldRows::new(self.order.len() + self.args.len()));
         let held = match (self.distinct, self.order.is_empty()) {
             (true, _) if self.is_in_order => Some(Held::Last(None)),
+            (true, by_key) if self.key_types.is_some() => self.key_types.clone().map(|types| {
+                let rows = HeldRows::new(if by_key { types.len() } else { self.order.len() } + self.args.len());
+                Held::ByKey(types.clone(), value::KeyMap::new(types.len()), rows)
+            }),
             (true, true) => Some(Held::Different(different())),
             (true, false) => Some(Held::DifferentRows(different(), rows())),
             (false, false) => Some(Held::Rows(rows())),

@@ -1,9 +1,11 @@
 //! What an aggregate call with DISTINCT or ORDER BY keeps of its group, beside the accumulator.
 
+use std::sync::Arc;
+
 use super::sort::{Order, compare_orders};
 use crate::error::Result;
 use crate::exec::{cancel, value};
-use crate::types::Datum;
+use crate::types::{DataType, Datum};
 use crate::value::KeyMap;
 
 /// See above.
@@ -14,6 +16,8 @@ pub enum Held {
     Different(KeyMap),
     /// Both.
     DifferentRows(KeyMap, Rows),
+    /// DISTINCT where the arguments are not their own key: only the first ones count, of these types, and those without trailing blanks.
+    ByKey(Arc<[DataType]>, KeyMap, Rows),
     /// DISTINCT over rows that come in order: the last arguments.
     Last(Option<Vec<Datum>>),
 }
@@ -76,6 +80,13 @@ impl Held {
                 0 => 0,
                 bytes => bytes + rows.push(order, args),
             }),
+            Held::ByKey(types, known, rows) => {
+                let key: Vec<Datum> = args.iter().zip(types.iter()).map(|(arg, ty)| value::as_member(arg, *ty)).collect();
+                Taken::Kept(match insert(known, &key) {
+                    0 => 0,
+                    bytes => bytes + rows.push(if order.is_empty() { &key } else { order }, args),
+                })
+            }
             Held::Last(last) => {
                 if last.as_deref().is_some_and(|last| value::equal_rows(last, args)) {
                     return Taken::Kept(0);
@@ -90,6 +101,10 @@ impl Held {
     pub fn give(self, orders: &[Order], give: &mut dyn FnMut(&[Datum]) -> Result<()>) -> Result<()> {
         match self {
             Held::Rows(rows) | Held::DifferentRows(_, rows) => rows.give(orders, give),
+            Held::ByKey(types, _, rows) if orders.is_empty() => {
+                rows.give(&vec![Order { descending: false, nulls_first: false, blank_padded: false }; types.len()], give)
+            }
+            Held::ByKey(_, _, rows) => rows.give(orders, give),
             Held::Different(known) => {
                 // PostgreSQL sorts to find duplicates, and the order shows in array_agg(DISTINCT …).
                 let mut numbers: Vec<u32> = (0..known.len() as u32).collect();

@@ -77,7 +77,8 @@ struct Class {
 /// The calls by the orders that they want, if they can have them. Who takes any order is in the first class.
 fn classes(aggregate: &Aggregate) -> Option<Vec<Class>> {
     let is_plain = aggregate.phase == AggregatePhase::Complete && aggregate.sets.is_empty();
-    if !is_plain || !aggregate.calls.iter().any(|call| call.distinct || !call.order.is_empty()) {
+    let has_own_keys = aggregate.calls.iter().any(|call| super::group::key_types(call).is_some());
+    if !is_plain || has_own_keys || !aggregate.calls.iter().any(|call| call.distinct || !call.order.is_empty()) {
         return None;
     }
     let (mut classes, mut others) = (Vec::<Class>::new(), Vec::new());

@@ -3,6 +3,8 @@
 //! A series is computed as far as rows are wanted and never held ([`crate::functions::lazy_rows`]); the rows of every other function come all at
 //! once: in FROM they are kept where they may spill, in a select list under the query's memory limit.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 
 use super::basic::mismatch;
@@ -16,7 +18,7 @@ use crate::exec::{Operator, sequence, subquery, walk};
 use crate::functions::{FunctionBody, FunctionDef, LazyRows, MERIDIAN_CHECK_OID, ORDINALITY, lazy_rows};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, ProjectSetExpr};
-use crate::types::Datum;
+use crate::types::{Array, DataType, Datum, Record};
 
 /// Calls a function as a set: `emit` gets each row, in columns. A scalar function is a set of one.
 async fn call_set(
@@ -71,6 +73,19 @@ fn spread(mut row: Vec<Datum>, width: usize) -> Vec<Datum> {
     }
     row.resize(width, Datum::Null);
     row
+}
+
+/// The names of a function's output columns, if it has several.
+fn column_names(function: &FunctionDef) -> Option<Arc<Array>> {
+    let FunctionBody::Set { columns: columns @ [_, _, ..], .. } = function.body else { return None };
+    let elements = columns.iter().map(|column| Datum::text(column.0)).collect();
+    Some(Arc::new(Array { element: DataType::TEXT, dims: vec![(columns.len() as i32, 1)], elements }))
+}
+
+/// A row of a function's output columns as one value.
+fn record(row: Vec<Datum>, names: &Option<Arc<Array>>) -> Datum {
+    let types: Vec<DataType> = row.iter().map(Datum::natural_type).collect();
+    Datum::Record(Record::anonymous(row, types, names.clone()))
 }
 
 /// A function in FROM.
@@ -233,9 +248,9 @@ impl ProjectSet {
                         columns.push(Column::Lazy(series));
                         continue;
                     }
-                    let mut values = Vec::new();
+                    let (mut values, names) = (Vec::new(), column_names(function.0));
                     call_set(function.0, &args, cx, &mut |mut row| {
-                        let value = if row.len() == 1 { row.swap_remove(0) } else { Datum::Record(row.into()) };
+                        let value = if row.len() == 1 { row.swap_remove(0) } else { record(row, &names) };
                         memory.require(value.size(), "A set-returning function")?;
                         values.push(value);
                         Ok(())

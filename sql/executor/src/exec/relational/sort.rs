@@ -49,7 +49,7 @@ pub struct Order {
 impl Order {
     /// The order of a sort key.
     pub fn of(key: &SortKey) -> Self {
-        Order { descending: key.descending, nulls_first: key.nulls_first, blank_padded: key.expr.ty() == DataType::BPCHAR }
+        Order { descending: key.descending, nulls_first: key.nulls_first, blank_padded: key.expr.ty().base() == DataType::BPCHAR }
     }
 
     /// Compares two values.

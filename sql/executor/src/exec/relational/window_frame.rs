@@ -241,20 +241,7 @@ fn range_bound(
         return Ok(if start { peer_start } else { peer_end });
     }
     // Preceding means smaller in an ascending order, greater in a descending one.
-    let operator = if preceding == key.descending { "+" } else { "-" };
-    let ty = key.expr.ty();
-    let function = resolve_operator(operator, Some(ty), offset_ty)?.call.resolved();
-    let mut limit = match (value, offset) {
-        // A time of day does not go round at midnight here.
-        (Datum::Time(at), Datum::Interval(by)) if operator == "-" => Ok(Datum::Time(at.saturating_sub(by.micros))),
-        (Datum::Time(at), Datum::Interval(by)) => Ok(Datum::Time(at.saturating_add(by.micros))),
-        _ => invoke(function.def, &[value.clone(), offset.clone()], &mut cx.eval()),
-    };
-    if function.returns != ty
-        && let Ok(value) = limit
-    {
-        limit = crate::exec::value::cast(value, function.returns, ty, -1, false, &mut cx.eval().functions);
-    }
+    let limit = moved(&widened(value), offset, offset_ty, preceding == key.descending, cx);
     let limit = match limit {
         Ok(limit) => limit,
         // Past what the type holds: no row lies beyond.
@@ -265,7 +252,6 @@ fn range_bound(
     };
     // An infinite distance from the infinite value on the other side: every row is as near.
     let limit = match (&limit, start == key.descending) {
-        (Datum::Float4(v), up) if v.is_nan() && !is_nan(value) => Datum::Float4(if up { f32::INFINITY } else { f32::NEG_INFINITY }),
         (Datum::Float8(v), up) if v.is_nan() && !is_nan(value) => Datum::Float8(if up { f64::INFINITY } else { f64::NEG_INFINITY }),
         (Datum::Numeric(v), up) if v.is_nan() && !is_nan(value) => {
             Datum::Numeric(Arc::new(if up { Numeric::Infinity } else { Numeric::NegInfinity }))
@@ -274,12 +260,39 @@ fn range_bound(
     };
     let order = Order::of(key);
     let mut at = first_where(computed.len, |at| {
-        let ordering = order.compare(&computed.row(at)[partition], &limit);
+        let ordering = order.compare(&widened(&computed.row(at)[partition]), &limit);
         if start { ordering.is_ge() } else { ordering.is_gt() }
     });
     // NULLs are no values: a bound by value stops before them.
     at = at.clamp(non_null_start(computed, partition), non_null_end(computed, partition));
     Ok(at)
+}
+
+/// A key in the type in which offsets are added to it: half a day before a date is no date.
+fn widened(value: &Datum) -> Datum {
+    const DAY: i64 = 86_400_000_000;
+    match value {
+        Datum::Int2(n) => Datum::Int8(i64::from(*n)),
+        Datum::Int4(n) => Datum::Int8(i64::from(*n)),
+        Datum::Float4(f) => Datum::Float8(f64::from(*f)),
+        // Infinite dates saturate to the infinite timestamps.
+        Datum::Date(days) => Datum::Timestamp(i64::from(*days).saturating_mul(DAY)),
+        other => other.clone(),
+    }
+}
+
+/// A key plus or minus an offset.
+fn moved(value: &Datum, offset: &Datum, offset_ty: DataType, is_added: bool, cx: &mut ExecContext<'_>) -> Result<Datum> {
+    // A time of day does not wrap around at midnight here.
+    let time = |at: i64, by: &Interval| if is_added { at.saturating_add(by.micros) } else { at.saturating_sub(by.micros) };
+    match (value, offset) {
+        (Datum::Time(at), Datum::Interval(by)) => Ok(Datum::Time(time(*at, by))),
+        (Datum::TimeTz(at, zone), Datum::Interval(by)) => Ok(Datum::TimeTz(time(*at, by).clamp(i64::MIN / 2, i64::MAX / 2), *zone)),
+        _ => {
+            let function = resolve_operator(if is_added { "+" } else { "-" }, Some(value.natural_type()), offset_ty)?.call.def;
+            invoke(function, &[value.clone(), offset.clone()], &mut cx.eval())
+        }
+    }
 }
 
 fn is_nan(value: &Datum) -> bool {

@@ -1,5 +1,6 @@
 //! `json_agg`, `json_object_agg` and their `jsonb` twins. NULLs are elements here. Session settings are out of reach of an
-//! accumulator: see [`crate::functions::json_aggregate_wrapper`].
+//! accumulator: see [`crate::functions::json_aggregate_wrapper`]. It reads the last arguments; with DISTINCT the unconverted ones stand before them.
+//! After a converted argument of `json_agg` comes a flag: whether it was a row or an array.
 
 use std::sync::{Arc, LazyLock};
 
@@ -51,17 +52,19 @@ impl Accumulator for Text {
         if !first {
             out.push_str(", ");
         }
+        let at = args.len().saturating_sub(2);
         if self.object {
-            write_string(&mut out, &key(io(), self.type_at(0), &args[0], None)?);
+            write_string(&mut out, &key(io(), self.type_at(at), &args[at], None)?);
             out.push_str(" : ");
-            write_json(io(), self.type_at(1), &args[1], &mut out);
+            write_json(io(), self.type_at(at + 1), &args[at + 1], &mut out);
         } else {
-            // Structured items stand on lines of their own. A second argument says that they are rows.
-            let structured = matches!(args[0], Datum::Array(_) | Datum::Record(_)) || args.len() > 1 && !args[0].is_null();
+            // Rows and arrays stand on lines of their own.
+            let is_flagged = args.get(at + 1) == Some(&Datum::Bool(true)) && !args[at].is_null();
+            let structured = is_flagged || matches!(args[at], Datum::Array(_) | Datum::Record(_));
             if !first && structured {
                 out.push_str("\n ");
             }
-            write_json(io(), self.type_at(0), &args[0], &mut out);
+            write_json(io(), self.type_at(at), &args[at], &mut out);
         }
         crate::functions::text_basic::check_length(out.len())?;
         self.out = Some(out);
@@ -95,13 +98,14 @@ impl Accumulator for Values {
     fn update(&mut self, args: &[Datum]) -> Result<()> {
         self.seen = true;
         let ty = |i: usize| self.types.get(i).copied().unwrap_or(DataType::TEXT);
+        let last = args.len() - 1;
         if self.object {
-            let name: Arc<str> = Arc::from(key(io(), ty(0), &args[0], None)?);
-            let value = to_jsonb(io(), ty(1), &args[1])?;
+            let name: Arc<str> = Arc::from(key(io(), ty(last - 1), &args[last - 1], None)?);
+            let value = to_jsonb(io(), ty(last), &args[last])?;
             self.bytes += name.len() + 32 + value.size();
             self.pairs.push((name, value));
         } else {
-            let value = to_jsonb(io(), ty(0), &args[0])?;
+            let value = to_jsonb(io(), ty(last), &args[last])?;
             self.bytes += value.size();
             self.items.push(value);
         }

@@ -9,11 +9,12 @@ mod populate;
 pub(super) use entries::{COMPARISON, ENTRIES};
 pub(super) use path::ENTRIES as PATHS;
 pub(super) use populate::ENTRIES as ROWS;
+pub use populate::JSON_RECORDS;
 
 use super::args::{array, err, invalid, jsonb, text, txt};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::json::{ops, parse, raw, write_string};
-use crate::types::{Array, DataType, Datum, Io, Jsonb, named_fields, to_text};
+use crate::types::{Array, DataType, Datum, Io, Jsonb, Record, record_fields, to_text};
 
 fn jb(j: Jsonb) -> Datum {
     Datum::Jsonb(Arc::new(j))
@@ -76,10 +77,10 @@ fn write_array(io: Io<'_>, a: &Array, out: &mut String, pretty: bool) {
     }
 }
 
-/// A row: the fields of one without a type of its own are called f1, f2, ….
-fn write_record(io: Io<'_>, ty: DataType, fields: &[Datum], out: &mut String, pretty: bool) {
+/// A row as an object.
+fn write_record(io: Io<'_>, ty: DataType, fields: &Record, out: &mut String, pretty: bool) {
     out.push('{');
-    for (i, (name, ty, field)) in named_fields(ty, fields).into_iter().enumerate() {
+    for (i, (name, ty, field)) in record_fields(ty, fields).into_iter().enumerate() {
         if i > 0 {
             out.push_str(if pretty { ",\n " } else { "," });
         }
@@ -110,6 +111,7 @@ pub(super) fn key(io: Io<'_>, ty: DataType, d: &Datum, position: Option<usize>) 
             err(SqlState::INVALID_PARAMETER_VALUE, "key value must be scalar, not array, composite, or json")
         }
         Datum::Bool(b) => Ok(b.to_string()),
+        Datum::Date(_) | Datum::Timestamp(_) | Datum::TimestampTz(_) => Ok(to_jsonb(io, ty, d)?.as_text().unwrap_or_default().to_string()),
         d => Ok(to_text(d, ty, io)),
     }
 }

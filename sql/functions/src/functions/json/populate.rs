@@ -1,4 +1,4 @@
-//! SQL values from JSON: `json_populate_record` and `jsonb_populate_record`.
+//! SQL values from JSON: `json_populate_record`, `json_to_record` and their families.
 //!
 //! An object becomes a row by the names of its fields, an array an array; everything else goes through the text form of the type that is wanted.
 
@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use super::read;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::EvalContext;
-use crate::functions::args::{Entry, invalid, mismatch, text};
+use crate::functions::args::{Entry, i4, invalid, mismatch, record, text};
 use crate::functions::strings::t;
+use crate::functions::{EvalContext, FunctionBody, FunctionDef, Volatility};
 use crate::types::json::raw;
-use crate::types::own::{attributes, check};
-use crate::types::{Array, DataType, Datum, Io, Jsonb, NO_TYPMOD, parse_text};
+use crate::types::own::{Attribute, attributes, check};
+use crate::types::{Array, DataType, Datum, Io, Jsonb, NO_TYPMOD, Record, parse_text};
 
 /// A part of what is read. `json` is text, and shows its parts as they were written.
 #[derive(Clone, Copy)]
@@ -109,14 +109,15 @@ fn array(element: DataType, typmod: i32, value: Value<'_>, key: &str, io: Io<'_>
     if level.is_empty() {
         return Ok(Datum::Array(Arc::new(Array::empty(element))));
     }
-    // Arrays of arrays are further dimensions, unless an element is JSON itself.
-    let nested = !matches!(element, DataType::JSON | DataType::JSONB);
     let mut dims = vec![(level.len() as i32, 1)];
-    while nested && level.first().is_some_and(|first| first.kind() == "array") {
+    while level.first().is_some_and(|first| first.kind() == "array") {
         let (mut next, mut length) = (Vec::new(), None);
         for item in level {
             let items = item.elements();
-            if item.kind() != "array" || *length.get_or_insert(items.len()) != items.len() {
+            if item.kind() != "array" {
+                return Err(SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, "expected JSON array"));
+            }
+            if *length.get_or_insert(items.len()) != items.len() {
                 return Err(malformed());
             }
             next.extend(items);
@@ -124,10 +125,15 @@ fn array(element: DataType, typmod: i32, value: Value<'_>, key: &str, io: Io<'_>
         dims.push((length.unwrap_or_default() as i32, 1));
         level = next;
     }
-    if nested && level.iter().any(|item| item.kind() == "array") {
-        return Err(malformed());
+    if level.is_empty() {
+        return Ok(Datum::Array(Arc::new(Array::empty(element))));
     }
-    let elements = level.into_iter().map(|item| field(element, typmod, item, key, io)).collect::<Result<_>>()?;
+    let checked = |item| {
+        let value = field(element, typmod, item, key, io)?;
+        if element.is_domain() { check(element, &value).map(|()| value) } else { Ok(value) }
+    };
+    let elements = level.into_iter().map(checked).collect::<Result<_>>()?;
+    let element = element.base();
     Ok(Datum::Array(Arc::new(Array { element, dims, elements })))
 }
 
@@ -137,28 +143,76 @@ fn row(ty: DataType, from: Option<&[Datum]>, value: Value<'_>, io: Io<'_>) -> Re
         let e = SqlError::new(SqlState::DATATYPE_MISMATCH, "could not determine row type for result of json_populate_record");
         return Err(e.hint("Provide a non-null record argument, or call the function in the FROM clause using a column definition list."));
     };
+    Ok(Datum::Record(fields(&attributes, from, value, io)?.into()))
+}
+
+fn fields(attributes: &[Option<Attribute>], from: Option<&[Datum]>, value: Value<'_>, io: Io<'_>) -> Result<Vec<Datum>> {
     let members = value.members();
     let fields = attributes.iter().enumerate().map(|(i, attribute)| {
-        let old = || from.and_then(|f| f.get(i)).cloned().unwrap_or(Datum::Null);
-        match attribute {
-            None => Ok(Datum::Null),
-            Some(a) => {
-                // The last member of a name counts.
-                let given = members.iter().rev().find(|(name, _)| *name == *a.name).map(|(_, value)| *value);
-                let new = match (given, old()) {
-                    (None, old) => old,
-                    // Within a row, too, what the object does not have stays.
-                    (Some(v), Datum::Record(old)) if v.kind() == "object" => row(a.ty.base(), Some(&old), v, io)?,
-                    (Some(v), _) => field(a.ty, a.typmod, v, &a.name, io)?,
-                };
-                if a.ty.is_domain() {
-                    check(a.ty, &new)?;
-                }
-                Ok(new)
-            }
+        let Some(a) = attribute else { return Ok(Datum::Null) };
+        // The last member of a name counts.
+        let given = members.iter().rev().find(|(name, _)| *name == *a.name).map(|(_, value)| *value);
+        let new = match (given, from.and_then(|f| f.get(i)).cloned().unwrap_or(Datum::Null)) {
+            (None, old) => old,
+            // Within a row, too, what the object does not have stays.
+            (Some(v), Datum::Record(old)) if v.kind() == "object" => row(a.ty.base(), Some(&old), v, io)?,
+            (Some(v), _) => field(a.ty, a.typmod, v, &a.name, io)?,
+        };
+        if a.ty.is_domain() {
+            check(a.ty, &new)?;
         }
+        Ok(new)
     });
-    Ok(Datum::Record(fields.collect::<Result<Vec<_>>>()?.into()))
+    fields.collect()
+}
+
+/// The objects of the array that `function` makes a set of rows of.
+fn objects<'a>(function: &str, array: Value<'a>) -> Result<Vec<Value<'a>>> {
+    let what = match (array, array.kind()) {
+        (_, "array") => {
+            let elements = array.elements();
+            if elements.iter().any(|element| element.kind() != "object") {
+                return Err(invalid(format!("argument of {function} must be an array of objects")));
+            }
+            return Ok(elements);
+        }
+        (Value::Tree(_), _) => "a non-array",
+        (Value::Text(_), "object") => "an object",
+        (Value::Text(_), _) => "a scalar",
+    };
+    Err(invalid(format!("cannot call {function} on {what}")))
+}
+
+/// `(function name, columns, base row, json)`: the rows of `json_to_record`, `json_to_recordset` and the other functions that have a column
+/// definition list. `columns` is a record of the columns' names and types whose values are their modifiers. It has no name in SQL.
+pub static JSON_RECORDS: FunctionDef = FunctionDef {
+    oid: 0,
+    name: "json_to_recordset",
+    args: &[],
+    variadic: true,
+    optional: 0,
+    returns: DataType::RECORD,
+    strict: false,
+    volatility: Volatility::Stable,
+    body: FunctionBody::Set { rows: defined_rows, columns: &[] },
+};
+
+fn defined_rows(ctx: &mut EvalContext<'_>, x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> Result<()> {
+    let (function, columns, io) = (text(&x[0])?, record(&x[1])?, Io::from(&*ctx));
+    let attribute = |at: usize| Ok(Some(Attribute { name: columns.name_at(at), ty: columns.type_at(at), typmod: i4(&columns[at])? }));
+    let attributes = (0..columns.len()).map(attribute).collect::<Result<Vec<_>>>()?;
+    let base = if let Datum::Record(base) = &x[2] { Some(base) } else { None };
+    if base.is_some_and(|base| base.len() != columns.len() || (0..base.len()).any(|at| base.type_at(at) != columns.type_at(at))) {
+        return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, "function return row and query-specified return row do not match"));
+    }
+    let base = base.map(|base| &base[..]);
+    match (Value::of(&x[3])?, function.ends_with("set")) {
+        (None, true) => Ok(()),
+        (None, false) => emit(base.map_or_else(|| vec![Datum::Null; columns.len()], <[Datum]>::to_vec)),
+        (Some(array), true) => objects(function, array)?.into_iter().try_for_each(|object| emit(fields(&attributes, base, object, io)?)),
+        (Some(object), false) if object.kind() == "object" => emit(fields(&attributes, base, object, io)?),
+        (Some(other), false) => Err(no_object(other)),
+    }
 }
 
 fn populate(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Datum> {
@@ -169,6 +223,12 @@ fn populate(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Da
     };
     if value.kind() != "object" {
         return Err(no_object(value));
+    }
+    if let (Datum::Record(base), DataType::RECORD) = (&x[0], types[0]) {
+        let attribute = |at: usize| Some(Attribute { name: base.name_at(at), ty: base.type_at(at), typmod: NO_TYPMOD });
+        let attributes: Vec<_> = (0..base.len()).map(attribute).collect();
+        let values = fields(&attributes, from, value, Io::from(ctx))?;
+        return Ok(Datum::Record(Record::anonymous(values, attributes.iter().flatten().map(|a| a.ty), base.names().cloned())));
     }
     let made = row(types[0].base(), from, value, Io::from(ctx))?;
     if types[0].is_domain() {

@@ -5,7 +5,6 @@ use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::output_columns;
 use crate::plan::expr::Expr;
 use crate::types::array::MAX_DIMENSIONS;
 use crate::types::other::shapes;
@@ -24,8 +23,7 @@ impl Binder<'_> {
         let spans: Vec<Span> = elements.iter().map(Spanned::span).collect();
         let mut bound = Vec::with_capacity(elements.len());
         for e in elements {
-            let element = self.expr(e)?;
-            bound.push(self.typed_row(e, element)?);
+            bound.push(self.expr(e)?);
         }
         let (elements, ty) = self.unify(bound, "ARRAY", &spans)?;
         match ty.element() {
@@ -95,7 +93,10 @@ impl Binder<'_> {
                 Some((AccessExpr::Dot(ast::Expr::Wildcard(_)), before)) => {
                     let value = if before.is_empty() { self.expr(root)? } else { self.access(root, before)? };
                     super::once::check_expansion(&value)?;
-                    self.fields_of(value, root.span()).map(Some)
+                    match self.columns_named(root, &value).filter(|_| before.is_empty()) {
+                        Some(columns) => Ok(Some(columns)),
+                        None => self.fields_of(value, root.span()).map(Some),
+                    }
                 }
                 _ => Ok(None),
             },
@@ -108,26 +109,8 @@ impl Binder<'_> {
         if let Some(fields) = self.composite_fields(&value) {
             return Ok(fields);
         }
-        if let Expr::Row { fields } = value {
-            let name = |n: usize, f: &Expr| match f {
-                Expr::Column { ordinal, .. } => self.cols[*ordinal].name.clone(),
-                _ => format!("f{}", n + 1),
-            };
-            let names: Vec<String> = fields.iter().enumerate().map(|(n, f)| name(n, f)).collect();
-            return Ok(names.into_iter().zip(fields).collect());
-        }
-        let known = match &value {
-            Expr::Column { ordinal, .. } => self.records.get(ordinal).cloned(),
-            Expr::Call { function, .. } => Some(output_columns(function.0).to_vec()).filter(|columns| !columns.is_empty()),
-            _ => None,
-        };
-        match known {
-            Some(fields) => {
-                let field = |(index, (name, ty)): (usize, (&str, DataType))| {
-                    (name.to_owned(), Expr::Field { input: Box::new(value.clone()), index, ty })
-                };
-                Ok(fields.into_iter().enumerate().map(field).collect())
-            }
+        match self.record_fields(&value) {
+            Some(fields) => Ok(fields.iter().enumerate().map(|(index, (name, ty))| (name.clone(), field_at(&value, index, *ty))).collect()),
             None if value.ty() == DataType::RECORD => {
                 self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, "record type has not been registered")
             }
@@ -139,6 +122,19 @@ impl Binder<'_> {
     pub(super) fn access(&mut self, root: &ast::Expr, chain: &[AccessExpr]) -> Result<Expr> {
         let mut value = self.expr(root)?;
         let mut at = 0;
+        if let (Some(AccessExpr::Dot(ast::Expr::Identifier(name))), Some(columns)) = (chain.first(), self.columns_named(root, &value)) {
+            let mut found = columns.into_iter().filter(|column| column.0 == name.value);
+            match (found.next(), found.next()) {
+                (Some(column), None) => (value, at) = (column.1, 1),
+                (Some(_), Some(_)) => {
+                    return self.fail(name.span, SqlState::AMBIGUOUS_COLUMN, format!("column reference \"{}\" is ambiguous", name.value));
+                }
+                (None, _) => {
+                    let relation = super::names::name_of(root).map(|name| name.0).unwrap_or_default();
+                    return self.fail(root.span(), SqlState::UNDEFINED_COLUMN, format!("column {relation}.{} does not exist", name.value));
+                }
+            }
+        }
         while at < chain.len() {
             if let AccessExpr::Dot(field) = &chain[at] {
                 value = self.field(value, field)?;
@@ -266,25 +262,10 @@ impl Binder<'_> {
 
     fn field(&mut self, value: Expr, field: &ast::Expr) -> Result<Expr> {
         let ast::Expr::Identifier(name) = field else { return self.unsupported(field.span(), "this field access") };
-        if let Expr::Row { fields } = &value {
-            // ROW(…) has fields f1, f2, …; a whole-row reference the column names.
-            for (n, f) in fields.iter().enumerate() {
-                let named = matches!(f, Expr::Column { ordinal, .. } if self.cols[*ordinal].name == name.value);
-                if named || name.value == format!("f{}", n + 1) {
-                    return Ok(f.clone());
-                }
-            }
-        }
-        if let Expr::Column { ordinal, .. } = &value
-            && let Some(fields) = self.records.get(ordinal)
-            && let Some(index) = fields.iter().position(|f| f.0 == name.value)
+        if let Some(fields) = self.record_fields(&value)
+            && let Some(index) = fields.iter().position(|field| field.0 == name.value)
         {
-            return Ok(Expr::Field { ty: fields[index].1, input: Box::new(value), index });
-        }
-        if let Expr::Call { function, .. } = &value
-            && let Some((index, (_, ty))) = output_columns(function.0).iter().enumerate().find(|(_, column)| column.0 == name.value)
-        {
-            return Ok(Expr::Field { ty: *ty, input: Box::new(value), index });
+            return Ok(field_at(&value, index, fields[index].1));
         }
         if let Some(field) = self.composite_field(&value, &name.value) {
             return Ok(field);
@@ -302,5 +283,13 @@ impl Binder<'_> {
         }
         let message = format!("column notation .{} applied to type {}, which is not a composite type", name.value, value.ty().name());
         self.fail(name.span, SqlState::WRONG_OBJECT_TYPE, message)
+    }
+}
+
+/// A field of an anonymous record.
+pub(super) fn field_at(record: &Expr, index: usize, ty: DataType) -> Expr {
+    match record {
+        Expr::Row { fields } if fields[index].ty() == ty => fields[index].clone(),
+        _ => Expr::Field { input: Box::new(record.clone()), index, ty },
     }
 }

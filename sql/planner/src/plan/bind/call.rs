@@ -9,13 +9,12 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::arguments::Args;
 use super::expr::call_expr;
-use super::json_rows;
 use super::scope::{PendingWindow, Scope, SetCall, idents, name_span};
 use super::special::in_pg_catalog;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::functions_named;
 use crate::functions::resolve::{ResolvedCall, resolve_function};
-use crate::functions::{FunctionBody, FunctionDef, spread};
+use crate::functions::{FunctionBody, FunctionDef, json_aggregate_wrapper, spread};
 use crate::grammar::ast_extensions::{Exclusion, FrameEnd};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
@@ -130,15 +129,7 @@ impl Binder<'_> {
                 if f.filter.is_some() {
                     return self.fail(span, SqlState::WRONG_OBJECT_TYPE, not_aggregate("FILTER"));
                 }
-                let bound = self.argument_values(name, &args.exprs)?;
-                if let ("row_to_json", [row, pretty @ ..]) = (name, &bound[..])
-                    && row.ty() == DataType::JSON
-                {
-                    return match pretty {
-                        [] => Ok(row.clone()),
-                        _ => self.call_bound("json_in_lines", bound, span),
-                    };
-                }
+                let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
                 if let ("ts_rewrite", [_, Expr::Const { value: Datum::Text(rules), .. }]) = (name, &bound[..]) {
                     return self.rewritten_by(args.exprs[0], rules);
                 }
@@ -274,7 +265,7 @@ impl Binder<'_> {
         let ty = if multi { DataType::RECORD } else { call.returns };
         let id = self.column(call.def.name, ty, -1);
         if multi {
-            self.records.insert(id, set_columns(call));
+            self.records.insert(id, super::whole_row::fields_named(&set_columns(call)));
         }
         if let Some(scope) = self.scopes.last_mut() {
             scope.sets.push((id, FunctionRef(call.def), args, ty));
@@ -321,7 +312,7 @@ impl Binder<'_> {
     }
 
     fn aggregate_parts(&mut self, name: &str, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<AggregateCall> {
-        let mut bound = self.argument_values(name, &args.exprs)?;
+        let mut bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
         let mut order_asts: Vec<&ast::OrderByExpr> = args.order.clone();
         let within = !f.within_group.is_empty();
         if within {
@@ -344,9 +335,6 @@ impl Binder<'_> {
             return self.fail(span, SqlState::WRONG_OBJECT_TYPE, "count(*) must be used to call a parameterless aggregate function");
         }
         let call = resolve_function(name, &types, args.variadic).map_err(|e| self.at(span, e))?;
-        // What `row_to_json` makes of a row is JSON like any other.
-        let made = matches!(args.exprs.first(), Some(ast::Expr::Function(_)));
-        let rows = name == "json_agg" && !made && bound.first().is_some_and(json_rows::is_row);
         self.asked.calls(call.def.oid);
         let ordered = matches!(name, "mode" | "percentile_cont" | "percentile_disc");
         if within != ordered {
@@ -357,11 +345,7 @@ impl Binder<'_> {
             };
             return self.fail(span, SqlState::WRONG_OBJECT_TYPE, message);
         }
-        let mut bound = self.call_args(&call, bound, span)?;
-        if rows {
-            // It says that rows stand on lines of their own.
-            bound.push(Expr::Const { value: Datum::Bool(true), ty: DataType::BOOL });
-        }
+        let bound = self.call_args(&call, bound, span)?;
         if within {
             // The sort keys see the coerced values.
             let direct = bound.len() - order.len();
@@ -381,14 +365,7 @@ impl Binder<'_> {
             let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             return self.fail(span, SqlState::INVALID_COLUMN_REFERENCE, message);
         }
-        // An aggregate sees no session: what a moment looks like in its zone is settled before. DISTINCT compares the moments themselves.
-        for (at, arg) in bound.iter_mut().enumerate().filter(|_| !args.distinct) {
-            let wrapper = crate::functions::json_aggregate_wrapper(call.def, arg.ty());
-            if let Some(wrapper) = wrapper.filter(|_| at > 0 || !name.ends_with("object_agg")) {
-                let moment = std::mem::replace(arg, Self::null(DataType::JSON));
-                *arg = self.call_bound(wrapper, vec![moment], span)?;
-            }
-        }
+        let bound = self.json_aggregate_args(call.def, bound, args.distinct, span)?;
         let filter = match &f.filter {
             Some(filter) => {
                 let bound = self.expr(filter)?;
@@ -397,6 +374,35 @@ impl Binder<'_> {
             None => None,
         };
         Ok(AggregateCall { function: FunctionRef(call.def), args: bound, distinct: args.distinct, order, filter, ty: call.returns })
+    }
+
+    /// Converts the arguments of a JSON aggregate whose form depends on the session. DISTINCT still compares the unconverted ones.
+    fn json_aggregate_args(&mut self, def: &FunctionDef, args: Vec<Expr>, distinct: bool, span: Span) -> Result<Vec<Expr>> {
+        if args.iter().all(|arg| json_aggregate_wrapper(def, arg.ty()).is_none()) {
+            return Ok(args);
+        }
+        let mut out = if distinct { args.clone() } else { Vec::new() };
+        let has_key = args.len() == 2;
+        for (at, arg) in args.into_iter().enumerate() {
+            let ty = arg.ty().base();
+            let is_structured = ty == DataType::RECORD || ty.is_composite() || ty.is_array();
+            let is_key = has_key && at == 0;
+            out.push(match json_aggregate_wrapper(def, ty) {
+                // The accumulator refuses a structured key.
+                Some(_) if is_key && is_structured => arg,
+                Some(_) if is_key => {
+                    let json = self.call_bound("to_json", vec![arg], span)?;
+                    let root = self.literal("{}", DataType::TEXT_ARRAY, -1, span)?;
+                    self.operator("#>>", json, root, span, span)?
+                }
+                Some(wrapper) => self.call_bound(wrapper, vec![arg], span)?,
+                None => arg,
+            });
+            if def.name == "json_agg" {
+                out.push(Expr::Const { value: Datum::Bool(is_structured), ty: DataType::BOOL });
+            }
+        }
+        Ok(out)
     }
 
     /// The innermost query that has one of these columns, or the innermost of all.
@@ -469,6 +475,7 @@ impl Binder<'_> {
         let call = resolve_function(name, &types, false).map_err(|e| self.at(span, e))?;
         self.asked.calls(call.def.oid);
         let bound = self.call_args(&call, bound, span)?;
+        let bound = self.json_aggregate_args(call.def, bound, false, span)?;
         let filter = match &f.filter {
             Some(filter) => {
                 let bound = self.expr(filter)?;
@@ -485,7 +492,8 @@ impl Binder<'_> {
         let mut partition = Vec::new();
         for e in &spec.partition_by {
             let bound = self.expr(e)?;
-            partition.push(self.settle(bound)?);
+            let bound = self.settle(bound)?;
+            partition.push(if self.modifiers().has_uneven_padding(&bound) { crate::plan::padding::unpadded(bound) } else { bound });
         }
         let mut order = Vec::new();
         for key in &spec.order_by {
@@ -583,7 +591,7 @@ impl Binder<'_> {
                     let message = "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
                     return self.fail(span, SqlState::WINDOWING_ERROR, message);
                 };
-                match key.expr.ty() {
+                match key.expr.ty().base() {
                     DataType::INT2 | DataType::INT4 | DataType::INT8 => DataType::INT8,
                     DataType::FLOAT4 | DataType::FLOAT8 => DataType::FLOAT8,
                     DataType::NUMERIC => DataType::NUMERIC,
@@ -601,12 +609,18 @@ impl Binder<'_> {
             }
         };
         let from = expr.ty();
-        let expr = match self.try_coerce(expr, ty, -1, CastContext::Implicit, offset.span())? {
-            Some(expr) => expr,
-            None => {
-                let message = format!("argument of {unit:?} must be type {}, not type {}", ty.name(), from.name()).replace("Rows", "ROWS");
-                return self.fail(offset.span(), SqlState::DATATYPE_MISMATCH, message);
+        let context = if unit == FrameUnit::Range { CastContext::Implicit } else { CastContext::Assignment };
+        let Some(expr) = self.try_coerce(expr, ty, -1, context, offset.span())? else {
+            if let (FrameUnit::Range, [key]) = (unit, order) {
+                let (column, offset_type) = (key.expr.ty().base().name(), from.name());
+                let message = format!(
+                    "RANGE with offset PRECEDING/FOLLOWING is not supported for column type {column} and offset type {offset_type}"
+                );
+                let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Cast the offset value to an appropriate type.");
+                return Err(self.at(offset.span(), error));
             }
+            let message = format!("argument of {} must be type bigint, not type {}", format!("{unit:?}").to_uppercase(), from.name());
+            return self.fail(offset.span(), SqlState::DATATYPE_MISMATCH, message);
         };
         let mut used = ColSet::default();
         columns_of(&expr, &self.subqueries, &mut used);

@@ -7,8 +7,10 @@ use super::Binder;
 use crate::catalog::types::references::TypedLiteral;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
-use crate::plan::expr::Expr;
+use crate::functions::records::WITHOUT_DROPPED;
+use crate::plan::expr::{Expr, FunctionRef};
 use crate::types::casts::{CastContext, CastMethod, find_cast};
+use crate::types::own::attributes;
 use crate::types::text_io::{Io, parse_text};
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
@@ -47,8 +49,11 @@ impl Binder<'_> {
         let from = expr.ty();
         let explicit = context == CastContext::Explicit;
         // A composite value is a record as it is, and keeps the names of its fields.
-        if matches!(to, DataType::ANY) || to == DataType::RECORD && from.is_composite() {
+        if matches!(to, DataType::ANY) {
             return Ok(Some(expr));
+        }
+        if to == DataType::RECORD && from.base().is_composite() {
+            return Ok(Some(without_dropped(expr)));
         }
         if to.is_own() && from != to {
             if to.is_domain() {
@@ -63,6 +68,11 @@ impl Binder<'_> {
                 && let Expr::Row { fields } = expr
             {
                 return self.composite_value(fields, to, context, span).map(Some);
+            }
+            if to.is_composite()
+                && let Some(converted) = self.converted_row(&expr, to, context, span)?
+            {
+                return Ok(Some(converted));
             }
             if let Some(element) = to.element().filter(|element| element.is_composite())
                 && let Expr::Array { elements, nested, .. } = expr
@@ -192,6 +202,14 @@ impl Binder<'_> {
         let exprs = exprs.into_iter().enumerate().map(|(n, e)| self.coerce(e, ty, span(n))).collect::<Result<Vec<_>>>()?;
         Ok((exprs, ty))
     }
+}
+
+/// A composite value as a `record`, whose fields are compared by position.
+fn without_dropped(value: Expr) -> Expr {
+    if attributes(value.ty()).is_some_and(|attributes| attributes.iter().any(Option::is_none)) {
+        return Expr::Call { function: FunctionRef(&WITHOUT_DROPPED), args: vec![value], ty: DataType::RECORD };
+    }
+    value
 }
 
 /// Applies a length or precision to a value that has the type already.

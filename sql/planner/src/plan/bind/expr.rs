@@ -116,11 +116,10 @@ impl Binder<'_> {
             // Where no list of columns can stand, `t.*` is the row.
             E::QualifiedWildcard(name, _) => {
                 if let Some(fields) = self.variable_fields(name)? {
-                    return Ok(Expr::Row { fields: fields.into_iter().map(|field| field.1).collect() });
+                    return Ok(super::whole_row::named_row(fields));
                 }
                 let entry = self.relation_in_sight(name)?;
-                entry.cols.iter().for_each(|c| self.asked.read(c.id));
-                Ok(Expr::Row { fields: entry.cols.iter().map(|c| self.column_expr(c.id)).collect() })
+                Ok(self.relation_value(&entry, super::scope::name_span(name), self.scopes.len() - 1))
             }
             E::Wildcard(_) => Err(self.source.near("syntax error", "*", e.span().start)),
             E::GroupingSets(_) | E::Cube(_) | E::Rollup(_) => self.unsupported(e.span(), "GROUPING SETS here"),
@@ -298,12 +297,6 @@ impl Binder<'_> {
         let resolved = resolve_operator(name, None, bound.ty()).map_err(|x| self.at(span, x))?;
         let arg = self.coerce(bound, resolved.call.arg_types[0], expr.span())?;
         Ok(call_expr(resolved.call.def, vec![arg], resolved.call.returns))
-    }
-
-    fn null_test(&mut self, x: &ast::Expr, negated: bool) -> Result<Expr> {
-        let input = self.expr(x)?;
-        let input = self.settle(input)?;
-        Ok(Expr::IsNull { input: Box::new(input), negated })
     }
 
     fn bool_test(&mut self, x: &ast::Expr, value: Option<bool>, negated: bool, what: &str) -> Result<Expr> {

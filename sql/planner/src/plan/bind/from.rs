@@ -101,7 +101,7 @@ impl Binder<'_> {
         Ok(left)
     }
 
-    fn join(&mut self, left: FromItem, right: FromItem, operator: &JoinOperator, span: Span) -> Result<FromItem> {
+    fn join(&mut self, mut left: FromItem, mut right: FromItem, operator: &JoinOperator, span: Span) -> Result<FromItem> {
         let (kind, swapped, constraint) = match operator {
             JoinOperator::Join(c) | JoinOperator::Inner(c) | JoinOperator::CrossJoin(c) => (JoinKind::Inner, false, c),
             JoinOperator::Left(c) | JoinOperator::LeftOuter(c) => (JoinKind::Left, false, c),
@@ -155,7 +155,7 @@ impl Binder<'_> {
                 Expr::Column { ordinal, .. } => ordinal,
                 // The merged column is computed: it has another type than its source, or comes from both sides.
                 value => {
-                    let id = self.column(name.clone(), ty, -1);
+                    let id = self.column_for(name.clone(), &value);
                     self.merged.insert(id, value.clone());
                     computed.push((id, value));
                     id
@@ -168,11 +168,11 @@ impl Binder<'_> {
         star.extend(right.star.iter().filter(|c| in_merge(c, true)).cloned());
         match (kind, swapped) {
             (JoinKind::Full, _) => {
-                self.may_be_missing(&left.entries);
-                self.may_be_missing(&right.entries);
+                self.may_be_missing(&mut left);
+                self.may_be_missing(&mut right);
             }
-            (JoinKind::Left, true) => self.may_be_missing(&left.entries),
-            (JoinKind::Left, false) => self.may_be_missing(&right.entries),
+            (JoinKind::Left, true) => self.may_be_missing(&mut left),
+            (JoinKind::Left, false) => self.may_be_missing(&mut right),
             _ => {}
         }
         let (l, r) = if swapped { (right.rel, left.rel) } else { (left.rel, right.rel) };
@@ -191,7 +191,16 @@ impl Binder<'_> {
                 return self.fail(alias.span, SqlState::DUPLICATE_ALIAS, message);
             }
             let (cols, kind) = (star[..merged.len()].to_vec(), RelKind::Join(Vec::new()));
-            entries.push(RelEntry { name: alias.value.clone(), schema: None, oid: None, cols, scalar: false, table: None, kind });
+            entries.push(RelEntry {
+                name: alias.value.clone(),
+                schema: None,
+                oid: None,
+                cols,
+                scalar: false,
+                table: None,
+                kind,
+                presence: Default::default(),
+            });
         }
         Ok(FromItem { rel, entries, star })
     }
@@ -260,8 +269,16 @@ impl Binder<'_> {
                 let mut item = self.joined(table_with_joins)?;
                 if let Some(alias) = alias {
                     let (cols, kind) = (item.star.clone(), RelKind::Join(std::mem::take(&mut item.entries)));
-                    let mut entry =
-                        RelEntry { name: alias.name.value.clone(), schema: None, oid: None, cols, scalar: false, table: None, kind };
+                    let mut entry = RelEntry {
+                        name: alias.name.value.clone(),
+                        schema: None,
+                        oid: None,
+                        cols,
+                        scalar: false,
+                        table: None,
+                        kind,
+                        presence: Default::default(),
+                    };
                     self.rename(&mut entry, alias)?;
                     item.star = entry.cols.clone();
                     item.entries = vec![entry];
@@ -324,7 +341,7 @@ impl Binder<'_> {
             Found::Relation(relation, schema) => match &relation.kind {
                 RelationKind::Table(_) => {
                     // A query that is only stored may name one that has no rows yet.
-                    let read = self.stars.is_none();
+                    let read = self.stars.is_none() && !self.options.is_stored;
                     if read && relation.materialized.as_ref().is_some_and(|m| !m.populated) {
                         let message = format!("materialized view \"{}\" has not been populated", relation.name);
                         return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
@@ -385,8 +402,16 @@ impl Binder<'_> {
         let rel = Rel::System { table: table.name, cols: ids, filter: Vec::new() };
         let oid = Some(table.oid).filter(|o| *o != 0);
         self.asked.system(table.name, first..self.cols.len());
-        let entry =
-            RelEntry { name: name.to_owned(), schema: Some(schema), oid, cols, scalar: false, table: None, kind: RelKind::Relation };
+        let entry = RelEntry {
+            name: name.to_owned(),
+            schema: Some(schema),
+            oid,
+            cols,
+            scalar: false,
+            table: None,
+            kind: RelKind::Relation,
+            presence: Default::default(),
+        };
         self.aliased(rel, entry, alias)
     }
 
@@ -476,6 +501,7 @@ impl Binder<'_> {
             scalar: false,
             table: Some((relation.clone(), ids.clone())),
             kind: RelKind::Relation,
+            presence: Default::default(),
         };
         let filter = self.in_partition(relation, ids.first().map(|c| c.0)).into_iter().collect();
         let rel = TableRel { table: relation.clone(), alias: relation.name.clone(), cols: ids, filter, lock: None };
@@ -539,6 +565,7 @@ impl Binder<'_> {
             scalar: false,
             table: None,
             kind: RelKind::Relation,
+            presence: Default::default(),
         };
         self.aliased(rel, entry, alias)
     }
@@ -578,6 +605,7 @@ impl Binder<'_> {
             scalar: false,
             table: None,
             kind: RelKind::Relation,
+            presence: Default::default(),
         };
         self.aliased(rel, entry, alias)
     }
@@ -596,7 +624,16 @@ impl Binder<'_> {
         }
         let ids = cols.iter().map(|c| c.id).collect();
         let rel = if cte.recursive { Rel::WorkTable { id: cte.id, cols: ids } } else { Rel::CteScan { cte: cte.id, cols: ids } };
-        let entry = RelEntry { name: cte.name.clone(), schema: None, oid: None, cols, scalar: false, table: None, kind: RelKind::With };
+        let entry = RelEntry {
+            name: cte.name.clone(),
+            schema: None,
+            oid: None,
+            cols,
+            scalar: false,
+            table: None,
+            kind: RelKind::With,
+            presence: Default::default(),
+        };
         self.aliased(rel, entry, alias)
     }
 
@@ -627,7 +664,8 @@ impl Binder<'_> {
         };
         let cols = output.into_iter().map(|(id, name)| ScopeCol { name, id }).collect();
         let kind = RelKind::Subquery;
-        let mut entry = RelEntry { name: String::new(), schema: None, oid: None, cols, scalar: false, table: None, kind };
+        let mut entry =
+            RelEntry { name: String::new(), schema: None, oid: None, cols, scalar: false, table: None, kind, presence: Default::default() };
         self.rename(&mut entry, alias)?;
         Ok(FromItem::of(rel, entry))
     }

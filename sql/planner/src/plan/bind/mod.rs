@@ -10,8 +10,8 @@
 //!   group      GROUP BY, grouping sets
 //!   locking    FOR UPDATE and its kin
 //!   expr       expressions
-//!   access     arrays, rows, subscripts, fields
-//!   call       function calls: scalar, aggregate, window, set-returning; arguments: named and variadic ones; json_rows: rows that become JSON; hypothetical: ranks
+//!   access     arrays, rows, subscripts, fields; whole_row: the name of a relation as a value
+//!   call       function calls: scalar, aggregate, window, set-returning; arguments: named and variadic ones; hypothetical: ranks
 //!   special    constructs with syntax of their own: EXTRACT, TRIM, IN, ANY, LIKE, rows, …
 //!   own        domains, composite values and their fields, constructors of ranges
 //!   target     columns of a table as assignment targets; checks, defaults, generated columns; part: assignments within a column
@@ -34,10 +34,8 @@ mod group;
 mod heirs;
 mod hypothetical;
 mod insert;
-mod json_rows;
 mod locking;
 mod merge;
-mod missing;
 mod modify;
 mod names;
 mod once;
@@ -61,6 +59,7 @@ mod target;
 pub use crate::catalog::types::syntax as types;
 mod variables;
 mod view_target;
+mod whole_row;
 
 use std::sync::Arc;
 
@@ -69,6 +68,7 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Span;
 
 use super::logical::*;
+use super::modifier::Modifiers;
 use super::{Command, PlanContext};
 use crate::catalog::collation::is_ordered_by_icu;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
@@ -85,6 +85,7 @@ pub use names::name_of;
 pub use rights::reader_of;
 pub(crate) use scope::{CteEntry, Scope};
 pub use view_target::shown_through;
+pub use whole_row::row_null_test;
 
 /// Expression nesting above which a statement is refused: what the recursive walks over bound trees can take on any thread.
 const MAX_EXPR_DEPTH: usize = 1200;
@@ -134,6 +135,39 @@ pub struct Finished {
 /// Where a `*` stands, and the columns it means: table and name.
 pub(super) type Star = (sqlparser::tokenizer::Location, Vec<(Option<String>, String)>);
 
+/// Work that few statements need, and that has to be done before the binder can know whether this one does.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Each side of an outer join gets a column that shows whether it has a row, for whole-row references.
+    pub row_markers: bool,
+    /// `COLLATE "C"` is kept, because other texts of the statement have another collation.
+    pub explicit_collations: bool,
+    /// The query is only stored, and may name a materialized view that has no rows yet.
+    pub is_stored: bool,
+}
+
+/// Binds a statement, and binds it again if it turns out to need more [`Options`].
+pub(super) fn statement(
+    parsed: &crate::front::Parsed,
+    tree: &ast::Statement,
+    cx: &PlanContext<'_>,
+    params: &mut Vec<Option<DataType>>,
+    mut options: Options,
+) -> Result<(Bound, Finished)> {
+    let declared = params.clone();
+    loop {
+        let mut binder = Binder { options, ..Binder::new(cx, &parsed.source, params).with_variables(parsed.variables.clone()) };
+        let bound = binder.statement(tree)?;
+        let (markers, collations) = (binder.wanted.row_markers, binder.wanted.explicit_collations && binder.is_collated());
+        if !markers && !collations {
+            return Ok((bound, binder.finish()?));
+        }
+        options.row_markers |= markers;
+        options.explicit_collations |= collations;
+        params.clone_from(&declared);
+    }
+}
+
 /// Binds one statement.
 pub struct Binder<'a> {
     pub(super) cx: &'a PlanContext<'a>,
@@ -158,12 +192,12 @@ pub struct Binder<'a> {
     pub(super) from_locks: Vec<locking::LockingClause>,
     /// Those that the next query to be bound takes over from the one around it.
     pub(super) pushed_locks: Vec<locking::LockingClause>,
-    /// Fields of columns that hold records of a function's output columns.
-    pub(super) records: FxHashMap<ColId, Vec<(&'static str, DataType)>>,
-    /// Relations that an outer join may leave without a row, by their first column: a column that is never NULL in a row, if there is one.
-    pub(super) missing: FxHashMap<ColId, Option<ColId>>,
-    /// The call of array_agg that is bound next makes JSON of whole rows.
-    pub(super) collects_json: bool,
+    /// Fields of columns that hold anonymous records.
+    pub(super) records: FxHashMap<ColId, whole_row::RecordFields>,
+    /// What this binding does beyond the usual.
+    pub(super) options: Options,
+    /// What it has turned out to need.
+    pub(super) wanted: Options,
     /// The OID of the table that each row is in, by the first column of a table that others inherit from.
     pub(super) oids_of_heirs: FxHashMap<ColId, ColId>,
     /// A column that `*` leaves out and that can be named all the same, by the first column that its table shows.
@@ -217,8 +251,8 @@ impl<'a> Binder<'a> {
             from_locks: Vec::new(),
             pushed_locks: Vec::new(),
             records: FxHashMap::default(),
-            missing: FxHashMap::default(),
-            collects_json: false,
+            options: Options::default(),
+            wanted: Options::default(),
             oids_of_heirs: FxHashMap::default(),
             unlisted: FxHashMap::default(),
             changed: None,
@@ -299,6 +333,19 @@ impl<'a> Binder<'a> {
     pub(super) fn column(&mut self, name: impl Into<String>, ty: DataType, typmod: i32) -> ColId {
         self.cols.push(ColInfo { name: name.into(), ty, typmod, origin: None, not_null: false });
         self.cols.len() - 1
+    }
+
+    /// A column for the values of an expression, with their modifier and, if they are records, their fields.
+    pub(super) fn column_for(&mut self, name: impl Into<String>, value: &crate::plan::expr::Expr) -> ColId {
+        let id = self.column(name, value.ty(), self.modifiers().of(value));
+        if let Some(fields) = self.record_fields(value) {
+            self.records.insert(id, fields);
+        }
+        id
+    }
+
+    pub(super) fn modifiers(&self) -> Modifiers<'_> {
+        Modifiers { cols: &self.cols, subqueries: &self.subqueries }
     }
 
     pub(super) fn column_expr(&self, id: ColId) -> crate::plan::expr::Expr {

@@ -7,12 +7,13 @@ use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::stored::{self, Purpose};
+use super::whole_row::{RowParts, row_parts, unless_missing};
 use crate::catalog::descriptor::ColumnDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::function_by_oid;
 use crate::plan::expr::{DomainChecks, Expr, FunctionRef};
 use crate::types::casts::CastContext;
-use crate::types::own::{Attribute, attributes, find_type};
+use crate::types::own::{Attribute, OwnKind, attributes, find_type};
 use crate::types::{DataType, Datum, Multirange, NO_TYPMOD};
 
 /// `range_of_type(type, lower, upper, flags)` and `multirange_of_ranges(array)`, which no user calls by name.
@@ -97,17 +98,24 @@ impl Binder<'_> {
         Ok(composite(out, to))
     }
 
-    /// The name of a table or view as a value is a row of its type.
-    pub(super) fn typed_row(&mut self, e: &ast::Expr, bound: Expr) -> Result<Expr> {
-        let (ast::Expr::Identifier(name), Expr::Row { .. }) = (e, &bound) else { return Ok(bound) };
-        let entry = self.scopes.iter().rev().find_map(|scope| scope.entries.iter().find(|entry| entry.name == name.value));
-        let of = entry.and_then(|entry| entry.oid).map(DataType).filter(|ty| attributes(*ty).is_some());
-        let missing = self.is_missing(e, &bound);
-        let row = match (of, bound) {
-            (Some(ty), Expr::Row { fields }) => self.composite_value(fields, ty, CastContext::Implicit, name.span)?,
-            (_, bound) => bound,
-        };
-        Ok(Self::unless_missing(missing, row))
+    /// A whole row as a value of another composite type: the row of a subquery by position, that of a child table by name.
+    pub(super) fn converted_row(&mut self, row: &Expr, to: DataType, context: CastContext, span: Span) -> Result<Option<Expr>> {
+        let Some(RowParts { missing, mut fields }) = row_parts(row) else { return Ok(None) };
+        match (row.ty().own_kind(), to.own_kind()) {
+            (Some(OwnKind::Row(child)), Some(OwnKind::Row(parent))) if self.descends_from(child, parent) => {
+                let named = |a: &Attribute| fields.iter().find(|field| *field.0 == *a.name).cloned();
+                fields = attributes(to).iter().flat_map(|all| all.iter().flatten()).filter_map(named).collect();
+            }
+            (None | Some(OwnKind::Row(_)), _) => {}
+            _ => return Ok(None),
+        }
+        let value = self.composite_value(fields.into_iter().map(|field| field.1).collect(), to, context, span)?;
+        Ok(Some(unless_missing(missing, value)))
+    }
+
+    fn descends_from(&self, child: u32, parent: u32) -> bool {
+        let heirs = self.cx.catalog.relations.get(&parent).map_or(&[][..], |parent| &parent.heirs[..]);
+        heirs.iter().any(|heir| *heir == child || self.descends_from(child, *heir))
     }
 
     /// A field of a composite value; None if there is no such field.
@@ -183,7 +191,7 @@ fn constructor(oid: u32) -> Result<FunctionRef> {
 }
 
 /// Fields that have the types of the attributes already, as one value.
-fn composite(fields: Vec<Expr>, to: DataType) -> Expr {
+pub(super) fn composite(fields: Vec<Expr>, to: DataType) -> Expr {
     let row = Expr::Row { fields };
     Expr::Cast { input: Box::new(row), from: DataType::RECORD, to, typmod: NO_TYPMOD, explicit: false }
 }

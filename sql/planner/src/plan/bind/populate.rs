@@ -62,23 +62,14 @@ impl Binder<'_> {
         Ok(Some((Rel::Project { input: Box::new(rel), exprs }, cols)))
     }
 
-    /// The fields of a column that holds records of a function's output columns.
-    fn recorded_fields(&self, value: &Expr) -> Option<Vec<(String, Expr)>> {
-        let Expr::Column { ordinal, .. } = value else { return None };
-        let field = |(index, (name, ty)): (usize, &(&'static str, DataType))| {
-            ((*name).to_owned(), Expr::Field { input: Box::new(value.clone()), index, ty: *ty })
-        };
-        self.records.get(ordinal).map(|fields| fields.iter().enumerate().map(field).collect())
-    }
-
     /// A relation with the fields of its first column in that one's place; false: it has none, and all is as it was.
     pub(super) fn with_fields(&mut self, rel: Rel, cols: Vec<ScopeCol>) -> (Rel, Vec<ScopeCol>, bool) {
         let first = cols.first().map(|first| self.column_expr(first.id));
-        let fields = first.and_then(|value| self.composite_fields(&value).or_else(|| self.recorded_fields(&value)));
+        let fields = first.and_then(|value| self.fields_of(value, Span::empty()).ok());
         let Some(fields) = fields else { return (rel, cols, false) };
         let (mut exprs, mut out) = (Vec::new(), Vec::new());
         for (name, field) in fields {
-            let id = self.column(name.clone(), field.ty(), -1);
+            let id = self.column_for(name.clone(), &field);
             exprs.push((id, field));
             out.push(ScopeCol { name, id });
         }

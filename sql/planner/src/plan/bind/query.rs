@@ -6,6 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::locking::LockingClause;
 use super::scope::{CteEntry, Scope};
+use super::whole_row::RecordFields;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
 use crate::plan::Command;
@@ -257,16 +258,15 @@ impl Binder<'_> {
             } else {
                 -1
             };
-            // Blanks at the end of a `char` do not count. Where lengths differ all become `text`, which has none, so that equal values are the same.
-            // UNION ALL compares nothing.
-            let compares = !all || kind != SetOpKind::Union;
-            let ty = if ty == DataType::BPCHAR && typmod == -1 && compares { DataType::TEXT } else { ty };
             if !all && ty == DataType::JSON {
                 return self.fail(right.span(), SqlState::UNDEFINED_FUNCTION, "could not identify an equality operator for type json");
             }
             ltypes.push((*l, ty));
             rtypes.push((*r, ty));
             let id = self.column(column.clone(), ty, typmod);
+            if let Some(fields) = self.records.get(l).filter(|fields| self.records.get(r).is_some_and(|right| same_types(fields, right))) {
+                self.records.insert(id, fields.clone());
+            }
             cols.push(id);
             output.push((id, column.clone()));
         }
@@ -367,7 +367,7 @@ impl Binder<'_> {
                 ty
             };
             let name = format!("column{}", n + 1);
-            let id = self.column(name.clone(), ty, -1);
+            let id = self.column(name.clone(), ty, self.modifiers().common(column.iter()));
             cols.push(id);
             output.push((id, name));
         }
@@ -463,7 +463,7 @@ impl Binder<'_> {
                 name: name.clone(),
                 id,
                 cols: described,
-                records: Vec::new(),
+                records: self.record_columns(&output),
                 recursive: false,
                 silent: modifies && output.is_empty(),
             });
@@ -510,7 +510,7 @@ impl Binder<'_> {
             let shown = cte.alias.columns.get(n).map_or(column.clone(), |c| c.name.value.clone());
             described.push((shown, self.cols[*col].ty, self.cols[*col].typmod));
         }
-        let records = row_columns(&base, &output);
+        let records = self.record_columns(&output);
         self.ctes.push(CteEntry { name: name.clone(), id, cols: described, records, recursive: true, silent: false });
         let (step, step_output) = self.body(right, Tail::default(), false)?;
         self.ctes.truncate(visible);
@@ -538,25 +538,27 @@ impl Binder<'_> {
         let distinct = !matches!(set_quantifier, SetQuantifier::All);
         let mut cols = Vec::new();
         let mut out = Vec::new();
-        for (col, column) in &output {
-            let fresh = self.column(column.clone(), self.cols[*col].ty, self.cols[*col].typmod);
+        for ((col, column), step) in output.iter().zip(&step_cols) {
+            let typmod = if self.cols[*col].typmod == self.cols[*step].typmod { self.cols[*col].typmod } else { -1 };
+            let fresh = self.column(column.clone(), self.cols[*col].ty, typmod);
+            if let Some(fields) = self.records.get(col) {
+                self.records.insert(fresh, fields.clone());
+            }
             cols.push(fresh);
             out.push((fresh, column.clone()));
         }
         let rel = Rel::Recursive { id, cols, base: Box::new(base), base_cols, step: Box::new(step), step_cols, distinct };
         Ok(if inner.is_empty() { (rel, out) } else { (Rel::With { ctes: inner, body: Box::new(rel) }, out) })
     }
+
+    /// The output columns that are anonymous records, by place, with their fields.
+    fn record_columns(&self, output: &[(ColId, String)]) -> Vec<(usize, RecordFields)> {
+        output.iter().enumerate().filter_map(|(at, (id, _))| Some((at, self.records.get(id)?.clone()))).collect()
+    }
 }
 
-/// The output columns that are made by ROW, by place, with the fields that they have.
-fn row_columns(rel: &Rel, output: &[(ColId, String)]) -> Vec<(usize, Vec<(&'static str, DataType)>)> {
-    const NAMES: [&str; 8] = ["f1", "f2", "f3", "f4", "f5", "f6", "f7", "f8"];
-    let Rel::Project { exprs, .. } = rel else { return Vec::new() };
-    let fields = |id: ColId| match exprs.iter().find(|e| e.0 == id) {
-        Some((_, Expr::Row { fields })) => Some(NAMES.into_iter().zip(fields.iter().map(Expr::ty)).collect()),
-        _ => None,
-    };
-    output.iter().enumerate().filter_map(|(n, (id, _))| Some((n, fields(*id)?))).collect()
+fn same_types(a: &RecordFields, b: &RecordFields) -> bool {
+    a.iter().map(|field| field.1).eq(b.iter().map(|field| field.1))
 }
 
 /// Whether a query names a relation anywhere in it.

@@ -6,20 +6,23 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::from::FromItem;
 use super::scope::{RelEntry, RelKind, ScopeCol};
+use super::whole_row::name_array;
 use crate::error::{Result, SqlState};
-use crate::functions::ORDINALITY;
-use crate::functions::resolve::resolve_function;
+use crate::functions::JSON_RECORDS;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
-use crate::types::own::attributes;
-use crate::types::{DataType, Datum};
+use crate::types::{DataType, Datum, Record};
 
 /// A column that the statement defines.
 pub(super) type Defined<'a> = (&'a Ident, &'a ast::DataType);
 
-/// Whether a function makes records out of JSON objects.
-pub(super) fn makes_records(function: &str) -> bool {
-    matches!(function, "json_to_record" | "jsonb_to_record" | "json_to_recordset" | "jsonb_to_recordset")
+/// Whether a call makes anonymous records out of JSON objects.
+pub(super) fn makes_records(function: &str, args: &[Expr]) -> bool {
+    match function.strip_prefix("jsonb_").or(function.strip_prefix("json_")) {
+        Some("to_record" | "to_recordset") => true,
+        Some("populate_record" | "populate_recordset") => args.first().is_some_and(|base| base.ty() == DataType::RECORD),
+        _ => false,
+    }
 }
 
 impl Binder<'_> {
@@ -37,54 +40,36 @@ impl Binder<'_> {
             return self.fail(span, SqlState::SYNTAX_ERROR, message);
         }
         let json = if function.starts_with("jsonb") { DataType::JSONB } else { DataType::JSON };
-        let (Some(argument), true) = (bound.pop(), bound.is_empty()) else {
+        let (Some(argument), true) = (bound.pop(), bound.len() == usize::from(function.contains("populate"))) else {
             return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {function}() does not exist"));
         };
-        let argument = self.coerce(argument, json, span)?;
-        let object = self.column(function, json, -1);
-        let value = self.column_expr(object);
-        let (mut rel, mut exprs, mut cols) = (Rel::OneRow, Vec::new(), Vec::new());
-        if function.ends_with("set") {
-            let elements = if json == DataType::JSONB { "jsonb_array_elements" } else { "json_array_elements" };
-            let call = resolve_function(elements, &[json], false)?;
-            let mut sets = vec![(object, FunctionRef(call.def), vec![argument], json)];
-            if ordinality {
-                let id = self.column("ordinality", DataType::INT8, -1);
-                sets.push((id, FunctionRef(&ORDINALITY), Vec::new(), DataType::INT8));
-            }
-            rel = Rel::ProjectSet { input: Box::new(rel), sets };
-        } else {
-            rel = Rel::Project { input: Box::new(rel), exprs: vec![(object, argument)] };
-        }
+        let mut cols: Vec<ScopeCol> = Vec::new();
         for (name, ty) in defined {
+            if cols.iter().any(|col| col.name == name.value) {
+                return self.fail(
+                    name.span,
+                    SqlState::DUPLICATE_COLUMN,
+                    format!("column name \"{}\" specified more than once", name.value),
+                );
+            }
             let (ty, typmod) = super::types::resolve(ty).map_err(|e| self.at(name.span, e))?;
-            let field = self.record_field(value.clone(), &name.value, ty, typmod, name.span)?;
-            let id = self.column(name.value.clone(), ty, typmod);
-            exprs.push((id, field));
-            cols.push(ScopeCol { name: name.value.clone(), id });
+            cols.push(ScopeCol { name: name.value.clone(), id: self.column(name.value.clone(), ty, typmod) });
         }
+        let name = Expr::Const { value: Datum::text(function), ty: DataType::TEXT };
+        let base = bound.pop().unwrap_or(Self::null(DataType::RECORD));
+        let args = vec![name, self.column_list(&cols), base, self.coerce(argument, json, span)?];
         if ordinality {
-            let id = match &rel {
-                Rel::ProjectSet { sets, .. } => sets[1].0,
-                _ => return self.unsupported(span, format!("WITH ORDINALITY of {function}()")),
-            };
-            exprs.push((id, self.column_expr(id)));
-            cols.push(ScopeCol { name: "ordinality".into(), id });
+            cols.push(ScopeCol { name: "ordinality".into(), id: self.column("ordinality", DataType::INT8, -1) });
         }
-        let rel = Rel::Project { input: Box::new(rel), exprs };
-        let kind = RelKind::Function;
-        let entry = RelEntry { name: function.to_owned(), schema: None, oid: None, cols, scalar: false, table: None, kind };
-        Ok(FromItem::of(rel, entry))
+        let rel = Rel::Function { function: FunctionRef(&JSON_RECORDS), args, cols: cols.iter().map(|col| col.id).collect(), ordinality };
+        Ok(FromItem::of(rel, RelEntry::new(function, cols, RelKind::Function)))
     }
 
-    fn record_field(&mut self, object: Expr, name: &str, ty: DataType, typmod: i32, span: Span) -> Result<Expr> {
-        let key = Expr::Const { value: Datum::text(name), ty: DataType::TEXT };
-        if ty.base().element().is_some() || attributes(ty.base()).is_some() {
-            let field = self.call_bound("json_field_as", vec![Self::null(ty), object, key], span)?;
-            return self.cast(field, ty, typmod, span);
-        }
-        let operator = if matches!(ty, DataType::JSON | DataType::JSONB) { "->" } else { "->>" };
-        let field = self.operator(operator, object, key, span, span)?;
-        self.cast(field, ty, typmod, span)
+    /// Names, types and modifiers of columns, as [`JSON_RECORDS`] takes them.
+    fn column_list(&self, cols: &[ScopeCol]) -> Expr {
+        let modifiers = cols.iter().map(|col| Datum::Int4(self.cols[col.id].typmod)).collect();
+        let names = name_array(cols.iter().map(|col| &*col.name));
+        let list = Record::anonymous(modifiers, cols.iter().map(|col| self.cols[col.id].ty), Some(names));
+        Expr::Const { value: Datum::Record(list), ty: DataType::RECORD }
     }
 }

@@ -160,6 +160,7 @@ impl<'a> Binder<'a> {
             scalar: false,
             table: None,
             kind: RelKind::Relation,
+            presence: Default::default(),
         };
         self.scopes.push(Scope {
             entries: vec![entry],
@@ -209,6 +210,7 @@ impl<'a> Binder<'a> {
             scalar: false,
             table: None,
             kind: RelKind::Relation,
+            presence: Default::default(),
         };
         for column in table.columns.iter().filter(|c| !c.hidden) {
             let Some(text) = &column.generated else { continue };

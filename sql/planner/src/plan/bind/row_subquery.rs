@@ -50,10 +50,6 @@ impl Binder<'_> {
             let value = Expr::Field { input: Box::new(record), index: 0, ty };
             return self.operator(name, row, value, left.span(), right.span()).map(Some);
         }
-        if self.is_collated() && types.iter().any(|ty| ty.category() == 'S') {
-            // Fields of a record have no collation, so their texts would be compared by their bytes.
-            return self.unsupported(left.span(), "a comparison of a row with texts of a subquery, in a statement with collations of ICU,");
-        }
         if types.len() != width {
             let message = if width < types.len() { "subquery has too many columns" } else { "subquery has too few columns" };
             return self.fail(left.span(), SqlState::SYNTAX_ERROR, message);

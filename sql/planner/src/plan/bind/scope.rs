@@ -6,6 +6,7 @@ use sqlparser::ast::{self, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::whole_row::{Presence, RecordFields};
 use crate::catalog::descriptor::ROWID_NAME;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
@@ -40,6 +41,14 @@ pub(crate) struct RelEntry {
     /// The table it is, with all its columns: what FOR UPDATE and functional dependencies need.
     pub table: Option<(Arc<RelationDescriptor>, Vec<TableCol>)>,
     pub kind: RelKind,
+    pub presence: Presence,
+}
+
+impl RelEntry {
+    /// One that is no object of the catalog.
+    pub fn new(name: impl Into<String>, cols: Vec<ScopeCol>, kind: RelKind) -> RelEntry {
+        RelEntry { name: name.into(), schema: None, oid: None, cols, scalar: false, table: None, kind, presence: Presence::Always }
+    }
 }
 
 /// What a name in FROM stands for, as locking clauses tell it apart.
@@ -95,7 +104,7 @@ pub(crate) struct CteEntry {
     /// Output columns: name, type, modifier.
     pub cols: Vec<(String, DataType, i32)>,
     /// Columns that are rows, by place, with their fields.
-    pub records: Vec<(usize, Vec<(&'static str, DataType)>)>,
+    pub records: Vec<(usize, RecordFields)>,
     /// Inside its own recursive part: references are to the work table.
     pub recursive: bool,
     /// It changes data and returns nothing.
@@ -221,16 +230,6 @@ impl Binder<'_> {
                 self.note_owner(ident, id, n);
                 return Ok(self.reference(id, ident.span, n));
             }
-            // A function's alias is its scalar value; a table's is the whole row.
-            if let Some(at) = scope.entries.iter().position(|e| e.name == ident.value) {
-                let entry = &scope.entries[at];
-                if entry.scalar && entry.cols.len() == 1 {
-                    let id = entry.cols[0].id;
-                    return Ok(self.reference(id, ident.span, n));
-                }
-                let ids: Vec<ColId> = entry.cols.iter().map(|c| c.id).collect();
-                return Ok(Expr::Row { fields: ids.into_iter().map(|id| self.reference(id, ident.span, n)).collect() });
-            }
             if let Some(id) = self.unlisted_column(&ident.value, &scope.entries, ident.span)? {
                 return Ok(self.reference(id, ident.span, n));
             }
@@ -238,11 +237,22 @@ impl Binder<'_> {
                 return Ok(expr);
             }
         }
+        // Only a name that is no column at any level means a relation.
+        let named = |scope: &Scope| scope.entries.iter().find(|e| e.name == ident.value).cloned();
+        if let Some((level, entry)) = self.scopes.iter().enumerate().rev().find_map(|(level, scope)| Some((level, named(scope)?))) {
+            return Ok(self.relation_value(&entry, ident.span, level));
+        }
         let mut error = SqlError::new(SqlState::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", ident.value));
         if let Some(hint) = self.similar(&ident.value) {
             error = error.hint(hint);
         }
         Err(self.at(ident.span, error))
+    }
+
+    /// A function's alias is its scalar value; any other relation's is its whole row.
+    pub(super) fn relation_value(&mut self, entry: &RelEntry, span: Span, level: usize) -> Expr {
+        let mut columns: Vec<Expr> = entry.cols.iter().map(|c| self.reference(c.id, span, level)).collect();
+        if entry.scalar && columns.len() == 1 { columns.swap_remove(0) } else { self.whole_row(entry, columns) }
     }
 
     /// For a query that is stored: whose column an unqualified name is. Another table may get a column of that name.

@@ -368,8 +368,7 @@ impl Binder<'_> {
     }
 
     fn new_column(&mut self, e: &Expr, name: &str) -> ColId {
-        let typmod = if let Expr::Cast { typmod, .. } = e { *typmod } else { -1 };
-        self.column(name, e.ty(), typmod)
+        self.column_for(name, e)
     }
 
     fn select_list(&mut self, projection: &[SelectItem]) -> Result<Vec<Item>> {
@@ -379,14 +378,12 @@ impl Binder<'_> {
                 SelectItem::UnnamedExpr(e) if matches!(ExprNode::of(e), Some(ExprNode::RowKey)) => items.extend(self.row_key()?),
                 SelectItem::UnnamedExpr(e) => {
                     let expr = self.expr(e)?;
-                    let expr = self.typed_row(e, expr)?;
                     let expr = self.without_modifier(e, expr);
                     let name = self.column_name(e);
                     items.push(Item { expr, name });
                 }
                 SelectItem::ExprWithAlias { expr: e, alias } => {
                     let expr = self.expr(e)?;
-                    let expr = self.typed_row(e, expr)?;
                     let expr = self.without_modifier(e, expr);
                     items.push(Item { expr, name: alias.value.clone() });
                 }
@@ -418,7 +415,11 @@ impl Binder<'_> {
                 // `(r).*`: the fields of a record.
                 SelectItem::QualifiedWildcard(ast::SelectItemQualifiedWildcardKind::Expr(e), _) => {
                     let value = self.expr(e)?;
-                    items.extend(self.fields_of(value, e.span())?.into_iter().map(|(name, expr)| Item { expr, name }));
+                    let fields = match self.columns_named(e, &value) {
+                        Some(columns) => columns,
+                        None => self.fields_of(value, e.span())?,
+                    };
+                    items.extend(fields.into_iter().map(|(name, expr)| Item { expr, name }));
                 }
                 other => return self.unsupported(other.span(), "this select item"),
             }
@@ -471,7 +472,7 @@ impl Binder<'_> {
         let (mut exprs, mut output) = (Vec::new(), Vec::new());
         for item in items {
             let expr = self.settle(item.expr)?;
-            let id = self.column(item.name.clone(), expr.ty(), -1);
+            let id = self.column_for(item.name.clone(), &expr);
             if let Expr::Column { ordinal, .. } = &expr {
                 let (origin, typmod) = (self.cols[*ordinal].origin, self.cols[*ordinal].typmod);
                 self.cols[id].origin = origin;

@@ -96,7 +96,8 @@ impl Binder<'_> {
             return self.fail(expr.span(), SqlState::DATATYPE_MISMATCH, message);
         }
         // Where all is ordered by its bytes, this says nothing new.
-        if by_bytes && !self.is_collated() {
+        if by_bytes && !self.options.explicit_collations && !self.is_collated() {
+            self.wanted.explicit_collations = true;
             return Ok(input);
         }
         self.collated = true;

@@ -128,8 +128,16 @@ fn bind_noting(
     let place = purpose.name();
     // Whatever the table's OID will be.
     let oid = matches!(purpose, Purpose::Check | Purpose::Generated).then_some(0);
-    let entry =
-        RelEntry { name: String::new(), schema: None, oid, cols: cols.clone(), scalar: false, table: None, kind: RelKind::Relation };
+    let entry = RelEntry {
+        name: String::new(),
+        schema: None,
+        oid,
+        cols: cols.clone(),
+        scalar: false,
+        table: None,
+        kind: RelKind::Relation,
+        presence: Default::default(),
+    };
     binder.scopes.push(Scope {
         entries: vec![entry],
         star: cols,

@@ -10,7 +10,7 @@ use super::records::{self, Defined};
 use super::scope::{RelEntry, RelKind, ScopeCol, idents, name_span, shown};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
-use crate::functions::{FunctionBody, ORDINALITY, output_columns};
+use crate::functions::{FunctionBody, ORDINALITY};
 use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
@@ -59,7 +59,7 @@ impl Binder<'_> {
         let (bound, variadic) = self.bound_args(&function, args, span)?;
         let columns = alias.map_or(&[][..], |a| &a.columns);
         let defined: Vec<Defined<'_>> = columns.iter().filter_map(|c| Some((&c.name, c.data_type.as_ref()?))).collect();
-        if records::makes_records(&function) {
+        if records::makes_records(&function, &bound) {
             let item = self.record_item(&function, bound, &defined, ordinality, span)?;
             return self.named_item(item, alias.filter(|a| !a.name.value.is_empty()));
         }
@@ -75,7 +75,7 @@ impl Binder<'_> {
         let id = self.column(name.clone(), value.ty(), -1);
         let rel = Rel::Project { input: Box::new(Rel::OneRow), exprs: vec![(id, value)] };
         let (cols, kind) = (vec![ScopeCol { name: name.clone(), id }], RelKind::Function);
-        let entry = RelEntry { name, schema: None, oid: None, cols, scalar: true, table: None, kind };
+        let entry = RelEntry { name, schema: None, oid: None, cols, scalar: true, table: None, kind, presence: Default::default() };
         self.named_item(FromItem::of(rel, entry), alias)
     }
 
@@ -183,7 +183,16 @@ impl Binder<'_> {
         let rel = Rel::ProjectSet { input: Box::new(Rel::OneRow), sets };
         let rel = Rel::Project { input: Box::new(rel), exprs };
         let kind = RelKind::Function;
-        let mut entry = RelEntry { name: name.to_owned(), schema: None, oid: None, cols, scalar: false, table: None, kind };
+        let mut entry = RelEntry {
+            name: name.to_owned(),
+            schema: None,
+            oid: None,
+            cols,
+            scalar: false,
+            table: None,
+            kind,
+            presence: Default::default(),
+        };
         if let Some(alias) = alias {
             self.rename(&mut entry, alias)?;
         }
@@ -239,12 +248,7 @@ impl Binder<'_> {
                 }
                 _ => {
                     let value = self.call_variadic(name, bound, variadic, span)?;
-                    let id = self.column(shown.clone(), value.ty(), -1);
-                    if let Expr::Call { function, .. } = &value
-                        && !output_columns(function.0).is_empty()
-                    {
-                        self.records.insert(id, output_columns(function.0).to_vec());
-                    }
+                    let id = self.column_for(shown.clone(), &value);
                     let mut exprs = vec![(id, value)];
                     let mut cols = vec![ScopeCol { name: shown.clone(), id }];
                     if ordinality {
@@ -272,7 +276,7 @@ impl Binder<'_> {
             first.name = alias.name.value.clone();
         }
         let (scalar, kind) = (scalar && !ordinality, RelKind::Function);
-        let mut entry = RelEntry { name: shown, schema: None, oid: None, cols, scalar, table: None, kind };
+        let mut entry = RelEntry { name: shown, schema: None, oid: None, cols, scalar, table: None, kind, presence: Default::default() };
         if let Some(alias) = alias {
             self.rename(&mut entry, alias)?;
         }

@@ -81,7 +81,9 @@ impl Binder<'_> {
         match meaning {
             Meaning::Value(index, ty, _) => self.parameter(index, ty),
             Meaning::Unassigned => Self::null(DataType::RECORD),
-            Meaning::Record(parts) => Expr::Row { fields: parts.into_iter().map(|(_, index, ty)| self.parameter(index, ty)).collect() },
+            Meaning::Record(parts) => {
+                super::whole_row::named_row(parts.into_iter().map(|(name, index, ty)| (name, self.parameter(index, ty))).collect())
+            }
         }
     }
 

@@ -20,7 +20,7 @@ use crate::error::{Result, SqlError};
 use crate::functions::{EvalContext, FunctionBody, FunctionDef, Volatility};
 use crate::plan::expr::Expr;
 use crate::plan::node::Plan;
-use crate::types::{DataType, Datum};
+use crate::types::{DataType, Datum, Record};
 use crate::{cancel, value};
 
 /// Nesting at which the stack is checked.
@@ -168,7 +168,7 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
             Datum::Bool(b) => Datum::Bool(!b),
             _ => Datum::Null,
         }),
-        Expr::IsNull { input, negated } => special::is_null(input, *negated, row, cx),
+        Expr::IsNull { input, negated } => Ok(Datum::Bool(eval(input, row, cx)?.is_null() != *negated)),
         Expr::IsBool { input, value, negated } => {
             let found = match eval(input, row, cx)? {
                 Datum::Bool(b) => Some(b),
@@ -212,8 +212,8 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
         Expr::Array { elements, element, nested } => special::array(elements, *element, *nested, row, cx),
         Expr::Subscript { input, indices, .. } => special::subscript(input, indices, row, cx),
         Expr::Row { fields } => {
-            let fields = fields.iter().map(|f| eval(f, row, cx)).collect::<Result<Vec<_>>>()?;
-            Ok(Datum::Record(fields.into()))
+            let values = fields.iter().map(|f| eval(f, row, cx)).collect::<Result<Vec<_>>>()?;
+            Ok(Datum::Record(Record::anonymous(values, fields.iter().map(Expr::ty), None)))
         }
         Expr::Field { input, index, .. } => match eval(input, row, cx)? {
             // A value that is older than the attribute has none.

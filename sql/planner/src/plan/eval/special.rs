@@ -1,4 +1,4 @@
-//! The expression kinds with rules of their own: row-wise IS NULL, arrays, ANY/ALL, subqueries, executor calls.
+//! The expression kinds with rules of their own: arrays, ANY/ALL, subqueries, executor calls.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -11,17 +11,6 @@ use crate::plan::expr::{Expr, SubqueryKind};
 use crate::types::{Array, DataType, Datum, Other};
 use crate::value;
 
-/// `IS [NOT] NULL`; of a record, `IS NULL` asks whether all fields are, `IS NOT NULL` whether none is.
-pub fn is_null(input: &Expr, negated: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
-    let value = eval(input, row, cx)?;
-    Ok(Datum::Bool(match &value {
-        Datum::Null => !negated,
-        Datum::Record(fields) if negated => fields.iter().all(|f| !matches!(f, Datum::Null)),
-        Datum::Record(fields) => fields.iter().all(|f| matches!(f, Datum::Null)),
-        _ => negated,
-    }))
-}
-
 /// `GREATEST`, `LEAST`: NULLs are left out.
 pub fn min_max(args: &[Expr], greatest: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let wanted = if greatest { Ordering::Greater } else { Ordering::Less };
@@ -31,7 +20,7 @@ pub fn min_max(args: &[Expr], greatest: bool, row: &[Datum], cx: &mut EvalCx<'_>
         if matches!(value, Datum::Null) {
             continue;
         }
-        if matches!(best, Datum::Null) || value::compare(&value, &best) == wanted {
+        if matches!(best, Datum::Null) || crate::types::compare_typed(arg.ty().base(), &value, &best) == wanted {
             best = value;
         }
     }

@@ -99,6 +99,9 @@ impl DdlRun<'_> {
                 "multirange_type_name" => multirange = Some(last_name(value)),
                 "subtype_diff" => difference = Some(last_name(value)),
                 // Keys are in the order of the type's own class and of collation C.
+                "collation" if !matches!(last_name(value).trim_matches('"'), "C" | "POSIX" | "default" | "ucs_basic") => {
+                    return Err(SqlError::unsupported("a range type whose bounds a language orders"));
+                }
                 "subtype_opclass" | "collation" => {}
                 "canonical" => return Err(SqlError::unsupported("a range type with a canonical function of its own")),
                 _ => {

@@ -9,7 +9,7 @@ use super::corrupt;
 use crate::error::Result;
 use crate::types::json::MAX_DEPTH;
 use crate::types::range::Bound;
-use crate::types::{Array, DataType, Datum, Interval, Jsonb, Multirange, Numeric, Position, Range, other};
+use crate::types::{Array, DataType, Datum, Interval, Jsonb, Multirange, Numeric, Position, Range, Record, other};
 
 mod tag {
     pub const NULL: u8 = 0;
@@ -44,6 +44,8 @@ mod tag {
     pub const ENUM: u8 = 29;
     pub const RANGE: u8 = 30;
     pub const MULTIRANGE: u8 = 31;
+    /// A record with the types of its fields. No table can hold one, and no program yields one.
+    pub const DESCRIBED_RECORD: u8 = 32;
 }
 
 fn unsigned(out: &mut Vec<u8>, mut n: u64) {
@@ -125,6 +127,15 @@ pub fn encode_datum(value: &Datum, out: &mut Vec<u8>) {
             a.elements.iter().for_each(|e| encode_datum(e, out));
         }
         Datum::Oid(n) => tagged(out, tag::OID, i64::from(*n)),
+        Datum::Record(row) if row.is_described() => {
+            out.push(tag::DESCRIBED_RECORD);
+            encode_datum(&row.names().map_or(Datum::Null, |names| Datum::Array(names.clone())), out);
+            unsigned(out, row.len() as u64);
+            for (at, field) in row.iter().enumerate() {
+                unsigned(out, u64::from(row.type_at(at).0));
+                encode_datum(field, out);
+            }
+        }
         Datum::Record(fields) => {
             out.push(tag::RECORD);
             unsigned(out, fields.len() as u64);
@@ -369,6 +380,12 @@ impl<'a> Input<'a, '_> {
             tag::RECORD => {
                 let n = self.count()?;
                 Datum::Record((0..n).map(|_| self.datum(depth + 1)).collect::<Result<Vec<_>>>()?.into())
+            }
+            tag::DESCRIBED_RECORD => {
+                let names = if let Datum::Array(names) = self.datum(depth + 1)? { Some(names) } else { None };
+                let n = self.count()?;
+                let (types, values): (Vec<_>, Vec<_>) = (0..n).map(|_| Ok((self.ty()?, self.datum(depth + 1)?))).collect::<Result<_>>()?;
+                Datum::Record(Record::anonymous(values, types, names))
             }
             tag::VOID => Datum::Void,
             tag::OTHER => {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Jsonb, key_order, parse, write_string};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::text_io::{Io, write_with};
-use crate::types::{Array, DataType, Datum, Numeric, datetime, named_fields};
+use crate::types::{Array, DataType, Datum, Numeric, datetime, record_fields};
 
 fn invalid(message: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
@@ -239,7 +239,7 @@ pub fn to_jsonb(value: &Datum, ty: DataType, io: &Io<'_>) -> Result<Jsonb> {
         Datum::Jsonb(j) => (**j).clone(),
         Datum::Array(a) => array_to_jsonb(a, 0, 0, a.elements.len(), io)?,
         Datum::Record(fields) => {
-            let pairs = named_fields(ty, fields).into_iter().map(|(name, ty, field)| Ok((name, to_jsonb(field, ty, io)?)));
+            let pairs = record_fields(ty, fields).into_iter().map(|(name, ty, field)| Ok((name, to_jsonb(field, ty, io)?)));
             Jsonb::object(pairs.collect::<Result<_>>()?)
         }
         _ => Jsonb::string(&text_form(value, ty, io)),
@@ -270,7 +270,7 @@ pub fn write_json(value: &Datum, ty: DataType, io: &Io<'_>, out: &mut String) {
         Datum::Jsonb(j) => j.write(out),
         Datum::Array(a) => write_json_array(a, 0, 0, a.elements.len(), io, out),
         Datum::Record(fields) => {
-            let fields = named_fields(ty, fields);
+            let fields = record_fields(ty, fields);
             write_json_row(fields.iter().map(|(name, ty, field)| ((&**name, *ty), *field)), io, out);
         }
         _ => write_string(out, &text_form(value, ty, io)),

@@ -1,0 +1,66 @@
+//! Functions over rows as values. The binder calls them; they have no name in SQL.
+
+use std::cmp::Ordering;
+
+use super::args::{array, mismatch, one_dimension};
+use super::{FunctionBody, FunctionDef, TypedFn, Volatility};
+use crate::error::{Result, SqlError, SqlState};
+use crate::types::{DataType, Datum, Record, record_fields};
+
+/// `(names text[], fields…)`: the whole row of a relation that has no row type.
+pub static NAMED_ROW: FunctionDef = typed("named_row", DataType::RECORD, |_, types, x| {
+    Ok(Datum::Record(Record::anonymous(x[1..].to_vec(), types[1..].iter().copied(), Some(array(&x[0])?.clone()))))
+});
+
+/// `(fields…)`: a row without names and types, which is what a gateway of cluster version 7 can decode.
+pub static PLAIN_ROW: FunctionDef = typed("plain_row", DataType::RECORD, |_, _, x| Ok(Datum::Record(x.into())));
+
+/// `(composite)`: the same row without the places of dropped attributes.
+pub static WITHOUT_DROPPED: FunctionDef = typed("record", DataType::RECORD, |_, types, x| {
+    let Datum::Record(row) = &x[0] else { return Ok(Datum::Null) };
+    let fields = record_fields(types[0], row);
+    let names = one_dimension(DataType::TEXT, fields.iter().map(|field| Datum::Text(field.0.clone())).collect());
+    let values = fields.iter().map(|field| field.2.clone()).collect();
+    Ok(Datum::Record(Record::anonymous(values, fields.iter().map(|field| field.1), Some(array(&names)?.clone()))))
+});
+
+/// `row IS NULL`: the row is NULL, or all of its fields are.
+pub static ROW_IS_NULL: FunctionDef = typed("row_is_null", DataType::BOOL, |_, types, x| {
+    let Datum::Record(row) = &x[0] else { return Ok(Datum::Bool(true)) };
+    Ok(Datum::Bool(record_fields(types[0], row).iter().all(|field| field.2.is_null())))
+});
+
+/// `row IS NOT NULL`: neither the row nor one of its fields is NULL.
+pub static ROW_IS_NOT_NULL: FunctionDef = typed("row_is_not_null", DataType::BOOL, |_, types, x| {
+    let Datum::Record(row) = &x[0] else { return Ok(Datum::Bool(false)) };
+    Ok(Datum::Bool(record_fields(types[0], row).iter().all(|field| !field.2.is_null())))
+});
+
+const fn typed(name: &'static str, returns: DataType, body: TypedFn) -> FunctionDef {
+    let (volatility, body) = (Volatility::Immutable, FunctionBody::Typed(body));
+    FunctionDef { oid: 0, name, args: &[], variadic: true, optional: 0, returns, strict: false, volatility, body }
+}
+
+/// The order of two rows, for the comparison operators.
+///
+/// # Errors
+/// `42804` if fields that have to be compared differ in type, or the rows in length.
+pub(super) fn record_order(a: &Datum, b: &Datum) -> Result<Ordering> {
+    let (Datum::Record(a), Datum::Record(b)) = (a, b) else { return Err(mismatch("record", a)) };
+    let refuse = |message: String| Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
+    let order = a.compare(b);
+    for (index, (x, y)) in a.iter().zip(b.iter()).enumerate() {
+        let are_integers = x.as_i64().is_some() && y.as_i64().is_some();
+        if !x.is_null() && !y.is_null() && !are_integers && std::mem::discriminant(x) != std::mem::discriminant(y) {
+            let (left, right) = (a.type_at(index).name(), b.type_at(index).name());
+            return refuse(format!("cannot compare dissimilar column types {left} and {right} at record column {}", index + 1));
+        }
+        if order.is_ne() && x != y {
+            return Ok(order);
+        }
+    }
+    if a.len() != b.len() && (a.is_described() && a.len() < b.len() || b.is_described() && b.len() < a.len()) {
+        return refuse("cannot compare record types with different numbers of columns".to_owned());
+    }
+    Ok(order)
+}

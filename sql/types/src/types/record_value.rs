@@ -1,0 +1,120 @@
+//! The value of a row.
+//!
+//! A value of a composite type holds only its fields: the catalog has their names and types. An anonymous `record` carries them itself, because
+//! one column of type `record` can hold rows of different shapes.
+
+use std::cmp::Ordering;
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use super::{Array, DataType, Datum, compare_typed};
+
+/// The fields of a row. It dereferences to their values.
+#[derive(Clone, Debug)]
+pub struct Record(Arc<Fields>);
+
+#[derive(Debug)]
+struct Fields {
+    values: Box<[Datum]>,
+    /// One for each value; empty in a value of a composite type.
+    types: Box<[DataType]>,
+    /// A `text[]` that all rows of a relation share; without it the names are `f1`, `f2`, ….
+    names: Option<Arc<Array>>,
+}
+
+impl Record {
+    /// An anonymous record. Untyped literals become `text`.
+    pub fn anonymous(values: Vec<Datum>, types: impl IntoIterator<Item = DataType>, names: Option<Arc<Array>>) -> Record {
+        let types = types.into_iter().map(|ty| if ty == DataType::UNKNOWN { DataType::TEXT } else { ty }).collect();
+        Record(Arc::new(Fields { values: values.into(), types, names }))
+    }
+
+    /// Whether it carries the types of its fields.
+    pub fn is_described(&self) -> bool {
+        !self.0.types.is_empty()
+    }
+
+    /// The same values without names and types, as a composite type holds them.
+    pub fn undescribed(self) -> Record {
+        if self.is_described() { Record::from(&self[..]) } else { self }
+    }
+
+    /// The names, if they are not `f1`, `f2`, ….
+    pub fn names(&self) -> Option<&Arc<Array>> {
+        self.0.names.as_ref()
+    }
+
+    /// The name of a field of an anonymous record.
+    pub fn name_at(&self, index: usize) -> Arc<str> {
+        match self.names().and_then(|names| names.elements.get(index)) {
+            Some(Datum::Text(name)) => name.clone(),
+            _ => format!("f{}", index + 1).into(),
+        }
+    }
+
+    /// The type of a field of an anonymous record. If the record carries none, the value decides.
+    pub fn type_at(&self, index: usize) -> DataType {
+        self.0.types.get(index).copied().unwrap_or_else(|| self.value_at(index).natural_type())
+    }
+
+    /// The value of a field. A stored value that is older than an attribute has NULL there.
+    pub fn value_at(&self, index: usize) -> &Datum {
+        self.get(index).unwrap_or(&Datum::Null)
+    }
+
+    /// The order of two rows: field by field, with NULL equal to NULL and above all values.
+    pub fn compare(&self, other: &Record) -> Ordering {
+        let field = |index: usize| {
+            let ty = self.0.types.get(index).or(other.0.types.get(index)).map_or(DataType::UNKNOWN, |ty| ty.base());
+            compare_typed(ty, self.value_at(index), other.value_at(index))
+        };
+        (0..self.len().max(other.len())).map(field).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+    }
+}
+
+impl Hash for Record {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        // NULLs at the end equal missing fields.
+        let length = self.iter().rposition(|value| !value.is_null()).map_or(0, |last| last + 1);
+        self[..length].hash(state);
+    }
+}
+
+impl Deref for Record {
+    type Target = [Datum];
+
+    fn deref(&self) -> &[Datum] {
+        &self.0.values
+    }
+}
+
+impl From<Vec<Datum>> for Record {
+    fn from(values: Vec<Datum>) -> Record {
+        Record(Arc::new(Fields { values: values.into(), types: Box::default(), names: None }))
+    }
+}
+
+impl From<&[Datum]> for Record {
+    fn from(values: &[Datum]) -> Record {
+        values.to_vec().into()
+    }
+}
+
+impl<const N: usize> From<[Datum; N]> for Record {
+    fn from(values: [Datum; N]) -> Record {
+        Vec::from(values).into()
+    }
+}
+
+impl From<Arc<[Datum]>> for Record {
+    fn from(values: Arc<[Datum]>) -> Record {
+        values.to_vec().into()
+    }
+}
+
+impl FromIterator<Datum> for Record {
+    fn from_iter<I: IntoIterator<Item = Datum>>(values: I) -> Record {
+        Vec::from_iter(values).into()
+    }
+}
