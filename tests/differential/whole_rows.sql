@@ -30,7 +30,7 @@ select (q).b, (q).a from (select 1 as b, 2 as a) q (a, b);
 select (r).a, (r).b, (r).* from (select q as r from (select 1 as b, 2 as a) q (a, b)) o;
 select (row(id, title)).f2 from dept order by id;
 select (row(id, title)).title from dept;
-select (r).f2 from (select row(id, title) as r from dept) q order by 1;
+select (r).f1 from (select row(id, title) as r from dept) q order by 1;
 select (q).missing from (select 1 as a) q;
 select (select dept from dept where id = 1) from (select 5 as dept) o;
 select pg_typeof(d), pg_typeof(p), pg_typeof(q), pg_typeof(d.*) from dept d, paid p, (select 1) q limit 1;
@@ -96,6 +96,12 @@ alter type pair drop attribute x;
 insert into holder values (7, row('a', null));
 select p, count(*) from holder group by p order by p;
 select id from holder where p = row('a', null)::pair order by id;
+create table kept (id int primary key, l loose unique, ls loose[]);
+insert into kept values (1, row(1, 'a'), array[row(1, 'a')::loose]), (2, row(2, 'b'), array[row(2, 'a')::loose]);
+alter table loose add column c int;
+insert into kept values (3, row(1, 'a', null), null);
+alter table loose drop column a;
+select count(distinct ls), count(distinct l) from kept;
 
 -- A child's row as its parent's.
 create table elder (a int, b int);

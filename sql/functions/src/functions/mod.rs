@@ -252,6 +252,7 @@ fn topics() -> Vec<&'static [args::Entry]> {
         shapes::POLYGONS,
         shapes::CIRCLES,
         sizes::ENTRIES,
+        records::ENTRIES,
         forms::SENDS,
         forms::THREE_WAYS,
         forms::ENTRIES,

@@ -1,11 +1,12 @@
-//! Functions over rows as values. The binder calls them; they have no name in SQL.
+//! Functions over rows as values. The binder calls them; only `meridian_conform` has a name in SQL.
 
 use std::cmp::Ordering;
 
-use super::args::{array, mismatch, one_dimension};
+use super::args::{Entry, array, mismatch, one_dimension};
 use super::{FunctionBody, FunctionDef, TypedFn, Volatility};
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{DataType, Datum, Record, record_fields};
+use crate::types::own::{Attribute, attributes};
+use crate::types::{Array, DataType, Datum, Record, record_fields};
 
 /// `(names text[], fields…)`: the whole row of a relation that has no row type.
 pub static NAMED_ROW: FunctionDef = typed("named_row", DataType::RECORD, |_, types, x| {
@@ -35,6 +36,23 @@ pub static ROW_IS_NOT_NULL: FunctionDef = typed("row_is_not_null", DataType::BOO
     let Datum::Record(row) = &x[0] else { return Ok(Datum::Bool(false)) };
     Ok(Datum::Bool(record_fields(types[0], row).iter().all(|field| !field.2.is_null())))
 });
+
+pub(super) const ENTRIES: &[Entry] = &[super::strings::t("meridian_conform", |_, types, x| Ok(conformed(types[0], &x[0])))];
+
+/// The value as it would be written now: each row in it has all attributes of its type, with NULL for the dropped ones.
+fn conformed(ty: DataType, value: &Datum) -> Datum {
+    match (value, attributes(ty)) {
+        (Datum::Record(row), Some(attributes)) => {
+            let field = |(at, a): (usize, &Option<Attribute>)| a.as_ref().map_or(Datum::Null, |a| conformed(a.ty, row.value_at(at)));
+            Datum::Record(attributes.iter().enumerate().map(field).collect())
+        }
+        (Datum::Array(array), _) => {
+            let elements = array.elements.iter().map(|element| conformed(array.element, element)).collect();
+            Datum::Array(Array { element: array.element, dims: array.dims.clone(), elements }.into())
+        }
+        _ => value.clone(),
+    }
+}
 
 const fn typed(name: &'static str, returns: DataType, body: TypedFn) -> FunctionDef {
     let (volatility, body) = (Volatility::Immutable, FunctionBody::Typed(body));

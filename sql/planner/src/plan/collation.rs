@@ -172,7 +172,8 @@ impl<'a> Pass<'a> {
     /// One that knows the collations of all columns.
     fn over(rel: &Rel, subqueries: &[Subquery], infos: &'a mut Vec<ColInfo>, cx: &'a PlanContext<'a>) -> Self {
         let outputs = subqueries.iter().map(|s| s.cols.clone()).collect();
-        let mut pass = Pass { cx, infos, of_columns: FxHashMap::default(), shared: RefCell::default(), outputs, ctes: FxHashMap::default() };
+        let mut pass =
+            Pass { cx, infos, of_columns: FxHashMap::default(), shared: RefCell::default(), outputs, ctes: FxHashMap::default() };
         // Subqueries see columns of what is around them, and the other way round. Each round settles one more level.
         for _ in 0..=2 * subqueries.len() + 1 {
             let known = pass.of_columns.clone();
@@ -226,7 +227,9 @@ impl<'a> Pass<'a> {
             }
             Expr::Row { fields } => of_fields(fields),
             Expr::Let { slot, value, body } => self.with_shared(*slot, self.of(value), || self.of(body)),
-            Expr::Bound { slot, .. } => self.shared.borrow().iter().rfind(|one| one.0 == *slot).map(|one| one.1.clone()).unwrap_or_default(),
+            Expr::Bound { slot, .. } => {
+                self.shared.borrow().iter().rfind(|one| one.0 == *slot).map(|one| one.1.clone()).unwrap_or_default()
+            }
             Expr::Field { input, index, .. } => {
                 self.of(input).fields.and_then(|fields| Some(fields.get(*index)?.1.clone())).unwrap_or_default()
             }

@@ -199,9 +199,11 @@ pub static JSON_RECORDS: FunctionDef = FunctionDef {
 
 fn defined_rows(ctx: &mut EvalContext<'_>, x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> Result<()> {
     let (function, columns, io) = (text(&x[0])?, record(&x[1])?, Io::from(&*ctx));
-    let attribute = |at: usize| Ok(Some(Attribute { name: columns.name_at(at), ty: columns.type_at(at), typmod: i4(&columns[at])? }));
-    let attributes = (0..columns.len()).map(attribute).collect::<Result<Vec<_>>>()?;
     let base = if let Datum::Record(base) = &x[2] { Some(base) } else { None };
+    // The keys are the base row's names, if there is one.
+    let name = |at: usize| base.unwrap_or(columns).name_at(at);
+    let attribute = |at: usize| Ok(Some(Attribute { name: name(at), ty: columns.type_at(at), typmod: i4(&columns[at])? }));
+    let attributes = (0..columns.len()).map(attribute).collect::<Result<Vec<_>>>()?;
     if base.is_some_and(|base| base.len() != columns.len() || (0..base.len()).any(|at| base.type_at(at) != columns.type_at(at))) {
         return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, "function return row and query-specified return row do not match"));
     }

@@ -92,7 +92,7 @@ impl Binder<'_> {
             let equal = grouping.groups.iter().find(|g| !special && same(&g.1, &expr) && !volatile(&expr)).map(|g| g.0);
             let id = equal.unwrap_or_else(|| match &expr {
                 Expr::Column { ordinal, .. } if !special && self.is_local(*ordinal) => *ordinal,
-                _ => self.column("?group?", expr.ty(), -1),
+                _ => self.column_for("?group?", &expr),
             });
             if equal.is_none() {
                 grouping.groups.push((id, expr));

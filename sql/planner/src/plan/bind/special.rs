@@ -455,7 +455,12 @@ impl Binder<'_> {
         let right = self.coerce(right, resolved.call.arg_types[1], b.span())?;
         let ty = left.ty();
         let test = call_expr(resolved.call.def, vec![left.clone(), right], DataType::BOOL);
-        Ok(once.around(Expr::Case { branches: vec![(test, Self::null(ty))], otherwise: Some(Box::new(left)), ty }))
+        // The result has the modifier of `a`, which a CASE has only if all of its branches do.
+        let null = match self.modifiers().of(&left) {
+            -1 => Self::null(ty),
+            typmod => Expr::Cast { input: Box::new(Self::null(ty)), from: ty, to: ty, typmod, explicit: true },
+        };
+        Ok(once.around(Expr::Case { branches: vec![(test, null)], otherwise: Some(Box::new(left)), ty }))
     }
 }
 

@@ -88,15 +88,11 @@ pub fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
             Some(Datum::Bool(b)) => Some(boolean(Some(!b))),
             _ => match &mut **input {
                 Expr::Not(inner) => Some((**inner).clone()),
-                // A row is neither if some of its fields are null.
-                Expr::IsNull { input, negated } if input.ty() != DataType::RECORD && !input.ty().base().is_composite() => {
-                    Some(Expr::IsNull { input: input.clone(), negated: !*negated })
-                }
+                Expr::IsNull { input, negated } => Some(Expr::IsNull { input: input.clone(), negated: !*negated }),
                 _ => None,
             },
         },
         Expr::IsNull { input, negated } => match constant(input) {
-            Some(Datum::Record(_)) => None,
             Some(value) => Some(boolean(Some(matches!(value, Datum::Null) != *negated))),
             None => None,
         },

@@ -374,13 +374,9 @@ impl Rewriter<'_> {
     /// Whether a condition above a left join holds for rows without a partner only: `o.id IS NULL`, where no order is without an id.
     fn wants_no_partner(&self, p: &Expr, right: &Rel, rcols: &ColSet, on: &[Expr]) -> bool {
         let Expr::IsNull { input, negated: false } = p else { return false };
-        let Expr::Column { ordinal, ty } = &**input else { return false };
+        let Expr::Column { ordinal, .. } = &**input else { return false };
         let only: ColSet = std::iter::once(*ordinal).collect();
-        // A row value is NULL if all of its fields are.
-        *ty != DataType::RECORD
-            && !ty.base().is_composite()
-            && rcols.contains(ordinal)
-            && (right.not_null(*ordinal, self.cols) || on.iter().any(|condition| rejects_nulls(condition, &only)))
+        rcols.contains(ordinal) && (right.not_null(*ordinal, self.cols) || on.iter().any(|condition| rejects_nulls(condition, &only)))
     }
 
     /// Left rows without a partner, and NULL in the place of one.

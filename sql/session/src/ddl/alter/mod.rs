@@ -204,8 +204,14 @@ impl DdlRun<'_> {
 
     async fn alter_one(&mut self, id: Oid, action: &AlterAction) -> Result<()> {
         match action {
-            AlterAction::AddColumn { if_not_exists, column } => self.alter_add_column(id, *if_not_exists, column).await,
-            AlterAction::DropColumn { if_exists, name, cascade } => self.drop_column(id, name, *if_exists, *cascade).await,
+            AlterAction::AddColumn { if_not_exists, column } => {
+                self.alter_add_column(id, *if_not_exists, column).await?;
+                self.conform_stored_values(crate::types::DataType(id), false).await
+            }
+            AlterAction::DropColumn { if_exists, name, cascade } => {
+                self.drop_column(id, name, *if_exists, *cascade).await?;
+                self.conform_stored_values(crate::types::DataType(id), true).await
+            }
             AlterAction::AlterColumn { name, change } => {
                 self.alter_column(id, name, change).await?;
                 if matches!(change, ColumnChange::Default(_)) && !self.only { self.spread_default(id, name) } else { Ok(()) }

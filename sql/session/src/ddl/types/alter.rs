@@ -65,6 +65,9 @@ impl DdlRun<'_> {
                 for action in actions {
                     self.alter_attribute(&mut ty, action)?;
                 }
+                let of = ty.ty;
+                self.put_type(ty);
+                return self.conform_stored_values(of, actions.iter().any(|action| matches!(action, AttributeAction::Drop { .. }))).await;
             }
             of_domain => return self.alter_domain(ty, of_domain).await,
         }

@@ -6,9 +6,10 @@
 //!   domain   CREATE DOMAIN, ALTER DOMAIN
 //!   remove   DROP TYPE, DROP DOMAIN, and what goes with them
 //! ```
-//! No row is rewritten by any of it: see `types::enums` for labels, `types::record` for attributes. Constraints of domains are checked against what is stored.
+//! New labels rewrite no row (`types::enums`); for attributes see `conform`. Constraints of domains are checked against what is stored.
 
 mod alter;
+mod conform;
 mod create;
 mod domain;
 mod remove;
