@@ -59,6 +59,28 @@ select 'a' collate "de-x-icu" < 'b' collate "sv-x-icu";
 select mode() within group (order by de), percentile_disc(0.25) within group (order by de) from word;
 select id from word order by nullif(de || '', 'b'), id;
 select count(*) from word where upper(de) || lower(de) between 'a' and 'c';
+select greatest(de, 'c'), least(sv, plain, null), greatest(array[de], array['c']) from word order by id;
+select max(de), min(sv), max(array[sv]), min(distinct de), max(de) filter (where id > 9) from word;
+select id, max(sv) over (order by id), min(de) over (order by id rows 1 preceding) from word order by id;
+select id from word where plain > all (select de from word where id in (2, 3)) order by id;
+select id from word where sv < any (select 'b') order by id;
+select array_agg(w order by id)::text from (select id, de from word) w;
+create table shelf (id int, de text collate "de-x-icu") partition by list (id);
+create table shelf_all partition of shelf default;
+insert into shelf select id, de from word;
+select de from shelf_all order by de;
+
+-- Under C, only the letters of ASCII have a case.
+create table raw (c text collate "C");
+insert into raw values ('été Ünd');
+select upper(c), lower(c), initcap(c), c ilike 'ÉTÉ%', c not ilike 'éTé%', upper(c collate "default") from raw;
+select upper('é' collate "C"), upper('é') collate "C", 'É' ilike 'é' collate "POSIX", upper(upper('éa' collate "C") || 'é');
+
+-- Items of an IN list that have columns are compared in their own types.
+select id from part where 'k '::varchar in (short, long) order by id;
+select id from part where 'k '::varchar in (short, tag, 'x', 'y') order by id;
+select id from part where id in (price, 2, '4') order by id;
+select 0.1::real in (0.1, 2), 0.1::real in (0.1), 0.1::real in (price / 10, 2) from part where id = 1;
 
 -- RANGE offsets are added in the type that holds the sum.
 create table reading (day date, small int2, r real, clock timetz);

@@ -60,6 +60,18 @@ pub static TURKIC: FunctionDef = function("turkic", DataType::TEXT, |_, x| {
     Ok(Datum::text(changed.collect::<String>()))
 });
 
+/// `(text, name of a function)`: what `lower`, `upper` or `initcap` yields under the collation `C`, where only ASCII has letters. It has no name in SQL.
+pub static ASCII_CASE: FunctionDef = function("ascii_case", DataType::TEXT, |_, x| {
+    let (Some(text), Some(function)) = (x[0].as_str(), x[1].as_str()) else { return Err(SqlError::internal("the case of no text")) };
+    let mut in_word = false;
+    let changed = text.chars().map(|c| {
+        let capital = function == "upper" || function == "initcap" && !in_word;
+        in_word = c.is_ascii_alphanumeric();
+        if capital { c.to_ascii_uppercase() } else { c.to_ascii_lowercase() }
+    });
+    Ok(Datum::text(changed.collect::<String>()))
+});
+
 /// Whether the language of a locale has a dotted and a dotless i.
 pub fn is_turkic(locale: &str) -> bool {
     locale.split(['-', '_', '@']).next().is_some_and(|language| ["tr", "az"].iter().any(|name| language.eq_ignore_ascii_case(name)))

@@ -216,6 +216,7 @@ impl Binder<'_> {
             }
         };
         self.asked.calls(call.def.oid);
+        self.has_case |= crate::plan::collation::has_case(call.def.name);
         let args = self.call_args(&call, args, span)?;
         match kind_of(call.def) {
             Kind::Set => self.set_call(&call, args, span),

@@ -471,8 +471,10 @@ impl Binder<'_> {
     pub(super) fn table(&mut self, relation: &Arc<RelationDescriptor>, schema: &str) -> (Rel, RelEntry) {
         let (mut ids, mut cols) = (Vec::new(), Vec::new());
         let mut unlisted = None;
+        self.collated |= crate::catalog::collation::is_ordered_by_icu(self.cx.catalog, relation);
         if let RelationKind::Table(table) = &relation.kind {
             for c in &table.columns {
+                self.has_column_collations |= c.collation.is_some();
                 self.cols.push(ColInfo {
                     name: c.name.clone(),
                     ty: c.ty,

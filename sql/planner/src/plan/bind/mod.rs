@@ -82,6 +82,7 @@ use crate::plan::asked::{Asked, Asking};
 use crate::types::DataType;
 
 pub use names::name_of;
+pub(super) use once::first_free_slot;
 pub use rights::reader_of;
 pub(crate) use scope::{CteEntry, Scope};
 pub use view_target::shown_through;
@@ -222,8 +223,11 @@ pub struct Binder<'a> {
     pub(super) guarding: Vec<Oid>,
     /// What the procedural block declares that the statement stands in.
     pub(super) variables: Option<Arc<Variables>>,
-    /// COLLATE stands somewhere as a call.
+    /// COLLATE stands somewhere as a call, or a table has a column that ICU orders.
     pub(super) collated: bool,
+    /// A table has a column with a collation of its own, and a function changes or ignores case: the collation may decide how.
+    pub(super) has_column_collations: bool,
+    pub(super) has_case: bool,
 }
 
 impl<'a> Binder<'a> {
@@ -266,6 +270,8 @@ impl<'a> Binder<'a> {
             guarding: Vec::new(),
             variables: None,
             collated: false,
+            has_column_collations: false,
+            has_case: false,
         }
     }
 
@@ -327,7 +333,8 @@ impl<'a> Binder<'a> {
     pub(super) fn is_collated(&self) -> bool {
         let catalog = self.cx.catalog;
         let is_ordered = |id: &Oid| catalog.relations.get(id).is_some_and(|relation| is_ordered_by_icu(catalog, relation));
-        self.collated || self.relations.iter().any(is_ordered)
+        let may_be_ascii = self.has_case && (self.has_column_collations || self.wanted.explicit_collations);
+        self.collated || may_be_ascii || self.relations.iter().any(is_ordered)
     }
 
     pub(super) fn column(&mut self, name: impl Into<String>, ty: DataType, typmod: i32) -> ColId {

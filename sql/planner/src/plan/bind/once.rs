@@ -19,7 +19,8 @@ pub(super) struct Once {
     next_slot: usize,
 }
 
-fn first_free_slot(expr: &Expr) -> usize {
+/// The first slot that nothing in the expression refers to.
+pub fn first_free_slot(expr: &Expr) -> usize {
     let mut free = if let Expr::Bound { slot, .. } = expr { slot + 1 } else { 0 };
     children(expr, &mut |child| free = free.max(first_free_slot(child)));
     free

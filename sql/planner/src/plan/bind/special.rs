@@ -96,7 +96,7 @@ impl Binder<'_> {
             return self.fail(expr.span(), SqlState::DATATYPE_MISMATCH, message);
         }
         // Where all is ordered by its bytes, this says nothing new.
-        if by_bytes && !self.options.explicit_collations && !self.is_collated() {
+        if by_bytes && !self.options.explicit_collations {
             self.wanted.explicit_collations = true;
             return Ok(input);
         }
@@ -251,35 +251,62 @@ impl Binder<'_> {
         for item in items {
             bound.push(self.expr(item)?);
         }
-        let item_span = |n: usize| items[n].span();
-        let types: Vec<DataType> = std::iter::once(left.ty()).chain(bound.iter().map(Expr::ty)).collect();
-        let common = select_common_type(&types, "IN").ok().filter(|t| *t != DataType::RECORD && t.array_type().is_some());
-        if bound.len() > 1
-            && !matches!(left, Expr::Row { .. })
-            && let Some(common) = common
-            && let Ok(resolved) = resolve_operator("=", Some(if left.ty() == DataType::UNKNOWN { common } else { left.ty() }), common)
-            && let (to, true) = (resolved.call.arg_types[1], resolved.call.arg_types[1].array_type().is_some())
-        {
-            let left = self.coerce(left, resolved.call.arg_types[0], span)?;
-            // The common type says how a literal is read: `regclass IN ('a', 'b')` compares OIDs, but names tables.
-            let element = |(n, e): (usize, Expr)| {
-                let read = if e.ty() == DataType::UNKNOWN { self.coerce(e, common, item_span(n))? } else { e };
-                self.coerce(read, to, item_span(n))
-            };
-            let elements = bound.into_iter().enumerate().map(element).collect::<Result<Vec<_>>>()?;
-            let array = Expr::Array { elements, element: to, nested: false };
-            return Ok(Expr::AnyAll { left: Box::new(left), array: Box::new(array), function: FunctionRef(resolved.call.def), all: false });
-        }
+        let mut items: Vec<(Expr, Span)> = bound.into_iter().zip(items.iter().map(Spanned::span)).collect();
         let mut once = Once::among([]);
-        let left = if bound.len() > 1 { once.repeat(left) } else { left };
-        let mut tests = Vec::with_capacity(bound.len());
-        for (n, item) in bound.into_iter().enumerate() {
-            tests.push(self.operator("=", left.clone(), item, span, item_span(n))?);
+        let left = if items.len() > 1 && self.listed_together(&left, &items).is_none_or(|(count, _)| count < items.len()) {
+            once.repeat(left)
+        } else {
+            left
+        };
+        let mut tests = Vec::new();
+        if let Some((count, element)) = self.listed_together(&left, &items) {
+            let takes_all = count == items.len();
+            let together: Vec<(Expr, Span)>;
+            (together, items) = items.into_iter().partition(|item| takes_all || !self.has_own_columns(&item.0));
+            tests.push(self.in_array(left.clone(), together, element, span)?);
         }
-        match tests.len() {
-            1 => tests.pop().ok_or_else(|| SqlError::internal("IN list")),
-            _ => Ok(once.around(Expr::Or(tests))),
+        for (item, item_span) in items {
+            tests.push(self.operator("=", left.clone(), item, span, item_span)?);
         }
+        Ok(once.around(if tests.len() == 1 { tests.swap_remove(0) } else { Expr::Or(tests) }))
+    }
+
+    /// How many items of an IN list become one array, and of which type. As in PostgreSQL, items without columns get a common type with the
+    /// left side, and each other item is compared in its own type. Where that is the same for all, they become an array too.
+    fn listed_together(&self, left: &Expr, items: &[(Expr, Span)]) -> Option<(usize, DataType)> {
+        let constants: Vec<DataType> = items.iter().filter(|item| !self.has_own_columns(&item.0)).map(|item| item.0.ty()).collect();
+        let first = items.first()?.0.ty();
+        let (count, element) = if constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
+            (items.len(), first)
+        } else {
+            (constants.len(), select_common_type(&[&[left.ty()][..], &constants].concat(), "IN").ok()?)
+        };
+        let left_type = if left.ty() == DataType::UNKNOWN { element } else { left.ty() };
+        let compared = resolve_operator("=", Some(left_type), element).ok()?.call.arg_types[1];
+        let fits = count > 1 && !matches!(left, Expr::Row { .. }) && element != DataType::RECORD;
+        (fits && element.array_type().is_some() && compared.array_type().is_some()).then_some((count, element))
+    }
+
+    /// Whether an expression uses a column of the query in which it stands.
+    fn has_own_columns(&self, e: &Expr) -> bool {
+        if matches!(e, Expr::Const { .. } | Expr::Param { .. }) {
+            return false;
+        }
+        let used = columns(e, &self.subqueries);
+        self.scopes.last().is_some_and(|scope| scope.entries.iter().flat_map(|entry| &entry.cols).any(|col| used.contains(&col.id)))
+    }
+
+    fn in_array(&mut self, left: Expr, items: Vec<(Expr, Span)>, common: DataType, span: Span) -> Result<Expr> {
+        let call = resolve_operator("=", Some(if left.ty() == DataType::UNKNOWN { common } else { left.ty() }), common)?.call;
+        let left = self.coerce(left, call.arg_types[0], span)?;
+        let mut elements = Vec::with_capacity(items.len());
+        for (item, span) in items {
+            // The common type says how a literal is read: `regclass IN ('a', 'b')` compares OIDs, but names tables.
+            let item = self.coerce(item, common, span)?;
+            elements.push(self.coerce(item, call.arg_types[1], span)?);
+        }
+        let array = Expr::Array { elements, element: call.arg_types[1], nested: false };
+        Ok(Expr::AnyAll { left: Box::new(left), array: Box::new(array), function: FunctionRef(call.def), all: false })
     }
 
     pub(super) fn any_all(&mut self, left: &ast::Expr, op: &Op, right: &ast::Expr, all: bool) -> Result<Expr> {

@@ -1,0 +1,286 @@
+//! The collation of each column and expression, as PostgreSQL derives it.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+
+use super::{Pass, is_row, is_text};
+use crate::catalog::collation::{Order, order};
+use crate::catalog::descriptor::RelationDescriptor;
+use crate::error::{Result, SqlError, SqlState};
+use crate::functions::collation::COLLATED;
+use crate::functions::records::{NAMED_ROW, WITHOUT_DROPPED};
+use crate::plan::PlanContext;
+use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
+use crate::plan::logical::*;
+use crate::types::DataType;
+use crate::types::own::{OwnKind, attributes};
+
+/// What an expression's texts are ordered by.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Collated {
+    /// `None`: the default collation.
+    pub name: Option<Arc<str>>,
+    /// `None`: their bytes.
+    pub order: Option<Arc<Order>>,
+    /// COLLATE says so.
+    pub explicit: bool,
+    /// A second collation that applies with the same right.
+    pub conflict: Option<Arc<str>>,
+    /// The column is in an index expression that changes case. Indexes do that by the rules of Unicode, and queries must agree with them.
+    pub keeps_unicode_case: bool,
+    /// Of a row that holds texts with a collation: each field's type and collation.
+    pub fields: Option<Arc<[(DataType, Collated)]>>,
+}
+
+impl Collated {
+    /// The collation of what is made of both.
+    pub(super) fn or(self, other: Collated) -> Collated {
+        match (&self.name, &other.name) {
+            _ if self.explicit != other.explicit => [other, self].into_iter().find(|one| one.explicit).unwrap_or_default(),
+            (Some(a), Some(b)) if a != b => Collated { conflict: other.name, ..self },
+            (None, _) if self.fields.is_none() => other,
+            _ => Collated { conflict: self.conflict.or(other.conflict), ..self },
+        }
+    }
+
+    /// Whether values are not ordered by their bytes, or a field is not.
+    pub(super) fn has_order(&self) -> bool {
+        self.any_order(&|_| true)
+    }
+
+    pub(super) fn any_order(&self, test: &dyn Fn(&Order) -> bool) -> bool {
+        self.order.as_deref().is_some_and(test) || self.fields.iter().flat_map(|all| all.iter()).any(|field| field.1.any_order(test))
+    }
+
+    /// Whether only ASCII has letters.
+    pub(super) fn is_ascii(&self) -> bool {
+        matches!(self.name.as_deref(), Some("C" | "POSIX" | "ucs_basic")) && !self.keeps_unicode_case
+    }
+
+    pub(super) fn is_nondeterministic(&self) -> bool {
+        self.any_order(&|order| !order.deterministic)
+    }
+
+    pub(super) fn of_fields(fields: Vec<(DataType, Collated)>) -> Collated {
+        let is_collated = fields.iter().any(|field| field.1 != Collated::default());
+        Collated { fields: is_collated.then(|| fields.into()), ..Collated::default() }
+    }
+
+    /// Itself, unless two collations apply. `implicit` describes the place, for those that no COLLATE names.
+    pub(super) fn determined(self, implicit: impl FnOnce(&str, &str) -> SqlError) -> Result<Collated> {
+        let (Some(a), Some(b)) = (&self.name, &self.conflict) else { return Ok(self) };
+        if self.explicit {
+            let message = format!("collation mismatch between explicit collations \"{a}\" and \"{b}\"");
+            return Err(SqlError::new(SqlState::of("42P21"), message));
+        }
+        Err(implicit(a, b))
+    }
+
+    pub(super) fn for_comparison(self) -> Result<Collated> {
+        self.determined(|_, _| {
+            SqlError::new(SqlState::of("42P22"), "could not determine which collation to use for string comparison").hint(SET_COLLATION)
+        })
+    }
+
+    pub(super) fn for_sorting(self) -> Result<Collated> {
+        self.determined(|a, b| {
+            SqlError::new(SqlState::of("42P21"), format!("collation mismatch between implicit collations \"{a}\" and \"{b}\""))
+                .hint("You can choose the collation by applying the COLLATE clause to one or both expressions.")
+        })
+    }
+}
+
+pub(super) const SET_COLLATION: &str = "Use the COLLATE clause to set the collation explicitly.";
+
+impl<'a> Pass<'a> {
+    /// One that knows the collations of all columns.
+    pub(super) fn over(rel: &Rel, subqueries: &[Subquery], infos: &'a mut Vec<ColInfo>, cx: &'a PlanContext<'a>) -> Self {
+        let outputs = subqueries.iter().map(|s| s.cols.clone()).collect();
+        let mut pass = Pass {
+            cx,
+            infos,
+            of_columns: FxHashMap::default(),
+            shared: RefCell::default(),
+            keyed_subqueries: RefCell::default(),
+            outputs,
+            ctes: FxHashMap::default(),
+        };
+        // Subqueries see columns of what is around them, and the other way round. Each round settles one more level.
+        for _ in 0..=2 * subqueries.len() + 1 {
+            let known = pass.of_columns.clone();
+            pass.learn(rel);
+            subqueries.iter().for_each(|subquery| pass.learn(&subquery.rel));
+            if known == pass.of_columns {
+                break;
+            }
+        }
+        pass
+    }
+
+    pub(super) fn named(&self, name: &str, explicit: bool) -> Collated {
+        let order = order(self.cx.catalog, self.cx.database, name);
+        Collated { name: (name != "default").then(|| name.into()), order, explicit, ..Collated::default() }
+    }
+
+    pub(super) fn of_column(&self, id: ColId) -> Collated {
+        self.of_columns.get(&id).cloned().unwrap_or_default()
+    }
+
+    /// The fields of a table's row type have the collations of its columns.
+    pub(super) fn of_row_type(&self, ty: DataType) -> Collated {
+        let (Some(OwnKind::Row(relation)), Some(attributes)) = (ty.own_kind(), attributes(ty)) else { return Collated::default() };
+        let columns = self.cx.catalog.relations.get(&relation).and_then(|relation| relation.table()).map_or(&[][..], |t| &t.columns[..]);
+        let field = |attribute: &Option<crate::types::own::Attribute>| {
+            let Some(attribute) = attribute else { return (DataType::TEXT, Collated::default()) };
+            let name = columns.iter().find(|column| *column.name == *attribute.name).and_then(|column| column.collation.as_deref());
+            (attribute.ty, name.map_or_else(|| self.of_row_type(attribute.ty), |name| self.named(name, false)))
+        };
+        Collated::of_fields(attributes.iter().map(field).collect())
+    }
+
+    /// The collation of an expression's value.
+    pub(super) fn of(&self, e: &Expr) -> Collated {
+        let part = e.ty().stored().element().unwrap_or(e.ty().base());
+        if !is_text(part) && !is_row(part) {
+            return Collated::default();
+        }
+        let of_fields = |fields: &[Expr]| Collated::of_fields(fields.iter().map(|field| (field.ty(), self.of(field))).collect());
+        let found = match e {
+            Expr::Column { ordinal, .. } => self.of_column(*ordinal),
+            Expr::Call { function, args, .. } if *function == FunctionRef(&COLLATED) => match args.get(1) {
+                Some(Expr::Const { value, .. }) => self.named(value.as_str().unwrap_or_default(), true),
+                _ => Collated::default(),
+            },
+            Expr::Call { function, args, .. } if *function == FunctionRef(&NAMED_ROW) => of_fields(&args[1..]),
+            Expr::Call { function, args, .. } if *function == FunctionRef(&WITHOUT_DROPPED) => {
+                let (fields, attributes) = (self.of(&args[0]).fields.unwrap_or_default(), attributes(args[0].ty()).unwrap_or_default());
+                Collated::of_fields(fields.iter().zip(attributes.iter()).filter(|(_, a)| a.is_some()).map(|(f, _)| f.clone()).collect())
+            }
+            Expr::Row { fields } => of_fields(fields),
+            Expr::Let { slot, value, body } => self.with_shared(*slot, self.of(value), || self.of(body)),
+            Expr::Bound { slot, .. } => {
+                self.shared.borrow().iter().rfind(|one| one.0 == *slot).map(|one| one.1.clone()).unwrap_or_default()
+            }
+            Expr::Field { input, index, .. } => {
+                self.of(input).fields.and_then(|fields| Some(fields.get(*index)?.1.clone())).unwrap_or_default()
+            }
+            Expr::Subquery { plan, kind: SubqueryKind::Scalar | SubqueryKind::Array { .. }, .. } => {
+                self.outputs.get(subquery_ref(plan)).and_then(|cols| cols.first()).map(|id| self.of_column(*id)).unwrap_or_default()
+            }
+            _ => {
+                let mut found = Collated::default();
+                children(e, &mut |child| found = std::mem::take(&mut found).or(self.of(child)));
+                found
+            }
+        };
+        self.as_type(found, part)
+    }
+
+    pub(super) fn with_shared<T>(&self, slot: usize, collated: Collated, work: impl FnOnce() -> T) -> T {
+        self.shared.borrow_mut().push((slot, collated));
+        let result = work();
+        self.shared.borrow_mut().pop();
+        result
+    }
+
+    /// What holds of a collation for values, or elements, of this type.
+    pub(super) fn as_type(&self, found: Collated, ty: DataType) -> Collated {
+        match found.fields {
+            _ if is_text(ty) => Collated { fields: None, ..found },
+            Some(fields) if is_row(ty) => Collated { fields: Some(fields), ..Collated::default() },
+            _ => self.of_row_type(ty),
+        }
+    }
+
+    pub(super) fn of_all<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> Collated {
+        exprs.into_iter().fold(Collated::default(), |found, e| found.or(self.of(e)))
+    }
+
+    pub(super) fn note(&mut self, id: ColId, collated: Collated) {
+        let ty = self.infos[id].ty;
+        let collated = self.as_type(Collated { explicit: false, ..collated }, ty.stored().element().unwrap_or(ty.base()));
+        if collated == Collated::default() {
+            self.of_columns.remove(&id);
+        } else {
+            self.of_columns.insert(id, collated);
+        }
+    }
+
+    pub(super) fn follow(&mut self, to: &[ColId], from: &[ColId]) {
+        for (to, from) in to.iter().zip(from) {
+            self.note(*to, self.of_column(*from));
+        }
+    }
+
+    /// The collation of an operand of a set operation, where COLLATE in its select list still counts as explicit.
+    pub(super) fn of_operand(&self, rel: &Rel, id: ColId) -> Collated {
+        let made = if let Rel::Project { exprs, .. } = rel { exprs.iter().find(|e| e.0 == id) } else { None };
+        made.map_or_else(|| self.of_column(id), |(_, e)| self.of(e))
+    }
+
+    pub(super) fn note_table(&mut self, table: &RelationDescriptor, cols: impl Iterator<Item = (ColId, u32)>) {
+        for (id, column) in cols {
+            let name = table.table().and_then(|t| t.column(column)).and_then(|c| c.collation.as_deref());
+            let collated = name.map(|name| Collated { keeps_unicode_case: has_case_index(table, column), ..self.named(name, false) });
+            self.note(id, collated.unwrap_or_default());
+        }
+    }
+
+    /// A version of a row of a table: all its columns.
+    pub(super) fn note_row(&mut self, table: &RelationDescriptor, row: &[ColId]) {
+        let columns: Vec<u32> = table.table().into_iter().flat_map(|t| &t.columns).map(|c| c.id).collect();
+        self.note_table(table, row.iter().copied().zip(columns));
+    }
+
+    /// Finds out the collations of the columns that are made here and below.
+    pub(super) fn learn(&mut self, rel: &Rel) {
+        match rel {
+            Rel::With { ctes, .. } => ctes.iter().for_each(|cte| _ = self.ctes.insert((cte.id, false), cte.cols.clone())),
+            Rel::Recursive { id, base_cols, .. } => _ = self.ctes.insert((*id, true), base_cols.clone()),
+            _ => {}
+        }
+        rel.inputs(&mut |input| self.learn(input));
+        match rel {
+            Rel::Table(t) => self.note_table(&t.table, t.cols.iter().copied()),
+            Rel::Values { cols, rows } => {
+                for (n, id) in cols.iter().enumerate() {
+                    self.note(*id, self.of_all(rows.iter().filter_map(|row| row.get(n))));
+                }
+            }
+            Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_all(args))),
+            Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e))),
+            Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note(*id, self.of_all(args))),
+            Rel::Aggregate(a) => {
+                a.groups.iter().for_each(|(id, e)| self.note(*id, self.of(e)));
+                a.calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args)));
+            }
+            Rel::Window { calls, .. } => calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args))),
+            Rel::SetOp { cols, left, left_cols, right, right_cols, .. } => {
+                for (id, (l, r)) in cols.iter().zip(left_cols.iter().zip(right_cols)) {
+                    self.note(*id, self.of_operand(left, *l).or(self.of_operand(right, *r)));
+                }
+            }
+            Rel::Recursive { cols, base_cols, .. } => self.follow(cols, base_cols),
+            Rel::CteScan { cte: id, cols } | Rel::WorkTable { id, cols } => {
+                let from = self.ctes.get(&(*id, matches!(rel, Rel::WorkTable { .. }))).cloned().unwrap_or_default();
+                self.follow(cols, &from);
+            }
+            Rel::Insert(i) => {
+                self.note_row(&i.table, &i.new_row);
+                self.note_row(&i.table, &i.existing);
+            }
+            Rel::Update(u) => self.note_row(&u.table, &u.new_row),
+            Rel::Merge(m) => self.note_row(&m.table, &m.new_row),
+            _ => {}
+        }
+    }
+}
+
+/// Whether an index expression of the table calls `lower`, `upper` or `initcap` and names this column.
+fn has_case_index(relation: &RelationDescriptor, column: u32) -> bool {
+    let Some((table, column)) = relation.table().and_then(|table| Some((table, table.column(column)?))) else { return false };
+    let mut expressions = table.columns.iter().filter(|c| c.index_expression).filter_map(|c| c.generated.as_deref());
+    expressions.any(|text| text.contains(&column.name) && ["lower(", "upper(", "initcap("].iter().any(|call| text.contains(call)))
+}
