@@ -22,6 +22,8 @@ pub const STATEMENTS: u64 = 125;
 const SHRUNK_MAX: usize = 40;
 /// Arguments that each function and operator is tried with before statements use it.
 const TRIALS: u64 = 3;
+/// A timeout of Meridian is a finding, so its limit leaves room for a debug build on a busy machine.
+const OUR_TIME_LIMIT: &str = "set statement_timeout = '45s'";
 
 /// What both servers are asked, in one session.
 #[derive(Clone)]
@@ -69,8 +71,6 @@ pub struct Tally {
     pub same: u64,
     /// Both refuse, or only one can have a right answer.
     pub refused: u64,
-    /// What Meridian says that it does not support.
-    pub unsupported: BTreeMap<String, u64>,
     /// Differences by the reasons that are listed for them.
     pub explained: BTreeMap<String, u64>,
     /// Scripts that show differences.
@@ -83,34 +83,28 @@ impl Tally {
     /// A few lines for the end of a campaign.
     pub fn summary(&self) -> String {
         let mut text = format!(
-            "{} statements: {} answered alike, {} refused, {} unsupported, {} with a listed difference, {} unexplained",
+            "{} statements: {} answered alike, {} refused, {} with a listed difference, {} unexplained",
             self.statements,
             self.same,
             self.refused,
-            self.unsupported.values().sum::<u64>(),
             self.explained.values().sum::<u64>(),
             self.findings.len() as u64 + self.more,
         );
-        for (what, count) in self.unsupported.iter().chain(&self.explained) {
+        for (what, count) in &self.explained {
             let _ = write!(text, "\n  {count:6}  {what}");
         }
         text
     }
 
-    /// Counts a verdict; `true` if it is a difference that nobody has explained.
-    fn count(&mut self, verdict: Verdict, statement: &str, answers: &str, known: &Known) -> bool {
+    /// Counts a verdict; `true` if it is a difference that the list does not explain.
+    fn count(&mut self, verdict: Verdict, answers: &[(Outcome, Outcome)], known: &Known) -> bool {
         self.statements += 1;
-        match verdict {
-            Verdict::Same => self.same += 1,
-            Verdict::Refused => self.refused += 1,
-            Verdict::Unsupported => {
-                let message = answers.lines().find_map(|line| line.split_once("0A000 ")).map_or("", |(_, message)| message);
-                *self.unsupported.entry(message.trim().to_owned()).or_default() += 1;
-            }
-            _ => match known.reason(statement) {
-                Some(reason) => *self.explained.entry(reason.to_owned()).or_default() += 1,
-                None => return true,
-            },
+        let refusal = answers.iter().find_map(|(_, ours)| ours.as_ref().ok()?.error.as_ref());
+        match (verdict, refusal.and_then(|error| known.refusal(&error.sqlstate, &error.message))) {
+            (Verdict::Same, _) => self.same += 1,
+            (Verdict::Refused, _) => self.refused += 1,
+            (Verdict::Unsupported | Verdict::WeRefuse, Some(reason)) => *self.explained.entry(reason.to_owned()).or_default() += 1,
+            _ => return true,
         }
         false
     }
@@ -128,8 +122,10 @@ impl<'k> Campaign<'k> {
     /// Reads both catalogs and tries each function and operator on its own. Those that differ are findings, and no statement uses them.
     pub fn begin(postgres: u16, meridian: u16, known: &'k Known) -> anyhow::Result<Self> {
         let mut sides = Sides::new(postgres, meridian);
+        sides.ours.client()?.simple(OUR_TIME_LIMIT)?;
         let (catalog, shared) = Catalog::shared(sides.theirs.client()?, sides.ours.client()?, known)?;
         let mut campaign = Campaign { sides, catalog, known, tally: Tally::default() };
+        campaign.tally.findings = known.outdated(&mut campaign.sides);
         campaign.try_calls(shared);
         Ok(campaign)
     }
@@ -147,12 +143,12 @@ impl<'k> Campaign<'k> {
         let texts: Vec<String> = statements.iter().map(|(_, text)| text.clone()).collect();
         let mut wrong = vec![false; shared.len()];
         for ((n, text), answer) in statements.into_iter().zip(self.sides.ask(&texts)) {
-            let (verdict, answers) = Case::verdict(std::slice::from_ref(&text), &[answer]);
-            let unexplained = self.tally.count(verdict, &text, &answers, self.known);
+            let (verdict, answers) = Case::verdict(std::slice::from_ref(&text), std::slice::from_ref(&answer));
+            let unexplained = self.tally.count(verdict, &[answer], self.known);
             if unexplained && !wrong[n] {
                 self.tally.findings.push(format!("-- call: {}\n{text};\n{answers}", shared[n].signature()));
             }
-            wrong[n] |= verdict.differs() || verdict == Verdict::Unsupported;
+            wrong[n] |= verdict.differs();
         }
         let mut wrong = wrong.into_iter();
         shared.retain(|_| !wrong.next().unwrap_or_default());
@@ -182,8 +178,8 @@ impl<'k> Campaign<'k> {
         for (number, (case, script)) in cases.into_iter().zip(scripts).enumerate() {
             let (own, rest) = answers.split_at(script.len().min(answers.len()));
             answers = rest;
-            let (verdict, said) = Case::verdict(&script, own);
-            if !self.tally.count(verdict, &case.statement.text(), &said, self.known) {
+            let (verdict, _) = Case::verdict(&script, own);
+            if !self.tally.count(verdict, own, self.known) {
                 continue;
             }
             if self.tally.findings.len() >= SHRUNK_MAX {

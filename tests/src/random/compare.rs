@@ -11,6 +11,8 @@ pub enum Verdict {
     Refused,
     /// Meridian says that it does not support something.
     Unsupported,
+    /// Meridian runs into the time limit, and PostgreSQL does not.
+    Timeout,
     /// Both answer, and the rows differ: a silent wrong answer.
     Rows,
     /// Other columns.
@@ -26,7 +28,7 @@ pub enum Verdict {
 impl Verdict {
     /// Whether somebody has to look.
     pub fn differs(self) -> bool {
-        self >= Verdict::Rows
+        self >= Verdict::Unsupported
     }
 }
 
@@ -54,9 +56,11 @@ pub fn compare(theirs: &Outcome, ours: &Outcome, ordered: bool, one_plan: bool) 
         (None, None) if theirs.columns != ours.columns => Verdict::Columns,
         (None, None) if theirs.tags != ours.tags || rows(theirs, ordered) != rows(ours, ordered) => Verdict::Rows,
         (None, None) => Verdict::Same,
-        (Some(error), _) | (_, Some(error)) if error.sqlstate == "57014" => Verdict::Refused,
-        (_, Some(ours)) if ours.sqlstate == "0A000" => Verdict::Unsupported,
         (Some(theirs), Some(ours)) if theirs.sqlstate == ours.sqlstate => Verdict::Refused,
+        (_, Some(ours)) if ours.sqlstate.starts_with("XX") => Verdict::WeRefuse,
+        (Some(theirs), _) if theirs.sqlstate == "57014" => Verdict::Refused,
+        (_, Some(ours)) if ours.sqlstate == "57014" => Verdict::Timeout,
+        (_, Some(ours)) if ours.sqlstate == "0A000" => Verdict::Unsupported,
         (Some(error), _) | (None, Some(error)) if is_of_a_value(error) && !one_plan => Verdict::Refused,
         // A statement that fails at several rows may name any of them.
         (Some(theirs), Some(ours)) if is_of_a_row(theirs) && is_of_a_row(ours) && !one_plan => Verdict::Refused,

@@ -21,8 +21,8 @@ use crate::differential::sides::Side;
 pub const STATEMENTS: u64 = 60;
 /// Differences that are made small.
 const SHRUNK_MAX: usize = 20;
-/// Classes of errors that leave nothing to compare, as those of values do: not supported, and cancelled.
-const UNCLEAR: [&str; 2] = ["0A", "57"];
+/// Classes of errors that break a claim even if both of its sides end in them: not supported, cancelled, internal.
+const FAULTS: [&str; 3] = ["0A", "57", "XX"];
 
 /// A query that claims can be made about.
 #[derive(Clone)]
@@ -176,7 +176,10 @@ fn check(side: &mut Side, claim: &Claim) -> Outcome {
 fn judge(claim: &Claim, answers: &[crate::differential::compare::Outcome]) -> Outcome {
     let (one, other) = answers.split_at(claim.one.len());
     let mut errors = answers.iter().flatten().filter_map(|answer| answer.error.as_ref());
-    if errors.any(|error| is_of_a_value(error) || UNCLEAR.iter().any(|class| error.sqlstate.starts_with(class))) {
+    if let Some(error) = errors.clone().find(|error| FAULTS.iter().any(|class| error.sqlstate.starts_with(class))) {
+        return Outcome::Broken(format!("{} {}", error.sqlstate, error.message));
+    }
+    if errors.any(is_of_a_value) {
         return Outcome::Unclear;
     }
     match (together(one), together(other)) {
