@@ -10,6 +10,8 @@ use super::types::Type;
 pub enum Kind {
     /// An expression of a type.
     Value(Type),
+    /// An expression of a class of types, known by the class's simplest expression.
+    Class(&'static str),
     /// A query.
     Query,
     /// What stands behind FROM.
@@ -128,6 +130,9 @@ impl Piece {
                     if !matches!(**body, Piece::Text(ref text) if *text == simplest) {
                         found.push(Piece::value(*of, simplest));
                     }
+                }
+                if let Kind::Class(simplest) = kind {
+                    found.push(Piece::Whole(*kind, Box::new((*simplest).into())));
                 }
                 body.within(*kind, &mut found);
                 found.extend(body.smaller().into_iter().map(|body| Piece::Whole(*kind, Box::new(body))));
