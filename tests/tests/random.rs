@@ -2,24 +2,36 @@
 //!
 //! `RANDOM_SEED=7` begins elsewhere, `RANDOM_SEEDS=100` asks more, `RANDOM_MINUTES=60` goes on until the time is over (`scripts/verify random`,
 //! `scripts/verify metamorphic`). `RANDOM_REPORT=path` writes what was found there as well.
+//!
+//! For scripts (`scripts/verify scripts`), `RANDOM_OUT=directory` receives a file for each group of findings, and `RANDOM_FAMILY=view` runs only
+//! the cases of one family. `MERIDIAN_BIN` names another binary to test.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use meridian_tests::differential::servers::{Meridian, Postgres};
-use meridian_tests::random::{Campaign, Known, metamorphic};
+use meridian_tests::random::{Campaign, Known, metamorphic, scripts};
 
 /// Seeds of the comparison with PostgreSQL in CI.
 const SEEDS: u64 = 12;
 /// Seeds of the metamorphic checks in CI.
 const METAMORPHIC_SEEDS: u64 = 2;
+/// Seeds of the scripts in CI: tables of up to 300 rows, and one dump. Larger tables are left to campaigns.
+const SCRIPT_SEEDS: u64 = 5;
+
+fn number(name: &str) -> anyhow::Result<Option<u64>> {
+    Ok(std::env::var(name).ok().map(|value| value.parse()).transpose()?)
+}
+
+fn deadline() -> anyhow::Result<Option<Instant>> {
+    Ok(number("RANDOM_MINUTES")?.map(|minutes| Instant::now() + Duration::from_secs(60 * minutes)))
+}
 
 /// Runs seeds until there are enough, or time is up.
 fn seeds(enough: u64, mut run: impl FnMut(u64) -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let number = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>()).transpose();
     let first = number("RANDOM_SEED")?.unwrap_or(1);
-    let until = number("RANDOM_MINUTES")?.map(|minutes| Instant::now() + Duration::from_secs(60 * minutes));
+    let until = deadline()?;
     let enough = number("RANDOM_SEEDS")?.unwrap_or(enough);
     let go_on = |seed: u64| until.map_or(seed < first + enough, |until| Instant::now() < until);
     for seed in (first..).take_while(|seed| go_on(*seed)) {
@@ -64,4 +76,19 @@ fn the_optimizer_changes_no_answer() -> anyhow::Result<()> {
     seeds(METAMORPHIC_SEEDS, |seed| metamorphic::seed(&mut campaign.sides.ours, &campaign.catalog, seed, &mut tally))?;
     println!("{} claims, {} of them about statements that end in an error", tally.claims, tally.unclear);
     report(&tally.findings, tally.more)
+}
+
+#[test]
+fn scripts_run_as_on_postgresql_15() -> anyhow::Result<()> {
+    let known = known()?;
+    let (family, directory) = (std::env::var("RANDOM_FAMILY").ok(), std::env::var_os("RANDOM_OUT").map(Into::into));
+    let is_whole_grammar = family.is_none();
+    let mut campaign = scripts::Campaign::start(&known, scripts::Options { family, deadline: deadline()?, directory })?;
+    let ended = seeds(SCRIPT_SEEDS, |seed| campaign.seed(seed));
+    println!("{}", campaign.summary());
+    report(&campaign.findings(), 0)?;
+    ended?;
+    ensure!(campaign.cases > 0, "no case ran");
+    ensure!(!is_whole_grammar || campaign.same * 5 > campaign.cases * 4, "too few cases run without an error");
+    Ok(())
 }
