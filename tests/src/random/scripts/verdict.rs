@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 
 use super::query::SORTED;
-use super::server::{End, Part, Reply};
+use super::server::{EXCHANGE_DUMPS, End, Part, Reply};
 use crate::random::known::Known;
 
 /// Rows of each answer that a report shows.
@@ -85,6 +85,7 @@ fn compare(step: &str, theirs: &Part, ours: &Part, known: &Known) -> Verdict {
         (_, End::Error { sqlstate, message }) if sqlstate.starts_with("XX") && theirs.end != ours.end => {
             differs(Difference::Refuses(error_kind(sqlstate, message)))
         }
+        (_, End::Error { sqlstate, message }) if step == EXCHANGE_DUMPS => differs(Difference::Refuses(error_kind(sqlstate, message))),
         (End::Lost(_), _) => Verdict::NoReference,
         (End::Error { sqlstate, message }, _)
             if sqlstate == "57014" || sqlstate.starts_with("XX") || message.starts_with("FULL JOIN is only supported") =>
