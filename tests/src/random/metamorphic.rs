@@ -21,8 +21,8 @@ use crate::differential::sides::Side;
 pub const STATEMENTS: u64 = 60;
 /// Differences that are made small.
 const SHRUNK_MAX: usize = 20;
-/// Classes of errors that break a claim even if both of its sides end in them: not supported, cancelled, internal.
-const FAULTS: [&str; 3] = ["0A", "57", "XX"];
+/// Classes of errors that break a claim even if both of its sides end in them: cancelled, and internal.
+const FAULTS: [&str; 2] = ["57", "XX"];
 
 /// A query that claims can be made about.
 #[derive(Clone)]
@@ -179,7 +179,8 @@ fn judge(claim: &Claim, answers: &[crate::differential::compare::Outcome]) -> Ou
     if let Some(error) = errors.clone().find(|error| FAULTS.iter().any(|class| error.sqlstate.starts_with(class))) {
         return Outcome::Broken(format!("{} {}", error.sqlstate, error.message));
     }
-    if errors.any(is_of_a_value) {
+    // PostgreSQL also refuses some values with 0A000. Only the comparison with it can tell those from missing features.
+    if errors.any(|error| is_of_a_value(error) || error.sqlstate == "0A000") {
         return Outcome::Unclear;
     }
     match (together(one), together(other)) {
