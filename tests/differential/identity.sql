@@ -56,3 +56,22 @@ select distinct on (id) id, unnest(array[done]) from item where id = 2;
 select id, unnest(tags) from item order by id desc offset 1 fetch first 1 row with ties;
 select distinct on (label) label, nextval('counter') from item order by label;
 select label, generate_series(1, count(*)) from item group by label order by label;
+-- A volatile value that is sorted by is the value that is returned, ranked or aggregated.
+select setval('counter', 1000);
+select nextval('counter') as n from item order by n desc for update;
+select rank() over (order by nextval('counter') / 100), count(*) over (partition by nextval('counter') / 100) from item;
+select percentile_disc(0.5) within group (order by nextval('counter')) from item;
+select array_agg(nextval('counter') order by nextval('counter') desc) filter (where id > 1) from item;
+select currval('counter');
+-- A subquery that is written twice is one group and one sort key.
+select (select max(id) from item other where other.label = item.label) + 1, count(*) from item group by (select max(id) from item other where other.label = item.label) order by 1;
+select distinct exists (select from item other where other.id > item.id) from item order by exists (select from item other where other.id > item.id);
+-- CASE compares rows as values.
+select id, case (id, label::text) when (2, null::text) then 'null' when (1, 'a'::text) then 'a' end from item order by id;
+select array[array[1]::int[], '{2}']::int[], array['1 2'::int2vector]::text[];
+-- Copies of a subquery that can become a join.
+create table big (id int primary key, k int);
+insert into big select g, g % 100 from generate_series(1, 1000) g;
+analyze big;
+select k, (select b.k from big b where b.id = big.k + 1) from big group by k having (select b.k from big b where b.id = big.k + 1) > count(*) * 9 order by 1;
+select k from big group by k having exists (select from big b where b.id = big.k) and exists (select from big b where b.id = big.k) and k < 3 order by 1;

@@ -54,7 +54,8 @@ impl Binder<'_> {
                 _ => self.expr(e)?,
             });
         }
-        let nested = bound.iter().any(|value| value.ty().element().is_some() && value.ty() != element);
+        let is_array = |ty: DataType| ty.element().is_some() && ![element, DataType::INT2VECTOR, DataType::OIDVECTOR].contains(&ty);
+        let nested = bound.iter().any(|value| is_array(value.ty()));
         let mut out = Vec::with_capacity(elements.len());
         for (e, value) in elements.iter().zip(bound) {
             out.push(match e {

@@ -352,6 +352,16 @@ impl Binder<'_> {
         result
     }
 
+    /// Whether the operand of CASE matches a WHEN. Rows are compared as values there, so NULL fields are equal.
+    fn case_test(&mut self, subject: Expr, when: Expr, l: Span, r: Span) -> Result<Expr> {
+        match (subject, when) {
+            (Expr::Row { fields: a }, Expr::Row { fields: b }) if a.len() == b.len() => {
+                a.into_iter().zip(b).map(|(x, y)| self.distinct_pair(x, y, l, r, true)).collect::<Result<_>>().map(Expr::And)
+            }
+            (subject, when) => self.operator("=", subject, when, l, r),
+        }
+    }
+
     fn case_parts(&mut self, operand: Option<&ast::Expr>, conditions: &[ast::CaseWhen], otherwise: Option<&ast::Expr>) -> Result<Expr> {
         let mut once = Once::among([]);
         let subject = match operand {
@@ -376,7 +386,7 @@ impl Binder<'_> {
                 scope.no_sets = Some("CASE");
             }
             whens.push(match &subject {
-                Some((subject, span)) => self.operator("=", subject.clone(), condition, *span, when.condition.span())?,
+                Some((subject, span)) => self.case_test(subject.clone(), condition, *span, when.condition.span())?,
                 None => self.boolean(condition, "CASE/WHEN", when.condition.span())?,
             });
             results.push(self.expr(&when.result)?);

@@ -215,9 +215,9 @@ impl Binder<'_> {
     #[allow(clippy::too_many_arguments)]
     pub(super) fn aggregate(
         &mut self,
-        rel: Rel,
+        mut rel: Rel,
         mut grouping: Grouping,
-        calls: Vec<(ColId, AggregateCall)>,
+        mut calls: Vec<(ColId, AggregateCall)>,
         groupings: Vec<(ColId, Vec<Expr>)>,
         having: Option<Expr>,
         items: &mut [Item],
@@ -231,6 +231,7 @@ impl Binder<'_> {
             }
         }
         let local: ColSet = rel.outputs().into_iter().collect();
+        calls.iter_mut().for_each(|(_, call)| self.share_sorted_arguments(&mut rel, call));
         let mut marks = Vec::new();
         for (id, args) in groupings {
             let ordinals =
@@ -274,6 +275,19 @@ impl Binder<'_> {
             Some(pred) => filter(rel, pred),
             None => rel,
         })
+    }
+
+    /// A volatile argument that an aggregate also sorts by is one value: `percentile_disc(0.5) WITHIN GROUP (ORDER BY random())`.
+    fn share_sorted_arguments(&mut self, rel: &mut Rel, call: &mut AggregateCall) {
+        for key in call.order.iter_mut().filter(|key| volatile(&key.expr)) {
+            let Some(arg) = call.args.iter_mut().find(|arg| same(arg, &key.expr)) else { continue };
+            if let Some(filter) = &mut call.filter {
+                self.compute_if_volatile(rel, filter);
+                *arg = Expr::Case { branches: vec![(filter.clone(), arg.clone())], otherwise: None, ty: arg.ty() };
+            }
+            self.compute_if_volatile(rel, arg);
+            key.expr = arg.clone();
+        }
     }
 
     /// Rewrites an expression over FROM into one over the groups.

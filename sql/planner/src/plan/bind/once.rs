@@ -3,9 +3,10 @@
 //! A small operand that gives the same value each time is copied to every place, where indexes and leaseholders understand it.
 //! Any other is computed once in an [`Expr::Let`], and the places refer to it. So nested forms grow linearly.
 
+use super::Binder;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
-use crate::plan::logical::{children, children_mut, volatile};
+use crate::plan::logical::{Rel, children, children_mut, volatile};
 use crate::plan::size;
 
 /// Operands of up to this many nodes are copied.
@@ -61,6 +62,21 @@ impl Once {
     /// Wraps `body` in the values that have been shared since the last call.
     pub fn around(&mut self, body: Expr) -> Expr {
         self.values.drain(..).rev().fold(body, |body, (slot, value)| Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
+    }
+}
+
+impl Binder<'_> {
+    /// Computes a volatile expression once for each row of `rel`, and puts its column in the place of `expr`. For values that
+    /// two operators read, such as a sort and the window above it.
+    pub(super) fn compute_if_volatile(&mut self, rel: &mut Rel, expr: &mut Expr) {
+        if !volatile(expr) {
+            return;
+        }
+        let (id, ty) = (self.column("?value?", expr.ty(), -1), expr.ty());
+        let value = std::mem::replace(expr, Expr::Column { ordinal: id, ty });
+        let kept = rel.outputs().into_iter().map(|col| (col, Expr::Column { ordinal: col, ty: self.cols[col].ty }));
+        let exprs = kept.chain([(id, value)]).collect();
+        *rel = Rel::Project { input: Box::new(std::mem::replace(rel, Rel::OneRow)), exprs };
     }
 }
 

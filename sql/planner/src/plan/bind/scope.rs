@@ -92,6 +92,8 @@ pub(crate) struct Scope {
     pub no_aggregates: Option<&'static str>,
     pub no_windows: Option<&'static str>,
     pub no_sets: Option<&'static str>,
+    /// The subqueries of the select list and later clauses by their text, where GROUP BY or DISTINCT must recognize one that is repeated.
+    pub written_subqueries: Option<std::collections::BTreeMap<String, Expr>>,
     /// Binding the arguments of an aggregate.
     pub in_aggregate: bool,
 }

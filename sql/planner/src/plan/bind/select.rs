@@ -8,6 +8,8 @@
 //! Expressions of the select list, HAVING and ORDER BY are bound over FROM first, with aggregate and window calls replaced by columns
 //! of their own; then, if the query groups, everything else in them must be made of group columns (`regroup`).
 
+use std::collections::BTreeMap;
+
 use sqlparser::ast::{self, Distinct, SelectItem, Spanned};
 use sqlparser::tokenizer::Span;
 
@@ -132,8 +134,11 @@ impl Binder<'_> {
             }
             scope.named_windows.push((name.value.clone(), spec));
         }
-        let mut items = self.select_list(&s.projection)?;
         let distinct = !matches!(s.distinct, None | Some(Distinct::All));
+        if distinct || matches!(&s.group_by, ast::GroupByExpr::Expressions(exprs, _) if !exprs.is_empty()) {
+            self.scope()?.written_subqueries = Some(BTreeMap::new());
+        }
+        let mut items = self.select_list(&s.projection)?;
         if resolve || distinct {
             for item in &mut items {
                 let e = std::mem::replace(&mut item.expr, Self::null(DataType::TEXT));
@@ -193,7 +198,10 @@ impl Binder<'_> {
         }
         for group in group_windows(windows) {
             let calls = group.iter().map(|w| (w.col, w.call.clone())).collect();
-            let Some(first) = group.into_iter().next() else { continue };
+            let Some(mut first) = group.into_iter().next() else { continue };
+            for key in first.partition.iter_mut().chain(first.order.iter_mut().map(|key| &mut key.expr)) {
+                self.compute_if_volatile(&mut rel, key);
+            }
             rel = Rel::Window { input: Box::new(rel), partition: first.partition, order: first.order, calls };
         }
         let select = SelectOutput { items, sets, order, distinct: distinct && on.is_empty(), on };
@@ -217,14 +225,20 @@ impl Binder<'_> {
     }
 
     /// Locks come after the sort and before the limit; projecting comes last, so that the sort keys are over FROM's columns.
-    fn locked_output(&mut self, mut rel: Rel, select: SelectOutput, tail: Tail<'_>) -> Result<(Rel, Output)> {
+    fn locked_output(&mut self, mut rel: Rel, mut select: SelectOutput, tail: Tail<'_>) -> Result<(Rel, Output)> {
+        let mut targets = self.lock_targets(&tail.locks)?;
+        rel = self.lift_locks(rel, &mut targets);
+        for order in &mut select.order {
+            match &mut order.key {
+                Key::Item(at) => self.compute_if_volatile(&mut rel, &mut select.items[*at].expr),
+                Key::Own(expr) => self.compute_if_volatile(&mut rel, expr),
+            }
+        }
         let local: ColSet = rel.outputs().into_iter().collect();
         let (mut exprs, mut output) = (Vec::new(), Vec::new());
         for item in &select.items {
             output.push((self.output_column(&local, &mut exprs, &item.expr, &item.name), item.name.clone()));
         }
-        let mut targets = self.lock_targets(&tail.locks)?;
-        rel = self.lift_locks(rel, &mut targets);
         let keys: Vec<SortKey> = select.order.iter().map(|order| order.by(order.key.expr(&select.items).clone())).collect();
         if !keys.is_empty() {
             rel = Rel::Sort { input: Box::new(rel), keys: keys.clone() };

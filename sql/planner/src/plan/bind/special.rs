@@ -415,9 +415,21 @@ impl Binder<'_> {
         Ok((self.subqueries.len() - 1, cols))
     }
 
+    /// The expression for a bound subquery. One that is written twice beside GROUP BY or DISTINCT is the same value, unless it is volatile.
+    fn subquery_value(&mut self, query: &ast::Query, index: usize, kind: SubqueryKind, ty: DataType) -> Expr {
+        let value = self.subqueries[index].reference(index, kind, ty);
+        let written = self.scopes.last_mut().and_then(|scope| scope.written_subqueries.as_mut());
+        match (written, &value) {
+            (Some(written), Expr::Subquery { kind, volatile: false, .. }) => {
+                written.entry(format!("{kind:?} {query}")).or_insert(value).clone()
+            }
+            _ => value,
+        }
+    }
+
     pub(super) fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Expr> {
         let (index, _) = self.subquery(query)?;
-        let test = self.subqueries[index].reference(index, SubqueryKind::Exists, DataType::BOOL);
+        let test = self.subquery_value(query, index, SubqueryKind::Exists, DataType::BOOL);
         Ok(if negated { Expr::Not(Box::new(test)) } else { test })
     }
 
@@ -426,7 +438,7 @@ impl Binder<'_> {
         let [col] = cols[..] else {
             return self.fail(query.span(), SqlState::SYNTAX_ERROR, "subquery must return only one column");
         };
-        Ok(self.subqueries[index].reference(index, SubqueryKind::Scalar, self.cols[col].ty))
+        Ok(self.subquery_value(query, index, SubqueryKind::Scalar, self.cols[col].ty))
     }
 
     pub(super) fn array_subquery(&mut self, query: &ast::Query, span: Span) -> Result<Expr> {
@@ -439,7 +451,7 @@ impl Binder<'_> {
         let Some(ty) = element.element().map(|_| element).or(element.array_type()) else {
             return self.fail(span, SqlState::UNDEFINED_OBJECT, format!("could not find array type for data type {}", element.name()));
         };
-        Ok(self.subqueries[index].reference(index, SubqueryKind::Array { element }, ty))
+        Ok(self.subquery_value(query, index, SubqueryKind::Array { element }, ty))
     }
 
     /// COALESCE, NULLIF, GREATEST, LEAST: not functions, though they look it.

@@ -19,10 +19,10 @@ use super::scalar::runs;
 use super::terms::Found;
 use crate::cancel::hurry_or_unwind;
 use crate::error::{Result, SqlError};
-use crate::plan::PlanContext;
 use crate::plan::expr::{Expr, SubqueryKind};
 use crate::plan::logical::*;
 use crate::plan::node::*;
+use crate::plan::{PlanContext, walk};
 use crate::types::{DataType, Datum};
 
 /// A lowered tree.
@@ -38,7 +38,7 @@ struct Subplan {
     plan: Arc<Plan>,
     /// Layouts of the enclosing rows that it was made for; empty if it is not correlated.
     outer: Vec<Vec<ColId>>,
-    /// What lowering it took. Each use counts that again, because walks over the plan visit each use.
+    /// Its nodes, those of its subqueries included. Each use counts them again, because walks over the plan visit each use.
     steps: usize,
 }
 
@@ -55,6 +55,8 @@ pub(super) struct Lowerer<'a> {
     steps_left: usize,
     /// How often the right side of a join was also planned as a lateral one.
     pub lateral_trials: usize,
+    /// Scalar subqueries that are joins in the tree that is being lowered.
+    pub joined_subqueries: Vec<usize>,
     /// Rows of common table expressions that are planned.
     ctes: FxHashMap<usize, f64>,
     /// How often something was planned both ways.
@@ -75,6 +77,7 @@ impl<'a> Lowerer<'a> {
             subplans: FxHashMap::default(),
             steps_left,
             lateral_trials: 0,
+            joined_subqueries: Vec::new(),
             ctes: FxHashMap::default(),
             trials: 0,
             in_either: false,
@@ -188,9 +191,13 @@ impl<'a> Lowerer<'a> {
             self.spend(known.steps)?;
             return Ok(plan);
         }
-        let before = self.steps_left;
         let plan = Arc::new(self.subplan(index, layout, exists)?);
-        self.subplans.insert(index, Subplan { plan: plan.clone(), outer, steps: before - self.steps_left });
+        let mut steps = 0;
+        walk::any_node(&plan, &mut |_| {
+            steps += 1;
+            false
+        });
+        self.subplans.insert(index, Subplan { plan: plan.clone(), outer, steps });
         Ok(plan)
     }
 

@@ -12,7 +12,7 @@ use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, SetOpKind};
 use crate::types::{DataType, Datum};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::fold::fold_in_place;
 use super::limits::{CONDITION_COPIES_MAX, COPIES_MAX};
@@ -92,6 +92,9 @@ impl Rewriter<'_> {
                     return Rel::Empty { cols: input.outputs() };
                 }
                 preds.retain(|p| !matches!(p, Expr::Const { value: Datum::Bool(true), .. }));
+                // Copies of one EXISTS would become two joins with the same column numbers.
+                let mut seen = FxHashSet::default();
+                preds.retain(|p| !matches!(p, Expr::Subquery { plan, kind: SubqueryKind::Exists, .. } if !seen.insert(subquery_ref(plan))));
                 let mut input = *input;
                 let mut rest = Vec::new();
                 for p in preds {

@@ -55,6 +55,8 @@ impl Lowerer<'_> {
         exprs.iter().for_each(|e| scalars(e, &mut subqueries));
         subqueries.sort_unstable();
         subqueries.dedup();
+        // A copy of one that is joined above would bring the same column numbers into the rows twice.
+        subqueries.retain(|index| !self.joined_subqueries.contains(index));
         if rows < MANY || subqueries.is_empty() || self.trials == TRIALS {
             return lower(self, input, exprs);
         }
@@ -64,18 +66,19 @@ impl Lowerer<'_> {
         let mut each = 0.0;
         crate::plan::walk::for_each_expr(&plain.plan, &mut |e| each += runs(e));
         let (mut joined, mut exprs) = (input.clone(), exprs.to_vec());
-        let mut any_joined = false;
+        let joined_above = self.joined_subqueries.len();
         let outputs: ColSet = input.outputs().into_iter().collect();
         for index in subqueries {
             let Some(found) = self.as_join(index, &outputs) else { continue };
-            any_joined = true;
+            self.joined_subqueries.push(index);
             joined = Rel::Join { left: Box::new(joined), right: Box::new(found.right), kind: JoinKind::Left, on: found.on };
             exprs.iter_mut().for_each(|e| replace(e, index, &found.value));
         }
-        if !any_joined {
+        if self.joined_subqueries.len() == joined_above {
             return Ok(plain);
         }
         let other = lower(self, &joined, &exprs)?;
+        self.joined_subqueries.truncate(joined_above);
         let mut left = 0.0;
         crate::plan::walk::for_each_expr(&other.plan, &mut |e| left += runs(e));
         let cheaper = (without_runs(&other.plan) + rows * left) * CLEARLY < without_runs(&plain.plan) + rows * each;
