@@ -75,3 +75,4 @@ insert into big select g, g % 100 from generate_series(1, 1000) g;
 analyze big;
 select k, (select b.k from big b where b.id = big.k + 1) from big group by k having (select b.k from big b where b.id = big.k + 1) > count(*) * 9 order by 1;
 select k from big group by k having exists (select from big b where b.id = big.k) and exists (select from big b where b.id = big.k) and k < 3 order by 1;
+select nullif((random() * 0)::numeric(4, 1), 1), nullif(1::numeric(4, 1), 2);

@@ -9,7 +9,7 @@ const DEPTH: usize = 40;
 const TOO_COMPLEX: &str = "54001";
 
 const SETUP: &str = "SET statement_timeout = '20s'; CREATE TABLE t (id int PRIMARY KEY, x int); INSERT INTO t VALUES (1, 1);
-    CREATE TYPE pair AS (a int, b int); CREATE DOMAIN positive AS int CHECK (VALUE > 0)";
+    CREATE TYPE pair AS (a int, b int); CREATE TYPE flagged AS (a bool, b int); CREATE DOMAIN positive AS int CHECK (VALUE > 0)";
 
 /// Runs a query with one column `x`, which must yield one row with this value or be refused with this SQLSTATE.
 fn expect(client: &mut Raw, sql: &str, expected: &str) -> Result<()> {

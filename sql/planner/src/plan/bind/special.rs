@@ -490,16 +490,18 @@ impl Binder<'_> {
         let (left, right) = (self.expr(a)?, self.expr(b)?);
         let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
         let mut once = Once::among([]);
-        let left = once.share(self.coerce(left, resolved.call.arg_types[0], a.span())?);
+        let left = self.coerce(left, resolved.call.arg_types[0], a.span())?;
+        let typmod = self.modifiers().of(&left);
+        let left = once.share(left);
         let right = self.coerce(right, resolved.call.arg_types[1], b.span())?;
         let ty = left.ty();
         let test = call_expr(resolved.call.def, vec![left.clone(), right], DataType::BOOL);
         // The result has the modifier of `a`, which a CASE has only if all of its branches do.
-        let null = match self.modifiers().of(&left) {
-            -1 => Self::null(ty),
-            typmod => Expr::Cast { input: Box::new(Self::null(ty)), from: ty, to: ty, typmod, explicit: true },
-        };
-        Ok(once.around(Expr::Case { branches: vec![(test, null)], otherwise: Some(Box::new(left)), ty }))
+        let [null, kept] = [Self::null(ty), left].map(|value| match self.modifiers().of(&value) == typmod {
+            true => value,
+            false => Expr::Cast { input: Box::new(value), from: ty, to: ty, typmod, explicit: true },
+        });
+        Ok(once.around(Expr::Case { branches: vec![(test, null)], otherwise: Some(Box::new(kept)), ty }))
     }
 }
 
