@@ -72,6 +72,12 @@ pub static ASCII_CASE: FunctionDef = function("ascii_case", DataType::TEXT, |_, 
     Ok(Datum::text(changed.collect::<String>()))
 });
 
+/// `upper` under a collation of ICU: `ß` becomes `SS`. It has no name in SQL.
+pub static FULL_UPPER: FunctionDef = function("upper", DataType::TEXT, |_, x| Ok(Datum::text(super::args::text(&x[0])?.to_uppercase())));
+
+/// `lower` under a collation of ICU: `Σ` at the end of a word becomes `ς`. It has no name in SQL.
+pub static FULL_LOWER: FunctionDef = function("lower", DataType::TEXT, |_, x| Ok(Datum::text(super::args::text(&x[0])?.to_lowercase())));
+
 /// Whether the language of a locale has a dotted and a dotless i.
 pub fn is_turkic(locale: &str) -> bool {
     locale.split(['-', '_', '@']).next().is_some_and(|language| ["tr", "az"].iter().any(|name| language.eq_ignore_ascii_case(name)))

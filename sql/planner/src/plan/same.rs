@@ -19,7 +19,7 @@ pub fn same(a: &Expr, b: &Expr) -> bool {
         (
             Expr::Cast { input: x, from: f, to: t, typmod: m, explicit: e },
             Expr::Cast { input: y, from: g, to: u, typmod: n, explicit: i },
-        ) => (f, t, m, e) == (g, u, n, i) && same(x, y),
+        ) => (f, t, m) == (g, u, n) && (e == i || *m == crate::types::NO_TYPMOD) && same(x, y),
         (Expr::And(x), Expr::And(y)) | (Expr::Or(x), Expr::Or(y)) | (Expr::Row { fields: x }, Expr::Row { fields: y }) => all_same(x, y),
         (Expr::Not(x), Expr::Not(y)) => same(x, y),
         (Expr::IsNull { input: x, negated: n }, Expr::IsNull { input: y, negated: m }) => n == m && same(x, y),

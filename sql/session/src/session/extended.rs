@@ -123,7 +123,9 @@ impl Session {
             if plannable(parsed) {
                 let planned = self.planned_and_locked(&statement).await?;
                 // The client was told of these types: they stay, whatever becomes of the columns.
-                statement.declared = planned.parameters.iter().map(|ty| (!ty.is_domain()).then_some(*ty)).collect();
+                let declared = |at: usize| statement.declared.get(at).copied().flatten();
+                let types = planned.parameters.iter().enumerate();
+                statement.declared = types.map(|(at, ty)| if ty.is_domain() { declared(at) } else { Some(*ty) }).collect();
             }
             if let Some(inner) = contained(parsed) {
                 let inner = Statement::new(Some(inner.clone()), statement.declared.clone());

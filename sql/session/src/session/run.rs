@@ -625,7 +625,7 @@ pub(super) fn fields_of(prepared: &Prepared) -> Arc<[Field]> {
         column: c.origin.map_or(0, |o| o.1),
         // PostgreSQL sends a literal whose type is still unknown as text, and tells clients the base type of a domain.
         ty: if c.ty == DataType::UNKNOWN { DataType::TEXT } else { c.ty.base() },
-        typmod: c.typmod,
+        typmod: c.ty.base_with(c.typmod).1,
         format: Format::Text,
     };
     prepared.plan.columns.iter().map(field).collect()

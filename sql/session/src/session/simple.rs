@@ -265,6 +265,12 @@ impl Session {
         if !plannable(inner) {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "only queries and data modification can be prepared"));
         }
+        if !types.is_empty() {
+            // A type may be newer than the catalog that the last statement saw.
+            self.look_anew();
+            let catalog = self.catalog().await?;
+            self.names(&catalog);
+        }
         let declared = types.iter().map(|ty| self.type_of(ty).map(|(ty, _)| Some(ty))).collect::<Result<Vec<_>>>()?;
         if self.txn.as_ref().is_some_and(|txn| txn.explicit) {
             // As in PostgreSQL, a block keeps the locks of what it has prepared.

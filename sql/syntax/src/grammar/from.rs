@@ -274,7 +274,11 @@ impl Parser<'_> {
         let plain = matches!(self.peek(), Some(Token::Comma | Token::RParen));
         let data_type = if plain { None } else { Some(self.data_type()?) };
         if data_type.is_some() && self.accept(&["collate"]) {
-            self.qualified_name()?;
+            let collation = self.qualified_name()?.0.last().and_then(|part| part.as_ident()).map(|name| name.value.clone());
+            if !matches!(collation.as_deref(), Some("C" | "POSIX" | "default" | "ucs_basic")) {
+                let error = crate::error::SqlError::unsupported("this collation in a column definition list");
+                return Err(error.hint("Apply COLLATE where the column is used."));
+            }
         }
         Ok(TableAliasColumnDef { name, data_type })
     }

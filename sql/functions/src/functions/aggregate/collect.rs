@@ -10,7 +10,6 @@ use super::agg;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::Accumulator;
 use crate::functions::args::{Entry, array, bytes, err, f8, one_dimension, text};
-use crate::functions::order::order;
 use crate::types::{Array, DataType, Datum, Interval};
 
 fn not_mergeable<T>() -> Result<T> {
@@ -207,11 +206,11 @@ impl Items {
         }
     }
     /// The first of those that come most often, NULL if there is none.
-    fn most_common(&self) -> Result<Datum> {
+    fn most_common(&self, ty: DataType) -> Result<Datum> {
         let (mut best, mut most, mut first) = (Datum::Null, 0, 0);
         while first < self.len() {
             let (value, mut end) = (self.get(first), first + 1);
-            while end < self.len() && order(&value, &self.get(end))?.is_eq() {
+            while end < self.len() && crate::types::compare_typed(ty, &value, &self.get(end)).is_eq() {
                 end += 1;
             }
             if end - first > most {
@@ -288,7 +287,7 @@ impl Accumulator for Ordered {
     fn finish(&self) -> Result<Datum> {
         // The items came in the order of WITHIN GROUP, which may be a descending one.
         if self.kind == OrderedSet::Mode {
-            return self.items.most_common();
+            return self.items.most_common(self.element.base());
         }
         if let Datum::Array(fractions) = &self.fraction {
             if self.items.len() == 0 {

@@ -78,10 +78,11 @@ fn named(cx: &EvalContext<'_>, input: &str, x: &[Datum]) -> Datum {
     }
 }
 
-fn collation_for(types: &[DataType], value: &Datum) -> Result<Datum> {
+/// The collation of the argument's type. The planner answers for an argument that has another.
+fn collation_for(types: &[DataType]) -> Result<Datum> {
     let ty = types.first().copied().unwrap_or(DataType::UNKNOWN);
     match ty.info().map_or(0, |i| i.collation) {
-        _ if ty == DataType::UNKNOWN => Ok(if value.is_null() { Datum::Null } else { txt("\"default\"") }),
+        _ if ty == DataType::UNKNOWN => Ok(Datum::Null),
         0 => err(SqlState::DATATYPE_MISMATCH, format!("collations are not supported by type {}", ty.name())),
         950 => Ok(txt("\"C\"")),
         _ => Ok(txt("\"default\"")),
@@ -114,7 +115,7 @@ const fn nothing(key: &'static str) -> Entry {
 /// The functions.
 pub(in crate::functions) const ENTRIES: &[Entry] = &[
     t("pg_column_size", |_, types, x| Ok(Datum::Int4(column_size(types, &x[0])))),
-    t("pg_collation_for", |_, types, x| collation_for(types, &x[0])),
+    t("pg_collation_for", |_, types, _| collation_for(types)),
     s("pg_encoding_max_length_sql", |_, x| Ok(encoding_width(i4(&x[0])?))),
     s("pg_indexam_has_property", |_, x| method_property(x)),
     s("oidvectortypes", |_, x| Ok(type_names(&x[0]))),

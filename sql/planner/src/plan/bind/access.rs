@@ -218,11 +218,14 @@ impl Binder<'_> {
 
     /// `typname[0]`: names count from zero, and have bytes for elements.
     fn byte_of_name(&mut self, name: Expr, at: Expr, span: Span) -> Result<Expr> {
-        let one = Expr::Const { value: Datum::Int4(1), ty: DataType::INT4 };
-        let text = self.cast(name, DataType::TEXT, -1, span)?;
-        let from = self.operator("+", at, one.clone(), span, span)?;
-        let byte = self.call_bound("substr", vec![text, from, one], span)?;
-        self.cast(byte, DataType::CHAR_INTERNAL, -1, span)
+        let number = |n: i32| Expr::Const { value: Datum::Int4(n), ty: DataType::INT4 };
+        let mut once = self.once([]);
+        let (text, at) = (self.cast(name, DataType::TEXT, -1, span)?, once.share(at));
+        let inside = vec![self.operator(">=", at.clone(), number(0), span, span)?, self.operator("<", at.clone(), number(64), span, span)?];
+        let from = self.operator("+", at, number(1), span, span)?;
+        let byte = self.call_bound("substr", vec![text, from, number(1)], span)?;
+        let branches = vec![(Expr::And(inside), self.cast(byte, DataType::CHAR_INTERNAL, -1, span)?)];
+        Ok(once.around(Expr::Case { branches, otherwise: None, ty: DataType::CHAR_INTERNAL }))
     }
 
     pub(super) fn subscripted(&mut self, input: Expr, indices: Vec<Index>, span: Span) -> Result<Expr> {

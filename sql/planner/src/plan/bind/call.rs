@@ -24,6 +24,7 @@ use crate::types::{DataType, Datum};
 
 /// The place that refuses window and set-returning calls with words of its own.
 const AGGREGATE_ARGUMENTS: &str = "aggregate arguments";
+const WINDOW_ARGUMENTS: &str = "window function arguments";
 
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
@@ -40,6 +41,10 @@ fn kind_of(def: &FunctionDef) -> Kind {
         FunctionBody::Set { .. } => Kind::Set,
         FunctionBody::Scalar(_) | FunctionBody::Typed(_) | FunctionBody::Executor => Kind::Scalar,
     }
+}
+
+fn is_ordered_set(aggregate: &str) -> bool {
+    matches!(aggregate, "mode" | "percentile_cont" | "percentile_disc")
 }
 
 /// The helper functions that PostgreSQL keeps in information_schema, and that are found there only.
@@ -126,6 +131,9 @@ impl Binder<'_> {
                 if !args.order.is_empty() {
                     return self.fail(span, SqlState::WRONG_OBJECT_TYPE, not_aggregate("ORDER BY"));
                 }
+                if !f.within_group.is_empty() {
+                    return self.fail(span, SqlState::WRONG_OBJECT_TYPE, not_aggregate("WITHIN GROUP"));
+                }
                 if f.filter.is_some() {
                     return self.fail(span, SqlState::WRONG_OBJECT_TYPE, not_aggregate("FILTER"));
                 }
@@ -194,6 +202,9 @@ impl Binder<'_> {
             Err(args) => args,
         };
         let types: Vec<DataType> = args.iter().map(Expr::ty).collect();
+        if name == "pg_collation_for" && types == [DataType::UNKNOWN] {
+            return Ok(Self::null(DataType::TEXT));
+        }
         // A type's name before a literal reads it, even where a function of that name takes another type: `cidr('10.0.0.0/8')`.
         if let ([DataType::UNKNOWN], Some(ty)) = (&types[..], DataType::from_typname(name))
             && let Some(value) = self.try_coerce(args[0].clone(), ty, -1, CastContext::Explicit, span)?
@@ -216,7 +227,7 @@ impl Binder<'_> {
             }
         };
         self.asked.calls(call.def.oid);
-        self.has_case |= crate::plan::collation::has_case(call.def.name);
+        self.has_case |= crate::plan::collation::has_case(call.def.name) || call.def.name == "pg_collation_for";
         let args = self.call_args(&call, args, span)?;
         match kind_of(call.def) {
             Kind::Set => self.set_call(&call, args, span),
@@ -251,6 +262,7 @@ impl Binder<'_> {
             }
             let message = match place {
                 AGGREGATE_ARGUMENTS => "aggregate function calls cannot contain set-returning function calls".to_owned(),
+                WINDOW_ARGUMENTS => "window function calls cannot contain set-returning function calls".to_owned(),
                 _ => format!("set-returning functions are not allowed in {place}"),
             };
             return self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, message);
@@ -278,15 +290,12 @@ impl Binder<'_> {
         let Some(level) = self.scopes.len().checked_sub(1) else {
             return self.fail(span, SqlState::GROUPING_ERROR, "aggregate functions are not allowed here");
         };
-        if self.scopes[level].in_aggregate {
-            return self.fail(span, SqlState::GROUPING_ERROR, "aggregate function calls cannot be nested");
-        }
-        self.scopes[level].in_aggregate = true;
+        let was_in_aggregate = std::mem::replace(&mut self.scopes[level].in_aggregate, true);
         let saved_windows = self.scopes[level].no_windows.replace(AGGREGATE_ARGUMENTS);
         let saved_sets = self.scopes[level].no_sets.replace(AGGREGATE_ARGUMENTS);
         let call = self.aggregate_parts(name, f, args, span);
         let scope = &mut self.scopes[level];
-        scope.in_aggregate = false;
+        scope.in_aggregate = was_in_aggregate;
         scope.no_windows = saved_windows;
         scope.no_sets = saved_sets;
         let call = call?;
@@ -296,6 +305,12 @@ impl Binder<'_> {
             columns_of(e, &self.subqueries, &mut used);
         }
         let owner = self.owner_of(&used).unwrap_or(level);
+        if self.scopes[owner].in_aggregate || self.scopes[owner].aggregates.iter().any(|inner| used.contains(&inner.0)) {
+            return self.fail(span, SqlState::GROUPING_ERROR, "aggregate function calls cannot be nested");
+        }
+        if !f.within_group.is_empty() {
+            self.scopes[owner].direct_arguments.extend(call.args.iter().take(args.exprs.len()).cloned());
+        }
         if let Some(place) = self.scopes[owner].no_aggregates {
             let code = if place == super::recursion::TERM { SqlState::INVALID_RECURSION } else { SqlState::GROUPING_ERROR };
             return self.fail(span, code, format!("aggregate functions are not allowed in {place}"));
@@ -313,7 +328,8 @@ impl Binder<'_> {
     }
 
     fn aggregate_parts(&mut self, name: &str, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<AggregateCall> {
-        let mut bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+        let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+        let mut bound = self.in_order(name, bound, args, span)?;
         let mut order_asts: Vec<&ast::OrderByExpr> = args.order.clone();
         let within = !f.within_group.is_empty();
         if within {
@@ -337,7 +353,10 @@ impl Binder<'_> {
         }
         let call = resolve_function(name, &types, args.variadic).map_err(|e| self.at(span, e))?;
         self.asked.calls(call.def.oid);
-        let ordered = matches!(name, "mode" | "percentile_cont" | "percentile_disc");
+        let ordered = is_ordered_set(name);
+        if within && ordered && f.within_group.len() != 1 {
+            return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {name} takes one ordering column"));
+        }
         if within != ordered {
             let message = if ordered {
                 format!("WITHIN GROUP is required for ordered-set aggregate {name}")
@@ -408,7 +427,7 @@ impl Binder<'_> {
 
     /// The innermost query that has one of these columns, or the innermost of all.
     fn owner_of(&self, used: &ColSet) -> Option<usize> {
-        let has = |scope: &Scope| scope.entries.iter().any(|e| e.cols.iter().any(|c| used.contains(&c.id)));
+        let has = |scope: &Scope| used.iter().any(|id| scope.owns(*id));
         self.scopes.iter().rposition(has).or_else(|| self.scopes.len().checked_sub(1))
     }
 
@@ -418,6 +437,10 @@ impl Binder<'_> {
         let mut used = ColSet::default();
         bound.iter().for_each(|e| columns_of(e, &self.subqueries, &mut used));
         let owner = self.owner_of(&used);
+        let is_same = |(_, other): &&(ColId, Vec<Expr>)| other.len() == bound.len() && other.iter().zip(&bound).all(|(a, b)| same(a, b));
+        if let Some((id, _)) = owner.and_then(|owner| self.scopes[owner].grouping.iter().find(is_same)) {
+            return Ok(self.column_expr(*id));
+        }
         match owner.and_then(|owner| self.scopes.get_mut(owner)) {
             Some(scope) if scope.no_aggregates.is_none() => scope.grouping.push((id, bound)),
             _ => return self.fail(span, SqlState::GROUPING_ERROR, "grouping operations are not allowed here"),
@@ -446,6 +469,9 @@ impl Binder<'_> {
         if name == "count" && !args.star && args.exprs.is_empty() {
             return self.fail(span, SqlState::WRONG_OBJECT_TYPE, "count(*) must be used to call a parameterless aggregate function");
         }
+        if is_ordered_set(name) && f.within_group.is_empty() {
+            return self.fail(span, SqlState::WRONG_OBJECT_TYPE, format!("WITHIN GROUP is required for ordered-set aggregate {name}"));
+        }
         if args.distinct {
             return self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, "DISTINCT is not implemented for window functions");
         }
@@ -455,10 +481,17 @@ impl Binder<'_> {
         if f.filter.is_some() && kind == Kind::Window {
             return self.unsupported(span, "FILTER for non-aggregate window functions");
         }
-        let saved = self.scopes[level].no_windows.replace("window function arguments");
+        let saved = self.scopes[level].no_windows.replace(WINDOW_ARGUMENTS);
         let result = self.window_parts(name, f, args, span);
         self.scopes[level].no_windows = saved;
         let (partition, order, call) = result?;
+        // The same call twice is one column, which DISTINCT and ORDER BY can share.
+        let printed = format!("{partition:?}{order:?}{call:?}");
+        let is_same =
+            |w: &&PendingWindow| w.call.function == call.function && format!("{:?}{:?}{:?}", w.partition, w.order, w.call) == printed;
+        if let Some(window) = self.scopes[level].windows.iter().find(is_same).filter(|_| !call.args.iter().any(volatile)) {
+            return Ok(self.column_expr(window.col));
+        }
         let id = self.column(name, call.ty, -1);
         self.scopes[level].windows.push(PendingWindow { col: id, partition, order, call });
         Ok(self.column_expr(id))
@@ -471,7 +504,10 @@ impl Binder<'_> {
         args: &Args<'_>,
         span: Span,
     ) -> Result<(Vec<Expr>, Vec<SortKey>, WindowCall)> {
-        let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+        let saved = self.scope()?.no_sets.replace(WINDOW_ARGUMENTS);
+        let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>();
+        self.scope()?.no_sets = saved;
+        let bound = self.in_order(name, bound?, args, span)?;
         let types: Vec<DataType> = bound.iter().map(Expr::ty).collect();
         let call = resolve_function(name, &types, false).map_err(|e| self.at(span, e))?;
         self.asked.calls(call.def.oid);
@@ -584,7 +620,12 @@ impl Binder<'_> {
             ast::WindowFrameBound::Preceding(Some(e)) => (e, true),
             ast::WindowFrameBound::Following(Some(e)) => (e, false),
         };
-        let expr = self.expr(offset)?;
+        let place = match unit {
+            FrameUnit::Rows => "window ROWS",
+            FrameUnit::Range => "window RANGE",
+            FrameUnit::Groups => "window GROUPS",
+        };
+        let expr = self.restricted(place, |b| b.expr(offset))?;
         let ty = match unit {
             FrameUnit::Rows | FrameUnit::Groups => DataType::INT8,
             FrameUnit::Range => {
@@ -623,10 +664,7 @@ impl Binder<'_> {
             let message = format!("argument of {} must be type bigint, not type {}", format!("{unit:?}").to_uppercase(), from.name());
             return self.fail(offset.span(), SqlState::DATATYPE_MISMATCH, message);
         };
-        let mut used = ColSet::default();
-        columns_of(&expr, &self.subqueries, &mut used);
-        let mut own = self.scopes.last().into_iter().flat_map(|scope| &scope.entries).flat_map(|entry| &entry.cols);
-        if own.any(|column| used.contains(&column.id)) {
+        if self.has_own_columns(&expr) {
             let message = format!("argument of {} must not contain variables", format!("{unit:?}").to_uppercase());
             return self.fail(offset.span(), SqlState::INVALID_COLUMN_REFERENCE, message);
         }

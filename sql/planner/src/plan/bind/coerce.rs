@@ -88,7 +88,7 @@ impl Binder<'_> {
         }
         if from == DataType::UNKNOWN && to != DataType::UNKNOWN {
             match expr {
-                Expr::Const { value: Datum::Null, .. } => return Ok(Some(Expr::Const { value: Datum::Null, ty: to })),
+                Expr::Const { value: Datum::Null, .. } => return Ok(Some(with_typmod(Self::null(to), to, typmod, explicit))),
                 Expr::Const { value: Datum::Text(text), .. } => {
                     // A literal is read without its modifier first: an explicit cast then cuts, an assignment refuses. Intervals need theirs.
                     let early = if to == DataType::INTERVAL { typmod } else { NO_TYPMOD };
@@ -160,6 +160,15 @@ impl Binder<'_> {
         }
     }
 
+    /// A cast in the statement's text. `price::numeric` changes no value, but it has another modifier than `price`, and is another group.
+    pub(super) fn written_cast(&mut self, expr: Expr, to: DataType, typmod: i32, span: Span) -> Result<Expr> {
+        let expr = self.cast(expr, to, typmod, span)?;
+        if expr.ty() != to || self.modifiers().of(&expr) == typmod || typmod != NO_TYPMOD {
+            return Ok(expr);
+        }
+        Ok(Expr::Cast { input: Box::new(expr), from: to, to, typmod, explicit: true })
+    }
+
     /// The value as a column stores it.
     pub(super) fn assign(&mut self, expr: Expr, column: &str, to: DataType, typmod: i32, span: Span) -> Result<Expr> {
         let from = expr.ty();
@@ -177,7 +186,7 @@ impl Binder<'_> {
     pub(super) fn boolean(&mut self, expr: Expr, what: &str, span: Span) -> Result<Expr> {
         let from = expr.ty();
         match self.try_coerce(expr, DataType::BOOL, NO_TYPMOD, CastContext::Assignment, span)? {
-            Some(expr) if from == DataType::BOOL || from == DataType::UNKNOWN => Ok(expr),
+            Some(expr) if from.base() == DataType::BOOL || from == DataType::UNKNOWN => Ok(expr),
             _ => self.fail(span, SqlState::DATATYPE_MISMATCH, format!("argument of {what} must be type boolean, not type {}", from.name())),
         }
     }
@@ -214,7 +223,6 @@ fn without_dropped(value: Expr) -> Expr {
 
 /// Applies a length or precision to a value that has the type already.
 fn with_typmod(expr: Expr, ty: DataType, typmod: i32, explicit: bool) -> Expr {
-    let matters = typmod != NO_TYPMOD && !matches!(expr, Expr::Const { value: Datum::Null, .. });
-    let applied = ty == DataType::INTERVAL && matches!(expr, Expr::Const { .. });
-    if matters && !applied { Expr::Cast { input: Box::new(expr), from: ty, to: ty, typmod, explicit } } else { expr }
+    let matters = typmod != NO_TYPMOD && (explicit || !matches!(expr, Expr::Const { value: Datum::Null, .. }));
+    if matters { Expr::Cast { input: Box::new(expr), from: ty, to: ty, typmod, explicit } } else { expr }
 }

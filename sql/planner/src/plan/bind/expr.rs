@@ -11,6 +11,7 @@ use crate::functions::FunctionBody;
 use crate::functions::resolve::resolve_operator;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::{Expr, FunctionRef};
+use crate::types::other::is_shape;
 use crate::types::{CastContext, DataType, Datum, find_cast};
 
 impl Binder<'_> {
@@ -75,13 +76,17 @@ impl Binder<'_> {
                     return self.array_of_type(&array.elem, to, element, typmod, span);
                 }
                 let input = self.expr(expr)?;
-                self.cast(input, to, typmod, span)
+                self.written_cast(input, to, typmod, span)
             }
             E::TypedString(typed) => {
                 let (to, typmod) = super::types::resolve(&typed.data_type).map_err(|x| self.at(e.span(), x))?;
                 // `char 'abc'` has no length, unlike `'abc'::char`.
                 let typmod =
-                    if matches!(typed.data_type, ast::DataType::Char(None) | ast::DataType::Character(None)) { -1 } else { typmod };
+                    if matches!(typed.data_type, ast::DataType::Char(None) | ast::DataType::Character(None) | ast::DataType::Bit(None)) {
+                        -1
+                    } else {
+                        typmod
+                    };
                 let text = string_value(&typed.value.value).ok_or_else(|| SqlError::unsupported("this literal"))?;
                 let literal = Expr::Const { value: Datum::Text(text.into()), ty: DataType::UNKNOWN };
                 self.cast(literal, to, typmod, typed.value.span)
@@ -144,6 +149,7 @@ impl Binder<'_> {
             Value::Boolean(b) => Ok(Expr::Const { value: Datum::Bool(*b), ty: DataType::BOOL }),
             Value::Placeholder(name) => self.placeholder(name, span),
             Value::SingleQuotedByteStringLiteral(digits) => self.bits('b', digits, span),
+            Value::NationalStringLiteral(text) => Ok(Expr::Const { value: Datum::text(text), ty: DataType::BPCHAR }),
             Value::HexStringLiteral(digits) => self.bits('x', digits, span),
             other => match string_value(other) {
                 Some(text) => unknown(text),
@@ -235,6 +241,11 @@ impl Binder<'_> {
         if let (Expr::Row { .. }, Expr::Row { .. }) = (&l, &r) {
             return self.row_comparison(name, l, r, left);
         }
+        self.value_operator(name, l, r, left, right)
+    }
+
+    /// The same where two rows are values, in which NULL equals NULL, and not lists of operands.
+    pub(super) fn value_operator(&mut self, name: &str, l: Expr, r: Expr, left: Span, right: Span) -> Result<Expr> {
         let resolved = match resolve_operator(name, Some(l.ty()), r.ty()) {
             Ok(resolved) => resolved,
             Err(error) => {
@@ -260,10 +271,8 @@ impl Binder<'_> {
             }
             UnaryOperator::Minus => {
                 // The sign belongs to the literal: -2147483648 is an int4.
-                if let ast::Expr::Value(v) = expr
-                    && let Value::Number(text, _) = &v.value
-                {
-                    return self.number(text, true, v.span);
+                if let Some((text, negative, span)) = signed_number(expr) {
+                    return self.number(text, !negative, span);
                 }
                 "-"
             }
@@ -324,6 +333,14 @@ impl Binder<'_> {
     }
 
     fn distinct_pair(&mut self, left: Expr, right: Expr, l: Span, r: Span, negated: bool) -> Result<Expr> {
+        let is_null = |e: &Expr| matches!(e, Expr::Const { value: Datum::Null, ty: DataType::UNKNOWN });
+        if is_null(&left) || is_null(&right) {
+            let input = self.settle(if is_null(&left) { right } else { left })?;
+            return Ok(Expr::IsNull { input: Box::new(input), negated: !negated });
+        }
+        if is_shape(left.ty().base()) || is_shape(right.ty().base()) {
+            return self.distinct_by_operator(left, right, l, r, negated);
+        }
         let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|x| self.at(l, x))?;
         let (a, b) = (resolved.call.arg_types[0], resolved.call.arg_types[1]);
         let mut left = self.coerce(left, a, l)?;
@@ -340,6 +357,15 @@ impl Binder<'_> {
             (left, right) = (self.coerce(left, ty, l)?, self.coerce(right, ty, r)?);
         }
         Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), negated })
+    }
+
+    /// For geometric types, whose `=` compares areas or nearly equal numbers.
+    fn distinct_by_operator(&mut self, left: Expr, right: Expr, l: Span, r: Span, negated: bool) -> Result<Expr> {
+        let mut once = Once::among([&left, &right]);
+        let (left, right) = (once.share(left), once.share(right));
+        let both_null = Expr::And([&left, &right].map(|side| Expr::IsNull { input: Box::new(side.clone()), negated: false }).into());
+        let equal = Expr::Coalesce { args: vec![self.operator("=", left, right, l, r)?, both_null], ty: DataType::BOOL };
+        Ok(once.around(if negated { equal } else { Expr::Not(Box::new(equal)) }))
     }
 
     /// CASE, inside which no function may return a set.
@@ -363,7 +389,7 @@ impl Binder<'_> {
     }
 
     fn case_parts(&mut self, operand: Option<&ast::Expr>, conditions: &[ast::CaseWhen], otherwise: Option<&ast::Expr>) -> Result<Expr> {
-        let mut once = Once::among([]);
+        let mut once = self.once([]);
         let subject = match operand {
             Some(x) => {
                 let bound = self.expr(x)?;
@@ -396,6 +422,15 @@ impl Binder<'_> {
         let otherwise = if otherwise.is_some() { Some(Box::new(results.remove(0))) } else { None };
         let case = Expr::Case { branches: whens.into_iter().zip(results).collect(), otherwise, ty };
         Ok(once.around(case))
+    }
+}
+
+/// The digits of a number inside parentheses and minus signs, whether those make it negative, and its place.
+fn signed_number(e: &ast::Expr) -> Option<(&str, bool, Span)> {
+    match super::row_subquery::bare(e) {
+        ast::Expr::Value(ast::ValueWithSpan { value: Value::Number(text, _), span }) => Some((text, false, *span)),
+        ast::Expr::UnaryOp { op: UnaryOperator::Minus, expr } => signed_number(expr).map(|(text, negative, span)| (text, !negative, span)),
+        _ => None,
     }
 }
 

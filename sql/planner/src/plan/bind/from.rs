@@ -112,6 +112,15 @@ impl Binder<'_> {
                 return self.unsupported(span, format!("join {}", name.split('(').next().unwrap_or("")));
             }
         };
+        if swapped || kind == JoinKind::Full {
+            let free = right.rel.free(&self.subqueries);
+            if let Some(entry) = left.entries.iter().find(|entry| entry.cols.iter().any(|col| free.contains(&col.id))) {
+                let message = format!("invalid reference to FROM-clause entry for table \"{}\"", entry.name);
+                let error = SqlError::new(SqlState::INVALID_COLUMN_REFERENCE, message)
+                    .detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference.");
+                return Err(self.at(span, error));
+            }
+        }
         let mut on = Vec::new();
         let mut merged: Vec<(String, ColId, ColId)> = Vec::new();
         match constraint {
@@ -148,6 +157,9 @@ impl Binder<'_> {
         for (name, l, r) in &merged {
             let (a, b) = (self.column_expr(*l), self.column_expr(*r));
             let (mut args, ty) = self.unify(vec![a, b], "JOIN/USING", &[])?;
+            if self.modifiers().common(&args) == -1 {
+                args = args.into_iter().map(|arg| self.written_cast(arg, ty, -1, span)).collect::<Result<_>>()?;
+            }
             let plain = |side: usize| matches!(args[side], Expr::Column { .. });
             let right = swapped || kind == JoinKind::Inner && plain(1) && !plain(0);
             let value = if kind == JoinKind::Full { Expr::Coalesce { args, ty } } else { args.swap_remove(usize::from(right)) };
@@ -639,6 +651,19 @@ impl Binder<'_> {
         self.aliased(rel, entry, alias)
     }
 
+    /// Equal items of a select list share a column. The query around can group by one of them alone, so each gets its own.
+    fn separate_columns(&mut self, rel: Rel, output: Vec<(ColId, String)>) -> (Rel, Vec<ScopeCol>) {
+        let (mut seen, mut exprs, mut cols) = (ColSet::default(), Vec::new(), Vec::new());
+        for (shared, name) in output {
+            let value = self.column_expr(shared);
+            let id = if seen.insert(shared) { shared } else { self.column_for(name.clone(), &value) };
+            self.cols[id].origin = self.cols[shared].origin;
+            exprs.push((id, value));
+            cols.push(ScopeCol { name, id });
+        }
+        (if seen.len() == cols.len() { rel } else { Rel::Project { input: Box::new(rel), exprs } }, cols)
+    }
+
     fn derived(&mut self, lateral: bool, query: &ast::Query, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
         let saved = if lateral {
             None
@@ -664,7 +689,7 @@ impl Binder<'_> {
                 .hint("For example, FROM (SELECT ...) [AS] foo.");
             return Err(self.at(query.span(), error));
         };
-        let cols = output.into_iter().map(|(id, name)| ScopeCol { name, id }).collect();
+        let (rel, cols) = self.separate_columns(rel, output);
         let kind = RelKind::Subquery;
         let mut entry =
             RelEntry { name: String::new(), schema: None, oid: None, cols, scalar: false, table: None, kind, presence: Default::default() };

@@ -8,7 +8,7 @@ use sqlparser::ast::{self, GroupByExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::scope::SetCall;
+use super::scope::{RelEntry, RelKind, ScopeCol, SetCall};
 use super::select::{Item, Key, filter};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::Volatility;
@@ -49,6 +49,13 @@ const MAX_SETS: usize = 4096;
 
 fn is_special(e: &ast::Expr) -> bool {
     matches!(e, ast::Expr::GroupingSets(_) | ast::Expr::Rollup(_) | ast::Expr::Cube(_))
+}
+
+/// Whether the clause has grouping sets.
+pub(super) fn has_sets(group_by: &GroupByExpr) -> bool {
+    let is_set =
+        |e: &ast::Expr| is_special(e) || matches!(ExprNode::of(e), Some(ExprNode::DistinctGrouping { first }) if is_special(first));
+    matches!(group_by, GroupByExpr::Expressions(exprs, _) if exprs.iter().any(is_set))
 }
 
 impl Binder<'_> {
@@ -102,10 +109,10 @@ impl Binder<'_> {
         Ok(Some(grouping))
     }
 
-    /// Set-returning calls that are grouped by, which come before the groups, and the others, which come after them.
-    pub(super) fn grouped_sets(&self, grouping: &Grouping, sets: Vec<SetCall>) -> (Vec<SetCall>, Vec<SetCall>) {
+    /// The set-returning calls that these expressions use, and the others.
+    pub(super) fn sets_used_by<'e>(&self, exprs: impl Iterator<Item = &'e Expr>, sets: Vec<SetCall>) -> (Vec<SetCall>, Vec<SetCall>) {
         let mut used = ColSet::default();
-        grouping.groups.iter().for_each(|group| columns_of(&group.1, &self.subqueries, &mut used));
+        exprs.for_each(|e| columns_of(e, &self.subqueries, &mut used));
         // Arguments may hold further ones.
         let mut known = usize::MAX;
         while known != used.len() {
@@ -155,12 +162,17 @@ impl Binder<'_> {
 
     /// Whether a column is of this query's own FROM.
     fn is_local(&self, id: ColId) -> bool {
-        self.scopes.last().is_some_and(|s| s.star.iter().any(|c| c.id == id) || s.entries.iter().any(|e| e.cols.iter().any(|c| c.id == id)))
+        self.scopes.last().is_some_and(|scope| scope.owns(id))
     }
 
     fn group_set(&mut self, set: &[ast::Expr], items: &[Item], groups: &mut Vec<Group>) -> Result<Vec<usize>> {
         let mut out = Vec::new();
         for e in set {
+            let e = super::row_subquery::bare(e);
+            if let ast::Expr::Tuple(inner) = e {
+                out.extend(self.group_set(inner, items, groups)?);
+                continue;
+            }
             let bound = self.group_expr(e, items)?;
             let at = match groups.iter().position(|g| g.item == bound.item && same(&g.expr, &bound.expr)) {
                 Some(at) => at,
@@ -244,6 +256,8 @@ impl Binder<'_> {
             marks.push((id, ordinals));
         }
         let mut having = having;
+        let mut direct = std::mem::take(&mut self.scope()?.direct_arguments);
+        direct.iter_mut().try_for_each(|argument| self.regroup(argument, &mut grouping, &local))?;
         for (item, id) in &grouping.items {
             items[*item].expr = self.column_expr(*id);
         }
@@ -294,6 +308,9 @@ impl Binder<'_> {
     fn regroup(&mut self, e: &mut Expr, grouping: &mut Grouping, local: &ColSet) -> Result<()> {
         if let Some((id, g)) = grouping.groups.iter().find(|g| same(&g.1, e) && !is_constant(e)) {
             *e = Expr::Column { ordinal: *id, ty: g.ty() };
+            return Ok(());
+        }
+        if !grouping.sets.is_empty() && self.regroup_whole_row(e, grouping)? {
             return Ok(());
         }
         match e {
@@ -352,29 +369,59 @@ impl Binder<'_> {
         }
     }
 
+    /// A whole row is one value: a grouping set must not leave out some of its fields. Answers whether `e` is one.
+    fn regroup_whole_row(&mut self, e: &mut Expr, grouping: &mut Grouping) -> Result<bool> {
+        let Some(parts) = super::whole_row::row_parts(e) else { return Ok(false) };
+        let is_column = |(col, field): (&ScopeCol, &(String, Expr))| matches!(field.1, Expr::Column { ordinal, .. } if ordinal == col.id);
+        let is_row = |entry: &&RelEntry| entry.cols.len() == parts.fields.len() && entry.cols.iter().zip(&parts.fields).all(is_column);
+        let Some(entry) = self.scopes.last().and_then(|scope| scope.entries.iter().find(is_row)) else { return Ok(false) };
+        if !has_grouped_key(entry, grouping) {
+            let message = format!("column \"{}.*\" must appear in the GROUP BY clause or be used in an aggregate function", entry.name);
+            return Err(SqlError::new(SqlState::GROUPING_ERROR, message));
+        }
+        let id = self.column_for("?group?", e);
+        grouping.add_to_all_sets(id, std::mem::replace(e, self.column_expr(id)));
+        Ok(true)
+    }
+
     /// A column of a table whose whole primary key is grouped by is one value for each group: it joins the groups.
     fn depends_on_group(&mut self, id: ColId, grouping: &mut Grouping) -> bool {
         if grouping.groups.iter().any(|g| g.0 == id) {
             return true;
         }
-        // With grouping sets, each set must have the key.
-        let in_all = |at: usize| grouping.sets.iter().all(|set| set.contains(&at));
-        let groups: Vec<ColId> =
-            grouping.groups.iter().enumerate().filter(|(at, _)| in_all(*at)).filter_map(|(_, group)| column(group)).collect();
-        let Some(scope) = self.scopes.last() else { return false };
-        let owner = scope.entries.iter().find_map(|e| e.table.as_ref().filter(|(_, cols)| cols.iter().any(|c| c.0 == id)));
-        let Some((relation, cols)) = owner else { return false };
-        let Some(table) = relation.table() else { return false };
-        let grouped = table.primary.declared().iter().all(|k| cols.iter().any(|c| c.1 == k.column && groups.contains(&c.0)));
-        let declared = table.primary.constraint.is_some() && !table.primary.declared().is_empty();
-        if grouped && declared {
-            let expr = self.column_expr(id);
-            grouping.sets.iter_mut().for_each(|set| set.push(grouping.groups.len()));
-            grouping.groups.push((id, expr));
-            return true;
+        let depends =
+            self.scopes.last().and_then(|scope| table_with(&scope.entries, id)).is_some_and(|entry| has_grouped_key(entry, grouping));
+        if depends {
+            grouping.add_to_all_sets(id, self.column_expr(id));
         }
-        false
+        depends
     }
+}
+
+impl Grouping {
+    fn add_to_all_sets(&mut self, id: ColId, expr: Expr) {
+        self.sets.iter_mut().for_each(|set| set.push(self.groups.len()));
+        self.groups.push((id, expr));
+    }
+}
+
+/// The table that has this column, also inside a join with an alias.
+fn table_with(entries: &[RelEntry], id: ColId) -> Option<&RelEntry> {
+    entries.iter().find_map(|entry| match (&entry.kind, &entry.table) {
+        (RelKind::Join(inner), _) => table_with(inner, id),
+        (_, Some((_, cols))) if cols.iter().any(|col| col.0 == id) => Some(entry),
+        _ => None,
+    })
+}
+
+/// Whether every grouping set has the whole primary key of this table.
+fn has_grouped_key(entry: &RelEntry, grouping: &Grouping) -> bool {
+    let in_all = |at: usize| grouping.sets.iter().all(|set| set.contains(&at));
+    let groups: Vec<ColId> =
+        grouping.groups.iter().enumerate().filter(|(at, _)| in_all(*at)).filter_map(|(_, group)| column(group)).collect();
+    let Some((table, cols)) = entry.table.as_ref().and_then(|(relation, cols)| Some((relation.table()?, cols))) else { return false };
+    let grouped = table.primary.declared().iter().all(|k| cols.iter().any(|c| c.1 == k.column && groups.contains(&c.0)));
+    grouped && table.primary.constraint.is_some() && !table.primary.declared().is_empty()
 }
 
 /// The column that a group is, if it is a mere column.

@@ -43,7 +43,9 @@ pub(super) fn with_parts(text: &str, part: impl Fn(&str, usize) -> Option<ast::E
 fn conditions(order: &[ast::OrderByExpr]) -> (String, String) {
     let (mut before, mut beside) = ("false".to_owned(), "true".to_owned());
     for (at, key) in order.iter().enumerate().rev() {
-        let (own, asked) = (place('k', at), place('a', at));
+        // Both get their common type, and rows are compared as values.
+        let either = |is_key: bool| format!("CASE WHEN {is_key} THEN {} ELSE {} END", place('k', at), place('a', at));
+        let (own, asked) = (either(true), either(false));
         let descending = match &key.options.sort {
             Some(OrderBySort::Desc) => true,
             Some(OrderBySort::Using(operator)) => operator.to_string() == ">",

@@ -27,6 +27,7 @@ pub fn name_of(e: &ast::Expr) -> Option<(String, u8)> {
             _ => type_column_name(data_type).map(|n| (n, 1)),
         },
         E::TypedString(t) => type_column_name(&t.data_type).map(|n| (n, 1)),
+        E::Value(value) if matches!(value.value, ast::Value::NationalStringLiteral(_)) => Some(("bpchar".into(), 1)),
         E::Interval(_) => Some(("interval".into(), 1)),
         E::Case { else_result, .. } => match else_result.as_deref().and_then(name_of) {
             Some((name, 2)) => Some((name, 2)),

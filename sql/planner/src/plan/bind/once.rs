@@ -18,6 +18,7 @@ const EXPANDED_NODES_MAX: usize = 10_000;
 pub(super) struct Once {
     values: Vec<(usize, Expr)>,
     next_slot: usize,
+    hides_operands: bool,
 }
 
 /// The first slot that nothing in the expression refers to.
@@ -31,12 +32,18 @@ impl Once {
     /// `operands` may refer to the values of an enclosing construct, so new values get slots that they do not use. Slots
     /// depend on nothing else: an expression that is written twice is bound to equal trees.
     pub fn among<'e>(operands: impl IntoIterator<Item = &'e Expr>) -> Self {
-        Once { values: Vec::new(), next_slot: operands.into_iter().map(first_free_slot).max().unwrap_or(0) }
+        Once { values: Vec::new(), hides_operands: false, next_slot: operands.into_iter().map(first_free_slot).max().unwrap_or(0) }
     }
 
     /// Returns an expression for the operand that may be cloned to any number of places. The operand runs once.
     pub fn share(&mut self, operand: Expr) -> Expr {
-        self.share_if(operand, &|e| volatile(e) || is_large(e))
+        let hides = self.hides_operands;
+        self.share_if(operand, &|e| volatile(e) || is_large(e) || hides && !matches!(e, Expr::Const { .. } | Expr::Param { .. }))
+    }
+
+    /// Shares small operands too, so that a comparison inside the construct equals no expression of the statement.
+    pub fn hiding_operands(self, hides_operands: bool) -> Self {
+        Once { hides_operands, ..self }
     }
 
     /// The same where PostgreSQL defines the construct by repeating the operand: a small volatile one runs in each place.

@@ -125,13 +125,12 @@ impl Binder<'_> {
             return Ok(None);
         }
         let ty = bound.ty();
-        let own = self.scopes.last().map(|s| s.entries.iter().flat_map(|e| &e.cols).map(|c| c.id).collect::<Vec<_>>()).unwrap_or_default();
-        let used = columns(&bound, &self.subqueries);
+        let has_variables = self.has_own_columns(&bound);
         let Some(bound) = self.try_coerce(bound, DataType::INT8, -1, CastContext::Assignment, e.span())? else {
             let message = format!("argument of {what} must be type bigint, not type {}", ty.name());
             return self.fail(e.span(), SqlState::DATATYPE_MISMATCH, message);
         };
-        if own.iter().any(|c| used.contains(c)) {
+        if has_variables {
             return self.fail(e.span(), SqlState::INVALID_COLUMN_REFERENCE, format!("argument of {what} must not contain variables"));
         }
         Ok(Some(bound))
@@ -147,6 +146,11 @@ impl Binder<'_> {
                 if tail.is_empty() {
                     return self.query_as(inner, resolve);
                 }
+                // The clauses belong to a SELECT that has none of its own, and see its FROM.
+                if inner.with.is_none() && inner.locks.is_empty() && Self::tail(inner).is_empty() {
+                    tail.locks = std::mem::take(&mut self.pushed_locks);
+                    return self.body(&inner.body, tail, true);
+                }
                 let (rel, output) = self.query_as(inner, true)?;
                 self.finish_tail(rel, output, tail)
             }
@@ -159,7 +163,7 @@ impl Binder<'_> {
             }
             SetExpr::Values(values) => {
                 tail.locks.iter().try_for_each(LockingClause::over_values)?;
-                let (rel, output) = self.values(values, resolve)?;
+                let (rel, output) = self.values(values, resolve || !tail.order.is_empty())?;
                 self.finish_tail(rel, output, tail)
             }
             SetExpr::Insert(ast::Statement::Insert(insert)) => self.insert(insert),
@@ -207,7 +211,7 @@ impl Binder<'_> {
 
     /// An ordinal or an output name. Of two outputs with one name, they must be the same column.
     pub(super) fn output_position(&self, e: &ast::Expr, output: &[(ColId, String)], clause: &str) -> Result<Option<usize>> {
-        match e {
+        match super::row_subquery::bare(e) {
             ast::Expr::Value(v) => match &v.value {
                 ast::Value::Number(text, _) => match text.parse::<usize>() {
                     Ok(n) if (1..=output.len()).contains(&n) => Ok(Some(n - 1)),

@@ -12,7 +12,7 @@ use crate::plan::logical::Rel;
 use crate::types::DataType;
 
 /// An expression without its parentheses.
-fn bare(mut e: &ast::Expr) -> &ast::Expr {
+pub(super) fn bare(mut e: &ast::Expr) -> &ast::Expr {
     while let ast::Expr::Nested(inner) = e {
         e = inner;
     }
@@ -45,6 +45,7 @@ impl Binder<'_> {
         let (index, _) = self.subquery(query)?;
         let (record, types) = self.record_of(index);
         if let [ty] = types[..]
+            && width != 1
             && (ty == DataType::RECORD || ty.is_composite())
         {
             let value = Expr::Field { input: Box::new(record), index: 0, ty };

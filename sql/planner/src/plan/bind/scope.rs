@@ -6,6 +6,7 @@ use sqlparser::ast::{self, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::once::Once;
 use super::whole_row::{Presence, RecordFields};
 use crate::catalog::descriptor::ROWID_NAME;
 use crate::catalog::descriptor::*;
@@ -96,6 +97,17 @@ pub(crate) struct Scope {
     pub written_subqueries: Option<std::collections::BTreeMap<String, Expr>>,
     /// Binding the arguments of an aggregate.
     pub in_aggregate: bool,
+    /// An expression that equals a group may be NULL in some rows, so the binder must not make up such expressions or drop their differences.
+    pub has_grouping_sets: bool,
+    /// Direct arguments of ordered-set aggregates: they may use only what the query groups by.
+    pub direct_arguments: Vec<Expr>,
+}
+
+impl Scope {
+    /// Whether a column is of this query's FROM. One that a join has merged is in `star` alone.
+    pub fn owns(&self, id: ColId) -> bool {
+        self.entries.iter().flat_map(|entry| &entry.cols).chain(&self.star).any(|col| col.id == id)
+    }
 }
 
 /// A CTE in sight.
@@ -376,6 +388,17 @@ impl Binder<'_> {
             return self.fail(table.span, SqlState::UNDEFINED_COLUMN, message);
         }
         Ok(None)
+    }
+
+    /// Whether an expression uses a column of the query in which it stands.
+    pub(super) fn has_own_columns(&self, e: &Expr) -> bool {
+        let is_own = |id: &ColId| self.scopes.last().is_some_and(|scope| scope.owns(*id));
+        !matches!(e, Expr::Const { .. } | Expr::Param { .. }) && columns(e, &self.subqueries).iter().any(is_own)
+    }
+
+    /// Shared operands for a construct of the query on top.
+    pub(super) fn once<'e>(&self, operands: impl IntoIterator<Item = &'e Expr>) -> Once {
+        Once::among(operands).hiding_operands(self.scopes.last().is_some_and(|scope| scope.has_grouping_sets))
     }
 
     /// The relation that `t.*` and `s.t.*` mean.

@@ -68,29 +68,21 @@ impl Clauses {
 
     fn base(&self, columns: &[Ident]) -> String {
         let mut items = vec![of("l", columns)];
-        if let Some(s) = &self.search {
-            let row = of("l", &s.by);
-            items.push(match s.order {
-                SearchOrder::BreadthFirst => format!("ROW(0::bigint, {row})"),
-                SearchOrder::DepthFirst => format!("ARRAY[ROW({row})]"),
-            });
-        }
+        let (value, from) = self.search_value("l", "0::bigint", |row| format!("ARRAY[{row}]"));
+        items.extend(value);
         if let Some(c) = &self.cycle {
-            items.extend([self.marks().1, format!("ARRAY[ROW({})]", of("l", &c.columns))]);
+            let (yes, no) = self.marks();
+            items.extend([format!("CASE WHEN false THEN {yes} ELSE {no} END"), format!("ARRAY[ROW({})]", of("l", &c.columns))]);
         }
         let names: Vec<String> = columns.iter().map(|c| quoted(&c.value)).collect();
-        format!("SELECT {} FROM (SELECT 1) AS l ({})", self.named(items).join(", "), names.join(", "))
+        format!("SELECT {} FROM (SELECT 1) AS l ({}){from}", self.named(items).join(", "), names.join(", "))
     }
 
     fn step(&self, columns: &[Ident]) -> String {
         let mut items = vec![of("r", columns)];
-        if let Some(s) = &self.search {
-            let (set, row) = (format!("r.{}", quoted(&s.set.value)), of("r", &s.by));
-            items.push(match s.order {
-                SearchOrder::BreadthFirst => format!("ROW(({set}).f1 + 1, {row})"),
-                SearchOrder::DepthFirst => format!("{set} || ROW({row})"),
-            });
-        }
+        let set = self.search.as_ref().map(|s| format!("r.{}", quoted(&s.set.value))).unwrap_or_default();
+        let (value, from) = self.search_value("r", &format!("({set}).\"*DEPTH*\" + 1"), |row| format!("{set} || {row}"));
+        items.extend(value);
         let mut condition = String::new();
         if let Some(c) = &self.cycle {
             let ((yes, no), path, row) = (self.marks(), format!("r.{}", quoted(&c.path.value)), of("r", &c.columns));
@@ -98,7 +90,19 @@ impl Clauses {
             condition = format!(" WHERE r.{} <> {yes}", quoted(&c.mark.value));
         }
         let names: Vec<String> = columns.iter().chain(self.added()).map(|c| quoted(&c.value)).collect();
-        format!("SELECT {} FROM (SELECT 1) AS r ({}){condition}", self.named(items).join(", "), names.join(", "))
+        format!("SELECT {} FROM (SELECT 1) AS r ({}){from}{condition}", self.named(items).join(", "), names.join(", "))
+    }
+
+    /// The value of the SEARCH column for a row of `table`, and what it needs in FROM. `path` extends the path of a depth-first search.
+    fn search_value(&self, table: &str, depth: &str, path: impl Fn(&str) -> String) -> (Option<String>, String) {
+        let Some(search) = &self.search else { return (None, String::new()) };
+        let row = of(table, &search.by);
+        match search.order {
+            SearchOrder::DepthFirst => (Some(path(&format!("ROW({row})"))), String::new()),
+            SearchOrder::BreadthFirst => {
+                (Some("\"*SEARCH*\"".to_owned()), format!(", LATERAL (SELECT {depth} AS \"*DEPTH*\", {row}) AS \"*SEARCH*\""))
+            }
+        }
     }
 
     /// The items behind the first, under the names of the columns they are.

@@ -15,6 +15,7 @@ use sqlparser::tokenizer::Span;
 
 use super::names;
 use super::query::{Output, Tail};
+use super::row_subquery::bare;
 use super::scope::{Scope, SetCall};
 use super::{Binder, MAX_COLUMNS};
 use crate::error::{Result, SqlError, SqlState};
@@ -22,7 +23,7 @@ use crate::grammar::ast_extensions::{ExprNode, ROW_KEY_COLUMN};
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::*;
-use crate::types::{DataType, NO_TYPMOD};
+use crate::types::DataType;
 
 pub(super) struct Item {
     pub expr: Expr,
@@ -138,6 +139,7 @@ impl Binder<'_> {
         if distinct || matches!(&s.group_by, ast::GroupByExpr::Expressions(exprs, _) if !exprs.is_empty()) {
             self.scope()?.written_subqueries = Some(BTreeMap::new());
         }
+        self.scope()?.has_grouping_sets = super::group::has_sets(&s.group_by);
         let mut items = self.select_list(&s.projection)?;
         if resolve || distinct {
             for item in &mut items {
@@ -163,6 +165,7 @@ impl Binder<'_> {
             _ => Vec::new(),
         };
         self.bind_limits(&mut tail)?;
+        self.bind_unused_windows()?;
         let scope = self.scope()?;
         let (mut windows, sets) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.sets));
         let (aggregates, groupings) = (std::mem::take(&mut scope.aggregates), std::mem::take(&mut scope.grouping));
@@ -191,11 +194,16 @@ impl Binder<'_> {
         if grouped {
             let grouping = grouping.unwrap_or_default();
             let below;
-            (below, sets) = self.grouped_sets(&grouping, sets);
+            (below, sets) = self.sets_used_by(grouping.groups.iter().map(|group| &group.1), sets);
             rel = self.with_sets(rel, below);
             let keys = order.iter_mut().map(|order| &mut order.key).chain(&mut on).collect();
             rel = self.aggregate(rel, grouping, aggregates, groupings, having, &mut items, keys, &mut windows, &mut sets)?;
         }
+        // Set-returning calls in the keys of windows come before the windows.
+        let keys = windows.iter().flat_map(|w| w.partition.iter().chain(w.order.iter().map(|key| &key.expr)));
+        let below;
+        (below, sets) = self.sets_used_by(keys, sets);
+        rel = self.with_sets(rel, below);
         for group in group_windows(windows) {
             let calls = group.iter().map(|w| (w.col, w.call.clone())).collect();
             let Some(mut first) = group.into_iter().next() else { continue };
@@ -206,6 +214,20 @@ impl Binder<'_> {
         }
         let select = SelectOutput { items, sets, order, distinct: distinct && on.is_empty(), on };
         if tail.locks.is_empty() { self.output(rel, select, tail) } else { self.locked_output(rel, select, tail) }
+    }
+
+    /// A WINDOW clause that no call uses is checked all the same, and an aggregate in it makes the query group.
+    fn bind_unused_windows(&mut self) -> Result<()> {
+        let scope = self.scope()?;
+        let unused = if scope.windows.is_empty() { scope.named_windows.clone() } else { Vec::new() };
+        for (_, spec) in &unused {
+            for e in spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr)) {
+                let saved = self.scope()?.no_windows.replace("window definitions");
+                self.expr(e)?;
+                self.scope()?.no_windows = saved;
+            }
+        }
+        Ok(())
     }
 
     /// Set-returning calls; one whose arguments hold others stands above them.
@@ -290,7 +312,14 @@ impl Binder<'_> {
         if !on.is_empty() {
             rel = Rel::DistinctOn { input: Box::new(rel), keys: on };
         }
-        rel = limit(self.with_sets(rel, select.sets), tail, keys)?;
+        rel = self.with_sets(rel, select.sets);
+        if tail.offset.is_some() && late.iter().any(|(_, e)| volatile(e)) {
+            // It runs for the rows that OFFSET skips, too.
+            let exprs = cols.iter().map(|c| (*c, self.column_expr(*c))).chain(late.iter().cloned()).collect();
+            late.iter_mut().for_each(|(id, e)| *e = self.column_expr(*id));
+            rel = Rel::Project { input: Box::new(rel), exprs };
+        }
+        rel = limit(rel, tail, keys)?;
         if cols.len() > visible || !late.is_empty() {
             let kept = cols[..visible].iter().map(|c| (*c, self.column_expr(*c))).chain(late).collect();
             rel = Rel::Project { input: Box::new(rel), exprs: kept };
@@ -392,13 +421,11 @@ impl Binder<'_> {
                 SelectItem::UnnamedExpr(e) if matches!(ExprNode::of(e), Some(ExprNode::RowKey)) => items.extend(self.row_key()?),
                 SelectItem::UnnamedExpr(e) => {
                     let expr = self.expr(e)?;
-                    let expr = self.without_modifier(e, expr);
                     let name = self.column_name(e);
                     items.push(Item { expr, name });
                 }
                 SelectItem::ExprWithAlias { expr: e, alias } => {
                     let expr = self.expr(e)?;
-                    let expr = self.without_modifier(e, expr);
                     items.push(Item { expr, name: alias.value.clone() });
                 }
                 SelectItem::Wildcard(options) => {
@@ -442,16 +469,6 @@ impl Binder<'_> {
             }
         }
         Ok(items)
-    }
-
-    /// `price::numeric` is a `numeric` without the precision and scale of `price`, though no value changes.
-    fn without_modifier(&self, e: &ast::Expr, expr: Expr) -> Expr {
-        match (e, &expr) {
-            (ast::Expr::Cast { .. }, Expr::Column { ordinal, ty }) if self.cols[*ordinal].typmod != NO_TYPMOD => {
-                Expr::Cast { from: *ty, to: *ty, typmod: NO_TYPMOD, explicit: true, input: Box::new(expr) }
-            }
-            _ => expr,
-        }
     }
 
     /// The primary key of the one table in FROM, for cursors that are changed through.
@@ -525,6 +542,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn item_position(&self, e: &ast::Expr, items: &[Item], clause: &str) -> Result<Option<usize>> {
+        let e = bare(e);
         // Same names with the same expression are no ambiguity: number the distinct ones.
         let mut distinct: Vec<&Expr> = Vec::new();
         let wanted =

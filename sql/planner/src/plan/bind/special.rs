@@ -44,7 +44,8 @@ impl Binder<'_> {
             }
             (None, Some(length)) => {
                 args.push(Expr::Const { value: Datum::Int4(1), ty: DataType::INT4 });
-                args.push(self.expr(length)?);
+                let bound = self.expr(length)?;
+                args.push(self.cast(bound, DataType::INT4, -1, length.span())?);
             }
             (None, None) => {}
         }
@@ -96,7 +97,7 @@ impl Binder<'_> {
             return self.fail(expr.span(), SqlState::DATATYPE_MISMATCH, message);
         }
         // Where all is ordered by its bytes, this says nothing new.
-        if by_bytes && !self.options.explicit_collations {
+        if by_bytes && !self.options.explicit_collations && !self.scopes.last().is_some_and(|scope| scope.has_grouping_sets) {
             self.wanted.explicit_collations = true;
             return Ok(input);
         }
@@ -135,7 +136,8 @@ impl Binder<'_> {
         let Some(text) = super::expr::string_value(&value.value) else {
             return Err(self.source.near("syntax error", &value.value.to_string(), value.span.start));
         };
-        self.literal(text, DataType::INTERVAL, typmod, value.span)
+        let literal = self.literal(text, DataType::INTERVAL, typmod, value.span)?;
+        self.cast(literal, DataType::INTERVAL, typmod, value.span)
     }
 
     pub(super) fn like(&mut self, operator: &str, expr: &ast::Expr, pattern: &ast::Expr, escape: Option<&ast::Expr>) -> Result<Expr> {
@@ -193,24 +195,24 @@ impl Binder<'_> {
         let pairs: Vec<(Expr, Expr)> = a.into_iter().zip(b).collect();
         match name {
             "=" => {
-                let parts = pairs.into_iter().map(|(x, y)| self.operator("=", x, y, span, span)).collect::<Result<Vec<_>>>()?;
+                let parts = pairs.into_iter().map(|(x, y)| self.value_operator("=", x, y, span, span)).collect::<Result<Vec<_>>>()?;
                 Ok(conjunction(parts).unwrap_or(Expr::Const { value: Datum::Bool(true), ty: DataType::BOOL }))
             }
             "<>" => {
-                let parts = pairs.into_iter().map(|(x, y)| self.operator("<>", x, y, span, span)).collect::<Result<Vec<_>>>()?;
+                let parts = pairs.into_iter().map(|(x, y)| self.value_operator("<>", x, y, span, span)).collect::<Result<Vec<_>>>()?;
                 Ok(Expr::Or(parts))
             }
             "<" | "<=" | ">" | ">=" => {
                 // (a, b) < (c, d)  ⇔  a < c OR a = c AND (b < d)
                 let strict = &name[..1];
-                let mut once = Once::among(pairs.iter().flat_map(|(x, y)| [x, y]));
+                let mut once = self.once(pairs.iter().flat_map(|(x, y)| [x, y]));
                 let mut pairs = pairs.into_iter().rev();
                 let Some((x, y)) = pairs.next() else { return Err(SqlError::internal("rows")) };
-                let mut test = self.operator(name, x, y, span, span)?;
+                let mut test = self.value_operator(name, x, y, span, span)?;
                 for (x, y) in pairs {
                     let (x, y) = (once.share(x), once.share(y));
-                    let less = self.operator(strict, x.clone(), y.clone(), span, span)?;
-                    let equal = self.operator("=", x, y, span, span)?;
+                    let less = self.value_operator(strict, x.clone(), y.clone(), span, span)?;
+                    let equal = self.value_operator("=", x, y, span, span)?;
                     test = once.around(Expr::Or(vec![less, Expr::And(vec![equal, test])]));
                 }
                 Ok(test)
@@ -285,15 +287,6 @@ impl Binder<'_> {
         let compared = resolve_operator("=", Some(left_type), element).ok()?.call.arg_types[1];
         let fits = count > 1 && !matches!(left, Expr::Row { .. }) && element != DataType::RECORD;
         (fits && element.array_type().is_some() && compared.array_type().is_some()).then_some((count, element))
-    }
-
-    /// Whether an expression uses a column of the query in which it stands.
-    fn has_own_columns(&self, e: &Expr) -> bool {
-        if matches!(e, Expr::Const { .. } | Expr::Param { .. }) {
-            return false;
-        }
-        let used = columns(e, &self.subqueries);
-        self.scopes.last().is_some_and(|scope| scope.entries.iter().flat_map(|entry| &entry.cols).any(|col| used.contains(&col.id)))
     }
 
     fn in_array(&mut self, left: Expr, items: Vec<(Expr, Span)>, common: DataType, span: Span) -> Result<Expr> {
@@ -429,6 +422,12 @@ impl Binder<'_> {
 
     pub(super) fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Expr> {
         let (index, _) = self.subquery(query)?;
+        // The select list is not evaluated.
+        let Subquery { rel, cols, .. } = &mut self.subqueries[index];
+        if let Rel::Project { exprs, .. } = rel {
+            exprs.retain(|item| !volatile(&item.1));
+            cols.retain(|col| exprs.iter().any(|item| item.0 == *col));
+        }
         let test = self.subquery_value(query, index, SubqueryKind::Exists, DataType::BOOL);
         Ok(if negated { Expr::Not(Box::new(test)) } else { test })
     }
@@ -489,18 +488,17 @@ impl Binder<'_> {
     fn null_if(&mut self, a: &ast::Expr, b: &ast::Expr, span: Span) -> Result<Expr> {
         let (left, right) = (self.expr(a)?, self.expr(b)?);
         let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
-        let mut once = Once::among([]);
+        let mut once = self.once([]);
         let left = self.coerce(left, resolved.call.arg_types[0], a.span())?;
         let typmod = self.modifiers().of(&left);
         let left = once.share(left);
         let right = self.coerce(right, resolved.call.arg_types[1], b.span())?;
         let ty = left.ty();
         let test = call_expr(resolved.call.def, vec![left.clone(), right], DataType::BOOL);
-        // The result has the modifier of `a`, which a CASE has only if all of its branches do.
-        let [null, kept] = [Self::null(ty), left].map(|value| match self.modifiers().of(&value) == typmod {
-            true => value,
-            false => Expr::Cast { input: Box::new(value), from: ty, to: ty, typmod, explicit: true },
-        });
+        // The result has the modifier of `a`, which a CASE has only if all of its branches do. No written CASE has an implicit cast of NULL
+        // to its own type, so `plan::collation` recognizes NULLIF by it.
+        let cast = |value: Expr| Expr::Cast { input: Box::new(value), from: ty, to: ty, typmod, explicit: false };
+        let (null, kept) = (cast(Self::null(ty)), if self.modifiers().of(&left) == typmod { left } else { cast(left) });
         Ok(once.around(Expr::Case { branches: vec![(test, null)], otherwise: Some(Box::new(kept)), ty }))
     }
 }

@@ -56,6 +56,12 @@ impl Binder<'_> {
         {
             return self.system_item(&table, "pg_catalog".to_owned(), &function, alias);
         }
+        if let ([_], "coalesce" | "greatest" | "least" | "nullif", false) = (&parts[..], function.as_str(), ordinality) {
+            let args = self.args(args, span)?;
+            if let Some(value) = self.in_function_arguments(|b| b.pseudo_function(&function, &args.exprs, span))? {
+                return self.single_value(value, function, alias);
+            }
+        }
         let (bound, variadic) = self.bound_args(&function, args, span)?;
         let columns = alias.map_or(&[][..], |a| &a.columns);
         let defined: Vec<Defined<'_>> = columns.iter().filter_map(|c| Some((&c.name, c.data_type.as_ref()?))).collect();
@@ -70,13 +76,16 @@ impl Binder<'_> {
     pub(super) fn value_item(&mut self, e: &ast::Expr, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
         let value = self.expr(e)?;
         let value = self.settle(value)?;
-        let name =
-            alias.map(|a| a.name.value.clone()).or_else(|| super::names::name_of(e).map(|n| n.0)).unwrap_or_else(|| "?column?".into());
-        let id = self.column(name.clone(), value.ty(), -1);
+        self.single_value(value, super::names::name_of(e).map_or_else(|| "?column?".into(), |name| name.0), alias)
+    }
+
+    /// One row of one column, or of the fields of a composite value.
+    fn single_value(&mut self, value: Expr, name: String, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
+        let name = alias.map_or(name, |alias| alias.name.value.clone());
+        let id = self.column_for(name.clone(), &value);
         let rel = Rel::Project { input: Box::new(Rel::OneRow), exprs: vec![(id, value)] };
-        let (cols, kind) = (vec![ScopeCol { name: name.clone(), id }], RelKind::Function);
-        let entry = RelEntry { name, schema: None, oid: None, cols, scalar: true, table: None, kind, presence: Default::default() };
-        self.named_item(FromItem::of(rel, entry), alias)
+        let (rel, cols, is_composite) = self.with_fields(rel, vec![ScopeCol { name: name.clone(), id }]);
+        self.named_item(FromItem::of(rel, RelEntry { scalar: !is_composite, ..RelEntry::new(name, cols, RelKind::Function) }), alias)
     }
 
     /// Gives a relation its alias.
@@ -94,17 +103,22 @@ impl Binder<'_> {
     /// Arguments of a function in FROM, and whether the last one is VARIADIC.
     fn bound_args(&mut self, function: &str, args: &[ast::FunctionArg], span: Span) -> Result<(Vec<Expr>, bool)> {
         let args = self.args(args, span)?;
+        let bound = self.in_function_arguments(|b| args.exprs.iter().map(|e| b.expr(e)).collect())?;
+        let bound = self.in_order(function, bound, &args, span)?;
+        self.spread(function, bound, args.variadic, span)
+    }
+
+    fn in_function_arguments<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let scope = self.top();
         let saved = (
             scope.no_aggregates.replace("functions in FROM"),
             scope.no_windows.replace("functions in FROM"),
             scope.no_sets.replace("functions in FROM arguments"),
         );
-        let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>();
+        let bound = bind(self);
         let scope = self.top();
         (scope.no_aggregates, scope.no_windows, scope.no_sets) = saved;
-        let bound = self.in_order(function, bound?, &args, span)?;
-        self.spread(function, bound, args.variadic, span)
+        bound
     }
 
     /// `ROWS FROM (f(…), g(…))`: the functions' columns side by side, the shorter ones padded with NULL.
@@ -139,7 +153,8 @@ impl Binder<'_> {
         {
             return self.function_rel(&name, bound, false, ordinality, alias, span);
         }
-        self.side_by_side(calls, "", ordinality, alias, span)
+        let name = calls.first().map(|call| call.0.clone()).unwrap_or_default();
+        self.side_by_side(calls, &name, ordinality, alias, span)
     }
 
     /// Several functions as one relation.
@@ -162,8 +177,12 @@ impl Binder<'_> {
                 let name = fields.first().map_or(function, |f| f.0.to_owned());
                 let id = self.column(name.clone(), call.returns, -1);
                 sets.push((id, FunctionRef(call.def), args, call.returns));
-                exprs.push((id, self.column_expr(id)));
-                cols.push(ScopeCol { name, id });
+                let value = self.column_expr(id);
+                for (name, field) in self.composite_fields(&value).unwrap_or_else(|| vec![(name, value)]) {
+                    let id = self.column_for(name.clone(), &field);
+                    exprs.push((id, field));
+                    cols.push(ScopeCol { name, id });
+                }
                 continue;
             }
             let record = self.column(function, DataType::RECORD, -1);
@@ -290,7 +309,7 @@ impl Binder<'_> {
         alias: Option<&ast::TableAlias>,
         span: Span,
     ) -> Result<FromItem> {
-        let bound = arrays.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+        let bound: Vec<Expr> = self.in_function_arguments(|b| arrays.iter().map(|e| b.expr(e)).collect())?;
         if bound.len() == 1 {
             return self.function_rel("unnest", bound, false, ordinality, alias, span);
         }

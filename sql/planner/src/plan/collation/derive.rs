@@ -39,6 +39,7 @@ impl Collated {
     pub(super) fn or(self, other: Collated) -> Collated {
         match (&self.name, &other.name) {
             _ if self.explicit != other.explicit => [other, self].into_iter().find(|one| one.explicit).unwrap_or_default(),
+            (Some(a), Some(b)) if a != b && other.is_nondeterministic() => Collated { conflict: self.name, ..other },
             (Some(a), Some(b)) if a != b => Collated { conflict: other.name, ..self },
             (None, _) if self.fields.is_none() => other,
             _ => Collated { conflict: self.conflict.or(other.conflict), ..self },
@@ -159,6 +160,12 @@ impl<'a> Pass<'a> {
                 Collated::of_fields(fields.iter().zip(attributes.iter()).filter(|(_, a)| a.is_some()).map(|(f, _)| f.clone()).collect())
             }
             Expr::Row { fields } => of_fields(fields),
+            // NULLIF, which has the collation of both of its arguments.
+            Expr::Case { branches, .. } if matches!(branches[..], [(_, Expr::Cast { explicit: false, from, to, .. })] if from == to) => {
+                let mut found = Collated::default();
+                children(&branches[0].0, &mut |argument| found = std::mem::take(&mut found).or(self.of(argument)));
+                found
+            }
             Expr::Let { slot, value, body } => self.with_shared(*slot, self.of(value), || self.of(body)),
             Expr::Bound { slot, .. } => {
                 self.shared.borrow().iter().rfind(|one| one.0 == *slot).map(|one| one.1.clone()).unwrap_or_default()
@@ -199,8 +206,13 @@ impl<'a> Pass<'a> {
     }
 
     pub(super) fn note(&mut self, id: ColId, collated: Collated) {
+        self.note_call(id, Collated { explicit: false, ..collated });
+    }
+
+    /// The column of an aggregate, window or set-returning call stands inside an expression, where COLLATE stays explicit.
+    fn note_call(&mut self, id: ColId, collated: Collated) {
         let ty = self.infos[id].ty;
-        let collated = self.as_type(Collated { explicit: false, ..collated }, ty.stored().element().unwrap_or(ty.base()));
+        let collated = self.as_type(collated, ty.stored().element().unwrap_or(ty.base()));
         if collated == Collated::default() {
             self.of_columns.remove(&id);
         } else {
@@ -251,18 +263,22 @@ impl<'a> Pass<'a> {
             }
             Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_all(args))),
             Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e))),
-            Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note(*id, self.of_all(args))),
+            Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note_call(*id, self.of_all(args))),
             Rel::Aggregate(a) => {
                 a.groups.iter().for_each(|(id, e)| self.note(*id, self.of(e)));
-                a.calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args)));
+                a.calls.iter().for_each(|(id, call)| self.note_call(*id, self.of_all(&call.args)));
             }
-            Rel::Window { calls, .. } => calls.iter().for_each(|(id, call)| self.note(*id, self.of_all(&call.args))),
+            Rel::Window { calls, .. } => calls.iter().for_each(|(id, call)| self.note_call(*id, self.of_all(&call.args))),
             Rel::SetOp { cols, left, left_cols, right, right_cols, .. } => {
                 for (id, (l, r)) in cols.iter().zip(left_cols.iter().zip(right_cols)) {
                     self.note(*id, self.of_operand(left, *l).or(self.of_operand(right, *r)));
                 }
             }
-            Rel::Recursive { cols, base_cols, .. } => self.follow(cols, base_cols),
+            Rel::Recursive { cols, base_cols, step_cols, .. } => {
+                for (id, (base, step)) in cols.iter().zip(base_cols.iter().zip(step_cols)) {
+                    self.note(*id, self.of_column(*base).or(self.of_column(*step)));
+                }
+            }
             Rel::CteScan { cte: id, cols } | Rel::WorkTable { id, cols } => {
                 let from = self.ctes.get(&(*id, matches!(rel, Rel::WorkTable { .. }))).cloned().unwrap_or_default();
                 self.follow(cols, &from);

@@ -29,7 +29,11 @@ const SEARCHES: [&str; 7] = ["position", "strpos", "replace", "split_part", "sta
 /// The collation whose keys a comparison has to compare, if bytes do not do.
 pub(super) fn keys_for(function: &FunctionRef, collated: Collated) -> Result<Option<Collated>> {
     Ok(match is_equality(function) {
-        Some(true) => Some(collated).filter(Collated::is_nondeterministic),
+        // Two deterministic collations agree on equality.
+        Some(true) if collated.explicit || collated.is_nondeterministic() => {
+            Some(collated.for_comparison()?).filter(Collated::is_nondeterministic)
+        }
+        Some(true) => None,
         Some(false) => Some(collated.for_comparison()?).filter(Collated::has_order),
         None => None,
     })

@@ -27,12 +27,27 @@ use super::logical::*;
 use super::node::{MergeAction, OnConflict, RowChecks, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::collation::{ASCII_CASE, COLLATED, TURKIC, is_turkic};
+use crate::functions::collation::{ASCII_CASE, COLLATED, FULL_LOWER, FULL_UPPER, TURKIC, is_turkic};
 use crate::types::{DataType, Datum};
 
 /// `max(anyarray)` and `min(anyarray)`
 const MAX_OF_ARRAYS: Oid = 2050;
 const MIN_OF_ARRAYS: Oid = 2051;
+/// Functions other than operators that depend on the order of texts.
+const ORDERING: [&str; 10] = [
+    "array_larger",
+    "array_smaller",
+    "bpchar_larger",
+    "bpchar_smaller",
+    "bpcharcmp",
+    "btarraycmp",
+    "bttextcmp",
+    "text_larger",
+    "text_smaller",
+    "width_bucket",
+];
+/// Functions that compare a text with the elements of an array.
+const ARRAY_SEARCHES: [&str; 4] = ["array_position", "array_positions", "array_remove", "array_replace"];
 /// `textlike` and `textnlike`
 const LIKE: Oid = 850;
 const NOT_LIKE: Oid = 851;
@@ -321,6 +336,7 @@ impl Pass<'_> {
         let of_columns = self.subquery_compares_by(e)?;
         self.keep_dots(e);
         self.ascii_case(e)?;
+        self.name_collation(e);
         let mut result = Ok(());
         children_mut(e, &mut |child| {
             if result.is_ok() {
@@ -383,10 +399,28 @@ impl Pass<'_> {
         }
     }
 
-    /// Under `C` and `POSIX`, only the letters of ASCII have a case.
+    /// `COLLATION FOR (x)`
+    fn name_collation(&self, e: &mut Expr) {
+        if let Expr::Call { function, args, .. } = e
+            && function.0.name == "pg_collation_for"
+            && let Collated { name: Some(name), conflict, .. } = self.of_all(&*args)
+        {
+            let value = if conflict.is_some() { Datum::Null } else { Datum::text(crate::front::quote_identifier(&name)) };
+            *e = Expr::Const { value, ty: DataType::TEXT };
+        }
+    }
+
+    /// Under `C` and `POSIX`, only the letters of ASCII have a case. Under ICU, a letter can become several.
     fn ascii_case(&self, e: &mut Expr) -> Result<()> {
         let Expr::Call { function: called, args, .. } = e else { return Ok(()) };
         let name = called.0.name;
+        if let ([text], "lower" | "upper") = (&args[..], name)
+            && is_text(text.ty())
+            && matches!(self.of(text), Collated { order: Some(_), keeps_unicode_case: false, .. })
+        {
+            *called = FunctionRef(if name == "upper" { &FULL_UPPER } else { &FULL_LOWER });
+            return Ok(());
+        }
         if !has_case(name) || !args.iter().all(|arg| is_text(arg.ty())) || !self.of_all(&*args).is_ascii() {
             return Ok(());
         }
@@ -413,8 +447,12 @@ impl Pass<'_> {
                     return if nondeterministic { Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)) } else { Ok(None) };
                 }
                 if is_equality(function).is_none() {
-                    if e.ty() == DataType::BOOL && args.iter().any(|arg| arg.ty().is_array()) {
-                        self.must_be_bytes(self.of_all(args), "a comparison of arrays")?;
+                    let name = function.0.name;
+                    if ORDERING.contains(&name) && self.of_all(args).has_order() {
+                        return refuse(&format!("{name}() of texts that a language orders"));
+                    }
+                    if ARRAY_SEARCHES.contains(&name) || e.ty() == DataType::BOOL && args.iter().any(|arg| arg.ty().is_array()) {
+                        self.must_be_bytes(self.of_all(args), "a search in an array")?;
                     }
                     return Ok(None);
                 }

@@ -9,7 +9,7 @@ use crate::plan::expr::Expr;
 use crate::plan::logical::children_mut;
 use crate::plan::weight::is_light_function;
 use crate::types::casts::{CastContext, apply_cast, find_cast};
-use crate::types::{Array, DataType, Datum};
+use crate::types::{Array, DataType, Datum, NO_TYPMOD};
 use meridian_clock::heavy;
 use std::sync::Arc;
 
@@ -72,6 +72,7 @@ pub fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
                 call(function.0, args, cx).map(|value| Expr::Const { value, ty: *ty })
             }
         }
+        Expr::Cast { input, from, to, typmod: NO_TYPMOD, .. } if from == to => Some(std::mem::replace(&mut **input, boolean(None))),
         Expr::Cast { input, from, to, typmod, explicit } => match constant(input) {
             Some(Datum::Null) => Some(Expr::Const { value: Datum::Null, ty: *to }),
             Some(value) if immutable_cast(*from, *to) => {

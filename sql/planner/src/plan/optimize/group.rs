@@ -19,8 +19,8 @@ impl Lowerer<'_> {
     pub(super) fn aggregate(&mut self, a: &AggregateRel, need: &ColSet) -> Result<Phys> {
         let mut inner = ColSet::default();
         a.groups.iter().for_each(|g| columns_of(&g.1, &self.subqueries, &mut inner));
-        // An aggregate that nobody reads is not computed; groups are always needed.
-        let calls: Vec<&(ColId, AggregateCall)> = a.calls.iter().filter(|c| need.contains(&c.0)).collect();
+        // An unused aggregate is not computed, unless its arguments are volatile; groups are always needed.
+        let calls: Vec<&(ColId, AggregateCall)> = a.calls.iter().filter(|c| need.contains(&c.0) || c.1.args.iter().any(volatile)).collect();
         for (_, call) in &calls {
             call.args.iter().chain(&call.filter).for_each(|e| columns_of(e, &self.subqueries, &mut inner));
             call.order.iter().for_each(|k| columns_of(&k.expr, &self.subqueries, &mut inner));

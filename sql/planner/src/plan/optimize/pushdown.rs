@@ -521,6 +521,9 @@ impl Rewriter<'_> {
         if !subquery.free.is_empty() || !at_most_one_row(&subquery.rel) || !rel.outputs().contains(ordinal) || is_stored(rel, *ordinal) {
             return None;
         }
+        if !super::scalar::is_safe(&subquery.rel) {
+            return None;
+        }
         let col = subquery.cols[0];
         let mut args = args.clone();
         replace_scalar(&mut args[at], &Expr::Column { ordinal: col, ty: self.cols[col].ty });

@@ -18,6 +18,7 @@ use crate::error::Result;
 use crate::functions::registry::ComparisonKind;
 use crate::plan::expr::{Expr, SubqueryKind};
 use crate::plan::logical::*;
+use crate::plan::modifier::Modifiers;
 use crate::plan::node::{JoinKind, Node, Plan};
 use crate::plan::size::inline;
 use crate::types::{DataType, Datum};
@@ -160,6 +161,9 @@ impl Lowerer<'_> {
             if !columns(other, &self.subqueries).is_subset(outer) || !equality_preserves_distinctness(args[at].ty(), other.ty()) {
                 return None;
             }
+            if (Modifiers { cols: &self.cols, subqueries: &self.subqueries }).has_uneven_padding(&args[at]) {
+                return None;
+            }
             let key = self.fresh("key", args[at].ty());
             groups.push((key, args[at].clone()));
             let mut args = args;
@@ -261,7 +265,7 @@ fn is_plain(rel: &Rel) -> bool {
 }
 
 /// Whether nothing in a tree can fail: as a join, it is computed for rows that nobody asks for.
-fn is_safe(rel: &Rel) -> bool {
+pub(super) fn is_safe(rel: &Rel) -> bool {
     let mut safe = true;
     rel.exprs(&mut |e| safe = safe && cannot_fail(e));
     rel.inputs(&mut |input| safe = safe && is_safe(input));
@@ -273,7 +277,7 @@ const TOTAL: [&str; 12] =
     ["btrim", "concat", "length", "like", "lower", "notlike", "textcat", "textlen", "textlike", "textnlike", "upper", "char_length"];
 
 /// Sums and products that run out of digits only for values that nobody has.
-const ARITHMETIC: [&str; 6] = ["float8mi", "float8mul", "float8pl", "numeric_add", "numeric_mul", "numeric_sub"];
+const ARITHMETIC: [&str; 3] = ["numeric_add", "numeric_mul", "numeric_sub"];
 
 /// Whether an expression gives a value for any row.
 fn cannot_fail(e: &Expr) -> bool {

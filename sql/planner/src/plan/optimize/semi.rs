@@ -65,7 +65,8 @@ impl Lowerer<'_> {
             let Expr::Call { function, args, ty } = p else { return None };
             let at = args.iter().position(|arg| !columns(arg, &self.subqueries).is_disjoint(&rcols))?;
             let Expr::Column { ordinal, ty: of } = args[at] else { return None };
-            if !equality_preserves_distinctness(of, args[1 - at].ty()) {
+            let modifiers = crate::plan::modifier::Modifiers { cols: &self.cols, subqueries: &self.subqueries };
+            if !equality_preserves_distinctness(of, args[1 - at].ty()) || modifiers.has_uneven_padding(&args[at]) {
                 return None;
             }
             // Of its values each is there once now: what is known of the column is no help.

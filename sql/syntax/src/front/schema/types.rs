@@ -222,7 +222,7 @@ fn attribute(r: &mut Reader<'_>) -> Result<AttributeDefinition> {
     let name = r.name()?;
     let ty = r.data_type()?;
     if r.accept(&["collate"]) {
-        r.object_name()?;
+        collation(r)?;
     }
     Ok(AttributeDefinition { name, ty })
 }
@@ -265,7 +265,7 @@ fn create_domain(r: &mut Reader<'_>) -> Result<TypeStatement> {
 fn collation(r: &mut Reader<'_>) -> Result<()> {
     let name = r.object_name()?.0.last().map(|part| part.to_string()).unwrap_or_default();
     match name.trim_matches('"') {
-        "C" | "POSIX" | "default" => Ok(()),
+        "C" | "POSIX" | "default" | "ucs_basic" => Ok(()),
         other => Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("collation \"{other}\" is not supported"))),
     }
 }
