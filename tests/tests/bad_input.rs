@@ -40,10 +40,53 @@ fn with_length(tag: u8, length: u32, body: &[u8]) -> Vec<u8> {
     [&[tag], length.to_be_bytes().as_slice(), body].concat()
 }
 
+/// The command tags, SQLSTATEs and transaction states with which a batch is answered, up to the first ReadyForQuery.
+fn answers(raw: &mut Raw, batch: &[Vec<u8>]) -> Result<String> {
+    raw.send(&batch.concat())?;
+    let word = |answer: Answer| match answer {
+        Answer::Error(_, code, _) => Some(code),
+        Answer::Ready(status) => Some(char::from(status).to_string()),
+        Answer::Other(b'C', tag) => Some(String::from_utf8_lossy(&tag).trim_end_matches('\0').to_owned()),
+        _ => None,
+    };
+    Ok(raw.until_ready()?.into_iter().filter_map(word).collect::<Vec<_>>().join(", "))
+}
+
+/// After an error in the extended protocol everything up to Sync is discarded. A deferred constraint fails at Sync.
+fn check_pipelines(port: u16) -> Result<()> {
+    let mut raw = Raw::connect(port)?;
+    let run = |sql: &str| [parse("", sql), bind("", "", 0, &[]), execute("", 0)].concat();
+    let table = query(b"CREATE TABLE nested (id int PRIMARY KEY, up int REFERENCES nested DEFERRABLE INITIALLY DEFERRED)");
+    let steps = [
+        (vec![table], "CREATE TABLE, I"),
+        (vec![run("SELECT 1 / 0"), query(b"INSERT INTO nested VALUES (1)"), sync()], "22012, I"),
+        (
+            vec![run("SELECT 1 / 0"), message(b'Q', b"no NUL"), message(b'B', b"\0"), run("INSERT INTO nested VALUES (2)"), sync()],
+            "22012, I",
+        ),
+        (vec![run("INSERT INTO nested VALUES (3, 4)"), sync()], "INSERT 0 1, 23503, I"),
+        (vec![query(b"INSERT INTO nested VALUES (3, 4)")], "23503, I"),
+        (vec![run("SET TRANSACTION READ ONLY"), run("INSERT INTO nested VALUES (5)"), sync()], "SET, 25006, I"),
+        (vec![run("VACUUM nested"), run("INSERT INTO nested VALUES (6)"), run("SELECT 1 / 0"), sync()], "VACUUM, INSERT 0 1, 22012, I"),
+        (vec![run("ANALYZE nested"), execute("", 0), sync()], "ANALYZE, 55000, I"),
+        (vec![query(b"TABLE nested")], "SELECT 0, I"),
+        // An empty query ends the implicit transaction like any other.
+        (vec![run("INSERT INTO nested VALUES (7)"), query(b"")], "INSERT 0 1, I"),
+        (vec![query(b"SELECT 1 / 0")], "22012, I"),
+        (vec![query(b"TABLE nested")], "SELECT 1, I"),
+    ];
+    for (batch, expected) in steps {
+        let found = answers(&mut raw, &batch)?;
+        ensure!(found == expected, "expected {expected}: {found}");
+    }
+    Ok(())
+}
+
 #[test]
 fn messages() -> Result<()> {
     let scratch = Scratch::new("bad-messages")?;
     let (_server, port) = node(&scratch, 300, &[])?;
+    check_pipelines(port)?;
     let prepared = |rest: Vec<u8>| [parse("s", "SELECT $1::int4 + 1"), rest, sync()].concat();
     let portal = |rest: Vec<u8>| [parse("", "SELECT generate_series(1, 3)"), bind("", "", 0, &[]), rest, sync()].concat();
     let malformed = |tag: u8, body: &[u8]| [message(tag, body), sync()].concat();

@@ -2,7 +2,7 @@
 //!
 //! Messages are handled in order of arrival; output is flushed when a Sync, Flush or simple query has been answered. If the next
 //! message is in the input buffer by then, it is held until there is none or until something has to wait, so that a pipelining client costs one write per
-//! batch. After an error in the extended protocol everything up to Sync is skipped, as the protocol demands.
+//! batch. After an error in the extended protocol everything up to Sync is skipped, simple queries included, as the protocol demands.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -94,9 +94,11 @@ fn follow_settings(io: &ClientIo, session: &Session, work: &Work, followed: &mut
 
 /// Does what one message asks for. `skipping`: an error of the extended protocol has everything up to Sync skipped. `Err`: the connection does not survive it.
 async fn answer(io: &mut ClientIo, session: &mut Session, tag: u8, message: Result<Frontend>, skipping: &mut bool) -> Result<()> {
+    if *skipping && matches!(tag, b'Q' | b'F' | b'P' | b'B' | b'D' | b'E' | b'C' | b'H' | b'd' | b'c' | b'f') {
+        return Ok(());
+    }
     match message {
         Ok(Frontend::Query(sql)) => {
-            *skipping = false;
             let outcome = pin!(session.simple_query(&sql, &mut WireSink::new(io, false))).await;
             finish(io, session, outcome).await
         }
@@ -107,7 +109,6 @@ async fn answer(io: &mut ClientIo, session: &mut Session, tag: u8, message: Resu
         }
         // PostgreSQL: "unexpected password message", and out.
         Ok(Frontend::Password(_)) => Err(super::frontend::violation("invalid frontend message type 112")),
-        Ok(_) if *skipping => Ok(()),
         Ok(Frontend::Flush) => io.flush().await,
         Ok(message) => {
             let done = pin!(extended(io, session, message)).await;

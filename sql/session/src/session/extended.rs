@@ -12,7 +12,8 @@ use super::plan_cache::Planned;
 use super::run::{Commit, Ran, Running, indeterminate, tag};
 use super::{Session, enter_for_bytes, redact, show};
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::{self, Parsed};
+
+use crate::front::{self, Ddl, Parsed};
 use crate::functions::CatalogLookup;
 use crate::system_catalog::Lookup;
 use crate::system_catalog::extras::PreparedStatement;
@@ -400,15 +401,7 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> Result<Executed> {
         if !plannable(parsed) {
-            let filled = match &statement.contained {
-                Some(inner) => {
-                    let types = self.planned(inner).await?.parameters.clone();
-                    let values = self.portals.get(name).map(|portal| portal.params.clone()).unwrap_or_default();
-                    with_values(parsed, &types, &values)?
-                }
-                None => None,
-            };
-            Box::pin(self.run_statement(filled.as_ref().unwrap_or(parsed), last, sink)).await?;
+            Box::pin(self.execute_utility(name, statement, parsed, last, sink)).await?;
             return Ok(Executed::Complete);
         }
         self.check_usable()?;
@@ -451,8 +444,7 @@ impl Session {
             }
             PortalState::Done => {
                 if command != crate::plan::Command::Select {
-                    let message = format!("portal \"{name}\" cannot be run");
-                    return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+                    return Err(already_run(name));
                 }
                 Ran::Complete(0)
             }
@@ -472,6 +464,37 @@ impl Session {
             }
             Ran::Outdated => Err(SqlError::internal("an outdated plan was given up")),
         }
+    }
+
+    /// Runs the portal of a statement that has no plan of its own, once and to its end.
+    async fn execute_utility(
+        &mut self,
+        name: &str,
+        statement: &Statement,
+        parsed: &Parsed,
+        last: bool,
+        sink: &mut dyn ResultSink,
+    ) -> Result<()> {
+        if let Some(portal) = self.portals.get_mut(name)
+            && matches!(std::mem::replace(&mut portal.state, PortalState::Done), PortalState::Done)
+        {
+            return Err(already_run(name));
+        }
+        let filled = match &statement.contained {
+            Some(inner) => {
+                let types = self.planned(inner).await?.parameters.clone();
+                let values = self.portals.get(name).map(|portal| portal.params.clone()).unwrap_or_default();
+                with_values(parsed, &types, &values)?
+            }
+            None => None,
+        };
+        let is_first = !self.txn.as_ref().is_some_and(|txn| txn.explicit || txn.answered > 0);
+        let commits = !last && is_first && is_own_transaction(parsed);
+        Box::pin(self.run_statement(filled.as_ref().unwrap_or(parsed), last || commits, sink)).await?;
+        if commits && self.txn.is_some() {
+            self.commit().await?;
+        }
+        Ok(())
     }
 
     /// More rows of a suspended execution.
@@ -524,6 +547,24 @@ impl Session {
         self.statement_failed().await;
         self.show_idle();
         heavy::leave();
+    }
+}
+
+/// `55000`
+fn already_run(portal: &str) -> SqlError {
+    SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("portal \"{portal}\" cannot be run"))
+}
+
+/// Whether a statement cannot be part of a larger transaction. At the beginning of a pipeline it commits at once, as in PostgreSQL.
+fn is_own_transaction(parsed: &Parsed) -> bool {
+    match &parsed.statement {
+        front::Statement::Vacuum { .. } => true,
+        front::Statement::Ddl(ddl) => {
+            let ddl: &Ddl = ddl;
+            matches!(ddl, Ddl::CreateDatabase { .. } | Ddl::DropDatabase { .. })
+                || matches!(ddl, Ddl::CreateIndex(create) if create.concurrently)
+        }
+        _ => false,
     }
 }
 

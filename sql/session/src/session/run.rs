@@ -205,8 +205,16 @@ impl Session {
                 sink.begin(fields).await?;
             }
             let pulled = pin!(self.pull(&mut running, params.clone(), max_rows, commit, sink)).await;
+            // The rows of a statement that is complete, and then fails a deferred constraint.
+            let mut completed = None;
             let outcome = match pulled {
-                Ok((rows, true)) if commit == Commit::WithStatement => pin!(self.commit_kv()).await.map(|()| (rows, true)),
+                Ok((rows, true)) if commit == Commit::WithStatement => match self.run_deferred_checks(false).await {
+                    Ok(()) => pin!(self.commit_kv()).await.map(|()| (rows, true)),
+                    Err(error) => {
+                        completed = Some(if planned.prepared.command == Command::Select { rows } else { running.execution.affected() });
+                        Err(error)
+                    }
+                },
                 other => other,
             };
             let error = match outcome {
@@ -241,6 +249,10 @@ impl Session {
                 // T3: an error tells of what was seen, too.
                 if let Some(txn) = &mut self.txn {
                     let _ = Box::pin(self.cancel.run(txn.kv.wait_reply())).await;
+                }
+                // In the extended protocol that error is the answer to Sync, and Execute has its own.
+                if let Some(rows) = completed.filter(|_| self.in_pipeline) {
+                    sink.complete(&tag(planned.prepared.command, rows)).await?;
                 }
                 return Err(self.explain_commit_error(error));
             }

@@ -26,6 +26,7 @@ impl Session {
         // PostgreSQL: a simple query drops the unnamed statement and portal.
         self.statements.remove("");
         self.portals.remove("");
+        self.in_pipeline = false;
         self.begin_activity(sql);
         let outcome = pin!(self.query_string(sql, sink)).await;
         self.env.several_statements = false;
@@ -47,7 +48,7 @@ impl Session {
         if !by_template {
             let statements = front::parse(sql)?;
             if statements.is_empty() {
-                return sink.empty().await;
+                sink.empty().await?;
             }
             let by_template = match (&statements[..], &template, &known) {
                 ([one], Some(template), Found::Again | Found::Plan(_)) => Box::pin(self.run_again(template, one, sink)).await?,
@@ -226,8 +227,9 @@ impl Session {
                     let warning =
                         SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "SET TRANSACTION can only be used in transaction blocks");
                     self.send_notices(vec![("WARNING", warning)], sink).await?;
-                } else {
-                    // The first statement of a query string finds none open.
+                }
+                if self.is_in_block() || self.in_pipeline {
+                    // The first statement of a query string or a pipeline finds none open.
                     self.transaction();
                 }
                 self.set_transaction(modes).await?;
