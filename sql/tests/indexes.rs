@@ -189,3 +189,24 @@ fn a_search_depends_on_what_it_did_not_find() {
         assert_eq!(outcomes.iter().filter(|o| o.is_ok()).count(), 1, "one of the two");
     });
 }
+
+/// Automatic ANALYZE runs outside of any session, and must know the user-defined types all the same.
+#[test]
+fn columns_of_user_defined_types_are_analyzed_automatically() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client.all("create domain count as int; create domain amount as numeric(6, 2); create domain word as text").await;
+        client.all("create domain day as date; create domain small as count; create domain counts as count[]").await;
+        client.all("create type mood as enum ('sad', 'glad'); create type pair as (n count, m mood)").await;
+        client.all("create table typed (a count primary key, b amount, c word, d day, e small, f count[], g counts, h mood, i pair)").await;
+        client.all("create index on typed ((e + 1))").await;
+        let values = "n, n % 4, n % 4, date '2020-01-01' + n % 4, n % 4, array[n % 4], array[n % 4], 'glad', row(n % 4, 'sad')::pair";
+        client.all(&format!("insert into typed select {values} from generate_series(1, 100) n")).await;
+        gateways.start_upkeep(0);
+        tokio::time::sleep(Duration::from_secs(90)).await;
+        let distinct =
+            client.run("select string_agg(n_distinct::text, ' ' order by attname) from pg_stats where tablename = 'typed'").await.unwrap();
+        assert_eq!(distinct, [["-1 4 4 4 4 4 4 1 4"]]);
+    });
+}

@@ -133,3 +133,9 @@ insert into keyed values (1);
 insert into keyer values (1, 1);
 insert into keyer values (2, 1);
 insert into keyer values (1, 2);
+-- Statistics of domains, and of arrays of them.
+create domain tally as int;
+create table tallied (n tally, list tally[]);
+insert into tallied select g % 2, array[g % 2] from generate_series(1, 21) g;
+analyze tallied;
+select attname, n_distinct, most_common_vals::text, length(most_common_vals::text) from pg_stats where tablename = 'tallied' order by 1;

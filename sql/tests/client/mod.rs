@@ -68,6 +68,11 @@ impl Gateways {
         Gateways { databases, entropy, next_pid: AtomicI32::new(1), cluster, nodes }
     }
 
+    /// Starts the background work of a gateway: automatic ANALYZE, for one.
+    pub fn start_upkeep(&self, gateway: usize) {
+        tokio::spawn(meridian_sql::session::upkeep::run(self.databases[gateway].clone()));
+    }
+
     pub async fn client(&self, gateway: usize) -> Client {
         self.client_of(gateway, "defaultdb").await
     }

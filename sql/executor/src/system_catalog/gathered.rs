@@ -8,9 +8,10 @@ use super::view::{Class, shown_indexes};
 use crate::catalog::descriptor::*;
 use crate::catalog::distribution::{Distribution, Value};
 use crate::catalog::snapshot::ColumnStatistics;
+use crate::functions::SessionView;
 use crate::functions::resolve::resolve_operator;
 use crate::rights::policy::is_secured;
-use crate::types::{DataType, Datum};
+use crate::types::{DataType, Datum, to_text};
 
 /// What a value of variable length is taken to need, if nobody has looked.
 const VARIABLE_WIDTH: i32 = 32;
@@ -30,6 +31,7 @@ struct Gathered<'a> {
     rows: i64,
     numbers: ColumnStatistics,
     distribution: Option<&'a Distribution>,
+    session: &'a SessionView,
 }
 
 impl Gathered<'_> {
@@ -49,7 +51,12 @@ impl Gathered<'_> {
 
     fn values<'v>(&self, values: impl Iterator<Item = &'v Value>) -> Datum {
         let values: Vec<Datum> = values.map(|value| value.0.clone()).collect();
-        if values.is_empty() { Datum::Null } else { array(self.ty.stored(), values) }
+        if values.is_empty() {
+            return Datum::Null;
+        }
+        // Columns of type `anyarray` are text here.
+        let element = self.ty.stored();
+        Datum::text(to_text(&array(element, values), element.array_of(), self.session))
     }
 
     fn common(&self) -> (Datum, Datum) {
@@ -90,6 +97,7 @@ fn each(cx: &Cx<'_>, seen: bool, show: &mut dyn FnMut(Gathered<'_>)) {
                 rows: cx.lookup.rows(relation.id),
                 numbers: *numbers,
                 distribution: detail.and_then(|detail| detail.columns.get(&column.id)),
+                session: cx.session,
             });
         };
         for column in

@@ -60,6 +60,9 @@ impl Estimates<'_> {
     pub fn value(&self, e: &Expr) -> Option<Datum> {
         match e {
             Expr::Const { value, .. } => return Some(value.clone()),
+            // A value of a domain is one of its base type.
+            Expr::Domain { input, .. } => return self.value(input),
+            Expr::Cast { input, from, to, .. } if from != to && from.stored() == to.stored() => return self.value(input),
             Expr::Param { index, .. } => return self.cx.values.get(*index).cloned(),
             Expr::Column { .. } | Expr::Outer { .. } | Expr::Subquery { .. } => return None,
             _ => {}

@@ -9,6 +9,7 @@
 //!
 //! The table is read a few seconds in the past, where nobody's write has to wait for it and it waits for nobody.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ use crate::rights::settings::at_login;
 use crate::session::settings::Settings;
 use crate::session::{Database, background};
 use crate::statistics::gather::Gatherer;
+use crate::system_catalog::Lookup;
+use crate::types::own::{self, Seen};
 
 /// After this long without a sign of life, a node that has taken a table on is taken to have given it up.
 const TAKEN_FOR: Duration = Duration::from_secs(600);
@@ -171,7 +174,9 @@ async fn analyze(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>, relat
         by_itself: true,
         confined: is_confined(catalog, relation.id),
     };
-    let found = gatherer.table(relation, table).await;
+    // Rows with values of user-defined types cannot be decoded without the catalog.
+    let types = Seen::of(Arc::new(Lookup::new(catalog.clone(), relation.database)));
+    let found = own::within(&types, pin!(gatherer.table(relation, table))).await;
     txn.rollback().await;
     database.catalog.set_statistics(&[found?]).await
 }
