@@ -24,6 +24,7 @@ use super::advice::{ColumnAdvice, ReplicaIdentity};
 use super::collation::CollationDescriptor;
 use super::descriptor::*;
 use super::locality::{Regions, TableLocality, Zone};
+use super::partition::COLUMN_ORDER;
 use super::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::privileges::{AclItem, DefaultGrants, Grants, Membership, Policy, RowSecurity, StoredSetting};
@@ -32,8 +33,11 @@ use crate::types::DataType;
 /// The number of the tail among the fields behind a head.
 const TAIL_FIELD: u32 = 1;
 
+/// The number of the field with a partition's own column order, since [`COLUMN_ORDER`].
+const COLUMN_ORDER_FIELD: u32 = 3;
+
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
-/// Transient fields are not stored. A field of the descriptor that is in none of the three lists is a compile error.
+/// Transient fields are in neither head nor tail. A field of the descriptor that is in none of the three lists is a compile error.
 macro_rules! stored_form {
     (
         $descriptor:ident
@@ -172,7 +176,7 @@ stored_form! {
         zone: Option<Box<Zone>>,
         replica_identity: ReplicaIdentity,
     }
-    transient { within, on_commit }
+    transient { column_order, within, on_commit }
 }
 
 stored_form! {
@@ -311,7 +315,10 @@ impl Descriptor {
             Descriptor::Database(database) => writer.field(since, TAIL_FIELD, &DatabaseTail::of(database)),
             Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
             Descriptor::Role(role) => writer.field(since, TAIL_FIELD, &RoleTail::of(role)),
-            Descriptor::Relation(relation) => writer.field(since, TAIL_FIELD, &RelationTails::of(relation)),
+            Descriptor::Relation(relation) => {
+                writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
+                writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)
+            }
             Descriptor::Comment(_) | Descriptor::Type(_) => Ok(()),
         }
     }
@@ -321,7 +328,10 @@ impl Descriptor {
             Descriptor::Database(database) => fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database),
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),
             Descriptor::Role(role) => fields.take::<RoleTail>(TAIL_FIELD)?.apply(role),
-            Descriptor::Relation(relation) => fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation),
+            Descriptor::Relation(relation) => {
+                fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
+                relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;
+            }
             Descriptor::Comment(_) | Descriptor::Type(_) => {}
         }
         Ok(())
@@ -434,6 +444,14 @@ mod tests {
             &[5, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
         ];
         assert_tail(Descriptor::Relation(Box::new(table)), &tail.concat());
+    }
+
+    #[test]
+    fn a_column_order_is_stored_only_once_every_node_reads_it() {
+        let partition = RelationDescriptor { column_order: vec![2, 0, 1], ..relation(RelationKind::View(ViewDescriptor::default())) };
+        let partition = Descriptor::Relation(Box::new(partition));
+        assert_eq!(Descriptor::from_stored(&partition.to_stored(COLUMN_ORDER).unwrap()).unwrap(), partition);
+        assert_eq!(partition.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
     }
 
     #[test]

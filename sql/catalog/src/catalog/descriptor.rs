@@ -226,6 +226,9 @@ pub struct RelationDescriptor {
     pub partitioned: Option<Partitioned>,
     /// `PARTITION OF`: the relation is a window on the rows of another, and has none of its own.
     pub partition: Option<PartitionOf>,
+    /// For a partition that numbers its columns differently from its table: the id of the column with each `attnum`, 0 where there is none.
+    /// Empty: ids are `attnum`s.
+    pub column_order: Vec<u32>,
     /// The numbers that rows may have, where the table stands for one of its partitions ([`super::partition::with_rows`]). Never stored.
     pub within: Vec<i32>,
     /// The access control list of the object.
@@ -284,6 +287,7 @@ impl Default for RelationDescriptor {
             locality: None,
             zone: None,
             replica_identity: ReplicaIdentity::default(),
+            column_order: Vec::new(),
             within: Vec::new(),
             on_commit: OnCommit::default(),
         }

@@ -172,7 +172,9 @@ impl Dependencies<'_> {
             RelationKind::Sequence(sequence) => {
                 if let Some((table, number)) = sequence.owned_by {
                     // An identity column's sequence cannot be dropped on its own.
-                    let identity = self.view.catalog.relations.get(&table).and_then(|r| r.table()?.column(number)?.identity);
+                    let owner = self.view.catalog.relations.get(&table);
+                    let number = owner.map_or(number, |owner| owner.attnum(number));
+                    let identity = owner.and_then(|owner| self.view.shown(owner).table()?.column(number)?.identity);
                     self.add(this, column(table, number), if identity.is_some() { INTERNAL } else { AUTOMATIC });
                 }
                 return;

@@ -50,7 +50,9 @@ impl View {
     pub fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
         let made = match (&relation.partition, relation.divided()) {
             (None, None) => return relation,
-            (Some(of), _) => self.divided.get(relation.id, || partition::as_table(relation, self.catalog.relations.get(&of.table)?)),
+            (Some(of), _) => self
+                .divided
+                .get(relation.id, || partition::as_table(relation, self.catalog.relations.get(&of.table)?).map(partition::renumbered)),
             (None, Some(_)) => self.divided.get(relation.id, || Some(partition::as_declared(relation))),
         };
         made.unwrap_or(relation)

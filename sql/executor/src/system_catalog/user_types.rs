@@ -124,7 +124,9 @@ impl KnowsTypes for Lookup {
 
     fn shape(&self, ty: DataType) -> Option<Shape> {
         let Some(OwnKind::Row(relation)) = ty.own_kind() else { return Some(self.view.catalog.own_type(ty)?.shape()) };
-        let columns = shown_columns(self.view.catalog.relations.get(&relation)?);
+        let relation = self.view.catalog.relations.get(&relation)?;
+        let mut columns = shown_columns(relation);
+        columns.iter_mut().for_each(|column| column.id = relation.attnum(column.id));
         let last = columns.iter().map(|c| c.id as usize).max().unwrap_or(0);
         let mut attributes = vec![None; last];
         for column in columns {

@@ -256,25 +256,25 @@ impl DdlRun<'_> {
         let uses = |c: &ColumnDescriptor| c.owned_sequence == Some(sequence.id) || c.default.as_deref().is_some_and(|d| d.contains(&text));
         // Another database may have a sequence of the same name.
         let here = self.catalog().relations.values().filter(|r| r.database == sequence.database && !gone.contains(&r.id));
-        let tables = here.filter(|r| r.table().is_some_and(|t| t.columns.iter().any(uses)));
+        // A table that was attached as a partition keeps its sequences.
+        let owns = |r: &RelationDescriptor| crate::rights::check::columns(r).iter().any(|c| c.owned_sequence == Some(sequence.id));
+        let tables = here.filter(|r| owns(r) || r.table().is_some_and(|t| t.columns.iter().any(uses)));
         let users: Vec<RelationDescriptor> = tables.map(|r| r.as_ref().clone()).collect();
         let what = format!("sequence {}", self.shown(sequence));
         let mut told = vec![];
         for mut user in users {
             let user_name = self.shown(&user);
-            if let RelationKind::Table(table) = &mut user.kind {
-                for column in table.columns.iter_mut().filter(|c| uses(c)) {
-                    if column.identity.is_some() {
-                        let message = format!("cannot drop {what} because column {} of table {user_name} requires it", column.name);
-                        let hint = format!("You can drop column {} of table {user_name} instead.", column.name);
-                        return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).hint(hint));
-                    }
-                    if column.default.is_some() {
-                        told.push(format!("default value for column {} of table {user_name}", column.name));
-                    }
-                    column.owned_sequence = None;
-                    column.default = None;
+            for column in user.own_columns_mut().iter_mut().filter(|c| uses(c)) {
+                if column.identity.is_some() {
+                    let message = format!("cannot drop {what} because column {} of table {user_name} requires it", column.name);
+                    let hint = format!("You can drop column {} of table {user_name} instead.", column.name);
+                    return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).hint(hint));
                 }
+                if column.default.is_some() {
+                    told.push(format!("default value for column {} of table {user_name}", column.name));
+                }
+                column.owned_sequence = None;
+                column.default = None;
             }
             self.changes.put_relation(user);
         }

@@ -153,9 +153,7 @@ impl DdlRun<'_> {
 
     /// Changes which sequence a column says that it owns.
     fn note_owned(&mut self, mut relation: RelationDescriptor, column: u32, change: impl FnOnce(Option<Oid>) -> Option<Oid>) {
-        if let RelationKind::Table(table) = &mut relation.kind
-            && let Some(column) = table.columns.iter_mut().find(|c| c.id == column)
-        {
+        if let Some(column) = relation.own_columns_mut().iter_mut().find(|c| c.id == column) {
             column.owned_sequence = change(column.owned_sequence);
             self.changes.put_relation(relation);
         }

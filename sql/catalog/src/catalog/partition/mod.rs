@@ -21,18 +21,21 @@
 //! they were declared ([`unlead`]).
 //!
 //! ```text
-//!   descriptor  the partition tree as descriptors hold it
-//!   route       which partition a row is in, as SQL
-//!   bounds      the values of bounds: reading, comparing, overlaps
-//!   shown       partitions as tables, and definitions in words
+//!   descriptor    the partition tree as descriptors hold it
+//!   route         which partition a row is in, as SQL
+//!   bounds        the values of bounds: reading, comparing, overlaps
+//!   column_order  partitions whose columns are in another order than their table's
+//!   shown         partitions as tables, and definitions in words
 //! ```
 
 mod bounds;
+mod column_order;
 pub(super) mod descriptor;
 mod route;
 mod shown;
 
 pub use bounds::{compare, conflict, in_order, position, read};
+pub use column_order::{COLUMN_ORDER, column_order, renumber_references, renumbered};
 pub use route::{condition, constraint, route};
 pub use shown::{as_declared, as_table, bound_definition, reference_name, with_rows};
 

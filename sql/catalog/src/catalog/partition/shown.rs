@@ -20,7 +20,7 @@ pub fn as_declared(relation: &RelationDescriptor) -> RelationDescriptor {
     shown
 }
 
-/// A partition as a table like any other, with its own names and OIDs. It has the storage of nobody.
+/// A partition as a table like any other, with its own names and OIDs. Its columns keep the ids that they have in `table`. It has no storage.
 pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> Option<RelationDescriptor> {
     let (of, partitioned) = (partition.partition.as_ref()?, table.partitioned.as_ref()?);
     let mut shown = table.clone();
@@ -31,6 +31,9 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
             Some(own) => column.clone_from(own),
             None => column.owned_sequence = None,
         }
+    }
+    if !partition.column_order.is_empty() {
+        shown.columns.sort_by_key(|column| (column.id != PARTITION_NUMBER, column.hidden, partition.attnum(column.id)));
     }
     let keep = |index: &mut IndexDescriptor| {
         let Some(here) = of.indexes.get(&index.oid).filter(|_| has_index(partitioned, partition.id, index)) else { return false };
@@ -92,6 +95,7 @@ pub fn with_rows(catalog: &CatalogSnapshot, relation: &Arc<RelationDescriptor>) 
     through.row_security = relation.row_security;
     through.within = table.partitioned.as_ref().map(|partitioned| partitioned.accepted(relation.id)).unwrap_or_default();
     through.name.clone_from(&relation.name);
+    through.column_order.clone_from(&relation.column_order);
     Arc::new(through)
 }
 

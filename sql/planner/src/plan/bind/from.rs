@@ -372,7 +372,8 @@ impl Binder<'_> {
                 }
                 RelationKind::View(_) if relation.partition.is_some() => {
                     let first = self.cols.len();
-                    let (rel, entry) = self.table(&self.with_rows(&relation), &schema);
+                    let (rel, mut entry) = self.table(&self.with_rows(&relation), &schema);
+                    entry.oid = Some(relation.id);
                     self.reads(relation.id, first);
                     let commands = self.commands_in_from(&relation, alias);
                     let rel = self.visible_rows(rel, &relation, &entry.cols, commands)?;
@@ -503,6 +504,9 @@ impl Binder<'_> {
                     unlisted = Some(col());
                 }
             }
+        }
+        if !relation.column_order.is_empty() {
+            cols.sort_by_cached_key(|col| ids.iter().find(|(id, _)| *id == col.id).map(|(_, column)| relation.attnum(*column)));
         }
         if let (Some(col), Some(first)) = (unlisted, cols.first()) {
             self.unlisted.insert(first.id, col);

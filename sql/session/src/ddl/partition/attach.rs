@@ -11,7 +11,10 @@ use sqlparser::ast;
 use super::settle::{is_declared, is_own};
 use super::{must_be_empty, must_have_partition_key, next_number, window_on};
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::{as_declared, as_table, condition, constraint, division, parts, reference_name};
+use crate::catalog::partition::{
+    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, parts, reference_name, renumber_references,
+    renumbered,
+};
 use crate::ddl::column::{expression_column, forget_unused_expressions};
 use crate::ddl::names::quote;
 use crate::ddl::{DdlRun, Job, JobError, VALUES};
@@ -30,6 +33,9 @@ impl DdlRun<'_> {
         self.refuse_to_attach(&table, &parent, &child)?;
         let whole = if parent.id == table.id { as_declared(&table) } else { as_table(&parent, &table).unwrap_or_else(|| table.clone()) };
         let columns = fitting_columns(&whole, &child)?;
+        if !self.catalog().forms.allows(COLUMN_ORDER) {
+            must_have_same_order(&whole, &child)?;
+        }
         let bound = self.bound(&table, parent.id, &child.name, bound)?;
         let part = self.part_of(&mut table, &whole, &child, bound)?;
         let (Some(own), Some(divided)) = (table.table(), division(&table, parent.id)) else {
@@ -132,7 +138,7 @@ impl DdlRun<'_> {
         let (Some(partitioned), Some(own)) = (&whole.partitioned, whole.table()) else {
             return Err(SqlError::internal("a partition of no table"));
         };
-        let RelationKind::Table(old) = relation.kind else { return Err(SqlError::internal("a partition that was no table")) };
+        let RelationKind::Table(old) = relation.kind.clone() else { return Err(SqlError::internal("a partition that was no table")) };
         let parent = partitioned.path(id).iter().rev().nth(1).map_or(whole.id, |(_, part)| part.relation);
         // What stood for something of its own now stands for something of the table.
         let mut moved = Moved::default();
@@ -156,24 +162,43 @@ impl DdlRun<'_> {
         moved.columns = old.columns.iter().filter_map(|c| Some((c.id, own.column_named(&c.name)?.id))).collect();
         let mut window = window_on(&whole, parent);
         window.columns = old.columns.iter().filter(|c| !c.hidden).cloned().collect();
-        moved.apply(&mut window.columns);
         self.changes.discard_storage(old.storage_id);
         for target in old.foreign_keys.iter().map(|key| key.referenced_table).filter(|target| *target != id) {
             self.forget_reference(target, id);
         }
-        for sequence in self.sequences_owned_by(id) {
-            let mut sequence = self.current(sequence)?;
-            if let RelationKind::Sequence(SequenceDescriptor { owned_by: Some((_, column)), .. }) = &mut sequence.kind {
-                *column = moved.columns.get(column).copied().unwrap_or(*column);
-            }
-            self.changes.put_relation(sequence);
-        }
         relation.kind = RelationKind::View(window);
         (relation.partitioned, relation.partition) = (None, Some(of));
+        self.move_columns(&mut relation, &moved)?;
         self.changes.put_relation(relation);
         let below = partitioned.part(id).and_then(Part::division).map(parts).unwrap_or_default();
         self.follow(below.into_iter().map(|part| part.relation), whole.id, &moved)?;
         self.settle_partitions(whole.id).await
+    }
+
+    /// Gives the columns of a partition the ids that they have in its new table. They keep their order and their `attnum`s.
+    fn move_columns(&mut self, partition: &mut RelationDescriptor, moved: &Moved) -> Result<()> {
+        let RelationKind::View(window) = &partition.kind else { return Ok(()) };
+        let numbered: Vec<(u32, u32)> = window.columns.iter().map(|c| (partition.attnum(c.id), moved.column(c.id))).collect();
+        if self.catalog().forms.allows(COLUMN_ORDER) {
+            partition.column_order = column_order(&numbered);
+        }
+        if let RelationKind::View(window) = &mut partition.kind {
+            window.columns.iter_mut().for_each(|column| column.id = moved.column(column.id));
+        }
+        renumber_references(partition, &|id| moved.column(id));
+        self.move_sequences(partition.id, moved)
+    }
+
+    /// The sequences that a relation's columns own follow them to their new ids.
+    fn move_sequences(&mut self, owner: Oid, moved: &Moved) -> Result<()> {
+        for sequence in self.sequences_owned_by(owner) {
+            let mut sequence = self.current(sequence)?;
+            if let RelationKind::Sequence(SequenceDescriptor { owned_by: Some((_, column)), .. }) = &mut sequence.kind {
+                *column = moved.column(*column);
+            }
+            self.changes.put_relation(sequence);
+        }
+        Ok(())
     }
 
     /// Partitions whose table has become part of another, or a table of its own, are of that one now.
@@ -187,8 +212,8 @@ impl DdlRun<'_> {
             let parent = of.parent;
             if let RelationKind::View(window) = &mut partition.kind {
                 window.depends_on = if parent == table { vec![table] } else { vec![table, parent] };
-                moved.apply(&mut window.columns);
             }
+            self.move_columns(&mut partition, moved)?;
             self.changes.put_relation(partition);
         }
         Ok(())
@@ -224,7 +249,7 @@ impl DdlRun<'_> {
         }
         let (to, from, columns) = (self.qualified(&new), self.qualified(&partition), columns.join(", "));
         self.changes.put_relation(new);
-        self.jobs.push(Job::Run(format!("INSERT INTO {to} ({columns}) SELECT {columns} FROM {from}")));
+        self.jobs.push(Job::Run(format!("INSERT INTO {to} ({columns}) OVERRIDING SYSTEM VALUE SELECT {columns} FROM {from}")));
         self.jobs.push(Job::LeaveTable { partition: partition.id, copy });
         Ok(())
     }
@@ -269,14 +294,17 @@ impl DdlRun<'_> {
         self.changes.forget_relation(copy);
         self.discard_part(id, of.table);
         let targets: Vec<Oid> = new.table().into_iter().flat_map(|t| t.foreign_keys.iter().map(|key| key.referenced_table)).collect();
+        let columns = relation.column_order.iter().copied().zip(1..).filter(|(id, _)| *id != 0).collect();
         (relation.kind, relation.partitioned, relation.partition) = (new.kind, new.partitioned, None);
+        (relation.policies, relation.statistics, relation.column_order) = (new.policies, new.statistics, Vec::new());
         self.changes.put_relation(relation);
         targets.into_iter().for_each(|target| self.note_reference(target, id));
         let moved = Moved {
             indexes: of.indexes.iter().map(|(there, here)| (*there, here.oid)).collect(),
             constraints: of.constraints.clone(),
-            columns: BTreeMap::new(),
+            columns,
         };
+        self.move_sequences(id, &moved)?;
         self.follow(below.into_iter(), id, &moved)
     }
 }
@@ -298,8 +326,8 @@ impl Moved {
         self.constraints.get(&oid).copied().unwrap_or(oid)
     }
 
-    fn apply(&self, columns: &mut [ColumnDescriptor]) {
-        columns.iter_mut().for_each(|c| c.id = self.columns.get(&c.id).copied().unwrap_or(c.id));
+    fn column(&self, id: u32) -> u32 {
+        self.columns.get(&id).copied().unwrap_or(id)
     }
 }
 
@@ -322,7 +350,7 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
         table.columns.iter_mut().for_each(|c| c.partition_key &= own.contains(&c.id));
         forget_unused_expressions(table);
     }
-    Ok(new)
+    Ok(renumbered(new))
 }
 
 /// The division of a table that becomes a partition of another, in that one's columns and numbers.
@@ -408,6 +436,20 @@ fn same_key((own, a): InTable<'_, ForeignKeyDescriptor>, (other, b): InTable<'_,
     rest(a) == rest(b) && names(own, a.columns.clone()) == names(other, b.columns.clone())
 }
 
+/// Nodes of the previous release would take a partition's columns to be in the order of its table.
+fn must_have_same_order(parent: &RelationDescriptor, child: &RelationDescriptor) -> Result<()> {
+    fn visible(relation: &RelationDescriptor) -> impl Iterator<Item = &String> {
+        relation.table().into_iter().flat_map(|table| &table.columns).filter(|c| !c.hidden).map(|c| &c.name)
+    }
+    if visible(parent).eq(visible(child)) {
+        return Ok(());
+    }
+    let message = format!("table \"{}\" has its columns in another order than \"{}\"", child.name, parent.name);
+    Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+        .detail(format!("A partition can have a column order of its own from cluster version {COLUMN_ORDER} on."))
+        .hint("Finish the upgrade, or create the table with its columns in the order of the partitioned table."))
+}
+
 /// The columns to copy of a table that becomes a partition; it must have those of its parent and no others.
 fn fitting_columns(parent: &RelationDescriptor, child: &RelationDescriptor) -> Result<Vec<String>> {
     let (Some(table), Some(own)) = (parent.table(), child.table()) else { return Err(SqlError::internal("columns of no table")) };
@@ -427,12 +469,19 @@ fn fitting_columns(parent: &RelationDescriptor, child: &RelationDescriptor) -> R
         if format_type(same.ty, same.typmod) != format_type(column.ty, column.typmod) {
             return Err(wrong(format!("child table \"{}\" has different type for column \"{name}\"", child.name)));
         }
+        if same.collation.as_deref().unwrap_or("default") != column.collation.as_deref().unwrap_or("default") {
+            let message = format!("child table \"{}\" has different collation for column \"{name}\"", child.name);
+            return Err(SqlError::new(SqlState::of("42P21"), message));
+        }
         if column.not_null && !same.not_null {
             return Err(wrong(format!("column \"{name}\" in child table must be marked NOT NULL")));
         }
         match (&column.generated, &same.generated) {
             (Some(_), None) => return Err(wrong(format!("column \"{name}\" in child table must be a generated column"))),
             (None, Some(_)) => return Err(wrong(format!("column \"{name}\" in child table must not be a generated column"))),
+            (Some(theirs), Some(own)) if theirs != own => {
+                return Err(wrong(format!("column \"{name}\" in child table has a conflicting generation expression")));
+            }
             (Some(_), Some(_)) => {}
             (None, None) => out.push(name.clone()),
         }

@@ -42,6 +42,7 @@ impl DdlRun<'_> {
         let mut table = self.divided(&parent)?;
         let id = self.store.allocate_oid().await?;
         let mut partition = self.new_relation(id, schema, name, RelationKind::View(window_on(&table, parent.id)));
+        partition.column_order = parent.column_order.iter().copied().filter(|id| *id != 0).collect();
         self.must_last_alike(&table, &partition, "create", &parent.name)?;
         let bound = self.bound(&table, parent.id, &partition.name, &create.bound)?;
         let rows = match &create.partition_key {

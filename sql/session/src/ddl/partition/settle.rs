@@ -35,6 +35,7 @@ impl DdlRun<'_> {
         let path = partitioned.path(partition.id);
         let new = window.columns.is_empty();
         window.columns = own.columns.iter().filter(|c| !c.hidden).map(|c| column_of(c, &window.columns, &path)).collect();
+        follow_columns(&mut partition.column_order, &mut window.columns);
         let (old, mut taken) = (std::mem::take(&mut of.indexes), vec![]);
         let declared: Vec<&IndexDescriptor> =
             own.all_indexes().filter(|i| is_declared(own, i) && has_index(partitioned, partition.id, i)).collect();
@@ -123,7 +124,22 @@ impl DdlRun<'_> {
     }
 }
 
-/// A table's column as a partition has it: with a default and a comment of its own. Identities are the table's alone.
+/// Brings a partition's own column order up to date with the columns that its table has now, and sorts those by it. New ones come last.
+fn follow_columns(order: &mut Vec<u32>, columns: &mut [ColumnDescriptor]) {
+    if order.is_empty() {
+        return;
+    }
+    order.iter_mut().filter(|id| columns.iter().all(|column| column.id != **id)).for_each(|id| *id = 0);
+    for column in columns.iter() {
+        if !order.contains(&column.id) {
+            order.push(column.id);
+        }
+    }
+    columns.sort_by_cached_key(|column| order.iter().position(|id| *id == column.id));
+}
+
+/// A table's column as a partition has it: with a default and a comment of its own. The table's identity is not inherited; one that the partition had
+/// before it was attached stays.
 fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Division, &Part)]) -> ColumnDescriptor {
     let known = own.iter().find(|c| c.id == column.id);
     let inherited = || if column.identity.is_some() { None } else { column.default.clone() };
@@ -131,8 +147,8 @@ fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Divi
     ColumnDescriptor {
         default: known.map_or_else(inherited, |c| c.default.clone()),
         comment: known.and_then(|c| c.comment.clone()),
-        identity: None,
-        owned_sequence: None,
+        identity: known.and_then(|c| c.identity),
+        owned_sequence: known.and_then(|c| c.owned_sequence),
         missing_value: None,
         not_null: column.not_null || path.iter().any(|(_, part)| part.not_null.contains(&column.id)),
         grants,

@@ -1,7 +1,7 @@
 //! Which columns COPY reads or writes, and which of them an option names.
 
 use super::options::Columns;
-use crate::catalog::descriptor::ColumnDescriptor;
+use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor};
 use crate::error::{Result, SqlError, SqlState};
 
 /// What columns are picked from.
@@ -44,6 +44,17 @@ impl Source<'_> {
     /// All columns but generated ones: what is copied out can be copied in again.
     pub fn all(&self) -> Vec<usize> {
         (0..self.len()).filter(|at| !self.hidden(*at) && !self.generated(*at)).collect()
+    }
+
+    /// The same in the order of `relation`, which may stand for a partition with a column order of its own.
+    pub fn all_of(&self, relation: &RelationDescriptor) -> Vec<usize> {
+        let mut all = self.all();
+        if let Source::Table(_, columns) = self
+            && !relation.column_order.is_empty()
+        {
+            all.sort_by_cached_key(|at| relation.attnum(columns[*at].id));
+        }
+        all
     }
 
     /// The places of these columns, in the order of the names.

@@ -58,7 +58,7 @@ impl Session {
         };
         let columns = columns_of(&relation);
         let source = Source::Table(&relation.name, columns);
-        let given = if names.is_empty() { source.all() } else { source.named(names)? };
+        let given = if names.is_empty() { source.all_of(&relation) } else { source.named(names)? };
         self.may_copy_into(&named, given.iter().map(|at| columns[*at].id)).await?;
         if self.transaction().read_only {
             return Err(SqlError::new(SqlState::READ_ONLY_SQL_TRANSACTION, "cannot execute COPY FROM in a read-only transaction"));

@@ -50,7 +50,7 @@ impl Session {
                 let shown = partition::with_rows(&*self.catalog().await?, &relation);
                 let columns = shown.table().map_or(&[][..], |table| &table.columns);
                 let source = Source::Table(&relation.name, columns);
-                let copied = if names.is_empty() { source.all() } else { source.named(names)? };
+                let copied = if names.is_empty() { source.all_of(&shown) } else { source.named(names)? };
                 check_source(&relation, &shown)?;
                 let options = Options::new(options, Direction::Out, client)?;
                 let forced = source.forced("FORCE_QUOTE", options.force_quote.as_ref(), &copied)?;
