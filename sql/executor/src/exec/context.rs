@@ -15,6 +15,7 @@ use meridian_txn::api::{Expect, Get, Got, Kv, KvError, KvTxn, LockWait, Page, Sc
 use rustc_hash::FxHashMap;
 
 use super::cancel::CancelToken;
+use super::dml::written_rows::WrittenRows;
 use super::eval::EvalCx;
 use super::fk::{DeferredChecks, StatementChecks};
 use super::memory::MemoryBudget;
@@ -149,6 +150,8 @@ pub struct ExecState {
     pub checks: StatementChecks,
     /// The statement changes rows at one place only.
     pub writes_once: bool,
+    /// The rows that it has changed, of tables that it reaches at several places.
+    pub written: WrittenRows,
     /// The statement changes no rows.
     pub only_reads: bool,
     /// READ COMMITTED: the statement reads tables at several places, all of which must see the same rows.

@@ -63,6 +63,7 @@ use crate::plan::{eval, walk, weight};
 use crate::types::Datum;
 use crate::{cancel, value};
 use columns::{Batch, Rest};
+use dml::written_rows::WrittenRows;
 use spill::RowStore;
 
 /// The state of one plan node in one execution.
@@ -158,7 +159,8 @@ pub fn open(plan: &Arc<Plan>) -> Execution {
 pub fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
     let writers = walk::writers(plan);
     let stats = analyze.then(Default::default);
-    let state = ExecState { stats, writes_once: writers == 1, only_reads: writers == 0, ..ExecState::default() };
+    let written = if writers == 0 { WrittenRows::default() } else { WrittenRows::of(plan) };
+    let state = ExecState { stats, written, writes_once: writers == 1, only_reads: writers == 0, ..ExecState::default() };
     Execution {
         plan: plan.clone(),
         root: open_node(plan, analyze),

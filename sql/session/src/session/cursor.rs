@@ -298,7 +298,12 @@ impl Session {
         if !rows.is_empty() {
             self.give(&rows, sink).await?;
         }
-        let last = if count > 0 { cursor.row(positions[count - 1])?.map(<[Datum]>::to_vec) } else { None };
+        // A cursor that has run past an end of its rows stands on none.
+        let last = if count > 0 && positions[count - 1] == cursor.position {
+            cursor.row(positions[count - 1])?.map(<[Datum]>::to_vec)
+        } else {
+            None
+        };
         cursor.key.stands_on(last.as_deref());
         Ok(count)
     }

@@ -11,14 +11,26 @@ use crate::exec::eval::eval;
 use crate::exec::subquery::eval_suspending;
 use crate::exec::value;
 use crate::exec::walk::suspends;
+use crate::plan::expr::Expr;
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
 /// Bytes of a value shown in a DETAIL, as PostgreSQL cuts them.
 const FIELD_BYTES_MAX: usize = 64;
 
-/// Computes generated columns of `row` and checks NOT NULL and CHECK constraints.
+/// [`check_constraints`], and the check options of views whose conditions have no subqueries.
 pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    check_constraints(relation, checks, row, cx)?;
+    for (view, expr) in view_checks(checks).filter(|(_, expr)| !suspends(expr)) {
+        if !matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(true)) {
+            return Err(is_outside(view, relation, row, cx));
+        }
+    }
+    Ok(())
+}
+
+/// Computes generated columns of `row` and checks NOT NULL and CHECK constraints.
+pub fn check_constraints(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
     for (ordinal, expr) in &checks.generated {
         let value = eval(expr, row, &mut cx.eval())?;
@@ -32,14 +44,7 @@ pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [D
             return Err(is_null(relation, &column.name, row, cx));
         }
     }
-    for (name, expr) in &checks.checks {
-        if let Some(view) = name.strip_prefix(MARKER) {
-            // Those that ask queries follow in `check_views`.
-            if !suspends(expr) && !matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(true)) {
-                return Err(is_outside(view, relation, row, cx));
-            }
-            continue;
-        }
+    for (name, expr) in checks.checks.iter().filter(|(name, _)| !name.starts_with(MARKER)) {
         // NULL passes.
         if matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(false)) {
             // A NOT NULL constraint that only one partition has.
@@ -59,22 +64,43 @@ pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [D
     if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
 }
 
-/// Whether views have conditions that ask queries.
-pub fn ask_queries(checks: &RowChecks) -> bool {
-    checks.checks.iter().any(|(name, expr)| name.starts_with(MARKER) && suspends(expr))
+/// The conditions of the views WITH CHECK OPTION, by the name of the view.
+fn view_checks(checks: &RowChecks) -> impl Iterator<Item = (&str, &Expr)> {
+    checks.checks.iter().filter_map(|(name, expr)| Some((name.strip_prefix(MARKER)?, expr)))
 }
 
-/// WITH CHECK OPTION of views whose conditions ask queries.
+/// Whether the row is written through a view WITH CHECK OPTION.
+pub fn has_view_checks(checks: &RowChecks) -> bool {
+    view_checks(checks).next().is_some()
+}
+
+/// Whether views have conditions that ask queries.
+pub fn ask_queries(checks: &RowChecks) -> bool {
+    view_checks(checks).any(|(_, expr)| suspends(expr))
+}
+
+/// WITH CHECK OPTION of views. It applies to rows that were written: not to a row that ON CONFLICT has left out.
 pub async fn check_views(relation: &RelationDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     for (name, expr) in &checks.checks {
-        if let Some(view) = name.strip_prefix(MARKER)
-            && suspends(expr)
-            && !matches!(eval_suspending(expr, row, cx).await?, Datum::Bool(true))
-        {
+        let Some(view) = name.strip_prefix(MARKER) else { continue };
+        if !matches!(eval_suspending(expr, row, cx).await?, Datum::Bool(true)) {
             return Err(is_outside(view, relation, row, cx));
         }
     }
     Ok(())
+}
+
+/// `0A000` if `ON CONFLICT DO UPDATE` would move a row to another partition. The partition's number is the first column.
+pub fn must_stay_in_partition(relation: &RelationDescriptor, checks: &RowChecks, new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    if relation.partitioned.is_none() {
+        return Ok(());
+    }
+    let Some((ordinal, number)) = checks.generated.first() else { return Ok(()) };
+    if eval(number, new, &mut cx.eval())? == new[*ordinal] {
+        return Ok(());
+    }
+    Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid ON UPDATE specification")
+        .detail("The result tuple would appear in a different partition than the original tuple."))
 }
 
 /// `44000`
@@ -132,10 +158,10 @@ fn must_be_within(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext
 /// `Failing row contains (…).`
 fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> String {
     let columns = relation.table().map_or(&[] as &[_], |t| &t.columns);
-    let fields: Vec<String> = columns
-        .iter()
-        .zip(row)
-        .filter(|(c, _)| !c.hidden)
+    let fields: Vec<String> = relation
+        .visible_positions()
+        .into_iter()
+        .filter_map(|at| columns.get(at).zip(row.get(at)))
         .map(|(c, d)| {
             let mut text = value::to_text(d, c.ty, &cx.session);
             if text.len() > FIELD_BYTES_MAX {

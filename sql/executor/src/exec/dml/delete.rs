@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rustc_hash::FxHashSet;
 
-use super::update::may_repeat;
+use super::update::{may_repeat, not_yet_written};
 use super::writer::TableWriter;
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
@@ -49,6 +49,10 @@ impl Operator for DeleteOperator {
             }
             batch.retain(&keep);
         }
+        if let Some(keep) = not_yet_written(&writer, width, &batch, cx)? {
+            batch.retain(&keep);
+        }
+        batch.rows().try_for_each(|row| cx.state.written.record(&writer, &row[..width]))?;
         // Under the key of a row that a partial unique index leaves out may stand another row: predicates matter here too. Expressions in indexes are computed.
         let table = table_of(&delete.table)?;
         let bound = table.indexes.iter().any(|i| i.predicate.is_some()) || table.columns.iter().any(|c| c.index_expression);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use meridian_txn::api::{Expect, LockStrength};
 use rustc_hash::FxHashSet;
 
-use super::checks::{ask_queries, check_row, check_views};
+use super::checks::{ask_queries, check_constraints, check_views, has_view_checks, must_stay_in_partition};
 use super::key_locks::KeyLocks;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::catalog::descriptor::IndexDescriptor;
@@ -17,6 +17,7 @@ use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::copy::{BULK_ROWS, BulkWriter};
 use crate::exec::relational::basic::mismatch;
+use crate::exec::relational::cte;
 use crate::exec::{Operator, fk, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{ConflictUpdate, Insert, Node, OnConflict, Plan};
@@ -76,7 +77,8 @@ impl InsertOperator {
             // Only a statement of one batch: duplicates within a longer one would have to be remembered.
             // One that has met others waits for them with locks.
             state.blind = cx.autocommit && !cx.txn.has_restarted() && state.source_done && state.ahead.len() <= 1;
-            if !state.source_done && insert.returning.is_none() && !ask_queries(&insert.checks) {
+            if !state.source_done && insert.returning.is_none() && !ask_queries(&insert.checks) && !cx.state.written.tracks(insert.table.id)
+            {
                 let alone = cx.state.writes_once && (cx.autocommit || cx.state.unread);
                 state.bulk = Some(BulkWriter::new(&insert.table, Arc::new(insert.checks.clone()), alone)?);
             }
@@ -108,7 +110,12 @@ impl Operator for InsertOperator {
         let Node::Insert(insert) = &plan.node else { return Err(mismatch()) };
         let mut state = match self.state.take() {
             Some(state) => state,
-            None => self.start(insert, cx).await?,
+            None => {
+                if !cx.state.writes_once {
+                    Box::pin(cte::finish_writers_read_by(plan, cx)).await?;
+                }
+                self.start(insert, cx).await?
+            }
         };
         let Some(batch) = self.next_source(&mut state, insert, cx).await? else {
             if let Some(bulk) = state.bulk {
@@ -130,16 +137,17 @@ impl Operator for InsertOperator {
             return Ok(Some(RowBatch::new(0)));
         }
         let rows = state.rows(insert, &batch, cx)?;
-        if ask_queries(&insert.checks) {
-            for row in &rows {
-                check_views(&insert.table, &insert.checks, row, cx).await?;
-            }
-        }
         let written = match &insert.conflict {
             None if state.blind => state.insert_blind(insert, rows, cx)?,
             None => state.insert_checked(insert, rows, cx).await?,
             Some(conflict) => state.insert_or(insert, conflict, rows, cx).await?,
         };
+        written.rows().try_for_each(|row| cx.state.written.record(&state.writer, row))?;
+        if has_view_checks(&insert.checks) {
+            for at in 0..written.len {
+                check_views(&insert.table, &insert.checks, written.row(at), cx).await?;
+            }
+        }
         cx.state.affected += written.len as u64;
         self.state = Some(state);
         match &insert.returning {
@@ -186,7 +194,7 @@ impl State {
     /// Full rows from source rows, checked.
     fn rows(&self, insert: &Insert, batch: &RowBatch, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
         let mut rows = full_rows(&self.ordinals, insert, batch)?;
-        rows.iter_mut().try_for_each(|row| check_row(&insert.table, &insert.checks, row, cx))?;
+        rows.iter_mut().try_for_each(|row| check_constraints(&insert.table, &insert.checks, row, cx))?;
         Ok(rows)
     }
 
@@ -321,7 +329,8 @@ impl State {
         };
         // A key without an existing row was put there by this very statement.
         let Some(old) = old else { return Err(twice()) };
-        if self.touched.contains(&self.writer.primary_key(&old)?) {
+        let key = self.writer.primary_key(&old)?;
+        if self.touched.contains(&key) || cx.state.written.contains(&key) {
             return Err(twice());
         }
         let mut both = old.clone();
@@ -331,9 +340,8 @@ impl State {
         {
             return Ok(None);
         }
-        if !self.touched.insert(self.writer.primary_key(&old)?) {
-            return Err(twice());
-        }
+        self.touched.insert(key);
+        cx.state.written.record(&self.writer, &old)?;
         let table = table_of(&insert.table)?;
         let mut new = old.clone();
         let mut results = subquery::SubqueryResults::default();
@@ -341,8 +349,8 @@ impl State {
             let Some(ordinal) = table.columns.iter().position(|c| c.id == *column) else { continue };
             new[ordinal] = results.eval(expr, &both, cx).await?;
         }
-        check_row(&insert.table, &insert.checks, &mut new, cx)?;
-        check_views(&insert.table, &insert.checks, &new, cx).await?;
+        must_stay_in_partition(&insert.table, &insert.checks, &new, cx)?;
+        check_constraints(&insert.table, &insert.checks, &mut new, cx)?;
         let before = self.writer.entries(&old, &insert.checks, cx)?;
         let after = self.writer.entries(&new, &insert.checks, cx)?;
         self.writer.learn(self.writer.keys_to_learn(&before, &after), known, cx).await?;

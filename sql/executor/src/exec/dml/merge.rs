@@ -12,6 +12,7 @@ use rustc_hash::FxHashSet;
 
 use super::checks::check_row;
 use super::writer::{Entry, TableWriter, UniqueKeys};
+use super::written_rows::WrittenRows;
 use crate::catalog::descriptor::TableDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::RowBatch;
@@ -72,9 +73,8 @@ impl MergeOperator {
             }
             if matches!(action, Some(MergeAction::Update(_) | MergeAction::Delete)) {
                 let key = writer.primary_key(&row[..width])?;
-                if !self.changed.insert(key.clone()) {
-                    let error = SqlError::new(SqlState::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time");
-                    return Err(error.hint("Ensure that not more than one source row matches any one target row."));
+                if !self.changed.insert(key.clone()) || cx.state.written.contains(&key) {
+                    return Err(changed_twice());
                 }
                 gets.push(Get { key: key.clone(), columns: Columns::All, lock });
                 rows.push((at, key));
@@ -87,11 +87,33 @@ impl MergeOperator {
                 Got::Value(Some(found)) => value::identical_rows(&writer.decode(&key, &found)?, &batch.row(at)[..width]),
                 Got::Value(None) | Got::Skipped => false,
             };
-            if !same {
+            if !same && !cx.state.written.contains(&key) {
                 return Err(KvError::Retry { cause: RetryCause::ChangedBeforeLock, key, columns: Vec::new(), other: None }.into());
             }
         }
         Ok(chosen)
+    }
+}
+
+/// `21000`
+fn changed_twice() -> SqlError {
+    SqlError::new(SqlState::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
+        .hint("Ensure that not more than one source row matches any one target row.")
+}
+
+impl Change {
+    /// Records the change among the statement's writes. A subquery may have run a CTE that has changed the row since it was chosen.
+    fn record(&self, writer: &TableWriter, written: &mut WrittenRows) -> Result<()> {
+        if let Change::Update { old, .. } | Change::Delete { old, .. } = self {
+            if written.contains_row(writer, old)? {
+                return Err(changed_twice());
+            }
+            written.record(writer, old)?;
+        }
+        match self {
+            Change::Insert { row, .. } | Change::Update { new: row, .. } => written.record(writer, row),
+            Change::Delete { .. } => Ok(()),
+        }
     }
 }
 
@@ -167,6 +189,7 @@ impl Operator for MergeOperator {
         let mut known = UniqueKeys::default();
         writer.learn(keys, &mut known, cx).await?;
         for change in changes {
+            change.record(&writer, &mut cx.state.written)?;
             match change {
                 Change::Insert { row, entries } => {
                     writer.insert(&row, entries, &mut known, cx)?;

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rustc_hash::FxHashSet;
 
-use super::checks::{ask_queries, check_row, check_views};
+use super::checks::{check_constraints, check_views, has_view_checks};
 use super::writer::{TableWriter, UniqueKeys};
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
@@ -61,6 +61,14 @@ pub fn may_repeat(source: &Plan) -> bool {
     })
 }
 
+/// For each row of a batch, whether the statement has not written its target elsewhere. `None`: it has written no row elsewhere.
+pub(super) fn not_yet_written(writer: &TableWriter, width: usize, batch: &RowBatch, cx: &ExecContext<'_>) -> Result<Option<Vec<bool>>> {
+    if cx.state.written.is_empty() {
+        return Ok(None);
+    }
+    batch.rows().map(|row| Ok(!cx.state.written.contains_row(writer, &row[..width])?)).collect::<Result<_>>().map(Some)
+}
+
 impl UpdateOperator {
     /// Over a source.
     pub fn new(source: Box<dyn Operator>, update: &Update) -> Self {
@@ -102,7 +110,12 @@ impl Operator for UpdateOperator {
         let width = table.columns.len();
         self.first_meetings(writer, width, &mut batch)?;
         let exprs: Vec<&Expr> = update.assignments.iter().map(|(_, e)| e).collect();
-        let values = subquery::project(&exprs, self.assignments_suspend, &batch, cx).await?;
+        let mut values = subquery::project(&exprs, self.assignments_suspend, &batch, cx).await?;
+        // A subquery may have run a writing CTE since the rows were locked.
+        if let Some(keep) = not_yet_written(writer, width, &batch, cx)? {
+            batch.retain(&keep);
+            values.retain(&keep);
+        }
         let mut changes = Vec::with_capacity(batch.len);
         let mut moved = Vec::new();
         for (source, values) in batch.rows().zip(values.rows()) {
@@ -111,7 +124,7 @@ impl Operator for UpdateOperator {
             for (ordinal, value) in ordinals.iter().zip(values) {
                 new[*ordinal] = value.clone();
             }
-            check_row(&update.table, &update.checks, &mut new, cx)?;
+            check_constraints(&update.table, &update.checks, &mut new, cx)?;
             let before = writer.entries_before(old, &update.checks, touched, cx)?;
             let after = writer.entries_after(&new, &update.checks, touched, cx)?;
             moved.extend(writer.keys_to_learn(&before, &after));
@@ -123,20 +136,23 @@ impl Operator for UpdateOperator {
             }
             changes.push((before, new, after));
         }
-        if ask_queries(&update.checks) {
-            for (_, new, _) in &changes {
-                check_views(&update.table, &update.checks, new, cx).await?;
-            }
-        }
         let mut known = UniqueKeys::default();
         writer.learn(moved, &mut known, cx).await?;
         let mut returned = RowBatch::new(batch.width);
+        let checks_views = has_view_checks(&update.checks);
         for (source, (before, new, after)) in batch.rows().zip(changes) {
             writer.change(&before, &new, after, &mut known, cx)?;
             fk::note_update(&update.table, &source[..width], &new, cx)?;
+            cx.state.written.record(writer, &source[..width])?;
+            cx.state.written.record(writer, &new)?;
             cx.state.affected += 1;
-            if update.returning.is_some() {
+            if update.returning.is_some() || checks_views {
                 returned.push_owned(new.into_iter().chain(source[width..].iter().cloned()));
+            }
+        }
+        if checks_views {
+            for at in 0..returned.len {
+                check_views(&update.table, &update.checks, &returned.row(at)[..width], cx).await?;
             }
         }
         match &update.returning {

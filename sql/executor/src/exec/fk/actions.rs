@@ -8,14 +8,16 @@ use meridian_txn::api::{Columns, Get, Isolation, LockStrength, LockWait, Locking
 use super::{
     BATCH_KEYS, Check, ForeignKey, ParentChange, children, is_check, note_delete, note_update, referencing, still_referenced, values_of,
 };
-use crate::catalog::descriptor::{ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, RelationDescriptor, TableDescriptor};
+use crate::catalog::descriptor::{
+    ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, RelationDescriptor, TableDescriptor,
+};
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::checks::check_row;
 use crate::exec::dml::writer::{TableWriter, UniqueKeys};
 use crate::exec::scan::layout::IndexLayout;
 use crate::exec::{subquery, value};
-use crate::types::Datum;
+use crate::types::{Datum, NO_TYPMOD};
 
 /// So few keys are locked without a look whether anybody refers to them.
 const FEW_KEYS: usize = 64;
@@ -165,11 +167,27 @@ async fn apply(
         let (keys, new) = (pick(&child_keys, some), new.as_deref().map(|new| pick(new, some)));
         changed |= change_children(key, action, &keys, new, cx).await?;
     }
-    if changed && action == ReferentialAction::SetDefault {
-        // The default may be the very key that goes: then the row still refers to it (PostgreSQL checks this in the same way).
+    if changed && (action == ReferentialAction::SetDefault || new.is_some() && may_round(key)?) {
+        // The default, or the rounded new key, may be the very key that goes: then the row still refers to it (PostgreSQL checks this in the same way).
         cx.state.checks.checks.extend(old.into_iter().map(|values| Check::NoChildren { key: key.clone(), values }));
     }
     Ok(())
+}
+
+/// Whether a child column may round the key that it is given.
+fn may_round(key: &ForeignKey) -> Result<bool> {
+    let table = table_of(&key.child)?;
+    let mut types = key.descriptor()?.columns.iter().filter_map(|id| table.column(*id)).map(|c| c.ty.base_with(c.typmod));
+    Ok(types.any(|(ty, typmod)| typmod != NO_TYPMOD && !ty.is_string()))
+}
+
+/// A value with the length or precision of the column that it is assigned to.
+fn fitted(datum: &Datum, column: &ColumnDescriptor, cx: &mut ExecContext<'_>) -> Result<Datum> {
+    let (ty, typmod) = column.ty.base_with(column.typmod);
+    if typmod == NO_TYPMOD || datum.is_null() {
+        return Ok(datum.clone());
+    }
+    value::cast(datum.clone(), ty, ty, typmod, false, &mut cx.eval().functions)
 }
 
 fn pick(values: &[Vec<Datum>], places: &[usize]) -> Vec<Vec<Datum>> {
@@ -240,7 +258,7 @@ async fn changed_child(
                 subquery::eval_suspending(&default, &[], cx).await?
             }
             _ => match old_keys.iter().position(|old| value::equal_rows(old, &present)).and_then(|n| new_keys.get(n)) {
-                Some(new) => new[at].clone(),
+                Some(new) => fitted(&new[at], &table.columns[ordinal], cx)?,
                 None => continue,
             },
         };

@@ -38,7 +38,7 @@ use crate::catalog::partition::{holder, reference_name};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
 
-/// Rounds of actions in one statement: a cycle of cascades ends here.
+/// Rounds of actions that change keys in one statement: a cycle of cascades ends here. Deletions end by themselves.
 const ROUNDS_MAX: usize = 1000;
 /// Keys checked in one batch.
 const BATCH_KEYS: usize = 1024;
@@ -291,11 +291,13 @@ pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
 }
 
 async fn finish_checks(cx: &mut ExecContext<'_>) -> Result<()> {
-    for _ in 0..ROUNDS_MAX {
+    // Actions are statements of their own: they also reach the rows that this one has written.
+    cx.state.written = Default::default();
+    let mut rounds = 0;
+    while rounds < ROUNDS_MAX && !cx.state.checks.changes.is_empty() {
+        cx.cancel.go_on().await?;
         let changes = std::mem::take(&mut cx.state.checks.changes);
-        if changes.is_empty() {
-            break;
-        }
+        rounds += usize::from(changes.iter().any(|change| change.new.is_some()));
         // The children are read by plain reads, which must see what the statement wrote.
         cx.txn.begin_statement();
         let affected = cx.state.affected;

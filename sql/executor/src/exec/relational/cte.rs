@@ -1,7 +1,7 @@
 //! WITH, WITH RECURSIVE.
 //!
 //! A CTE is evaluated by whoever reads it first, batch by batch, into a log that all its readers share; so `LIMIT` over an endless recursion ends.
-//! A CTE that writes is run to its end after the body, read or not.
+//! A CTE that writes is run to its end after the body, read or not: the last one first, as in PostgreSQL.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, node_id};
 use crate::exec::spill::BatchLog;
 use crate::exec::{Operator, open_node, walk};
-use crate::plan::node::{Cte, Node, Plan};
+use crate::plan::node::{Node, Plan};
 use crate::types::Datum;
 
 /// One CTE's rows so far, and the operator that makes more.
@@ -77,25 +77,37 @@ pub(super) fn alias(original: &Plan, copy: &Plan, pairs: &mut Vec<(usize, usize)
     }
 }
 
-/// An UPDATE or DELETE locks as it reads, and would come upon the rows that an INSERT of the same statement makes. So it runs to its end first.
-async fn finish_sources(ctes: &[Cte], body: &Plan, cx: &mut ExecContext<'_>) -> Result<()> {
-    let inserts: Vec<&Plan> = ctes.iter().map(|cte| &cte.plan).chain([body]).filter(|plan| matches!(plan.node, Node::Insert(_))).collect();
-    for cte in ctes.iter().filter(|cte| cte.modifies) {
-        let changed = match &cte.plan.node {
-            Node::Update(update) => Some(update.table.id),
-            Node::Delete(delete) => Some(delete.table.id),
-            _ => None,
-        };
-        let meets = |plan: &&Plan| {
-            matches!(&plan.node, Node::Insert(insert) if Some(insert.table.id) == changed)
-                || walk::any_node(plan, &mut |node| matches!(&node.node, Node::CteScan { cte: read } if *read == cte.id))
-        };
-        if !inserts.iter().any(meets) {
-            continue;
-        }
-        let mut index = 0;
-        while pull(cte.id, index, cx).await?.is_some() {
-            index += 1;
+/// Runs a CTE to its end.
+async fn finish(cte: usize, cx: &mut ExecContext<'_>) -> Result<()> {
+    let mut index = 0;
+    while pull(cte, index, cx).await?.is_some() {
+        index += 1;
+    }
+    Ok(())
+}
+
+/// Runs the writing CTEs to their end that `plan` reads, directly or through other CTEs. An INSERT does so first: it reads the unique keys of a whole
+/// batch at once, and a CTE must not change them before the batch is written.
+pub async fn finish_writers_read_by(plan: &Plan, cx: &mut ExecContext<'_>) -> Result<()> {
+    fn add_read(plan: &Plan, read: &mut Vec<usize>) {
+        walk::any_node(plan, &mut |node| {
+            if let Node::CteScan { cte } = &node.node
+                && !read.contains(cte)
+            {
+                read.push(*cte);
+            }
+            false
+        });
+    }
+    let (mut read, mut next) = (Vec::new(), 0);
+    add_read(plan, &mut read);
+    while let Some(cte) = read.get(next).copied() {
+        next += 1;
+        let Some(plan) = cx.state.ctes.get(&cte).map(|buffer| buffer.plan.clone()) else { continue };
+        if walk::modifies(&plan) {
+            finish(cte, cx).await?;
+        } else {
+            add_read(&plan, &mut read);
         }
     }
     Ok(())
@@ -129,16 +141,12 @@ impl Operator for With {
                 };
                 cx.state.ctes.insert(cte.id, buffer);
             }
-            finish_sources(ctes, body, cx).await?;
         }
         if let Some(batch) = self.body.next(body, cx).await? {
             return Ok(Some(batch));
         }
-        for cte in ctes.iter().filter(|c| c.modifies) {
-            let mut index = 0;
-            while pull(cte.id, index, cx).await?.is_some() {
-                index += 1;
-            }
+        for cte in ctes.iter().rev().filter(|c| c.modifies) {
+            finish(cte.id, cx).await?;
         }
         Ok(None)
     }

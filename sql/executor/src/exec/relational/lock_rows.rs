@@ -29,6 +29,7 @@ use crate::exec::batch::{BATCH_ROWS, RowBatch};
 use crate::exec::columns::Batch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::describe::describe_key;
+use crate::exec::dml::written_rows::{may_be_written_later, written_later};
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::exec::{Operator, value, walk};
 use crate::plan::node::{LockTarget, Node, Plan, ScanLocks};
@@ -160,6 +161,8 @@ fn scan_locks(below: ScanLocks, targets: &[LockTarget], cx: &ExecContext<'_>) ->
     };
     match below {
         ScanLocks::Never => false,
+        // A locking scan would evaluate its conditions on the versions that this statement has written.
+        _ if !cx.state.written.is_empty() && targets.iter().any(|t| cx.state.written.tracks(t.table.id)) => false,
         ScanLocks::Roughly => rough(),
         ScanLocks::Exactly => !cx.txn.has_writes() || rough(),
     }
@@ -208,7 +211,7 @@ impl<'p> Rows<'p> {
     }
 }
 
-/// Locks the rows of some targets, row by row, and refreshes them. A row that is gone, or skipped, is not kept. Answers the keys that have changed since
+/// Locks the rows of some targets, row by row, and refreshes them. A row that is gone, skipped or written by this statement is not kept. Answers the keys that have changed since
 /// the snapshot, each with its place in the batch.
 async fn lock_targets(
     rows: &[Rows<'_>],
@@ -218,15 +221,22 @@ async fn lock_targets(
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<(usize, Key)>> {
     let (mut places, mut gets) = (Vec::new(), Vec::new());
-    for at in (0..batch.len).filter(|at| keep[*at]) {
+    for (at, keep) in keep.iter_mut().enumerate().filter(|(_, keep)| **keep) {
         for table in rows {
-            if let Some(key) = table.key(batch.row(at))? {
-                gets.push(Get { key: key.clone(), columns: Columns::All, lock: Some(table.lock) });
-                places.push((at, table, key));
+            let Some(key) = table.key(batch.row(at))? else { continue };
+            if cx.state.written.contains(&key) {
+                *keep = false;
+                break;
             }
+            gets.push(Get { key: key.clone(), columns: Columns::All, lock: Some(table.lock) });
+            places.push((at, table, key));
         }
     }
     let got = cx.get(gets).await.map_err(|e| name_relation(e, cx))?;
+    if may_be_written_later(cx) {
+        let later = Box::pin(written_later(places.iter().map(|(_, _, key)| key.clone()).collect(), cx)).await?;
+        places.iter().filter(|(_, _, key)| later.contains(key)).for_each(|(at, ..)| keep[*at] = false);
+    }
     let (mut fresh, mut changed, width) = (Vec::new(), Vec::new(), batch.width);
     for ((at, table, key), got) in places.into_iter().zip(got) {
         match got {

@@ -38,6 +38,7 @@ use self::ranges::Stretch;
 use super::batch::{BATCH_ROWS, RowBatch};
 use super::columns::{Batch, Rest};
 use super::context::{ExecContext, table_of};
+use super::dml::written_rows::{may_be_written_later, written_later};
 use super::program::{self, ScanProgram};
 use super::relational::limit::count_of;
 use super::{Columnar, subquery, walk};
@@ -469,7 +470,16 @@ impl Started {
     }
 
     /// Decodes entries to output rows, fetching primary rows where needed.
-    async fn rows(&self, width: usize, entries: Vec<(Key, Bytes)>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+    async fn rows(&self, width: usize, mut entries: Vec<(Key, Bytes)>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+        let skips_written = self.lock.is_some() && !cx.state.written.is_empty();
+        if skips_written {
+            entries.retain(|(key, _)| !cx.state.written.contains(key));
+        }
+        let checks_later = self.lock.is_some() && may_be_written_later(cx);
+        if checks_later && self.access.primary.is_none() {
+            let later = Box::pin(written_later(entries.iter().map(|(key, _)| key.clone()).collect(), cx)).await?;
+            entries.retain(|(key, _)| !later.contains(key));
+        }
         if let Some(program) = &self.program {
             return program::decoded(&entries, program.width);
         }
@@ -484,10 +494,14 @@ impl Started {
             Some((primary, reader)) => {
                 let keys = primary_keys(&self.access.reader, primary, &entries)?;
                 let rows = fetch_rows(reader, &keys, self.lock, cx).await?;
+                let later = if checks_later { Box::pin(written_later(keys.clone(), cx)).await? } else { Default::default() };
                 let (follows, mut changed) = (locked::follows_rows(self.lock, cx), Vec::new());
                 // The row that has a unique key now is the right one, whichever had its primary key before.
                 let by_unique_key = follows && !self.access.layout.computed && self.bounds.iter().all(|b| matches!(b, Stretch::Point(_)));
                 for (key, row) in keys.into_iter().zip(&rows) {
+                    if skips_written && cx.state.written.contains(&key) || later.contains(&key) {
+                        continue;
+                    }
                     let row = match row {
                         Some(row) if self.lock.is_none() || self.within_bounds(&row[width..])? => Some(row),
                         _ => None,

@@ -1,0 +1,116 @@
+//! The rows that a statement has written, so that it changes each row at most once.
+//!
+//! Plain reads see the statement's snapshot, but locking reads see its own writes too. That matters where one statement reaches a table at several
+//! places: in several writing CTEs, or with a writer and `FOR UPDATE`. As in PostgreSQL, the first change of a row wins:
+//!
+//! | the statement reaches a row that it has written | result |
+//! |---|---|
+//! | UPDATE, DELETE, `FOR UPDATE` | the row is skipped |
+//! | `ON CONFLICT DO UPDATE`, MERGE | `21000` |
+//!
+//! A statement that reaches each table at one place records nothing here.
+//!
+//! A cursor or portal with `FOR UPDATE` likewise skips the rows that later statements of its transaction have written ([`written_later`]).
+
+use bytes::Bytes;
+use meridian_txn::api::{Columns, Get, Got};
+use rustc_hash::FxHashSet;
+use smallvec::SmallVec;
+
+use super::writer::TableWriter;
+use crate::catalog::descriptor::Oid;
+use crate::error::Result;
+use crate::exec::context::ExecContext;
+use crate::exec::walk;
+use crate::plan::node::{Node, Plan, ScanLocks};
+use crate::types::Datum;
+
+/// The primary keys of the rows that the statement has inserted, updated or deleted, in the tables that it reaches at several places.
+#[derive(Debug, Default)]
+pub struct WrittenRows {
+    tables: Vec<Oid>,
+    keys: FxHashSet<Bytes>,
+}
+
+impl WrittenRows {
+    /// An empty set for one execution of `plan`.
+    pub fn of(plan: &Plan) -> Self {
+        let (mut written, mut places) = (SmallVec::<[Oid; 4]>::new(), SmallVec::<[Oid; 4]>::new());
+        walk::any_node(plan, &mut |plan| {
+            match &plan.node {
+                // The lock in the source counts as their place.
+                Node::Update(update) => written.push(update.table.id),
+                Node::Delete(delete) => written.push(delete.table.id),
+                Node::Insert(insert) => {
+                    written.push(insert.table.id);
+                    places.push(insert.table.id);
+                }
+                Node::Merge(merge) => {
+                    written.push(merge.table.id);
+                    places.push(merge.table.id);
+                }
+                Node::Scan(scan) if scan.lock.is_some() => places.push(scan.table.id),
+                Node::LockRows { input, targets, below } if *below == ScanLocks::Never || !has_locking_scan(input) => {
+                    places.extend(targets.iter().map(|target| target.table.id));
+                }
+                _ => {}
+            }
+            false
+        });
+        let is_shared = |table: &Oid| places.iter().filter(|place| *place == table).count() > 1;
+        WrittenRows { tables: written.into_iter().filter(is_shared).collect(), keys: FxHashSet::default() }
+    }
+
+    /// Whether the written rows of this table are recorded.
+    pub fn tracks(&self, table: Oid) -> bool {
+        self.tables.contains(&table)
+    }
+
+    /// Whether no row has been recorded yet.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Whether the statement has written the row with this primary key.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        !self.keys.is_empty() && self.keys.contains(key)
+    }
+
+    /// Whether the statement has written this row.
+    pub fn contains_row(&self, writer: &TableWriter, row: &[Datum]) -> Result<bool> {
+        Ok(!self.keys.is_empty() && self.keys.contains(&writer.primary_key(row)?))
+    }
+
+    /// Records a version of a row that the statement writes or replaces.
+    pub fn record(&mut self, writer: &TableWriter, row: &[Datum]) -> Result<()> {
+        if self.tracks(writer.relation.id) {
+            self.keys.insert(writer.primary_key(row)?);
+        }
+        Ok(())
+    }
+}
+
+/// Those of `keys` whose rows the transaction has written since the snapshot of a locking query.
+pub async fn written_later(mut keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
+    keys.retain(|key| cx.txn.own_write(key).is_some());
+    let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: None }).collect();
+    cx.txn.glance(true);
+    let in_snapshot = cx.get(gets).await;
+    cx.txn.glance(false);
+    let differs = |(key, got): &(Bytes, Got)| Some(got) != cx.txn.own_write(key).map(Got::Value).as_ref();
+    Ok(keys.into_iter().zip(in_snapshot?).filter(differs).map(|(key, _)| key).collect())
+}
+
+/// Whether a locking read has to ask [`written_later`].
+pub fn may_be_written_later(cx: &ExecContext<'_>) -> bool {
+    cx.state.only_reads && cx.txn.has_writes()
+}
+
+/// Whether the scan that a `LockRows` stands on has the lock too. The two are one place then.
+fn has_locking_scan(input: &Plan) -> bool {
+    match &input.node {
+        Node::Scan(scan) => scan.lock.is_some(),
+        Node::Sort { input, .. } | Node::Project { input, .. } => has_locking_scan(input),
+        _ => false,
+    }
+}
