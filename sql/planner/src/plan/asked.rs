@@ -46,6 +46,8 @@ struct Wanted {
 #[derive(Debug)]
 struct Place {
     columns: Vec<Range<ColId>>,
+    /// Columns that a view computes from those.
+    computed: Vec<ColId>,
     wanted: Vec<Wanted>,
 }
 
@@ -78,7 +80,7 @@ impl Asking {
     fn place(&mut self, object: Object, need: Privileges) -> PlaceId {
         let none = BTreeSet::new;
         let wanted = Wanted { object, by: self.by, need, numbers: None, read: none(), inserted: none(), updated: none() };
-        self.places.push(Place { columns: vec![], wanted: vec![wanted] });
+        self.places.push(Place { columns: vec![], computed: vec![], wanted: vec![wanted] });
         PlaceId(self.places.len() - 1)
     }
 
@@ -113,6 +115,18 @@ impl Asking {
     /// A column is read.
     pub fn read(&mut self, column: ColId) {
         self.reads.push(column);
+    }
+
+    /// A view on the way to the target computes this column.
+    pub fn computes(&mut self, place: PlaceId, column: ColId) {
+        self.places[place.0].computed.push(column);
+    }
+
+    /// Whether what is bound so far reads a column of the target. Only then does a change need the SELECT privilege, and only then do SELECT policies apply.
+    pub fn is_read(&self, place: PlaceId) -> bool {
+        let place = &self.places[place.0];
+        let is_own = |read: &ColId| place.columns.iter().any(|own| own.contains(read)) || place.computed.contains(read);
+        place.wanted.iter().any(|wanted| wanted.need.has(Privileges::SELECT)) || self.reads.iter().any(is_own)
     }
 
     /// How many reads there were, for [`Asking::forget`].

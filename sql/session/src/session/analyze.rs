@@ -241,6 +241,7 @@ impl TableExpressions for Expressions {
         for check in &table.checks {
             checks.checks.push((check.name.clone(), stored::bind_text(&cx, &check.expression, &columns, Purpose::Check, None)?));
         }
+        checks.checks.sort_by(|a, b| a.0.cmp(&b.0));
         for index in &table.indexes {
             if let Some(text) = &index.predicate {
                 checks.predicates.push((index.id, stored::bind_text(&cx, text, &columns, Purpose::Predicate, None)?));

@@ -22,6 +22,23 @@ use crate::types::{DataType, Datum, NO_TYPMOD};
 /// Rows, and their columns.
 type Rows = (Rel, Vec<ColId>);
 
+/// UPDATE and DELETE evaluate their FROM and their subqueries again for each heir of `table`. Refuses one that may have other rows then.
+pub(super) fn must_be_repeatable(table: &RelationDescriptor, rel: &Rel) -> Result<()> {
+    fn varies(rel: &Rel, limited: bool) -> bool {
+        let limited = limited || matches!(rel, Rel::Limit { limit: Some(_), .. });
+        // A locking read skips the rows that the statement has changed, so a limit reaches other rows.
+        let mut found = limited && matches!(rel, Rel::Lock { .. });
+        rel.exprs(&mut |e| found = found || volatile(e));
+        rel.inputs(&mut |input| found = found || varies(input, limited));
+        found
+    }
+    if table.heirs.is_empty() || !varies(rel, false) {
+        return Ok(());
+    }
+    Err(SqlError::unsupported("a volatile subquery in a statement that changes a table with inheritance children")
+        .hint("Compute it in a WITH query, or use ONLY."))
+}
+
 impl Binder<'_> {
     /// All that inherit from a table, directly or not, in PostgreSQL's order.
     fn heirs(&self, table: &RelationDescriptor) -> Vec<Arc<RelationDescriptor>> {
@@ -90,12 +107,16 @@ impl Binder<'_> {
     /// Binds UPDATE or DELETE of a table, and again for each heir.
     pub(super) fn with_heirs(&mut self, mut change: impl FnMut(&mut Self) -> Result<(Rel, Output)>) -> Result<(Rel, Output)> {
         let around = self.changed.take();
+        let first_subquery = self.subqueries.len();
         let done = change(self);
         let changed = std::mem::replace(&mut self.changed, around);
         let (mut rel, mut output) = done?;
         let Some(changed) = changed.filter(|table| !table.heirs.is_empty()) else { return Ok((rel, output)) };
         if changed.row_security.enabled {
             return Err(SqlError::unsupported("changing what inherits from a table with row security"));
+        }
+        for subquery in self.subqueries[first_subquery..].iter().filter(|subquery| subquery.free.is_empty()) {
+            must_be_repeatable(&changed, &subquery.rel)?;
         }
         for heir in self.heirs(&changed) {
             // Rights and policies are those of the table that the statement names.

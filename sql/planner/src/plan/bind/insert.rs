@@ -7,13 +7,13 @@ use super::Binder;
 use super::query::Output;
 use super::scope::{RelEntry, Scope, ScopeCol, name_span};
 use super::target::is_default;
-use super::view_target::{Access, Target};
+use super::view_target::{Access, Target, not_updatable};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
-use crate::catalog::partition::serves;
 use crate::catalog::table_locks::Wanted;
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ast_extensions::{Arbiter, Step};
+use crate::grammar::ast_extensions::Step;
+use crate::plan::asked::PlaceId;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{ConflictUpdate, OnConflict};
@@ -28,6 +28,8 @@ struct Targets<'a> {
     steps: Vec<Vec<Step<'a>>>,
     /// The statement names them.
     explicit: bool,
+    /// Where it does not: the position of the first column that a view computes, and the error for a value there.
+    computed: Option<(usize, SqlError)>,
 }
 
 impl<'a> Targets<'a> {
@@ -54,10 +56,9 @@ impl Binder<'_> {
         // Columns are named as the statement's target shows them, which may be a view.
         let shown = target.as_named(&table);
         let targets = self.insert_targets(insert, &target, &shown, &table)?;
-        let given = if insert.source.is_some() { &targets.columns[..] } else { &[] };
-        self.asked.written(target.place, Privileges::INSERT, given.iter().map(|n| table.columns[*n].id));
+        self.asked.needs(target.place, Privileges::INSERT);
         let visible = self.ctes.len();
-        let source = self.insert_source(insert, &shown, &targets);
+        let source = self.insert_source(insert, target.place, &shown, &targets);
         let (source, source_cols, columns, ctes) = match source {
             Ok(source) => source,
             Err(e) => {
@@ -65,7 +66,7 @@ impl Binder<'_> {
                 return Err(e);
             }
         };
-        let result = self.insert_rest(insert, &target, (table, shown), source, source_cols, columns);
+        let result = self.insert_rest(insert, &target, table, source, source_cols, columns);
         self.ctes.truncate(visible);
         let (rel, output) = result?;
         Ok(if ctes.is_empty() { (rel, output) } else { (Rel::With { ctes, body: Box::new(rel) }, output) })
@@ -80,8 +81,9 @@ impl Binder<'_> {
         stored: &TableDescriptor,
     ) -> Result<Targets<'a>> {
         let relation = target.named();
-        let mut targets = Targets { columns: Vec::new(), steps: Vec::new(), explicit: !insert.columns.is_empty() };
+        let mut targets = Targets { columns: Vec::new(), steps: Vec::new(), explicit: !insert.columns.is_empty(), computed: None };
         for name in &insert.columns {
+            self.refuse_computed(relation, table, name, "insert into")?;
             let (column, steps) = self.target_within(relation, table, name)?;
             let at = table.columns.iter().position(|c| c.id == column.id).unwrap_or(0);
             let twice = |(other, before): (&usize, &Vec<Step<'_>>)| *other == at && (before.is_empty() || steps.is_empty());
@@ -94,6 +96,7 @@ impl Binder<'_> {
         }
         if !targets.explicit {
             targets.columns = target.all_columns(stored);
+            targets.computed = target.first_computed().map(|(at, name)| (at, not_updatable("insert into", &name, &relation.name)));
             targets.steps.resize_with(targets.columns.len(), Vec::new);
         }
         Ok(targets)
@@ -104,14 +107,18 @@ impl Binder<'_> {
     fn insert_source(
         &mut self,
         insert: &ast::Insert,
+        place: PlaceId,
         table: &TableDescriptor,
         targets: &Targets<'_>,
     ) -> Result<(Rel, Vec<ColId>, Vec<u32>, Vec<CteRel>)> {
         let system = insert.overriding == Some(ast::InsertOverriding::System);
         let user = insert.overriding == Some(ast::InsertOverriding::User);
-        let stored: Vec<usize> = (0..table.columns.len()).filter(|n| table.columns[*n].generated.is_none()).collect();
+        let stored = stored_columns(insert, table, targets);
         let columns: Vec<u32> = stored.iter().map(|n| table.columns[*n].id).collect();
         let too_many = |b: &Self, given: usize, span: Span| -> Result<()> {
+            if let Some((_, error)) = targets.computed.as_ref().filter(|(at, _)| given > *at) {
+                return Err(error.clone());
+            }
             if given > targets.columns.len() {
                 return b.fail(span, SqlState::SYNTAX_ERROR, "INSERT has more expressions than target columns");
             }
@@ -126,11 +133,15 @@ impl Binder<'_> {
             }
             Ok(())
         };
+        // The privilege is needed on the columns that are given a value.
+        let gives = |b: &mut Self, given: usize| {
+            b.asked.written(place, Privileges::INSERT, targets.columns.iter().take(given).map(|n| table.columns[*n].id));
+        };
         let always = |b: &Self, n: usize, span: Span| b.refuse_fixed(&table.columns[n], system || user, span);
         let fresh = |b: &mut Self| -> Vec<ColId> {
             stored.iter().map(|n| b.column(table.columns[*n].name.clone(), table.columns[*n].ty, table.columns[*n].typmod)).collect()
         };
-        let Some(query) = &insert.source else {
+        let Some(query) = source_query(insert) else {
             // DEFAULT VALUES
             let row = stored.iter().map(|n| self.default_value(&table.columns[*n])).collect::<Result<Vec<_>>>()?;
             let cols = fresh(self);
@@ -142,6 +153,7 @@ impl Binder<'_> {
             && query.order_by.is_none()
             && query.limit_clause.is_none()
         {
+            gives(self, values.rows.first().map_or(0, |row| row.content.len()));
             let mut defaults: Vec<Option<Expr>> = vec![None; table.columns.len()];
             let mut rows = Vec::with_capacity(values.rows.len());
             self.scopes.push(Scope {
@@ -211,6 +223,7 @@ impl Binder<'_> {
         }
         let (rel, output) = self.query_as(query, false)?;
         too_many(self, output.len(), query.span())?;
+        gives(self, output.len());
         // Untyped literals of the select list take the column's type.
         let mut types = Vec::new();
         for (at, (col, _)) in output.iter().enumerate() {
@@ -250,12 +263,12 @@ impl Binder<'_> {
         Ok((Rel::Project { input: Box::new(rel), exprs }, cols, columns, Vec::new()))
     }
 
-    /// `tables`: the table as it is, and as the statement names its columns.
+    /// What follows the source: checks, ON CONFLICT, RETURNING and policies.
     fn insert_rest(
         &mut self,
         insert: &ast::Insert,
         target: &Target,
-        (table, shown): (TableDescriptor, TableDescriptor),
+        table: TableDescriptor,
         source: Rel,
         source_cols: Vec<ColId>,
         columns: Vec<u32>,
@@ -264,16 +277,13 @@ impl Binder<'_> {
         let alias = insert.table_alias.as_ref().map_or_else(|| target.named().name.clone(), |a| a.alias.value.clone());
         let (new_row, mut entry) = self.row_entry(&relation, &alias);
         self.are_columns_of(target.place, &new_row);
-        // If the statement reads the table, the new row must be visible to the role that writes it.
-        let reads = insert.returning.is_some() || matches!(&insert.on, Some(OnInsert::OnConflict(on)) if on.conflict_target.is_some());
-        let source = self.insertable(source, target, columns.iter().copied().zip(&source_cols), reads)?;
         entry.schema = insert.table_alias.is_none().then(|| target.schema.clone());
         let mut checks = self.row_checks(&table, &new_row, &entry)?;
         checks.checks.extend(self.view_checks(target, &entry)?);
         let entry = self.entry_as_named(target, &entry)?;
         let (existing, conflict) = match &insert.on {
             None => (Vec::new(), None),
-            Some(OnInsert::OnConflict(on)) => self.on_conflict(on, target, &shown, &new_row, &alias)?,
+            Some(OnInsert::OnConflict(on)) => self.on_conflict(on, target, &target.as_updated(&table), &new_row, &entry)?,
             Some(_) => return self.fail(insert.span(), SqlState::SYNTAX_ERROR, "syntax error at or near \"duplicate\""),
         };
         let (returning, output) = match &insert.returning {
@@ -287,6 +297,9 @@ impl Binder<'_> {
                 (Some(exprs), output)
             }
         };
+        // If the statement reads the table, the new row must be visible to the role that writes it.
+        let reads = self.asked.is_read(target.place);
+        let source = self.insertable(source, target, columns.iter().copied().zip(&source_cols), reads)?;
         let rel = InsertRel { table: relation, source, source_cols, columns, new_row, existing, checks, conflict, returning };
         Ok((Rel::Insert(Box::new(rel)), output))
     }
@@ -294,7 +307,10 @@ impl Binder<'_> {
     /// Refuses rows that policies do not allow. `row`: column ids, and where their values are.
     fn insertable<'r>(&mut self, source: Rel, target: &Target, row: impl Iterator<Item = (u32, &'r ColId)>, shown: bool) -> Result<Rel> {
         let Some(table) = target.relation.table() else { return Ok(source) };
+        let mut row: Vec<(u32, &ColId)> = row.collect();
+        row.sort_by_key(|(column, _)| target.relation.attnum(*column));
         let row: Vec<ScopeCol> = row
+            .into_iter()
             .filter_map(|(column, id)| Some((table.column(column).filter(|c| !c.hidden)?, id)))
             .map(|(c, id)| ScopeCol { name: c.name.clone(), id: *id })
             .collect();
@@ -304,90 +320,16 @@ impl Binder<'_> {
         source
     }
 
-    /// The column that stands for an expression which an index has as a key.
-    fn expression_column(&mut self, target: &Target, row: &[ColId], element: &ast::Expr) -> Result<Option<u32>> {
-        let Some(table) = target.relation.table() else { return Ok(None) };
-        let cols: Vec<ScopeCol> = table.columns.iter().zip(row).map(|(c, id)| ScopeCol { name: c.name.clone(), id: *id }).collect();
-        let entry = RelEntry { cols, ..self.row_entry(&target.relation, &target.relation.name).1 };
-        self.scopes.push(Scope { entries: vec![entry.clone()], star: entry.cols.clone(), ..Scope::default() });
-        let wanted = self.expr(element);
-        self.scopes.pop();
-        let wanted = wanted?;
-        for column in table.columns.iter().filter(|c| c.index_expression) {
-            let Some(text) = &column.generated else { continue };
-            if same(&self.stored(text, Some(entry.clone()))?.0, &wanted) {
-                return Ok(Some(column.id));
-            }
-        }
-        Ok(None)
-    }
-
     fn on_conflict(
         &mut self,
         on: &ast::OnConflict,
         named: &Target,
         table: &TableDescriptor,
         new_row: &[ColId],
-        alias: &str,
+        proposed: &RelEntry,
     ) -> Result<(Vec<ColId>, Option<OnConflict>)> {
-        let relation = &named.relation;
-        let arbiters = match on.conflict_target.as_ref().map(Arbiter::of) {
-            None => Vec::new(),
-            Some(Arbiter::Constraint { name }) => {
-                let wanted = super::scope::shown(name);
-                let found = table.all_indexes().find(|i| i.name == wanted && i.constraint.is_some());
-                match found {
-                    Some(index) if index.exclusion.is_some() && matches!(on.action, OnConflictAction::DoUpdate(_)) => {
-                        let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
-                        return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
-                    }
-                    Some(index) => {
-                        self.asked.looked_at(named.place, index.declared().iter().map(|k| k.column));
-                        vec![index.id]
-                    }
-                    None => {
-                        let message = format!("constraint \"{wanted}\" for table \"{}\" does not exist", relation.name);
-                        return self.fail(name_span(name), SqlState::UNDEFINED_OBJECT, message);
-                    }
-                }
-            }
-            Some(Arbiter::Index { elements, predicate }) => {
-                let mut ids = Vec::new();
-                for element in elements.iter().filter(|e| plain_column(e).is_none()) {
-                    ids.push(self.expression_column(named, new_row, element)?.ok_or_else(no_arbiter)?);
-                }
-                for ident in elements.iter().filter_map(plain_column) {
-                    ids.push(match table.column_named(&ident.value) {
-                        Some(column) => column.id,
-                        None => {
-                            return self.fail(ident.span, SqlState::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", ident.value));
-                        }
-                    });
-                }
-                ids.sort_unstable();
-                ids.dedup();
-                self.asked.looked_at(named.place, ids.iter().copied());
-                let matches = |i: &&IndexDescriptor| {
-                    let mut keys: Vec<u32> = i.declared().iter().map(|k| k.column).collect();
-                    keys.sort_unstable();
-                    // A partial index is an arbiter only if the clause's predicate is its own.
-                    let own = if let Some(only) = &i.only { &only.predicate } else { &i.predicate };
-                    let partial = match (own, predicate) {
-                        (None, _) => true,
-                        (Some(p), Some(e)) => normalized(p) == normalized(&e.to_string()),
-                        (Some(_), None) => false,
-                    };
-                    let unique = i.unique || i.deferrable.is_some() || i.id == table.primary.id;
-                    // One that is being filled does not know all rows yet.
-                    unique && i.state == IndexState::Public && i.exclusion.is_none() && keys == ids && partial && serves(relation, i)
-                };
-                let found: Vec<u32> = table.all_indexes().filter(matches).map(|i| i.id).collect();
-                if found.is_empty() {
-                    return Err(no_arbiter());
-                }
-                found
-            }
-        };
+        let (relation, alias) = (&named.relation, &proposed.name);
+        let arbiters = self.arbiters(on, named, table, new_row, proposed)?;
         let update = match &on.action {
             OnConflictAction::DoNothing => return Ok((Vec::new(), Some(OnConflict { arbiters, update: None }))),
             OnConflictAction::DoUpdate(update) => update,
@@ -399,12 +341,8 @@ impl Binder<'_> {
         }
         let (existing, target) = self.row_entry(relation, alias);
         self.are_columns_of(named.place, &existing);
-        let mut target = self.entry_as_named(named, &target)?;
-        target.oid = Some(relation.id);
-        let stored = relation.table().map_or(&[][..], |table| &table.columns);
-        let new = stored.iter().zip(new_row).filter(|(column, _)| !column.hidden);
-        let cols = new.map(|(column, id)| ScopeCol { name: column.name.clone(), id: *id }).collect();
-        let excluded = self.entry_as_named(named, &RelEntry { name: "excluded".into(), cols, ..target.clone() })?;
+        let target = self.entry_as_named(named, &target)?;
+        let excluded = RelEntry { name: "excluded".into(), cols: proposed.cols.clone(), ..target.clone() };
         // Unqualified names mean the target, as in PostgreSQL.
         let star = target.cols.clone();
         self.scopes.push(Scope {
@@ -438,21 +376,29 @@ impl Binder<'_> {
     }
 }
 
-fn no_arbiter() -> SqlError {
-    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-    SqlError::new(SqlState::INVALID_COLUMN_REFERENCE, message)
-}
-
-/// The column that an element of ON CONFLICT's target is, whatever its collation.
-fn plain_column(element: &ast::Expr) -> Option<&ast::Ident> {
-    match element {
-        ast::Expr::Identifier(ident) => Some(ident),
-        ast::Expr::Collate { expr, .. } | ast::Expr::Nested(expr) => plain_column(expr),
-        _ => None,
+/// The source of an INSERT without the parentheses around it.
+fn source_query(insert: &ast::Insert) -> Option<&ast::Query> {
+    let mut query = insert.source.as_deref()?;
+    while let SetExpr::Query(inner) = &*query.body
+        && query.with.is_none()
+        && query.order_by.is_none()
+        && query.limit_clause.is_none()
+        && query.fetch.is_none()
+        && query.locks.is_empty()
+    {
+        query = inner;
     }
+    Some(query)
 }
 
-/// Predicate texts are compared without blanks, parentheses and case.
-fn normalized(text: &str) -> String {
-    text.chars().filter(|c| !c.is_whitespace() && !matches!(c, '(' | ')')).flat_map(char::to_lowercase).collect()
+/// The places of the columns that the source has values for, in the order in which those are computed: that of the table, but several rows of VALUES
+/// are computed as they are written, before any default.
+fn stored_columns(insert: &ast::Insert, table: &TableDescriptor, targets: &Targets<'_>) -> Vec<usize> {
+    // The second entry of a column that a view shows twice is left out.
+    let is_first = |n: &usize| table.columns[..*n].iter().all(|before| before.id != table.columns[*n].id);
+    let mut stored: Vec<usize> = (0..table.columns.len()).filter(|n| table.columns[*n].generated.is_none()).filter(is_first).collect();
+    if source_query(insert).is_some_and(|query| matches!(&*query.body, SetExpr::Values(values) if values.rows.len() > 1)) {
+        stored.sort_by_cached_key(|n| targets.columns.iter().position(|target| target == n).unwrap_or(usize::MAX));
+    }
+    stored
 }

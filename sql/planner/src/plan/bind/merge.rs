@@ -52,8 +52,6 @@ impl Binder<'_> {
         if !only && !relation.heirs.is_empty() {
             return self.unsupported(merge.table.span(), "MERGE into a table that others inherit from");
         }
-        // Rows that the role may not see match nothing.
-        let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Select, false)?;
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         let scope = self.scope()?;
         let name = scope.entries.last().map(|e| e.name.clone()).unwrap_or_default();
@@ -70,22 +68,25 @@ impl Binder<'_> {
         conjuncts(condition, &mut on);
         let inserts = merge.clauses.iter().any(|c| c.clause_kind != MergeClauseKind::Matched);
         let kind = if inserts { JoinKind::Left } else { JoinKind::Inner };
-        let source = Rel::Join { left: Box::new(source), right: Box::new(target_rel), kind, on };
         let mut clauses = Vec::with_capacity(merge.clauses.len());
         for clause in &merge.clauses {
-            let mut bound = self.merge_clause(clause, &relation, &table, &target)?;
+            let bound = self.merge_clause(clause, &relation, &table, &target)?;
             match &bound.action {
-                MergeAction::Nothing => {}
+                MergeAction::Nothing => self.asked.needs(written.place, Privileges::SELECT),
                 MergeAction::Delete => self.asked.needs(written.place, Privileges::DELETE),
                 MergeAction::Update(values) => self.asked.written(written.place, Privileges::UPDATE, values.iter().map(|v| v.0)),
-                MergeAction::Insert(_) => self.asked.written(written.place, Privileges::INSERT, inserted(clause, &table)),
+                MergeAction::Insert(_) => self.asked.written(written.place, Privileges::INSERT, inserted(clause, &relation, &table)),
             }
-            let around = self.asked.in_name_of(written.by);
-            let secured = self.merge_condition(&relation, &target, &mut bound);
-            self.asked.in_name_of(around);
-            secured?;
             clauses.push(bound);
         }
+        let shown = self.asked.is_read(written.place);
+        // Rows that the role may not see match nothing.
+        let target_rel = if shown { self.target_rows(target_rel, &written, &target, PolicyCommand::Select, false)? } else { target_rel };
+        let source = Rel::Join { left: Box::new(source), right: Box::new(target_rel), kind, on };
+        let around = self.asked.in_name_of(written.by);
+        let secured = clauses.iter_mut().try_for_each(|clause| self.merge_condition(&relation, &target, clause, shown));
+        self.asked.in_name_of(around);
+        secured?;
         let (new_row, entry) = self.row_entry(&relation, &name);
         let checks = self.row_checks(&table, &new_row, &entry)?;
         Ok(Rel::Merge(Box::new(MergeRel { table: relation, source, target, others, clauses, new_row, checks })))
@@ -165,7 +166,7 @@ impl Binder<'_> {
         }
         let explicit = !targets.is_empty();
         if !explicit {
-            targets = table.columns.iter().filter(|c| !c.hidden).map(|c| c.id).collect();
+            targets = relation.visible_positions().into_iter().map(|at| table.columns[at].id).collect();
         }
         let values = match &insert.kind {
             MergeInsertKind::Values(values) => values.rows.first().map_or(&[][..], |r| &r.content),
@@ -202,16 +203,18 @@ impl Binder<'_> {
     }
 }
 
-/// The columns that a clause names to insert into, or all.
-fn inserted(clause: &ast::MergeClause, table: &TableDescriptor) -> Vec<u32> {
-    let named: Vec<u32> = match &clause.action {
-        Action::Insert(insert) => {
-            let name = |name: &ast::ObjectName| table.column_named(&name.0.last()?.as_ident()?.value).map(|c| c.id);
-            insert.columns.iter().filter_map(name).collect()
-        }
-        _ => vec![],
+/// The columns that a clause gives values for.
+fn inserted(clause: &ast::MergeClause, relation: &RelationDescriptor, table: &TableDescriptor) -> Vec<u32> {
+    let Action::Insert(insert) = &clause.action else { return Vec::new() };
+    if !insert.columns.is_empty() {
+        let name = |name: &ast::ObjectName| table.column_named(&name.0.last()?.as_ident()?.value).map(|c| c.id);
+        return insert.columns.iter().filter_map(name).collect();
+    }
+    let given = match &insert.kind {
+        MergeInsertKind::Values(values) => values.rows.first().map_or(0, |row| row.content.len()),
+        _ => 0,
     };
-    if named.is_empty() { table.columns.iter().filter(|c| !c.hidden).map(|c| c.id).collect() } else { named }
+    relation.visible_positions().into_iter().take(given).map(|at| table.columns[at].id).collect()
 }
 
 /// Refuses clauses behind one of their kind that always applies.

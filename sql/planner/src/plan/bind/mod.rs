@@ -18,6 +18,7 @@
 //!   view_target   views as targets of INSERT, UPDATE and DELETE
 //!   partition  a partition's rows by its name
 //!   insert, modify, merge   INSERT; UPDATE and DELETE; MERGE
+//!   arbiters                the target of ON CONFLICT
 //!   rights     what the statement asks for; row security
 //!   variables  what a procedural block around the statement declares
 //!   stored     expressions and queries that the catalog stores as text
@@ -25,6 +26,7 @@
 //! A [`Binder`] serves one statement. Scopes form a stack, innermost last; a column found in an outer one is just its number.
 
 mod access;
+mod arbiters;
 mod arguments;
 mod call;
 mod coerce;
@@ -282,6 +284,14 @@ impl<'a> Binder<'a> {
 
     /// Binds a query or DML statement.
     pub fn statement(&mut self, statement: &ast::Statement) -> Result<Bound> {
+        let bound = self.statement_of_kind(statement)?;
+        if self.writes {
+            modify::must_write_at_top(&bound.rel, &self.subqueries)?;
+        }
+        Ok(bound)
+    }
+
+    fn statement_of_kind(&mut self, statement: &ast::Statement) -> Result<Bound> {
         match statement {
             ast::Statement::Query(query) => {
                 let (rel, output, command) = self.top_query(query)?;

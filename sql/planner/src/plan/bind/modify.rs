@@ -1,7 +1,5 @@
 //! UPDATE and DELETE.
 
-use std::ops::ControlFlow;
-
 use sqlparser::ast::{self, FromTable, Spanned, TableFactor, TableWithJoins, UpdateTableFromKind};
 
 use sqlparser::tokenizer::Span;
@@ -10,7 +8,6 @@ use super::query::Output;
 use super::rights::row_of;
 use super::scope::{Scope, name_span};
 use super::select::filter;
-use super::target::is_default;
 use super::view_target::{Access, Target};
 use super::{Binder, partition};
 use crate::catalog::descriptor::*;
@@ -47,13 +44,11 @@ impl Binder<'_> {
         let (written, target_rel, target) = self.modified(&update.table, Access::Update)?;
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
-        let shown = update.selection.is_some() || update.returning.is_some() || !from.is_empty() || reads_columns(&update.assignments);
-        let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
-        let (rel, mut others) = self.others(target_rel, from)?;
-        let named = written.as_named(&table);
+        let from = self.others(from)?;
+        let named = written.as_updated(&table);
         let mut assignments = self.limited("UPDATE", |b| b.assignments(written.named(), &named, &update.assignments, &target))?;
         self.asked.written(written.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
-        let rel = self.modify_where(rel, update.selection.as_ref())?;
+        let condition = self.modify_where(update.selection.as_ref())?;
         // The new row, under the target's names, for checks and RETURNING.
         let entry = self.scopes.last().and_then(|s| s.entries.first().cloned()).ok_or_else(|| SqlError::internal("no target"))?;
         let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name);
@@ -63,6 +58,9 @@ impl Binder<'_> {
         checks.checks.extend(self.view_checks(&written, &new_entry)?);
         let new_entry = self.entry_as_named(&written, &new_entry)?;
         let (returning, output) = self.modify_returning(update.returning.as_deref(), Some(new_entry))?;
+        let shown = self.asked.is_read(written.place);
+        let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
+        let (rel, mut others) = joined(target_rel, from, condition);
         let changes_key = assignments.iter().any(|(id, _)| {
             table.all_indexes().any(|i| i.unique && i.keys.iter().any(|k| k.column == *id))
                 || table.primary.keys.iter().any(|k| k.column == *id)
@@ -96,11 +94,12 @@ impl Binder<'_> {
         self.lock_targets.push(object_locks::Target::written(written.relation.id, false, true));
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
-        let shown = delete.selection.is_some() || delete.returning.is_some() || delete.using.is_some();
-        let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Delete, shown)?;
-        let (rel, others) = self.others(target_rel, delete.using.as_deref().unwrap_or(&[]))?;
-        let rel = self.modify_where(rel, delete.selection.as_ref())?;
+        let using = self.others(delete.using.as_deref().unwrap_or(&[]))?;
+        let condition = self.modify_where(delete.selection.as_ref())?;
         let (returning, output) = self.modify_returning(delete.returning.as_deref(), None)?;
+        let shown = self.asked.is_read(written.place);
+        let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Delete, shown)?;
+        let (rel, others) = joined(target_rel, using, condition);
         let source = lock(rel, &relation, &target, &table, LockStrength::Update);
         Ok((Rel::Delete(Box::new(DeleteRel { table: relation, source, target, others, returning })), output))
     }
@@ -187,14 +186,17 @@ impl Binder<'_> {
         rel
     }
 
-    /// Joins FROM or USING to the target.
-    fn others(&mut self, target: Rel, from: &[TableWithJoins]) -> Result<(Rel, Vec<ColId>)> {
+    /// The tables of FROM or USING.
+    fn others(&mut self, from: &[TableWithJoins]) -> Result<Option<Rel>> {
         if from.is_empty() {
-            return Ok((target, Vec::new()));
+            return Ok(None);
         }
+        let changed = self.changed.clone();
         let others = self.bind_from(from)?;
-        let cols = others.outputs();
-        Ok((Rel::Join { left: Box::new(target), right: Box::new(others), kind: JoinKind::Inner, on: Vec::new() }, cols))
+        if let Some(table) = changed {
+            super::heirs::must_be_repeatable(&table, &others)?;
+        }
+        Ok(Some(others))
     }
 
     pub(super) fn limited<T>(&mut self, place: &'static str, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
@@ -206,22 +208,22 @@ impl Binder<'_> {
         bind(self)
     }
 
-    fn modify_where(&mut self, rel: Rel, selection: Option<&ast::Expr>) -> Result<Rel> {
-        let Some(e) = selection else { return Ok(rel) };
+    fn modify_where(&mut self, selection: Option<&ast::Expr>) -> Result<Option<Expr>> {
+        let Some(e) = selection else { return Ok(None) };
         match ExprNode::of(e) {
             Some(ExprNode::CurrentOf { cursor }) => return self.unsupported(cursor.span, "WHERE CURRENT OF here"),
-            Some(ExprNode::CurrentRow { cursor, table, key }) => return self.at_key(rel, cursor, table, &key),
+            Some(ExprNode::CurrentRow { cursor, table, key }) => return self.at_key(cursor, table, &key).map(Some),
             _ => {}
         }
         let pred = self.limited("WHERE", |b| {
             let bound = b.expr(e)?;
             b.boolean(bound, "WHERE", e.span())
         })?;
-        Ok(filter(rel, pred))
+        Ok(Some(pred))
     }
 
-    /// The target's row with this primary key.
-    fn at_key(&mut self, rel: Rel, cursor: &str, table: Oid, key: &[&str]) -> Result<Rel> {
+    /// The condition that the target's row has this primary key.
+    fn at_key(&mut self, cursor: &str, table: Oid, key: &[&str]) -> Result<Expr> {
         let target = self.scope()?.entries.first().and_then(|e| e.table.clone());
         let Some((relation, cols)) = target.filter(|t| t.0.id == table) else {
             let name = self.scope()?.entries.first().map(|e| e.name.clone()).unwrap_or_default();
@@ -237,7 +239,7 @@ impl Binder<'_> {
             let column = self.column_expr(*id);
             preds.push(self.operator("=", column, value, Span::empty(), Span::empty())?);
         }
-        Ok(Rel::Filter { input: Box::new(rel), preds })
+        Ok(Expr::And(preds))
     }
 
     /// RETURNING sees the new row in the place of the target (UPDATE) and the other tables.
@@ -261,13 +263,35 @@ impl Binder<'_> {
     }
 }
 
-/// Whether what is assigned looks at columns.
-fn reads_columns(assignments: &[ast::Assignment]) -> bool {
-    let reads = |e: &ast::Expr| match e {
-        ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) if !is_default(e) => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
+/// Refuses a writing CTE in a part of the statement that may run several times, or not to its end.
+pub(super) fn must_write_at_top(rel: &Rel, subqueries: &[Subquery]) -> Result<()> {
+    fn is_misplaced(rel: &Rel, at_top: bool) -> bool {
+        if let Rel::With { ctes, body } = rel {
+            return ctes.iter().any(|cte| cte.modifies && !at_top || is_misplaced(&cte.rel, false)) || is_misplaced(body, at_top);
+        }
+        let at_top = at_top && matches!(rel, Rel::Project { .. } | Rel::Sort { .. } | Rel::Insert(_));
+        let mut found = false;
+        rel.inputs(&mut |input| found = found || stacker::maybe_grow(64 << 10, 1 << 20, || is_misplaced(input, at_top)));
+        found
+    }
+    if is_misplaced(rel, true) || subqueries.iter().any(|subquery| is_misplaced(&subquery.rel, false)) {
+        let message = "WITH clause containing a data-modifying statement must be at the top level";
+        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+    }
+    Ok(())
+}
+
+/// The target joined with FROM or USING and filtered by WHERE, and the columns of those other tables.
+fn joined(target: Rel, others: Option<Rel>, condition: Option<Expr>) -> (Rel, Vec<ColId>) {
+    let cols = others.as_ref().map(Rel::outputs).unwrap_or_default();
+    let rel = match others {
+        Some(others) => Rel::Join { left: Box::new(target), right: Box::new(others), kind: JoinKind::Inner, on: Vec::new() },
+        None => target,
     };
-    assignments.iter().any(|assignment| ast::visit_expressions(&assignment.value, reads).is_break())
+    match condition {
+        Some(condition) => (filter(rel, condition), cols),
+        None => (rel, cols),
+    }
 }
 
 /// The target's rows are locked as they are found.

@@ -12,7 +12,7 @@ use crate::grammar::ast_extensions::Step;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::ColId;
 use crate::types::casts::CastContext;
-use crate::types::{DataType, Datum};
+use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// New values of columns, and which of them are only changed in parts.
 pub(super) struct Assigned {
@@ -148,6 +148,9 @@ impl Binder<'_> {
         }
         let subscripts: Vec<Subscript> = steps.iter().filter_map(subscript_of).collect();
         let subscripts: Vec<&Subscript> = subscripts.iter().collect();
+        // The modifier of an array is that of its elements.
+        let (ty, typmod) = (value.ty(), column.ty.base_with(column.typmod).1);
+        let value = if typmod == NO_TYPMOD { value } else { self.assign(value, &column.name, ty, typmod, span)? };
         let (function, mut args) = (FunctionRef, vec![base, value]);
         if column.ty == DataType::JSONB {
             let number = match steps.first() {

@@ -155,7 +155,8 @@ impl<'a> Binder<'a> {
         let entry = RelEntry {
             name: policy.table.clone(),
             schema,
-            oid: Some(relation.id),
+            // A table that stands for a partition with another column order does not have that partition's row type.
+            oid: (relation.column_order.is_empty() || relation.partition.is_some()).then_some(relation.id),
             cols: cols.clone(),
             scalar: false,
             table: None,
@@ -317,8 +318,14 @@ impl<'a> Binder<'a> {
         self.secured(condition, policies, assignments, mark)
     }
 
-    /// The same of a clause of MERGE. `target`: the columns of the row that it is about.
-    pub(super) fn merge_condition(&mut self, relation: &RelationDescriptor, target: &[ColId], clause: &mut MergeClause) -> Result<()> {
+    /// The same of a clause of MERGE. `target`: the columns of the row that it is about. `shown`: the statement reads one.
+    pub(super) fn merge_condition(
+        &mut self,
+        relation: &RelationDescriptor,
+        target: &[ColId],
+        clause: &mut MergeClause,
+        shown: bool,
+    ) -> Result<()> {
         if matches!(clause.action, MergeAction::Nothing) || !self.is_secured(relation)? {
             return Ok(());
         }
@@ -330,7 +337,7 @@ impl<'a> Binder<'a> {
             MergeAction::Update(values) => {
                 let mut policies = self.changeable(relation, &row, PolicyCommand::Update, Met::Merging)?;
                 let after = self.row_after(relation, target, values);
-                policies.extend(self.refusals(relation, &after, PolicyCommand::Update, true)?);
+                policies.extend(self.refusals(relation, &after, PolicyCommand::Update, shown)?);
                 (policies, &values[..])
             }
             MergeAction::Insert(values) => {
@@ -375,7 +382,8 @@ pub(super) fn has_option(view: &RelationDescriptor, option: &str) -> bool {
 /// A row of a table, whose columns have these numbers.
 pub(super) fn row_of(relation: &RelationDescriptor, columns: &[ColId]) -> Vec<ScopeCol> {
     let known = relation.table().map_or(&[][..], |table| &table.columns);
-    known.iter().zip(columns).filter(|(c, _)| !c.hidden).map(|(c, id)| ScopeCol { name: c.name.clone(), id: *id }).collect()
+    let column = |at: usize| Some(ScopeCol { name: known[at].name.clone(), id: *columns.get(at)? });
+    relation.visible_positions().into_iter().filter_map(column).collect()
 }
 
 fn truth(value: bool) -> Expr {

@@ -322,6 +322,9 @@ impl Binder<'_> {
             "tableoid" => {
                 let entries = &self.scopes[level].entries;
                 let entry = relation.map_or_else(|| entries.iter().find(|e| e.oid.is_some()), |n| entries.get(n));
+                if let Some(first) = entry.and_then(|e| e.cols.first()).filter(|_| self.view_depth == 0) {
+                    self.asked.also(first.id, crate::rights::Privileges::SELECT);
+                }
                 if let Some(oid) = entry.and_then(|e| self.oids_of_heirs.get(&e.cols.first()?.id)) {
                     return Ok(Some(self.column_expr(*oid)));
                 }

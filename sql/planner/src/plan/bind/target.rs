@@ -12,13 +12,16 @@ use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::{AssignmentPath, Step};
 use crate::plan::expr::Expr;
-use crate::plan::logical::ColId;
+use crate::plan::logical::{ColId, volatile};
 use crate::plan::node::RowChecks;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// `DEFAULT` in the place of a value.
 pub(super) fn is_default(e: &ast::Expr) -> bool {
-    matches!(e, ast::Expr::Identifier(ident) if ident.quote_style.is_none() && ident.value == "default")
+    match e {
+        ast::Expr::Nested(inner) => is_default(inner),
+        _ => matches!(e, ast::Expr::Identifier(ident) if ident.quote_style.is_none() && ident.value == "default"),
+    }
 }
 
 impl Binder<'_> {
@@ -33,6 +36,22 @@ impl Binder<'_> {
             Some(AssignmentPath { name: column, steps }) => Ok((self.column_of(relation, table, &column.value, column.span)?, steps)),
             None => Err(SqlError::internal("a target without a name")),
         }
+    }
+
+    /// Refuses a target that the view `relation` computes. `table` has the other columns under the view's names.
+    pub(super) fn refuse_computed(
+        &self,
+        relation: &RelationDescriptor,
+        table: &TableDescriptor,
+        name: &ast::ObjectName,
+        verb: &str,
+    ) -> Result<()> {
+        let (RelationKind::View(view), Some(path)) = (&relation.kind, AssignmentPath::of(name)) else { return Ok(()) };
+        let name = &path.name.value;
+        if table.column_named(name).is_none() && view.columns.iter().any(|column| column.name == *name) {
+            return Err(super::view_target::not_updatable(verb, name, &relation.name));
+        }
+        Ok(())
     }
 
     /// The target column that a name means, all of it.
@@ -151,6 +170,8 @@ impl Binder<'_> {
             let (expr, span) = self.stored(&check.expression, Some(entry.clone()))?;
             checks.checks.push((check.name.clone(), self.boolean(expr, "CHECK", span)?));
         }
+        // PostgreSQL reports the first violated constraint in the order of names.
+        checks.checks.sort_by(|a, b| a.0.cmp(&b.0));
         for index in &table.indexes {
             if let Some(text) = &index.predicate {
                 let (expr, span) = self.stored(text, Some(entry.clone()))?;
@@ -172,6 +193,7 @@ impl Binder<'_> {
         for assignment in list {
             match &assignment.target {
                 ast::AssignmentTarget::ColumnName(name) => {
+                    self.refuse_computed(relation, table, name, "update")?;
                     let (column, steps) = self.target_within(relation, table, name)?;
                     if !steps.is_empty() {
                         self.assign_part(column, table, &steps, &assignment.value, old, &mut out)?;
@@ -185,6 +207,7 @@ impl Binder<'_> {
                     out.values.push((column.id, value));
                 }
                 ast::AssignmentTarget::Tuple(names) => {
+                    names.iter().try_for_each(|name| self.refuse_computed(relation, table, name, "update"))?;
                     let columns = names.iter().map(|n| self.target_column(relation, table, n)).collect::<Result<Vec<_>>>()?;
                     self.tuple_assignment(&columns, &assignment.value, &mut out.values)?;
                 }
@@ -196,6 +219,10 @@ impl Binder<'_> {
                 return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("multiple assignments to same column \"{name}\"")));
             }
         }
+        // Volatile values are computed in the order of the table's columns.
+        if out.values.iter().any(|(_, value)| volatile(value)) {
+            out.values.sort_by_key(|(id, _)| *id);
+        }
         Ok(out.values)
     }
 
@@ -204,11 +231,6 @@ impl Binder<'_> {
             return self.default_value(column);
         }
         self.refuse_generated(column, "updated", span)?;
-        if column.identity == Some(Identity::Always) {
-            let error = SqlError::new(SqlState::of("428C9"), format!("column \"{}\" can only be updated to DEFAULT", column.name))
-                .detail(format!("Column \"{}\" is an identity column defined as GENERATED ALWAYS.", column.name));
-            return Err(self.at(span, error));
-        }
         let bound = self.expr(value)?;
         self.assign(bound, &column.name, column.ty, column.typmod, value.span())
     }
@@ -226,6 +248,11 @@ impl Binder<'_> {
     }
 
     pub(super) fn refuse_generated(&self, column: &ColumnDescriptor, what: &str, span: Span) -> Result<()> {
+        if what == "updated" && column.identity == Some(Identity::Always) {
+            let error = SqlError::new(SqlState::of("428C9"), format!("column \"{}\" can only be updated to DEFAULT", column.name))
+                .detail(format!("Column \"{}\" is an identity column defined as GENERATED ALWAYS.", column.name));
+            return Err(self.at(span, error));
+        }
         if column.generated.is_none() {
             return Ok(());
         }

@@ -25,9 +25,10 @@ use crate::front::{Source, Statement};
 use crate::functions::{FunctionBody, functions_named};
 use crate::plan::asked::PlaceId;
 use crate::plan::expr::Expr;
+use crate::plan::logical::ColId;
 use crate::rights::Privileges;
 use crate::rights::check::columns;
-use crate::types::NO_TYPMOD;
+use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// What a statement does with a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +57,7 @@ struct Level {
     below: String,
     /// Its columns, and what those are called below; `None`: computed.
     columns: Vec<(String, Option<String>)>,
-    /// What is computed, without what has queries in it.
+    /// The expression of each column.
     computed: Vec<(String, Syntax)>,
     condition: Option<Syntax>,
     /// Columns below that the query calls otherwise: its name, and their own.
@@ -164,9 +165,7 @@ impl Target {
             let computed =
                 columns(&level.view).iter().zip(&level.columns).find(|(column, (_, own))| own.is_none() && column.default.is_some());
             if let Some((column, _)) = computed {
-                let message = format!("cannot insert into column \"{}\" of view \"{}\"", column.name, level.view.name);
-                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                    .detail("View columns that are not columns of their base relation are not updatable."));
+                return Err(not_updatable("insert into", &column.name, &level.view.name));
             }
         }
         Ok(())
@@ -182,14 +181,40 @@ impl Target {
                 column.default = self.default_of(&column.name).or(column.default.take());
                 column.name = shown.map_or_else(|| format!("{MARKER}{}", column.name), |(shown, _)| shown.clone());
             }
+            // A column that the view shows twice has a second entry, after all others.
+            for (shown, own) in &columns {
+                let at = table.columns.iter().position(|column| column.name == *own);
+                if let Some(column) = at.map(|at| out.columns[at].clone()).filter(|column| column.name != *shown) {
+                    out.columns.push(ColumnDescriptor { name: shown.clone(), ..column });
+                }
+            }
         }
         out
+    }
+
+    /// The same for SET, where DEFAULT is the default that the named relation itself has.
+    pub fn as_updated(&self, table: &TableDescriptor) -> TableDescriptor {
+        let mut out = self.as_named(table);
+        if self.is_view() {
+            let named = columns(self.named());
+            for column in out.columns.iter_mut().filter(|column| column.identity.is_none()) {
+                column.default = named.iter().find(|own| own.name == column.name).and_then(|own| own.default.clone());
+            }
+        }
+        out
+    }
+
+    /// The first column of the named view that cannot be written: its position, and its name.
+    pub fn first_computed(&self) -> Option<(usize, String)> {
+        let writable = self.columns();
+        let names = self.levels.first()?.columns.iter().map(|(name, _)| name.clone());
+        names.enumerate().find(|(_, name)| writable.iter().all(|(shown, _)| shown != name))
     }
 
     /// Places in the table of the columns that INSERT means when it names none.
     pub fn all_columns(&self, table: &TableDescriptor) -> Vec<usize> {
         if !self.is_view() {
-            return (0..table.columns.len()).filter(|n| !table.columns[*n].hidden).collect();
+            return self.relation.visible_positions();
         }
         self.columns().iter().filter_map(|(_, own)| table.columns.iter().position(|c| c.name == *own)).collect()
     }
@@ -278,6 +303,10 @@ impl Binder<'_> {
                                 own.clone_from(name);
                             }
                         }
+                        // A name that is no column below is a whole row or a system column.
+                        for (_, own) in &mut level.columns {
+                            own.take_if(|own| !columns(below).iter().any(|column| column.name == *own && column.has_name()));
+                        }
                     }
                     levels.push(level);
                 }
@@ -293,16 +322,15 @@ impl Binder<'_> {
     pub(super) fn view_conditions(&mut self, target: &Target, entry: &RelEntry) -> Result<Vec<(Option<String>, Expr)>> {
         let (mut below, mut out) = (entry.clone(), Vec::new());
         let checked = target.checked();
-        for (level, checked) in target.levels.iter().zip(checked).rev() {
+        for (at, (level, checked)) in target.levels.iter().zip(checked).enumerate().rev() {
             if let Some(condition) = &level.condition {
                 let bound = self.in_view(level, level.as_called(&below), condition)?;
                 let bound = self.boolean(bound, "WHERE", sqlparser::tokenizer::Span::empty())?;
                 out.push((checked.then(|| level.view.name.clone()), bound));
             }
-            let id = |own: &String| below.cols.iter().find(|c| c.name == *own).map(|c| c.id);
-            let cols =
-                level.columns.iter().filter_map(|(name, own)| Some(ScopeCol { name: name.clone(), id: id(own.as_ref()?)? })).collect();
-            below = RelEntry { cols, ..below };
+            if target.levels[..at].iter().any(|above| above.condition.is_some()) {
+                below = self.through_level(level, below)?;
+            }
         }
         Ok(out)
     }
@@ -311,28 +339,20 @@ impl Binder<'_> {
     pub(super) fn entry_as_named(&mut self, target: &Target, entry: &RelEntry) -> Result<RelEntry> {
         let mut below = entry.clone();
         for level in target.levels.iter().rev() {
-            let mut cols = Vec::with_capacity(level.columns.len());
-            for (name, own) in &level.columns {
-                let id = match (own, level.computed.iter().find(|(computed, _)| computed == name)) {
-                    (Some(own), _) => below.cols.iter().find(|c| c.name == *own).map(|c| c.id),
-                    (None, Some((_, value))) => {
-                        let value = self.in_view(level, level.as_called(&below), value)?;
-                        let value = self.settle(value)?;
-                        let typmod = columns(&level.view).iter().find(|c| c.name == *name).map_or(NO_TYPMOD, |c| c.typmod);
-                        let id = self.column(name.clone(), value.ty(), typmod);
-                        self.computed.insert(id, value);
-                        Some(id)
-                    }
-                    (None, None) => None,
-                };
-                cols.extend(id.map(|id| ScopeCol { name: name.clone(), id }));
-            }
-            below.cols = cols;
+            below = self.through_level(level, below)?;
         }
+        // A whole row has the type of the named relation, and `tableoid` is that of the table.
+        if let Some(first) = below.cols.first().filter(|_| target.is_view() && target.relation.partitioned.is_none()) {
+            let id = self.column("tableoid", DataType::OID, NO_TYPMOD);
+            self.computed.insert(id, Expr::Const { value: Datum::Oid(target.relation.id), ty: DataType::OID });
+            self.oids_of_heirs.insert(first.id, id);
+        }
+        below.oid = Some(target.named().id);
         // Reading a computed column of a view needs the right to read that column of the view.
         let computed = below.cols.iter().filter(|column| self.computed.contains_key(&column.id));
         for column in computed {
             let named = target.named();
+            self.asked.computes(target.place, column.id);
             let Some(own) = columns(named).iter().find(|own| own.name == column.name) else { continue };
             self.cols[column.id].origin = Some((named.id, own.id as i16));
             let place = self.asked.relation(named.id, Privileges::NONE);
@@ -341,18 +361,41 @@ impl Binder<'_> {
         Ok(below)
     }
 
+    /// The columns of a view over a row of the relation below it.
+    fn through_level(&mut self, level: &Level, below: RelEntry) -> Result<RelEntry> {
+        let mut cols = Vec::with_capacity(level.columns.len());
+        for (name, own) in &level.columns {
+            let own = own.as_ref().and_then(|own| below.cols.iter().find(|c| c.name == *own));
+            let id = match (own, level.computed.iter().find(|(computed, _)| computed == name)) {
+                (Some(own), _) => own.id,
+                (None, Some((_, value))) => {
+                    let value = self.in_view(level, level.as_called(&below), value)?;
+                    let value = self.settle(value)?;
+                    let typmod = columns(&level.view).iter().find(|c| c.name == *name).map_or(NO_TYPMOD, |c| c.typmod);
+                    let id = self.column(name.clone(), value.ty(), typmod);
+                    self.computed.insert(id, value);
+                    id
+                }
+                (None, None) => continue,
+            };
+            cols.push(ScopeCol { name: name.clone(), id });
+        }
+        Ok(RelEntry { cols, oid: Some(level.view.id), ..below })
+    }
+
     fn in_view(&mut self, level: &Level, below: RelEntry, condition: &Syntax) -> Result<Expr> {
         let scopes = std::mem::take(&mut self.scopes);
         let ctes = std::mem::take(&mut self.ctes);
         let source = std::mem::replace(&mut self.source, level.source.clone());
         self.view_depth += 1;
         let star = below.cols.clone();
+        let own: Vec<ColId> = star.iter().map(|column| column.id).collect();
         self.scopes.push(Scope { entries: vec![below], star, no_aggregates: Some("WHERE"), no_windows: Some("WHERE"), ..Scope::default() });
         let mark = self.asked.mark();
         let around = self.asked.in_name_of(reader_of(&level.view));
         let bound = self.expr(condition);
         self.asked.in_name_of(around);
-        self.asked.forget(mark, None);
+        own.into_iter().for_each(|column| self.asked.forget(mark, Some(column..column + 1)));
         self.view_depth -= 1;
         (self.source, self.scopes, self.ctes) = (source, scopes, ctes);
         bound
@@ -370,18 +413,26 @@ impl Binder<'_> {
     }
 }
 
-/// What an item of a select list computes, unless there is a query in it.
-fn computed(item: &SelectItem) -> Option<Syntax> {
+/// `0A000` for a value that is given to a column which a view computes.
+pub(super) fn not_updatable(verb: &str, column: &str, view: &str) -> SqlError {
+    SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot {verb} column \"{column}\" of view \"{view}\""))
+        .detail("View columns that are not columns of their base relation are not updatable.")
+}
+
+/// The expression of an item of a select list.
+fn expression(item: &SelectItem) -> Option<&Syntax> {
     let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { return None };
-    struct Queries;
-    impl ast::Visitor for Queries {
-        type Break = ();
-        fn pre_visit_query(&mut self, _: &ast::Query) -> ControlFlow<()> {
-            ControlFlow::Break(())
-        }
+    Some(expr)
+}
+
+/// The name of the column that an expression is.
+fn plain_column(expr: &Syntax) -> Option<String> {
+    match expr {
+        Syntax::Identifier(ident) => Some(ident.value.clone()),
+        Syntax::CompoundIdentifier(parts) => parts.last().map(|part| part.value.clone()),
+        Syntax::Nested(inner) => plain_column(inner),
+        _ => None,
     }
-    let without = ast::Visit::visit(expr, &mut Queries).is_continue();
-    without.then(|| expr.clone())
 }
 
 /// Whether ONLY is said.
@@ -399,24 +450,37 @@ fn visible(relation: &RelationDescriptor) -> Vec<String> {
     columns.iter().filter(|c| !c.hidden).map(|c| c.name.clone()).collect()
 }
 
-/// What keeps a select list from showing rows of a table one by one.
+/// What keeps a select list from showing rows of a table one by one. Calls in its subqueries do not.
 fn combines_rows(item: &SelectItem) -> Option<&'static str> {
-    let mut found = None;
-    let _ = ast::visit_expressions(item, |e: &Syntax| {
-        if let Syntax::Function(call) = e {
+    struct Calls {
+        subqueries: usize,
+    }
+    impl ast::Visitor for Calls {
+        type Break = &'static str;
+        fn pre_visit_query(&mut self, _: &ast::Query) -> ControlFlow<Self::Break> {
+            self.subqueries += 1;
+            ControlFlow::Continue(())
+        }
+        fn post_visit_query(&mut self, _: &ast::Query) -> ControlFlow<Self::Break> {
+            self.subqueries -= 1;
+            ControlFlow::Continue(())
+        }
+        fn pre_visit_expr(&mut self, e: &Syntax) -> ControlFlow<Self::Break> {
+            let (Syntax::Function(call), 0) = (e, self.subqueries) else { return ControlFlow::Continue(()) };
             let name = call.name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()).unwrap_or_default();
             let is = |body: fn(&FunctionBody) -> bool| functions_named(&name).iter().any(|f| body(&f.body));
             if call.over.is_some() {
-                found = Some("that return window functions");
+                ControlFlow::Break("that return window functions")
             } else if is(|body| matches!(body, FunctionBody::Aggregate { .. })) {
-                found = Some("that return aggregate functions");
+                ControlFlow::Break("that return aggregate functions")
             } else if is(|body| matches!(body, FunctionBody::Set { .. })) {
-                found = Some("that return set-returning functions");
+                ControlFlow::Break("that return set-returning functions")
+            } else {
+                ControlFlow::Continue(())
             }
         }
-        ControlFlow::<()>::Continue(())
-    });
-    found
+    }
+    ast::Visit::visit(item, &mut Calls { subqueries: 0 }).break_value()
 }
 
 /// What a view shows of the one relation whose rows it stands for.
@@ -469,24 +533,21 @@ fn level(relation: &Arc<RelationDescriptor>, view: &ViewDescriptor, access: Acce
     if select.having.is_some() {
         return Err(refuse("containing HAVING"));
     }
-    let [ast::TableWithJoins { relation: TableFactor::Table { name, alias, args: None, inheritance, .. }, joins }] = &select.from[..]
+    let [ast::TableWithJoins { relation: TableFactor::Table { name, alias, args: None, inheritance, sample, .. }, joins }] =
+        &select.from[..]
     else {
         return Err(refuse("that do not select from a single table or view"));
     };
     if !joins.is_empty() {
         return Err(refuse("that do not select from a single table or view"));
     }
+    if sample.is_some() {
+        return Err(refuse("containing TABLESAMPLE"));
+    }
     if let Some(why) = select.projection.iter().find_map(combines_rows) {
         return Err(refuse(why));
     }
-    let plain = |item: &SelectItem| match item {
-        SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. } => match e {
-            Syntax::Identifier(ident) => Some(ident.value.clone()),
-            Syntax::CompoundIdentifier(parts) => parts.last().map(|p| p.value.clone()),
-            _ => None,
-        },
-        _ => None,
-    };
+    let plain = |item: &SelectItem| plain_column(expression(item)?);
     let columns: Vec<(String, Option<String>)> =
         view.columns.iter().zip(&select.projection).map(|(column, item)| (column.name.clone(), plain(item))).collect();
     if access != Access::Delete && columns.iter().all(|(_, own)| own.is_none()) {
@@ -501,7 +562,7 @@ fn level(relation: &Arc<RelationDescriptor>, view: &ViewDescriptor, access: Acce
             .columns
             .iter()
             .zip(&select.projection)
-            .filter_map(|(column, item)| Some((column.name.clone(), computed(item).filter(|_| plain(item).is_none())?)))
+            .filter_map(|(column, item)| Some((column.name.clone(), expression(item)?.clone())))
             .collect(),
         columns,
         condition: select.selection.clone(),
