@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use clap::{Arg, Command};
-use meridian_sql::session::settings::{ADVICE, Kind, SETTINGS};
+use meridian_sql::session::settings::{ADVICE, Kind, PRESETS, SETTINGS};
 
 /// What can be printed.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -60,7 +60,7 @@ pub fn page(mut cli: Command) -> String {
     commands(&cli, &mut out);
     out += "\n## Settings\n\n`SET`, `SHOW`, `RESET`, `pg_settings`, and `options=-c%20name%3Dvalue` in a connection's URL. Names and meanings are PostgreSQL's where it has them.\n\n";
     out += "| setting | default | values | meaning |\n|---|---|---|---|\n";
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter().chain(PRESETS) {
         let default = if setting.default.is_empty() { String::new() } else { format!("`{}`", setting.default) };
         _ = writeln!(out, "| `{}` | {default} | {} | {} |", setting.name, values(setting.kind), cell(setting.about));
     }

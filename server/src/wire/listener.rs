@@ -5,7 +5,7 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -80,7 +80,7 @@ pub struct WireCounters {
 #[derive(Clone, Copy, Debug)]
 struct Ends {
     from: SocketAddr,
-    to: IpAddr,
+    to: SocketAddr,
 }
 
 /// The SQL port of a node.
@@ -166,7 +166,7 @@ impl SqlListener {
             tracing::debug!(%error, "TCP_NODELAY");
         }
         self.counters.accepted.fetch_add(1, Ordering::Relaxed);
-        let ends = Ends { from: peer, to: stream.local_addr().map_or(peer.ip(), |address| address.ip()) };
+        let ends = Ends { from: peer, to: stream.local_addr().unwrap_or(peer) };
         let stream = Stream::new(stream);
         let (place, dismissed) = self.lobby.enter(stream.line()).await;
         self.counters.dismissed.fetch_add(dismissed.into(), Ordering::Relaxed);
@@ -258,8 +258,12 @@ impl SqlListener {
         if taken.load(Ordering::Relaxed) >= *max_connections {
             return Err(too_many());
         }
-        start.facts =
-            vec![("max_connections", max_connections.to_string()), ("superuser_reserved_connections", reserved_connections.to_string())];
+        start.facts = vec![
+            ("max_connections", max_connections.to_string()),
+            ("superuser_reserved_connections", reserved_connections.to_string()),
+            ("port", ends.to.port().to_string()),
+            ("ssl", if self.config.keys.is_some() { "on" } else { "off" }.to_owned()),
+        ];
         let mut session = place.serve(Session::open(self.database.clone(), start, self.sessions.free_pid())).await?;
         let reserved = if session.is_superuser() { 0 } else { *reserved_connections };
         // Only clients that may stay take a seat. Those refused in a storm must not keep an administrator out, not even for a moment.
@@ -285,7 +289,7 @@ impl SqlListener {
         let (login, secret) = place.serve(self.credentials(user)).await?;
         let nobody = BTreeSet::new();
         let roles = login.as_ref().map_or(&nobody, |login| &login.roles);
-        let attempt = LoginAttempt { user, database: &start.database, from, to: ends.to, encrypted: io.is_tls(), roles };
+        let attempt = LoginAttempt { user, database: &start.database, from, to: ends.to.ip(), encrypted: io.is_tls(), roles };
         let certificate = self.config.keys.as_ref().and_then(|keys| keys.now().client(io.client_certificates()));
         let required = door.required_auth(&attempt, certificate.as_ref())?;
         if matches!(required, RequiredAuth::Password | RequiredAuth::Md5) {

@@ -18,16 +18,22 @@ pub fn change(settings: &mut Vec<StoredSetting>, database: Option<Oid>, name: &s
 
 /// What a session of a role in a database begins with: what comes later wins.
 pub fn at_login(catalog: &CatalogSnapshot, role: Oid, database: Oid) -> Vec<(String, String)> {
-    let mut found: Vec<&StoredSetting> = vec![];
+    with_sources(catalog, role, database).into_iter().map(|(s, _)| (s.name.clone(), s.value.clone())).collect()
+}
+
+/// The same, each with its source as `pg_settings` names it.
+pub fn with_sources(catalog: &CatalogSnapshot, role: Oid, database: Oid) -> Vec<(&StoredSetting, &'static str)> {
+    let mut found = vec![];
     if let Some(root) = catalog.roles.get(&ROOT_ROLE_OID) {
-        found.extend(root.settings_of_system.iter().chain(&root.settings_of_all));
+        found.extend(root.settings_of_system.iter().map(|s| (s, "configuration file")));
+        found.extend(root.settings_of_all.iter().map(|s| (s, "global")));
     }
-    found.extend(catalog.databases.get(&database).into_iter().flat_map(|database| &database.settings));
+    found.extend(catalog.databases.get(&database).into_iter().flat_map(|database| &database.settings).map(|s| (s, "database")));
     if let Some(role) = catalog.role(role).filter(|role| !predefined::is_reserved(&role.name)) {
-        found.extend(role.settings.iter().filter(|s| s.database.is_none()));
-        found.extend(role.settings.iter().filter(|s| s.database == Some(database)));
+        found.extend(role.settings.iter().filter(|s| s.database.is_none()).map(|s| (s, "user")));
+        found.extend(role.settings.iter().filter(|s| s.database == Some(database)).map(|s| (s, "database user")));
     }
-    found.into_iter().map(|s| (s.name.clone(), s.value.clone())).collect()
+    found
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::Cx;
 use super::cells::{Row, array, row};
-use super::extras::{Activity, SettingInfo};
+use super::extras::{Activity, SettingInfo, SettingState};
 use super::fixed;
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::object_locks::Lockable;
@@ -109,22 +109,24 @@ fn session(cx: &Cx<'_>, a: &Activity, seen: bool) -> Row {
 fn setting(cx: &Cx<'_>, s: &SettingInfo) -> Row {
     let value = cx.session.settings.get(&s.name.to_ascii_lowercase()).map_or(s.default, String::as_str);
     let words = (!s.words.is_empty()).then(|| array(DataType::TEXT, s.words.iter().copied()));
-    let bound = |n: i64| n.to_string();
+    let state = cx.extras.setting_state(cx.session.backend_pid, s.name, value);
+    let state = state.unwrap_or_else(|| SettingState { value: value.to_owned(), ..SettingState::default() });
+    let (least, greatest) = state.bounds.unzip();
     row![
         s.name,
-        value,
+        state.value,
         s.unit,
-        if s.read_only { "Preset Options" } else { "Client Connection Defaults" },
+        state.category,
         s.about,
         (),
-        if s.read_only { "internal" } else { "user" },
+        state.context,
         s.vartype,
-        if value == s.default { "default" } else { "session" },
-        s.bounds.map(|b| bound(b.0)),
-        s.bounds.map(|b| bound(b.1)),
+        state.source,
+        least,
+        greatest,
         words,
         s.default,
-        s.default,
+        state.reset,
         (),
         (),
         false

@@ -67,6 +67,23 @@ pub struct SettingInfo {
     pub read_only: bool,
 }
 
+/// The rest of a row of `pg_settings`. Values are numbers of the setting's unit, if it has one.
+#[derive(Clone, Debug, Default)]
+pub struct SettingState {
+    /// `setting`
+    pub value: String,
+    /// `reset_val`
+    pub reset: String,
+    /// `default`, `session`, `client`, `database`, ….
+    pub source: &'static str,
+    /// `category`
+    pub category: &'static str,
+    /// `user`, `sighup`, `postmaster` or `internal`.
+    pub context: &'static str,
+    /// `min_val` and `max_val`
+    pub bounds: Option<(String, String)>,
+}
+
 /// A row of `pg_locks`.
 #[derive(Clone, Debug, Default)]
 pub struct Lock {
@@ -140,6 +157,10 @@ pub trait SystemExtras: Send + Sync {
     async fn activity(&self, asking: i32) -> Vec<Activity>;
     /// All settings.
     fn settings(&self) -> Vec<SettingInfo>;
+    /// The state of a setting in the session `pid`, where SHOW prints `shown` for it.
+    fn setting_state(&self, _pid: i32, _name: &str, _shown: &str) -> Option<SettingState> {
+        None
+    }
     /// Locks held and waited for, on all nodes that answer.
     async fn locks(&self) -> Vec<Lock> {
         vec![]

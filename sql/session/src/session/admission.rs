@@ -44,6 +44,9 @@ pub fn settings_of(
     let (stored_role, stored): (Vec<_>, Vec<_>) = settings::at_login(catalog, role.id, database.id).into_iter().partition(is_role);
     let (asked_role, asked): (Vec<_>, Vec<_>) = start.parameters.iter().cloned().partition(is_role);
     let mut settings = Settings::at_start(&stored, &asked)?;
+    let stored_sources =
+        settings::with_sources(catalog, role.id, database.id).into_iter().map(|(stored, source)| (stored.name.as_str(), source));
+    settings.note_sources(stored_sources.chain(asked.iter().map(|(name, _)| (name.as_str(), "client"))));
     settings.act_as(Identity::new(role.id, &role.name), catalog);
     if let Some((_, acting)) = stored_role.last()
         && let Err(error) = settings.begin_as(acting, catalog, database.id)

@@ -15,6 +15,7 @@ use super::audit::Witness;
 use super::extras::Extras;
 use super::peers::{OtherNodes, Roster};
 use super::plan_cache::PlanCache;
+use super::settings::Settings;
 use super::upkeep::changes::Changes;
 use crate::cancel::CancelToken;
 use crate::catalog::store::CatalogStore;
@@ -126,6 +127,8 @@ pub struct SessionEntry {
     pub cursors: BTreeMap<String, Cursor>,
     /// Cancels the present statement.
     pub cancel: CancelToken,
+    /// Its settings, as of their last change.
+    pub(super) settings: Arc<Mutex<Settings>>,
 }
 
 /// Sessions by process id.
@@ -153,6 +156,8 @@ pub struct Database {
     pub(super) witness: OnceLock<Arc<dyn Witness>>,
     /// Below it lie the files that COPY may use.
     pub(super) copy_dir: OnceLock<PathBuf>,
+    /// When this gateway started, microseconds since 2000-01-01 UTC.
+    pub(super) started: i64,
 }
 
 impl Database {
@@ -164,6 +169,7 @@ impl Database {
         let extras = Extras { kv: kv.clone(), roster: roster.clone(), door: Arc::clone(&door) };
         Arc::new(Database {
             catalog: CatalogStore::new(kv.clone()),
+            started: super::environment::kv_micros(&*kv),
             kv,
             system: Arc::new(SystemCatalog::new(Arc::new(extras))),
             plans: PlanCache::default(),

@@ -124,6 +124,7 @@ impl Environment {
         self.settings.bring_up_to_date(&mut view.settings, &mut self.viewed);
         self.role = self.settings.identity().current().id;
         self.functions.role = self.role;
+        self.functions.settings.lock().clone_from(&self.settings);
         if let Some(schema) = &self.temporary_schema {
             match view.search_path.iter_mut().find(|name| *name == "pg_temp") {
                 Some(named) => named.clone_from(schema),

@@ -9,13 +9,13 @@ use meridian_txn::api::{Columns, CountState, Get, Got, Kv, LockInfo, LockStrengt
 use super::environment::kv_micros;
 use super::peers::Roster;
 use super::redact;
-use super::settings::{self, Kind};
+use super::settings;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::keys::sequence_key;
 use crate::catalog::object_locks::{Lockable, mode_name};
 use crate::catalog::{objects, table_locks};
 use crate::error::{Result, SqlError};
-use crate::system_catalog::extras::{Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SystemExtras};
+use crate::system_catalog::extras::{Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SettingState, SystemExtras};
 use crate::system_catalog::login_rules::LoginRuleSource;
 
 /// The gateway's side of the system catalog.
@@ -39,30 +39,14 @@ impl SystemExtras for Extras {
     }
 
     fn settings(&self) -> Vec<SettingInfo> {
-        let info = |setting: &'static settings::Setting| {
-            let (vartype, unit, bounds, words): (_, _, _, &'static [&'static str]) = match setting.kind {
-                Kind::Bool | Kind::Fixed => ("bool", None, None, &[]),
-                Kind::Int(low, high) => ("integer", None, Some((low, high)), &[]),
-                Kind::Real(..) => ("real", None, None, &[]),
-                Kind::Millis => ("integer", Some("ms"), Some((0, i64::from(i32::MAX))), &[]),
-                Kind::Socket(unit, high) => ("integer", Some(unit), Some((0, high)), &[]),
-                Kind::Kibibytes(low, high) => ("integer", Some("kB"), Some((low, high)), &[]),
-                Kind::Blocks(low, high) => ("integer", Some("8kB"), Some((low, high)), &[]),
-                Kind::Enum(words) => ("enum", None, None, words),
-                Kind::Text | Kind::Only(_) | Kind::ReadOnly => ("string", None, None, &[]),
-            };
-            SettingInfo {
-                name: setting.name,
-                default: setting.default,
-                unit,
-                about: setting.about,
-                vartype,
-                bounds,
-                words,
-                read_only: matches!(setting.kind, Kind::ReadOnly),
-            }
-        };
-        settings::listed().iter().copied().map(info).collect()
+        // As in PostgreSQL, SHOW has the session's identity and `pg_settings` does not.
+        let listed = settings::listed().iter().filter(|def| !matches!(def.name, "is_superuser" | "role" | "session_authorization"));
+        listed.map(|def| def.info()).collect()
+    }
+
+    fn setting_state(&self, pid: i32, name: &str, shown: &str) -> Option<SettingState> {
+        let settings = self.roster.sessions.lock().get(&pid)?.settings.clone();
+        Some(settings.lock().state(settings::definition(name)?, shown))
     }
 
     async fn locks(&self) -> Vec<Lock> {

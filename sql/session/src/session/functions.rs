@@ -6,11 +6,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use meridian_txn::api::SessionId;
+use parking_lot::Mutex;
 
 use super::advisory::Advisory;
 use super::database::Database;
 use super::lending::Lent;
 use super::peers::{Signal, Signalled};
+use super::settings::Settings;
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -26,8 +28,10 @@ pub struct SessionFunctions {
     pid: i32,
     /// In whose name sessions are ended.
     pub role: Oid,
-    /// `set_config` calls: name, value, local. Applied by the session after the batch.
-    changes: Vec<(String, String, bool)>,
+    /// `set_config` calls: name, value (`None`: reset), local. Applied by the session after the batch.
+    changes: Vec<(String, Option<String>, bool)>,
+    /// The session's settings, as of their last change.
+    pub(super) settings: Arc<Mutex<Settings>>,
     /// Warnings to send after the batch.
     warnings: Vec<SqlError>,
     database: Oid,
@@ -51,6 +55,7 @@ impl SessionFunctions {
             pid,
             role,
             changes: vec![],
+            settings: Arc::default(),
             warnings: vec![],
             database,
             advisory,
@@ -71,8 +76,19 @@ impl SessionFunctions {
     }
 
     /// Settings that the batch changed.
-    pub fn take_changes(&mut self) -> Vec<(String, String, bool)> {
+    pub fn take_changes(&mut self) -> Vec<(String, Option<String>, bool)> {
         std::mem::take(&mut self.changes)
+    }
+
+    /// `set_config`: answers the new value as SHOW will print it. A value that is refused fails the statement when the change is applied.
+    fn set_config(&mut self, name: &str, value: Option<&str>, local: bool) -> Datum {
+        self.changes.push((name.to_owned(), value.map(str::to_owned), local));
+        let mut after = self.settings.lock().clone();
+        let changed = match value {
+            Some(value) => after.set(name, value),
+            None => after.reset(name),
+        };
+        Datum::text(changed.and_then(|name| after.get(&name)).unwrap_or_else(|_| value.unwrap_or_default().to_owned()))
     }
 
     /// `pg_cancel_backend` and `pg_terminate_backend`: whether there was somebody to tell.
@@ -162,13 +178,10 @@ impl ExecutorFunctions for SessionFunctions {
                 self.show_wait(None);
                 slept.map(|()| Datum::Void)
             }
-            ("set_config", [Datum::Text(name), value, Datum::Bool(local)]) => {
-                let value = match value {
-                    Datum::Text(value) => value.to_string(),
-                    _ => String::new(),
-                };
-                self.changes.push((name.to_string(), value.clone(), *local));
-                Ok(Datum::Text(Arc::from(value)))
+            ("set_config", [Datum::Text(name), value, Datum::Bool(local)]) => Ok(self.set_config(name, value.as_str(), *local)),
+            ("pg_postmaster_start_time", []) => Ok(Datum::TimestampTz(self.db.started)),
+            ("current_query", []) => {
+                Ok(self.db.sessions.lock().get(&self.pid).map_or(Datum::Null, |entry| Datum::Text(entry.query.clone())))
             }
             ("pg_cancel_backend", [Datum::Int4(pid)]) => self.signal(*pid, Signal::Cancel).await.map(Datum::Bool),
             ("pg_terminate_backend", [Datum::Int4(pid)]) => self.terminate(*pid, 0).await.map(Datum::Bool),

@@ -202,6 +202,7 @@ impl Session {
             prepared: BTreeMap::new(),
             cursors: BTreeMap::new(),
             cancel: cancel.clone(),
+            settings: env.functions.settings.clone(),
         };
         db.sessions.lock().insert(pid, entry);
         cancel.attach();

@@ -527,7 +527,7 @@ impl Session {
     /// `set_config` and the like take effect once the executor has let go of the session.
     fn apply_function_effects(&mut self) -> Result<()> {
         for (name, value, local) in self.env.functions.take_changes() {
-            self.apply_setting(&name, Some(&value), local)?;
+            self.apply_setting(&name, value.as_deref(), local)?;
         }
         Ok(())
     }

@@ -6,6 +6,8 @@
 mod advice;
 mod date_style;
 mod identity;
+mod presets;
+mod state;
 mod upkeep;
 
 use std::collections::BTreeMap;
@@ -15,6 +17,7 @@ use std::time::Duration;
 
 pub use advice::{ADVICE, is_advice};
 pub use identity::{Identity, Role};
+pub use presets::PRESETS;
 pub use upkeep::refuse_of_server;
 
 use super::transaction::level_named;
@@ -297,7 +300,7 @@ pub fn definition(name: &str) -> Option<&'static Setting> {
 /// All settings with a definition, in the order in which they are listed: that of their names, whatever their case.
 pub fn listed() -> &'static [&'static Setting] {
     static LISTED: LazyLock<Vec<&'static Setting>> = LazyLock::new(|| {
-        let mut all: Vec<_> = SETTINGS.iter().chain(ADVICE).collect();
+        let mut all: Vec<_> = SETTINGS.iter().chain(PRESETS).chain(ADVICE).collect();
         all.sort_by_key(|setting| setting.name.to_ascii_lowercase());
         all
     });
@@ -311,6 +314,8 @@ pub struct Settings {
     values: Arc<BTreeMap<String, String>>,
     /// Session defaults from start-up parameters: what RESET goes back to.
     start: Arc<BTreeMap<String, String>>,
+    /// Where those came from, as `pg_settings.source` says it.
+    sources: Arc<BTreeMap<&'static str, &'static str>>,
     ready: Ready,
     /// Different after every change, and the old one again when a rollback takes it back.
     revision: u64,
@@ -629,14 +634,18 @@ fn normalise(def: &Setting, value: &str) -> Result<String> {
             None => Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("parameter \"{}\" requires a Boolean value", def.name))),
         },
         Kind::Int(low, high) => {
-            let number: i64 = value.trim().parse().map_err(|_| invalid(def, value))?;
+            let number: i64 = state::in_base_unit(def, value.trim().to_owned()).parse().map_err(|_| invalid(def, value))?;
             bounds(number, low, high)?;
-            Ok(number.to_string())
+            Ok(match state::unit(def) {
+                Some("ms") if number > 0 => show_millis(number.unsigned_abs()),
+                Some("kB") if number > 0 => show_kibibytes(number),
+                _ => number.to_string(),
+            })
         }
         Kind::Real(low, high) => {
             let number: f64 = value.trim().parse().map_err(|_| invalid(def, value))?;
             if !(low..=high).contains(&number) {
-                let high = if high == f64::MAX { "1.79769e+308".to_owned() } else { high.to_string() };
+                let high = state::real_bound(high);
                 let message = format!("{number} is outside the valid range for parameter \"{}\" ({low} .. {high})", def.name);
                 return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
             }
@@ -863,7 +872,7 @@ mod tests {
 
     #[test]
     fn definitions_are_found_in_any_case() {
-        for setting in SETTINGS.iter().chain(ADVICE) {
+        for setting in SETTINGS.iter().chain(PRESETS).chain(ADVICE) {
             for name in [setting.name.to_owned(), setting.name.to_ascii_uppercase(), setting.name.to_ascii_lowercase()] {
                 assert_eq!(definition(&name).map(|found| found.name), Some(setting.name));
             }
