@@ -16,6 +16,9 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute a 
 WHERE nspname IN ('pg_catalog', 'information_schema') AND relkind IN ('r', 'v')
 GROUP BY 1, 2, 3, 4, 5 ORDER BY n.nspname DESC, c.relname COLLATE "C";
 
+\o sql/session/src/session/settings/pg_settings.txt
+SELECT name, category, context, vartype, unit FROM pg_settings ORDER BY name COLLATE "C";
+
 \o $out/pg_proc.txt
 COPY (SELECT p.oid, proname, procost, prorows, provariadic, prosupport::oid, prokind, proleakproof, proisstrict, proretset, provolatile, proparallel,
   pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames, CASE WHEN prolang = 12 THEN prosrc ELSE proname END,
@@ -36,6 +39,8 @@ COPY (SELECT aggfnoid::oid, aggkind, aggnumdirectargs, aggtransfn::oid, aggfinal
   aggmtranstype, aggmtransspace, agginitval, aggminitval FROM pg_aggregate WHERE aggfnoid::oid < 10000 ORDER BY aggfnoid::oid) TO STDOUT;
 \o $out/pg_cast.txt
 COPY (SELECT oid, castsource, casttarget, castfunc, castcontext, castmethod FROM pg_cast WHERE oid < 16384 ORDER BY 1) TO STDOUT;
+\o $out/pg_conversion.txt
+COPY (SELECT oid, conname, connamespace, conowner, conforencoding, contoencoding, conproc::oid, condefault FROM pg_conversion WHERE oid < 16384 ORDER BY 1) TO STDOUT;
 \o $out/pg_am.txt
 COPY (SELECT oid, amname, amhandler::oid, amtype FROM pg_am ORDER BY 1) TO STDOUT;
 \o $out/pg_opclass.txt

@@ -27,6 +27,21 @@ fn pg_dump_goes_there_and_back() -> Result<()> {
     Ok(())
 }
 
+/// Every kind of object goes through `pg_dumpall` and `pg_restore --create`, into a second cluster and into PostgreSQL, and nothing is lost.
+#[test]
+fn every_kind_of_object_is_dumped_and_restored() -> Result<()> {
+    let (source, copy, postgres) = (Meridian::start()?, Meridian::start()?, Postgres::start()?);
+    let url = |port: u16| format!("postgresql://{USER}@127.0.0.1:{port}");
+    let told = Command::new("bash")
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/pg_dump/cluster.sh"))
+        .envs([("SOURCE_URL", url(source.port)), ("COPY_URL", url(copy.port)), ("REFERENCE_URL", url(postgres.port))])
+        .output()?;
+    let steps = String::from_utf8_lossy(&told.stdout);
+    ensure!(told.status.success(), "{steps}{}", String::from_utf8_lossy(&told.stderr));
+    ensure!(steps.lines().count() == 6, "the program stopped early: {steps}");
+    Ok(())
+}
+
 /// Drivers bind the parameters of a query to the statement that contains it, as with server-side cursors.
 #[test]
 fn statements_have_the_parameters_of_their_queries() -> Result<()> {

@@ -59,7 +59,8 @@ impl Cx<'_> {
     pub(super) fn seen_by_role(mut self, table: &str) -> Self {
         let standard = fixed::relation_named(table).is_some_and(|r| r.schema == INFORMATION_SCHEMA_OID);
         // These say of themselves to whom something was granted.
-        if !standard || table.ends_with("_privileges") || table.ends_with("_grants") || self.rights().is_superuser() {
+        let of_grants = table.ends_with("_privileges") && table != "data_type_privileges" || table.ends_with("_grants");
+        if !standard || of_grants || self.rights().is_superuser() {
             return self;
         }
         let enough = if FOR_OWNERS.contains(&table) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Cx;
 use super::cells::{Row, array, row};
 use super::user_types;
-use super::view::{shown_columns, shown_indexes};
+use super::view::{has_default, shown_columns, shown_indexes};
 use crate::catalog::advice::ColumnAdvice;
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
@@ -105,7 +105,7 @@ impl<'a> Attribute<'a> {
             self.target,
             self.ty.len(),
             self.number as i16,
-            i32::from(self.ty.is_array()),
+            i32::from(self.ty.is_array() && !self.ty.is_vector()),
             -1,
             self.typmod,
             info.is_some_and(|i| i.by_value),
@@ -138,7 +138,7 @@ fn of_column<'a>(relation: Oid, number: u32, c: &'a ColumnDescriptor) -> Attribu
         ty: c.ty,
         typmod: c.typmod,
         not_null: c.not_null,
-        has_default: c.generated.is_some() || (c.default.is_some() && c.identity.is_none()),
+        has_default: c.generated.is_some() || has_default(c),
         has_missing: c.missing_value.is_some(),
         missing: missing.map_or(Datum::Null, |value| array(c.ty, [value])),
         identity: match c.identity {
@@ -201,7 +201,9 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
             out.extend(columns.zip(1..).map(|(column, number)| {
                 // Only expressions have statistics of the index's own.
                 let target = column.statistics_target.filter(|_| column.index_expression);
+                let collation = index.collations.get(&(number - 1)).or(column.collation.as_ref());
                 let plain = Attribute {
+                    collation: collation.and_then(|name| collation::oid(&cx.view.catalog, cx.view.database, name)),
                     target: target.map_or(-1, i32::from),
                     advice: ColumnAdvice { compression: None, ..column.advice.clone() },
                     name: column.shown_name(),

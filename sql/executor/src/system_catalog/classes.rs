@@ -121,7 +121,7 @@ impl ClassRow<'_> {
         // PostgreSQL: the old row's identity is the primary key, and only tables have one.
         let identity = if matches!(self.kind, 'r' | 'm' | 'p') && self.oid >= FIRST_USER_OID { self.identity.letter() } else { 'n' };
         let tuples = match (self.kind, self.rows) {
-            ('r' | 'p', None) => -1.0,
+            ('r' | 'p' | 'm', None) | ('v' | 'c', _) => -1.0,
             ('S', _) => 1.0,
             (_, rows) => rows.unwrap_or(0) as f32,
         };

@@ -117,7 +117,7 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
         actions.2,
         inherited == 0,
         inherited,
-        no_inherit,
+        no_inherit && above.is_none() && !(kind == 'f' && relation.partitioned.is_some()),
         key,
         other_key,
         primary_foreign,

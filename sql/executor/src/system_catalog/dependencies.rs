@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use super::attributes::default_oid;
 use super::cells::{Row, row};
+use super::definitions::view_definition;
 use super::user_types::domain_default;
-use super::view::{Constraint, View, constraints, shown_columns, shown_indexes};
-use super::{Cx, extensions, fixed};
+use super::view::{Constraint, View, constraints, has_default, shown_columns, shown_indexes};
+use super::{Cx, extensions, fixed, view_usage};
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
@@ -179,9 +180,9 @@ impl Dependencies<'_> {
                 }
                 return;
             }
-            RelationKind::View(view) => self.query(relation.id, &view.depends_on),
+            RelationKind::View(view) => self.query(relation, &view.query, &view.depends_on),
             RelationKind::Table(table) => {
-                relation.materialized.iter().for_each(|view| self.query(relation.id, &view.depends_on));
+                relation.materialized.iter().for_each(|view| self.query(relation, &view.query, &view.depends_on));
                 shown_indexes(table).for_each(|index| self.index(relation, table, index));
                 constraints(table).for_each(|each| self.constraint(relation, table, each));
             }
@@ -191,10 +192,13 @@ impl Dependencies<'_> {
     }
 
     /// The query of a view belongs to its rule, which has the view's OID.
-    fn query(&mut self, view: Oid, reads: &[Oid]) {
-        let rule = Object("pg_rewrite", view, 0);
-        self.add(rule, class(view), INTERNAL);
-        reads.iter().for_each(|on| self.add(rule, class(*on), NORMAL));
+    fn query(&mut self, relation: &RelationDescriptor, query: &str, reads: &[Oid]) {
+        let rule = Object("pg_rewrite", relation.id, 0);
+        self.add(rule, class(relation.id), INTERNAL);
+        let mut named = view_definition(self.view, relation, false).map(|printed| relations_in(self.view, &printed)).unwrap_or_default();
+        named.extend(reads);
+        named.into_iter().filter(|on| *on != relation.id).for_each(|on| self.add(rule, class(on), NORMAL));
+        view_usage::grouping_keys(self.view, query, reads).into_iter().for_each(|key| self.add(rule, constraint(key), NORMAL));
     }
 
     fn column(&mut self, relation: Oid, descriptor: &ColumnDescriptor) {
@@ -204,7 +208,7 @@ impl Dependencies<'_> {
         if let Some(collation) = descriptor.collation.as_ref().and_then(own) {
             self.add(this, Object("pg_collation", collation.id, 0), NORMAL);
         }
-        if descriptor.identity.is_none() && (descriptor.default.is_some() || descriptor.generated.is_some()) {
+        if descriptor.identity.is_none() && (has_default(descriptor) || descriptor.generated.is_some()) {
             let default = Object("pg_attrdef", default_oid(relation, descriptor.id), 0);
             self.add(default, this, AUTOMATIC);
             relations_in_default(self.view, descriptor).into_iter().for_each(|used| self.add(default, class(used), NORMAL));

@@ -15,7 +15,12 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     }
     let mut out = vec![];
     for relation in cx.relations() {
-        out.extend(objects_of(relation).map(|object| object_row(cx, relation, object)));
+        // Earlier releases kept an object when its schema was dropped.
+        out.extend(
+            objects_of(relation)
+                .filter(|object| cx.view.schema_name(object.schema).is_some())
+                .map(|object| object_row(cx, relation, object)),
+        );
     }
     Some(out)
 }

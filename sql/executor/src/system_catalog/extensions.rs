@@ -21,7 +21,9 @@ const PRONAMESPACE: usize = 2;
 impl View {
     /// The extensions that were created in this database.
     pub fn extensions(&self) -> impl Iterator<Item = &ExtensionDescriptor> {
-        self.catalog.databases.get(&self.database).into_iter().flat_map(|database| &database.extensions)
+        let all = self.catalog.databases.get(&self.database).into_iter().flat_map(|database| &database.extensions);
+        // Earlier releases kept an extension when its schema was dropped.
+        all.filter(|extension| self.schema_name(extension.schema).is_some())
     }
 
     /// One of them by name.

@@ -96,6 +96,7 @@ files! {
     "pg_amop" "data/pg_amop.txt";
     "pg_amproc" "data/pg_amproc.txt";
     "pg_cast" "data/pg_cast.txt";
+    "pg_conversion" "data/pg_conversion.txt";
     "pg_opclass" "data/pg_opclass.txt";
     "pg_operator" "data/pg_operator.txt";
     "pg_opfamily" "data/pg_opfamily.txt";

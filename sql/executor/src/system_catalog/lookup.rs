@@ -153,7 +153,7 @@ impl CatalogLookup for Lookup {
                 visible(collation::built_in_name(oid()).map(|_| PG_CATALOG_OID).or_else(own))
             }
             "pg_statistics_obj_is_visible" => Ok(extended::is_visible(&self.view, oid()).map_or(Datum::Null, Datum::Bool)),
-            "pg_conversion_is_visible" => Ok(Datum::Null),
+            "pg_conversion_is_visible" => visible(has_row("pg_conversion", oid()).then_some(PG_CATALOG_OID)),
             "pg_ts_config_is_visible" | "pg_ts_dict_is_visible" | "pg_ts_parser_is_visible" | "pg_ts_template_is_visible" => {
                 visible(text_search::has(name.trim_end_matches("_is_visible"), oid()).then_some(PG_CATALOG_OID))
             }

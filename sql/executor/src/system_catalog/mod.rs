@@ -13,6 +13,7 @@
 //!   operator_classes extension_classes   those of PostgreSQL, and those that extensions bring
 //!   dependencies extensions text_search  pg_depend; extensions and their members; configurations and dictionaries
 //!   extended            extended statistics
+//!   view_usage          the columns and keys that a view's query needs
 //!   updatable           what can be written through views
 //!   acl policies        access control lists, and what the session's role may see; row security
 //!   gathered            what ANALYZE has found out about columns
@@ -61,6 +62,7 @@ mod types;
 mod updatable;
 mod user_types;
 mod view;
+mod view_usage;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -117,11 +117,11 @@ fn pg_description(cx: &Cx<'_>) -> Vec<Row> {
     out
 }
 
-/// Owners other than the first superuser, whose objects need no rows, and roles that something is granted to.
+/// Owners other than the built-in roles, whose objects need no rows, and roles that something is granted to.
 fn pg_shdepend(cx: &Cx<'_>) -> Vec<Row> {
     let authid = class("pg_authid");
     let owned = |database: Oid, class: Oid, object: Oid, owner: Oid| {
-        (owner != ROOT_ROLE_OID).then(|| row![database, class, object, 0, authid, owner, 'o'])
+        (owner >= FIRST_USER_OID).then(|| row![database, class, object, 0, authid, owner, 'o'])
     };
     let catalog = &cx.view.catalog;
     let granted = |database: Oid, class: Oid, object: Oid, owner: Oid, items: &[AclItem]| {
@@ -138,6 +138,14 @@ fn pg_shdepend(cx: &Cx<'_>) -> Vec<Row> {
     catalog.databases.values().for_each(|d| note(0, class("pg_database"), d.id, d.owner, &d.grants));
     catalog.schemas.values().for_each(|s| note(s.database, class("pg_namespace"), s.id, s.owner, &s.grants));
     catalog.relations.values().for_each(|r| note(r.database, class("pg_class"), r.id, r.owner, &r.grants));
+    catalog.types.values().for_each(|t| note(t.database, class("pg_type"), t.ty.0, t.owner, &t.grants));
+    for d in catalog.databases.values() {
+        d.collations.iter().for_each(|c| note(d.id, class("pg_collation"), c.id, c.owner, &Grants::Standard));
+        d.extensions.iter().for_each(|e| note(d.id, class("pg_extension"), e.id, e.owner, &Grants::Standard));
+        d.default_grants.iter().for_each(|g| note(d.id, class("pg_default_acl"), g.id, g.role, &Grants::Listed(g.items.clone())));
+        d.functions.iter().for_each(|(f, items)| note(d.id, class("pg_proc"), *f, ROOT_ROLE_OID, &Grants::Listed(items.clone())));
+        d.system.iter().for_each(|(r, items)| note(d.id, class("pg_class"), *r, ROOT_ROLE_OID, &Grants::Listed(items.clone())));
+    }
     let policies = catalog.relations.values().flat_map(|r| r.policies.iter().map(move |policy| (r.database, policy)));
     for (database, policy) in policies {
         let roles = policy.roles.iter().filter(|role| **role != PUBLIC);

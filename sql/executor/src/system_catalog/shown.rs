@@ -9,6 +9,7 @@ use super::fixed;
 use crate::catalog::descriptor::Oid;
 use crate::functions::{all_operators, function_by_oid};
 use crate::types::{DataType, Datum};
+use meridian_sql_types::encoding::Encoding;
 
 fn oid(row: &Row, column: usize) -> Oid {
     row.get(column).and_then(Datum::as_oid).unwrap_or(0)
@@ -42,6 +43,11 @@ pub fn row(table: &str, mut row: Row) -> Option<Row> {
         "pg_amop" => is_family(oid(&row, 1)) && is_operator(oid(&row, 6)),
         "pg_amproc" => is_family(oid(&row, 1)) && is_type(oid(&row, 2)) && is_type(oid(&row, 3)),
         "pg_cast" => is_type(oid(&row, 1)) && is_type(oid(&row, 2)),
+        "pg_conversion" => {
+            // Text is stored as UTF8, and converted from and to the encoding of a client.
+            let ends = [4, 5].map(|at| row.get(at).and_then(Datum::as_i64).and_then(|n| Encoding::numbered(i32::try_from(n).ok()?)));
+            ends.contains(&Some(Encoding::UTF8)) && ends.iter().all(|end| end.is_some_and(Encoding::is_convertible))
+        }
         "pg_opclass" => is_type(oid(&row, 6)),
         "pg_operator" => is_operator(oid(&row, 0)),
         "pg_opfamily" => is_family(oid(&row, 0)),

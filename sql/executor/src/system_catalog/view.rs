@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 pub use crate::catalog::constraint::{Constraint, constraints, shown_indexes};
 use crate::catalog::descriptor::*;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::types::TypeKind;
 use crate::catalog::uses;
 use crate::deparse::scope::Scope;
 use crate::deparse::{Printer, Queries};
@@ -92,6 +93,12 @@ pub fn shown_columns(relation: &RelationDescriptor) -> Vec<ColumnDescriptor> {
             })
             .collect(),
     }
+}
+
+/// Whether a column is shown with a `DEFAULT`. An identity column's sequence is none. Nor is a plain NULL, unless it overrides that of a domain.
+pub fn has_default(column: &ColumnDescriptor) -> bool {
+    let is_null = |text: &String| text == "NULL" && column.typmod == NO_TYPMOD && !column.ty.is_domain();
+    column.identity.is_none() && column.default.as_ref().is_some_and(|text| !is_null(text))
 }
 
 /// A column's name as SQL writes it; empty for a column that is not there.
@@ -241,7 +248,12 @@ impl View {
         if matches!(schema, PG_CATALOG_OID | INFORMATION_SCHEMA_OID) {
             return fixed::relation_named(name).filter(|r| r.schema == schema).map(|r| r.oid);
         }
-        let owner = self.catalog.relations.get(self.catalog.by_name.get(&(schema, name.to_owned()))?)?;
+        let Some(owner) = self.catalog.by_name.get(&(schema, name.to_owned())) else {
+            // A composite type is in `pg_class` too.
+            let ty = self.catalog.own_type(*self.catalog.type_names.get(&(schema, name.to_owned()))?)?;
+            return if let TypeKind::Composite(composite) = &ty.kind { Some(composite.relation) } else { None };
+        };
+        let owner = self.catalog.relations.get(owner)?;
         if owner.name == name {
             return Some(owner.id);
         }
@@ -255,7 +267,9 @@ impl View {
 
     /// The name that finds the object: qualified only where it must be.
     pub fn shown_name(&self, oid: Oid) -> Option<String> {
-        let class = self.class(oid)?;
+        let Some(class) = self.class(oid) else {
+            return self.composites().find(|(_, composite)| composite.relation == oid).map(|(ty, _)| self.name_in(ty.schema, &ty.name));
+        };
         if self.is_visible(&class, oid) { Some(quote_ident(class.name())) } else { Some(self.qualified_name(&class)) }
     }
 
@@ -306,9 +320,9 @@ impl View {
         }
     }
 
-    /// The `DEFAULT` of a column of a table or view. An identity column's sequence is not its default.
+    /// The `DEFAULT` of a column of a table or view.
     pub fn plain_default(&self, column: &ColumnDescriptor) -> Option<String> {
-        let text = column.default.as_ref().filter(|_| column.identity.is_none())?;
+        let text = column.default.as_ref().filter(|_| has_default(column))?;
         Some(self.print(&[], false, |p| p.default(text, column)))
     }
 

@@ -223,6 +223,17 @@ pub struct Asked {
 }
 
 impl Asked {
+    /// The columns that the statement reads in its own name, each by relation and number: not those that views read with their owner's rights.
+    pub fn own_reads(&self) -> Vec<(Oid, u32)> {
+        let mut found = BTreeSet::new();
+        for wanted in self.wanted.iter().filter(|wanted| wanted.by.is_none()) {
+            if let Object::Relation(relation) = wanted.object {
+                found.extend(wanted.read.iter().map(|number| (relation, *number)));
+            }
+        }
+        found.into_iter().collect()
+    }
+
     /// `42501` for the first thing that the role may not do.
     pub fn check(&self, rights: &Rights<'_>) -> Result<()> {
         for wanted in &self.wanted {

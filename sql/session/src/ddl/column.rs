@@ -112,7 +112,8 @@ impl DdlRun<'_> {
         };
         let sequence = self.new_sequence(schema, name.clone(), ty, options, Some((relation_id, column))).await?;
         descriptor.owned_sequence = Some(sequence);
-        if relation.unlogged {
+        let unlogged = options.iter().rev().find_map(|o| if let SequenceOption::Logged(logged) = o { Some(!logged) } else { None });
+        if unlogged.unwrap_or(relation.unlogged) {
             self.set_unlogged(sequence, true)?;
         }
         let qualified = format!("{}.{}", quote(&self.schema_name(schema)), quote(&name));

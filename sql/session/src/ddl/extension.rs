@@ -13,6 +13,10 @@ use crate::front::statement::{CreateExtension, ExtensionAction};
 impl DdlRun<'_> {
     pub(super) async fn create_extension(&mut self, create: &CreateExtension) -> Result<()> {
         let (name, mut database) = (&create.name, self.current_database()?);
+        // Earlier releases kept an extension when its schema was dropped.
+        database
+            .extensions
+            .retain(|e| e.schema < FIRST_USER_OID && e.schema != PUBLIC_SCHEMA_OID || self.catalog().schemas.contains_key(&e.schema));
         if name == "plpgsql" || database.extensions.iter().any(|e| e.name == *name) {
             let message = format!("extension \"{name}\" already exists");
             if create.if_not_exists {
@@ -82,6 +86,16 @@ impl DdlRun<'_> {
         };
         database.extensions.remove(at);
         self.changes.put(Descriptor::Database(database));
+        Ok(())
+    }
+
+    /// Extensions go with their schema. What they bring is built in, so no other object is affected.
+    pub(super) fn drop_extensions_in(&mut self, schema: Oid) -> Result<()> {
+        let mut database = self.current_database()?;
+        if database.extensions.iter().any(|extension| extension.schema == schema) {
+            database.extensions.retain(|extension| extension.schema != schema);
+            self.changes.put(Descriptor::Database(database));
+        }
         Ok(())
     }
 

@@ -67,7 +67,8 @@ impl DdlRun<'_> {
         let class = class.map(|name| name.strip_prefix("pg_catalog.").unwrap_or(name));
         let shown = format_type(ty, NO_TYPMOD);
         if matches!(method, "hash" | "brin") {
-            return Ok(class.filter(|name| !name.ends_with("_minmax_ops") && method == "brin").map(str::to_owned));
+            let is_default = |name: &&str| if method == "brin" { name.ends_with("_minmax_ops") } else { !name.ends_with("_pattern_ops") };
+            return Ok(class.filter(|name| !is_default(name)).map(str::to_owned));
         }
         let scalar = scalar_class(method, ty).filter(|_| self.has_extension(&format!("btree_{method}")));
         let name = class.map(|name| name.rsplit('.').next().unwrap_or(name));

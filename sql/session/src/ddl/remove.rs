@@ -476,6 +476,8 @@ impl DdlRun<'_> {
         };
         self.drop_contents(schema.id, &last, cascade)?;
         self.drop_collations(|c| c.schema == schema.id)?;
+        self.drop_extensions_in(schema.id)?;
+        self.drop_statistics_in(schema.id);
         self.forget_defaults_in(schema.id)?;
         self.changes.drop_schema(schema.id);
         Ok(())

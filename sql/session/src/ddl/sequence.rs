@@ -212,6 +212,10 @@ fn apply_options(sequence: &mut SequenceDescriptor, options: &[SequenceOption], 
             SequenceOption::Cache(n) => sequence.cache = *n,
             SequenceOption::Cycle(cycle) => sequence.cycle = *cycle,
             SequenceOption::As(_) | SequenceOption::Restart(_) | SequenceOption::OwnedBy(_) | SequenceOption::Name(_) => {}
+            SequenceOption::Logged(_) if new && sequence.owned_by.is_some() => {}
+            SequenceOption::Logged(_) => {
+                return Err(SqlError::new(SqlState::SYNTAX_ERROR, "LOGGED and UNLOGGED are options of a new identity column only"));
+            }
         }
     }
     let up = sequence.increment > 0;

@@ -29,6 +29,15 @@ fn letters(kinds: &[String]) -> Result<String> {
 }
 
 impl DdlRun<'_> {
+    /// Statistics objects go with their schema, also where their table is in another one.
+    pub(super) fn drop_statistics_in(&mut self, schema: Oid) {
+        let affected = self.catalog().relations.values().filter(|table| table.statistics.iter().any(|object| object.schema == schema));
+        for mut table in affected.map(|table| table.as_ref().clone()).collect::<Vec<_>>() {
+            table.statistics.retain(|object| object.schema != schema);
+            self.changes.put_relation(table);
+        }
+    }
+
     pub(super) async fn change_statistics(&mut self, statement: &StatisticsStatement) -> Result<()> {
         match statement {
             StatisticsStatement::Create { if_not_exists, name, kinds, elements, table } => {

@@ -181,10 +181,19 @@ pub fn cast_with(cast: &Cast, value: Datum, typmod: i32, explicit: bool, io: &Io
             };
             let element = Cast { from: from.base(), to: to.base(), method };
             let elements = array.elements.iter().map(|e| cast_with(&element, e.clone(), typmod, explicit, io)).collect::<Result<_>>()?;
-            return Ok(Datum::Array(Arc::new(Array { element: to, dims: array.dims.clone(), elements })));
+            let dims = if cast.to.is_vector() { vector_bounds(array, cast.to)? } else { array.dims.clone() };
+            return Ok(Datum::Array(Arc::new(Array { element: to, dims, elements })));
         }
     };
     if typmod == NO_TYPMOD { Ok(converted) } else { apply_typmod(cast.to, typmod, converted, explicit) }
+}
+
+/// The bounds of an array that becomes an `int2vector` or `oidvector`: one dimension from 0, as its text would be read.
+fn vector_bounds(array: &Array, vector: DataType) -> Result<Vec<(i32, i32)>> {
+    if array.dims.len() > 1 || array.elements.iter().any(Datum::is_null) {
+        return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, format!("array is not a valid {}", vector.name())));
+    }
+    Ok(vec![(array.dims.first().map_or(0, |(length, _)| *length), 0)])
 }
 
 fn in_out(value: Datum, cast: &Cast, typmod: i32, explicit: bool, io: &Io<'_>) -> Result<Datum> {

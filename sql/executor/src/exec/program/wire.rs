@@ -69,7 +69,8 @@ fn known_everywhere(function: &FunctionDef, active: &ActiveVersion) -> bool {
 
 /// Whether a function may run at a leaseholder: no state, no catalog.
 pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
-    if !known_everywhere(function, &needs.active) {
+    // Leaseholders of cluster version 7 lack most helper functions of `information_schema`.
+    if !known_everywhere(function, &needs.active) || function.name.starts_with("_pg_") {
         return false;
     }
     match function.volatility {

@@ -61,7 +61,7 @@ fn column_row(cx: &Cx<'_>, column: Column<'_>, more: Vec<(&'static str, Datum)>)
     if ty == DataType::NAME {
         cells.extend(cells! { collation_catalog: database, collation_schema: "pg_catalog", collation_name: "C" });
     }
-    let (base, typmod) = ty.base_with(column.typmod);
+    let (base, typmod) = super::below_domain(ty, column.typmod);
     cells.extend(type_facts(base, typmod));
     cells.extend(domain_of(cx, ty));
     cells.extend(more);

@@ -24,7 +24,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         }
         "domain_udt_usage" => {
             let usage = |(ty, domain): (&TypeDescriptor, &DomainDescriptor)| {
-                let (of, name) = udt(cx, domain.base);
+                let (of, name) = place(cx, domain.base);
                 row![database, of, name, database, schema(ty.schema), &ty.name]
             };
             cx.view.domains().map(usage).collect()
@@ -67,7 +67,7 @@ fn place<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<String>) 
 
 /// `udt_schema` and `udt_name`: of a domain those of its base type.
 pub fn udt<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<String>) {
-    place(cx, ty.base())
+    place(cx, super::below_domain(ty, -1).0)
 }
 
 /// `domain_catalog`, `domain_schema` and `domain_name` of a column of a domain.
@@ -137,7 +137,7 @@ pub fn checks(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     for (ty, domain) in cx.view.domains() {
         for check in &domain.checks {
-            let clause = format!("({})", domain_clause(&cx.view, domain, check, false));
+            let clause = format!("({}){}", domain_clause(&cx.view, domain, check, false), if check.validated { "" } else { " NOT VALID" });
             out.push(row![cx.view.database_name(), cx.view.schema_name(ty.schema), &check.name, clause]);
         }
     }

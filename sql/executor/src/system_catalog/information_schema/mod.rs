@@ -13,9 +13,12 @@ use super::cells::{Cell, Row, row, yes_no};
 use super::definitions::view_definition;
 use super::fixed;
 use super::updatable::Changes;
+use super::view::{Class, shown_columns};
+use super::view_usage;
 use crate::catalog::descriptor::*;
 use crate::functions::TypeFacts;
 use crate::rights::ObjectKind;
+use crate::types::own::{self, Shape};
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type};
 
 /// Rows of the views of this schema.
@@ -57,10 +60,18 @@ fn is_table_or_view(relation: &RelationDescriptor) -> bool {
     !matches!(relation.kind, RelationKind::Sequence(_)) && relation.materialized.is_none()
 }
 
+/// The type and modifier that a domain was declared over, which may be a domain too; any other type itself.
+fn below_domain(ty: DataType, typmod: i32) -> (DataType, i32) {
+    match own::shape(ty) {
+        Some(Shape::Domain { base, typmod }) => (base, typmod),
+        _ => (ty, typmod),
+    }
+}
+
 /// `data_type`: the SQL name, `ARRAY` for arrays.
 fn data_type(ty: DataType) -> String {
-    let ty = ty.base();
-    if ty.is_array() && ty.len() == -1 && (ty.is_own() || ty.typname().starts_with('_')) {
+    let ty = below_domain(ty, NO_TYPMOD).0;
+    if !ty.is_domain() && ty.element().is_some() && ty.len() == -1 {
         return "ARRAY".into();
     }
     if ty.is_own() || ty.extension().is_some() { "USER-DEFINED".into() } else { format_type(ty, NO_TYPMOD) }
@@ -142,6 +153,15 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             }
             out
         }
+        "view_column_usage" => {
+            let usage = |r: &RelationDescriptor, (read, number): (Oid, u32)| {
+                let Class::Relation(read) = view.class(read)? else { return None };
+                let column = shown_columns(read).into_iter().find(|column| column.id == number)?;
+                Some(row![catalog, view.schema_name(r.schema), &r.name, catalog, view.schema_name(read.schema), &read.name, column.name])
+            };
+            cx.views().flat_map(|(r, v)| view_usage::columns(view, &v.query).into_iter().filter_map(move |read| usage(r, read))).collect()
+        }
+        "data_type_privileges" => type_descriptors(cx),
         "sequences" => {
             let own = |(r, _): &(&RelationDescriptor, &SequenceDescriptor)| !is_identity_sequence(cx, r);
             let row = |(r, s): (&RelationDescriptor, &SequenceDescriptor)| {
@@ -159,6 +179,27 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "enabled_roles" => enabled_roles(cx).into_iter().map(|r| row![r]).collect(),
         _ => return None,
     })
+}
+
+/// `data_type_privileges`: the type descriptors that other views list.
+fn type_descriptors(cx: &Cx<'_>) -> Vec<Row> {
+    let sources = [
+        ("attributes", "udt_schema", "udt_name", "USER-DEFINED TYPE"),
+        ("columns", "table_schema", "table_name", "TABLE"),
+        ("domains", "domain_schema", "domain_name", "DOMAIN"),
+        ("parameters", "specific_schema", "specific_name", "ROUTINE"),
+        ("routines", "specific_schema", "specific_name", "ROUTINE"),
+    ];
+    let mut out = vec![];
+    for (table, schema, name, kind) in sources {
+        let place = |column: &str| fixed::relation_named(table)?.columns.iter().position(|c| c.0 == column);
+        let [schema, name, identifier] = [schema, name, "dtd_identifier"].map(place);
+        for source in rows(cx, table).unwrap_or_default() {
+            let cell = |at: Option<usize>| at.and_then(|at| source.get(at)).cloned();
+            out.push(row![cx.view.database_name(), cell(schema), cell(name), kind, cell(identifier)]);
+        }
+    }
+    out
 }
 
 /// Whether an identity column owns the sequence.

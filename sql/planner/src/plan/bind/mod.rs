@@ -60,6 +60,7 @@ mod table_function;
 mod target;
 pub use crate::catalog::types::syntax as types;
 mod variables;
+pub mod view_reads;
 mod view_target;
 mod whole_row;
 

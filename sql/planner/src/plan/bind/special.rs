@@ -447,7 +447,7 @@ impl Binder<'_> {
         };
         let element = self.cols[col].ty;
         // Arrays of one dimension more, if the elements are arrays.
-        let Some(ty) = element.element().map(|_| element).or(element.array_type()) else {
+        let Some(ty) = element.element().filter(|_| !element.is_vector()).map(|_| element).or(element.array_type()) else {
             return self.fail(span, SqlState::UNDEFINED_OBJECT, format!("could not find array type for data type {}", element.name()));
         };
         Ok(self.subquery_value(query, index, SubqueryKind::Array { element }, ty))

@@ -251,7 +251,7 @@ pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum
         }
         SubqueryKind::Array { element } => {
             let values = rows.datums.iter().step_by(rows.width.max(1)).cloned().collect::<Vec<_>>();
-            match element.element() {
+            match element.element().filter(|_| !element.is_vector()) {
                 Some(inner) => array_from(values, inner, true),
                 None => array_from(values, *element, false),
             }

@@ -36,6 +36,12 @@ impl DdlRun<'_> {
         let new = window.columns.is_empty();
         window.columns = own.columns.iter().filter(|c| !c.hidden).map(|c| column_of(c, &window.columns, &path)).collect();
         follow_columns(&mut partition.column_order, &mut window.columns);
+        // A new partition of a partition has the defaults of that one.
+        if let Some(RelationKind::View(parent)) = self.catalog().relations.get(&of.parent).map(|parent| &parent.kind).filter(|_| new) {
+            for (column, above) in window.columns.iter_mut().filter_map(|c| parent.columns.iter().find(|p| p.id == c.id).map(|p| (c, p))) {
+                column.default.clone_from(&above.default);
+            }
+        }
         let (old, mut taken) = (std::mem::take(&mut of.indexes), vec![]);
         let declared: Vec<&IndexDescriptor> =
             own.all_indexes().filter(|i| is_declared(own, i) && has_index(partitioned, partition.id, i)).collect();

@@ -896,6 +896,8 @@ pub enum SequenceOption {
     OwnedBy(Option<ast::ObjectName>),
     /// SEQUENCE NAME, of an identity's sequence.
     Name(ast::ObjectName),
+    /// LOGGED or UNLOGGED, of an identity's sequence that differs from its table in that.
+    Logged(bool),
 }
 
 /// Role options.

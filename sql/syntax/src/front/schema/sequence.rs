@@ -62,6 +62,10 @@ pub(super) fn sequence_option(r: &mut Reader<'_>) -> Result<Option<SequenceOptio
         SequenceOption::OwnedBy(if r.accept(&["none"]) { None } else { Some(r.object_name()?) })
     } else if r.accept(&["sequence", "name"]) {
         SequenceOption::Name(r.object_name()?)
+    } else if r.accept(&["logged"]) {
+        SequenceOption::Logged(true)
+    } else if r.accept(&["unlogged"]) {
+        SequenceOption::Logged(false)
     } else {
         return Ok(None);
     }))

@@ -1,0 +1,43 @@
+//! What a view needs beyond the relations that its descriptor lists. Both are found by binding its query.
+
+use std::sync::Arc;
+
+use super::Lookup;
+use super::view::View;
+use crate::catalog::changes::CatalogChanges;
+use crate::catalog::descriptor::{ConstraintKind, Oid, RelationKind};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlState};
+use crate::plan::PlanContext;
+use crate::plan::bind::view_reads::columns_read;
+use crate::value::neutral_session;
+
+fn bind(catalog: &Arc<CatalogSnapshot>, database: Oid, query: &str) -> Result<Vec<(Oid, u32)>> {
+    let lookup = Lookup::new(catalog.clone(), database);
+    let system = crate::catalog::system::find;
+    let cx =
+        PlanContext { catalog, database, session: neutral_session(), lookup: Some(&lookup), now: None, system, role: None, values: &[] };
+    columns_read(&cx, query)
+}
+
+/// The columns that a query names, each by relation and number.
+pub fn columns(view: &View, query: &str) -> Vec<(Oid, u32)> {
+    bind(&view.catalog, view.database, query).unwrap_or_default()
+}
+
+/// The primary keys, among those of `tables`, without which a query would have columns that are neither grouped nor aggregated.
+pub fn grouping_keys(view: &View, query: &str, tables: &[Oid]) -> Vec<Oid> {
+    if !query.contains("GROUP BY") {
+        return vec![];
+    }
+    let needed = |table: &Oid| {
+        let mut relation = view.catalog.relations.get(table)?.as_ref().clone();
+        let RelationKind::Table(descriptor) = &mut relation.kind else { return None };
+        let ConstraintKind::Primary(key) = descriptor.primary.constraint.take()? else { return None };
+        let mut without_key = CatalogChanges::new(&view.catalog);
+        without_key.put_relation(relation);
+        let bound = bind(&Arc::new(without_key.snapshot().clone()), view.database, query);
+        bound.is_err_and(|error| error.code == SqlState::GROUPING_ERROR).then_some(key)
+    };
+    tables.iter().filter_map(needed).collect()
+}
