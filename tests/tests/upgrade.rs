@@ -101,6 +101,45 @@ fn stores_of_f8569f15_open_whole() -> Result<()> {
     Ok(())
 }
 
+fn wait_until_pinned(server: &Server) -> Result<()> {
+    let is_pinned = |line: &str| line.contains("pinned the definitions") && line.contains("defaultdb");
+    wait_until("the definitions are pinned", Duration::from_secs(30), || server.log().lines().any(is_pinned))?;
+    ensure!(!server.log().contains("is not pinned"), "{}", server.log());
+    Ok(())
+}
+
+/// The views, defaults and policies of the release answer the same before the migration, after it, and after DDL that captures their names.
+#[test]
+fn definitions_of_f8569f15_are_pinned_once_the_upgrade_is_finished() -> Result<()> {
+    let scratch = Scratch::new("definitions")?;
+    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(984))?)?;
+    let answers = |when: &str| answers_as_released(port(984), "f8569f15-definitions-questions", when);
+    let restart = |server: &mut Server| -> Result<()> {
+        server.terminate()?;
+        ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
+        server.restart()?;
+        server.wait_ready(Duration::from_secs(30)).map(drop)
+    };
+    answers("at version 7")?;
+    // The released binary must be able to read what is written now.
+    ensure!(sql(port(984), "CREATE VIEW early AS SELECT id FROM shop.stock WHERE kind::text <> 'x'")?.is_empty());
+    let stored = || sql(port(984), "SELECT ev_action FROM pg_rewrite WHERE ev_class = 'early'::regclass");
+    ensure!(stored()?.contains("SELECT id FROM shop.stock WHERE kind::TEXT <> 'x'"), "{}", stored()?);
+
+    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
+    restart(&mut server)?;
+    wait_until_pinned(&server)?;
+    answers("after the migration")?;
+    ensure!(sql(port(984), "DROP SEQUENCE steps")?.contains("other objects depend on it"));
+    let changes = stores().join("f8569f15-definitions-changes.sql");
+    let said = psql(port(984), &["-f", changes.to_str().context("a path in UTF-8")?])?;
+    ensure!(said.is_empty(), "{said}");
+    answers("after later DDL")?;
+    let definition = sql(port(984), "SELECT pg_get_viewdef('counted', true)")?;
+    ensure!(definition.contains("lower(product.title) AS g") && definition.contains("FROM shop.product\n"), "{definition}");
+    ensure_no_findings(&server)
+}
+
 /// `stores/f8569f15-races` has damaged this store through SQL alone.
 #[test]
 fn the_damage_that_f8569f15_left_is_found_and_repaired() -> Result<()> {
@@ -159,6 +198,7 @@ fn stores_of_the_release_before_open_whole() -> Result<()> {
             server.wait_ready(Duration::from_secs(30))?;
             wait_until("the version rises", Duration::from_secs(30), || version(port(at + 1)) == Some(8))?;
             ensure!(!may_go_back(&options.data_dir)?);
+            wait_until_pinned(&server)?;
             let login = |password: &str, statement: &str| {
                 let url = format!("host=127.0.0.1 port={} user=reader dbname=defaultdb sslmode=require", port(at));
                 Command::new("psql").args(["-XqAt", "-c", statement, &url]).env("PGPASSWORD", password).output()
@@ -171,6 +211,8 @@ fn stores_of_the_release_before_open_whole() -> Result<()> {
             )?;
             let shown = String::from_utf8_lossy(&made.stdout).into_owned();
             ensure!(shown.contains("{root=arwdDxt/root,=arwdDxt/root}") && shown.lines().any(str::is_empty), "{shown}");
+            let even = login("correct horse", "SELECT count(*) > 0 FROM apart.even")?;
+            ensure!(even.stdout == b"t\n", "{even:?}");
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Descriptors: the catalog's definition of each object.
 //!
-//! Expressions (defaults, checks, views, generated columns) are stored as SQL text, fully qualified, and bound when used:
-//! text survives changes of the plan format.
+//! Expressions (defaults, checks, views, generated columns) are stored as SQL text that refers to objects by id
+//! ([`super::pinned`]): text survives changes of the plan format.
 //!
 //! `codec.rs` defines how databases, schemas, roles, relations, columns and indexes are stored, so the order of their fields here does not
 //! matter. A type that derives `Serialize` is stored as postcard, which has no names: such a struct keeps its fields, in their order,

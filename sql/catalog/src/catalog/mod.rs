@@ -6,6 +6,7 @@
 //!   snapshot       all descriptors at one moment, immutable, shared by every statement planned at that moment
 //!   constraint     the constraints of a table, of whatever kind
 //!   names          names that PostgreSQL makes up, and names in stored expressions
+//!   pinned         stored queries and expressions that refer to objects by id
 //!   operator_class access methods other than btree
 //!   terms          the keys of inverted indexes
 //!   system         which relations the system has
@@ -50,6 +51,7 @@ pub mod object_locks;
 pub mod objects;
 pub mod operator_class;
 pub mod partition;
+pub mod pinned;
 pub mod predefined;
 pub mod snapshot;
 pub mod statistics;

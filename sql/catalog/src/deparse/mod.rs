@@ -8,14 +8,16 @@ pub mod scope;
 
 use std::cell::Cell;
 
-use sqlparser::ast::{self, BinaryOperator, Expr, UnaryOperator, Value};
+use sqlparser::ast::{self, BinaryOperator, Expr, UnaryOperator, Value, VisitMut};
 
 use crate::catalog::descriptor::{ColumnDescriptor, TableDescriptor};
 use crate::catalog::extension;
+use crate::catalog::pinned::named::name_relations;
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::functions::{ResolvedCall, quote_ident, quote_literal, resolve_function};
 use crate::grammar::ast_extensions::FrameEnd;
-use crate::types::{DataType, NO_TYPMOD, format_type, format_typed};
+use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed};
 use scope::Scope;
 
 /// What an expression is printed with.
@@ -32,6 +34,8 @@ pub struct Printer<'a> {
     pub queries: Option<&'a dyn Queries>,
     /// Outside of a query: what those within the expression may refer to.
     pub around: Option<&'a Scope<'a>>,
+    /// Names the objects that pinned text refers to by id.
+    pub objects: Option<&'a dyn Objects>,
     /// Something came that this module prints as it is written, which PostgreSQL may not.
     pub unsure: Cell<bool>,
 }
@@ -39,7 +43,7 @@ pub struct Printer<'a> {
 impl<'a> Printer<'a> {
     /// For what is no part of a query.
     pub fn new(columns: &'a [ColumnDescriptor], pretty: bool, relation: &'a dyn Fn(&str) -> String) -> Self {
-        Printer { columns, pretty, relation, scope: None, queries: None, around: None, unsure: Cell::new(false) }
+        Printer { columns, pretty, relation, scope: None, queries: None, around: None, objects: None, unsure: Cell::new(false) }
     }
 }
 
@@ -47,6 +51,14 @@ impl<'a> Printer<'a> {
 pub trait Queries {
     /// The query, in sight of `outer`; `None` if it has something that is not known.
     fn inner(&self, query: &ast::Query, outer: &Scope<'_>) -> Option<String>;
+}
+
+/// The catalog, as the session sees it for which a definition is printed.
+pub trait Objects {
+    /// The descriptors.
+    fn catalog(&self) -> &CatalogSnapshot;
+    /// The text of a value of a `reg…` type, or of an array of them.
+    fn object_text(&self, value: &Datum, ty: DataType) -> String;
 }
 
 /// The parts of a column's name, if the expression is one.
@@ -95,10 +107,17 @@ impl Printer<'_> {
     pub fn expression(&self, text: &str) -> String {
         match crate::front::parse_expression(text) {
             Ok((_, mut expr)) => {
-                references::show(&mut expr);
+                self.show(&mut expr);
                 self.whole(&expr, None)
             }
             Err(_) => text.to_owned(),
+        }
+    }
+
+    fn show(&self, expr: &mut Expr) {
+        match self.objects {
+            Some(objects) => references::show_with(expr, &|value, ty| objects.object_text(value, ty)),
+            None => references::show(expr),
         }
     }
 
@@ -107,9 +126,12 @@ impl Printer<'_> {
         let printed = self.expression(text);
         match crate::front::parse_expression(text) {
             Ok((_, Expr::Function(_))) => printed,
-            Ok((_, Expr::Collate { expr, collation })) => match is_plain_column(&expr) {
+            Ok((_, Expr::Collate { mut expr, collation })) => match is_plain_column(&expr) {
                 Some(column) => format!("{} COLLATE {}", quote_ident(column), collation_name(&collation)),
-                None => format!("({}) COLLATE {}", self.whole(&expr, None), collation_name(&collation)),
+                None => {
+                    self.show(&mut expr);
+                    format!("({}) COLLATE {}", self.whole(&expr, None), collation_name(&collation))
+                }
             },
             _ => format!("({printed})"),
         }
@@ -119,7 +141,7 @@ impl Printer<'_> {
     pub fn default(&self, text: &str, column: &ColumnDescriptor) -> String {
         match crate::front::parse_expression(text) {
             Ok((_, mut expr)) => {
-                references::show(&mut expr);
+                self.show(&mut expr);
                 self.whole(&expr, Some(column.ty))
             }
             Err(_) => text.to_owned(),
@@ -153,17 +175,37 @@ impl Printer<'_> {
                     Some(Some((Some(table), column))) => atom(format!("{}.{}", quote_ident(table), quote_ident(&column.shown))),
                     Some(Some((None, column))) => atom(quote_ident(&column.shown)),
                     Some(None) => self.as_written(expr),
-                    None => atom(parts.last().map(|p| quote_ident(&p.value)).unwrap_or_default()),
+                    None => match self.around.and_then(|around| around.find(parts)) {
+                        Some((_, column)) => atom(quote_ident(&column.shown)),
+                        None => atom(parts.last().map(|p| quote_ident(&p.value)).unwrap_or_default()),
+                    },
                 }
             }
             Expr::Extract { field, expr, .. } => {
-                atom(format!("EXTRACT({} FROM {})", field.to_string().to_lowercase(), self.argument(expr, None)))
+                let field = match field {
+                    ast::DateTimeField::Custom(name) if name.value.bytes().all(|b| b.is_ascii_alphabetic() || b == b'_') => {
+                        name.value.clone()
+                    }
+                    other => other.to_string(),
+                };
+                atom(format!("EXTRACT({} FROM {})", field.to_lowercase(), self.argument(expr, None)))
             }
             Expr::Value(value) => atom(literal(&value.value, expected)),
             Expr::TypedString(typed) => match &typed.value.value {
                 Value::SingleQuotedString(s) => atom(format!("{}::{}", quote_literal(s), type_name(&typed.data_type))),
                 _ => self.as_written(expr),
             },
+            Expr::Interval(ast::Interval {
+                value,
+                leading_field: Some(first),
+                last_field,
+                leading_precision: None,
+                fractional_seconds_precision: None,
+            }) => {
+                let Some(text) = string_of(value) else { return self.as_written(expr) };
+                let fields = last_field.as_ref().map_or_else(|| first.to_string(), |last| format!("{first} to {last}"));
+                atom(format!("{}::interval {}", quote_literal(&text), fields.to_lowercase()))
+            }
             Expr::Cast { expr: inner, data_type, .. } => self.cast(inner, data_type),
             Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
             Expr::UnaryOp { op: UnaryOperator::Not, expr } => {
@@ -236,14 +278,25 @@ impl Printer<'_> {
 
     fn as_written(&self, expr: &Expr) -> Printed {
         self.unsure.set(true);
-        atom(expr.to_string())
+        atom(self.named(expr.clone()))
+    }
+
+    /// Syntax as text, with the present names of the relations that it pins and of the table that is `around` it.
+    fn named(&self, mut tree: impl VisitMut + std::fmt::Display) -> String {
+        if let Some(table) = self.around.and_then(|around| around.relations.first()) {
+            table.rename_references(&mut tree);
+        }
+        if let Some(objects) = self.objects {
+            name_relations(&mut tree, objects.catalog());
+        }
+        tree.to_string()
     }
 
     fn query(&self, query: &ast::Query) -> String {
         let printed = self.queries.zip(self.scope.or(self.around)).and_then(|(queries, scope)| queries.inner(query, scope));
         printed.unwrap_or_else(|| {
             self.unsure.set(true);
-            query.to_string()
+            self.named(query.clone())
         })
     }
 
@@ -257,11 +310,16 @@ impl Printer<'_> {
             name if name == "unknown" => "text".into(),
             name => name,
         };
-        if let Expr::Value(value) = inner
-            && let Value::SingleQuotedString(s) = &value.value
-        {
-            let s = if to_name == "regclass" { (self.relation)(s) } else { s.clone() };
+        if let Some(s) = string_of(inner) {
+            if let Some(ty) = parse_type(to).filter(|_| matches!(to_name.as_str(), "integer" | "numeric" | "boolean")) {
+                return atom(typed_literal(&s, ty));
+            }
+            let s = if to_name == "regclass" { (self.relation)(&s) } else { s };
             return atom(format!("{}::{to_name}", quote_literal(&s)));
+        }
+        // Parentheses would keep the constructor from taking its type from the cast.
+        if matches!(inner, Expr::Array(array) if array.elem.is_empty()) {
+            return atom(format!("ARRAY[]::{to_name}"));
         }
         let printed = self.print(inner, None);
         // A bare name would do without in the pretty form.
@@ -314,7 +372,8 @@ impl Printer<'_> {
         // `varchar` has no operators of its own.
         if own == Some(DataType::VARCHAR) && matches!(bare, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) {
             let name = self.operand(expr, None, Binding::Atom);
-            return if self.pretty { format!("{name}::text") } else { format!("({name})::text") };
+            let to = if other == Some(DataType::BPCHAR) { "bpchar" } else { "text" };
+            return if self.pretty { format!("{name}::{to}") } else { format!("({name})::{to}") };
         }
         if let Some(target) = other.and_then(|o| widened(own, o)) {
             let printed = self.print(expr, None);
@@ -328,7 +387,14 @@ impl Printer<'_> {
         let (op, word) = if negated { ("<>", "ALL") } else { ("=", "ANY") };
         let own = self.type_of(expr);
         let element = own.or_else(|| list.iter().find_map(|e| self.type_of(e)));
-        let items: Vec<String> = list.iter().map(|e| self.taken(e, element.filter(|ty| !ty.is_string()), element)).collect();
+        let item = |e: &Expr| match e {
+            // PostgreSQL gives the literals the type of the column, and casts the whole array.
+            Expr::Cast { expr: literal, .. } if own == Some(DataType::VARCHAR) && self.type_of(e) == Some(DataType::TEXT) => {
+                self.argument(if string_of(literal).is_some() { literal } else { e }, own)
+            }
+            _ => self.taken(e, element.filter(|ty| !ty.is_string()), element),
+        };
+        let items: Vec<String> = list.iter().map(item).collect();
         let array = format!("ARRAY[{}]", items.join(", "));
         let (left, array) = match own {
             Some(DataType::VARCHAR) => {
@@ -363,8 +429,8 @@ impl Printer<'_> {
         let star = matches!(&list.args[..], [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Wildcard)]);
         let plain: Option<Vec<&Expr>> = if star { Some(vec![]) } else { list.args.iter().map(plain_argument).collect() };
         let Some(plain) = plain else { return self.as_written(&Expr::Function(function.clone())) };
-        let upper = matches!(name, "coalesce" | "greatest" | "least" | "nullif" | "grouping").then(|| name.to_uppercase());
-        let common = plain.iter().find_map(|e| self.type_of(e)).filter(|_| upper.is_some());
+        let upper = matches!(name, "coalesce" | "greatest" | "least" | "nullif" | "grouping" | "row").then(|| name.to_uppercase());
+        let common = plain.iter().find_map(|e| self.type_of(e)).filter(|_| upper.is_some() && name != "row");
         let taken = if upper.is_some() { None } else { self.resolved(name, &plain) }.map(|call| call.arg_types);
         let argument = |(at, e): (usize, &&Expr)| self.taken(e, taken.as_ref().and_then(|t| t.get(at)).copied(), common);
         let args: Vec<String> = plain.iter().enumerate().map(argument).collect();
@@ -472,7 +538,7 @@ impl Printer<'_> {
                 let name = format_type(to, NO_TYPMOD);
                 if bare { format!("{}::{name}", printed.text) } else { format!("({})::{name}", printed.text) }
             }
-            _ => self.argument(expr, Some(parameter.or(common).unwrap_or(DataType::TEXT))),
+            _ => self.argument(expr, parameter.or(common)),
         }
     }
 
@@ -489,7 +555,8 @@ impl Printer<'_> {
 
     fn case(&self, operand: Option<&Expr>, conditions: &[ast::CaseWhen], otherwise: Option<&Expr>, expected: Option<DataType>) -> Printed {
         let results = conditions.iter().map(|c| &c.result).chain(otherwise);
-        let ty = results.clone().find_map(|e| self.type_of(e)).or(expected).or(Some(DataType::TEXT));
+        let are_literals = results.clone().all(|e| matches!(unnest(e), Expr::Value(_)));
+        let ty = results.clone().find_map(|e| self.type_of(e)).or(expected).or(are_literals.then_some(DataType::TEXT));
         let tested = operand.and_then(|o| self.type_of(o));
         // In a query its lines stand under the clauses.
         let line = if self.scope.is_some() { "\n        " } else { "\n" };
@@ -502,7 +569,7 @@ impl Printer<'_> {
         }
         match otherwise {
             Some(e) => text += &format!("{line}    ELSE {}", self.argument(e, ty)),
-            None => text += &format!("{line}    ELSE NULL::{}", format_type(ty.unwrap_or(DataType::TEXT), NO_TYPMOD)),
+            None => text += &format!("{line}    ELSE {}", literal(&Value::Null, ty)),
         }
         atom(format!("{text}{line}END"))
     }
@@ -533,7 +600,12 @@ impl Printer<'_> {
                     _ => None,
                 },
                 "||" => Some(DataType::TEXT),
-                _ => Some(DataType::BOOL),
+                "AND" | "OR" | "=" | "<>" | "<" | "<=" | ">" | ">=" => Some(DataType::BOOL),
+                symbol => {
+                    let right = self.type_of(right).unwrap_or(DataType::UNKNOWN);
+                    let resolved = crate::functions::resolve_operator(symbol, Some(self.type_of(left)?), right).ok()?;
+                    Some(resolved.call.returns).filter(|ty| !ty.is_pseudo())
+                }
             },
             Expr::Function(function) => {
                 let name = function.name.to_string();
@@ -620,6 +692,15 @@ fn plain_argument(arg: &ast::FunctionArg) -> Option<&Expr> {
     }
 }
 
+/// The text of a string literal.
+fn string_of(expr: &Expr) -> Option<String> {
+    let Expr::Value(literal) = expr else { return None };
+    match &literal.value {
+        Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => Some(text.clone()),
+        _ => None,
+    }
+}
+
 fn unnest(mut expr: &Expr) -> &Expr {
     while let Expr::Nested(inner) = expr {
         expr = inner;
@@ -679,7 +760,7 @@ fn literal(value: &Value, expected: Option<DataType>) -> String {
 fn typed_literal(s: &str, ty: DataType) -> String {
     match ty {
         DataType::INT4 if s.trim().parse::<u32>().is_ok() => s.trim().to_owned(),
-        DataType::NUMERIC if s.trim().starts_with(|c: char| c.is_ascii_digit()) => s.trim().to_owned(),
+        DataType::NUMERIC if s.trim().starts_with(|c: char| c.is_ascii_digit()) && s.contains(['.', 'e', 'E']) => s.trim().to_owned(),
         DataType::BOOL if s.len() <= 5 && s.starts_with(['t', 'T', 'y', 'Y', '1']) => "true".into(),
         DataType::BOOL if s.len() <= 5 && s.starts_with(['f', 'F', 'n', 'N', '0']) => "false".into(),
         ty => format!("{}::{}", quote_literal(s), format_typed(ty, NO_TYPMOD)),
@@ -699,6 +780,12 @@ fn parse_type(ty: &ast::DataType) -> Option<DataType> {
 fn type_name(ty: &ast::DataType) -> String {
     let text = ty.to_string().to_lowercase();
     match parse_type(ty) {
+        // Without a length these mean a length of 1, unlike `bpchar` and `"bit"`.
+        Some(known) if matches!(ty, ast::DataType::Char(None) | ast::DataType::Character(None) | ast::DataType::Bit(None)) => {
+            format!("{}(1)", format_type(known, NO_TYPMOD))
+        }
+        // The fields of an interval are part of its modifier.
+        Some(DataType::INTERVAL) => text,
         Some(known) => {
             let name = format_type(known, NO_TYPMOD);
             // Lengths and precisions are kept as they are written.

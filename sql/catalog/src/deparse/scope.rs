@@ -1,7 +1,12 @@
 //! What names mean in a query that is printed, and what its relations are called there.
 
-use sqlparser::ast::Ident;
+use std::ops::ControlFlow;
 
+use sqlparser::ast::{self, Expr, Ident, VisitMut};
+
+use crate::catalog::descriptor::MARKER;
+use crate::catalog::pinned::named::numbered;
+use crate::catalog::pinned::{PinnedRelation, each_factor, identifier};
 use crate::types::DataType;
 
 /// The relations of a query, and the query around it.
@@ -46,6 +51,58 @@ impl ScopeColumn {
     pub fn new(name: impl Into<String>, ty: Option<DataType>) -> Self {
         let name = name.into();
         ScopeColumn { shown: name.clone(), name, ty }
+    }
+}
+
+impl ScopeColumn {
+    /// Whether the text can name it. A pinned query cannot name the columns that it does not use.
+    pub fn is_seen(&self) -> bool {
+        !self.name.starts_with(MARKER)
+    }
+}
+
+impl ScopeRelation {
+    /// Shows the column at a position under a name that no other column has, in a list behind the relation's name.
+    pub fn make_unique(&mut self, at: usize) {
+        let is_taken = |name: &str| self.columns.iter().any(|column| column.shown == name || column.name == name);
+        self.columns[at].shown = numbered(&self.columns[at].shown, is_taken);
+        self.listed = true;
+    }
+
+    /// Resolves clashes between the present names of columns and the names that an alias gives.
+    pub fn resolve_clashes(&mut self) {
+        for at in 0..self.columns.len() {
+            let column = &self.columns[at];
+            let clashes = |(other_at, other): (usize, &ScopeColumn)| other_at != at && other.is_seen() && other.shown == column.shown;
+            if column.shown != column.name && self.columns.iter().enumerate().any(clashes) {
+                self.make_unique(at);
+            }
+        }
+    }
+
+    /// Gives the references to this relation's columns the names that are shown, in syntax that is printed as it is written.
+    pub(super) fn rename_references(&self, tree: &mut impl VisitMut) {
+        let (mut has_relations, mut is_shadowed) = (false, false);
+        each_factor(tree, |factor| {
+            has_relations = true;
+            is_shadowed |= PinnedRelation::of(factor).is_some_and(|inner| inner.name == self.name);
+        });
+        let shown = |name: &Ident| self.columns.iter().find(|column| column.name == name.value).map(|column| identifier(&column.shown));
+        let _ = ast::visit_expressions_mut(tree, |expr| {
+            match expr {
+                // Within a subquery, stored text qualifies the columns of the query around it.
+                Expr::Identifier(name) if !has_relations => *name = shown(name).unwrap_or_else(|| name.clone()),
+                Expr::CompoundIdentifier(parts) if !is_shadowed => {
+                    if let [.., table, column] = &parts[..]
+                        && let Some(column) = shown(column).filter(|_| table.value == self.name)
+                    {
+                        *parts = vec![identifier(&self.shown), column];
+                    }
+                }
+                _ => {}
+            }
+            ControlFlow::<()>::Continue(())
+        });
     }
 }
 

@@ -10,7 +10,9 @@ use super::dependencies::relations_in_default;
 use super::fixed;
 use super::view::{Class, View, shown_columns};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
+use crate::catalog::pinned;
 use crate::catalog::system::SEQUENCE_STATES;
+use crate::catalog::types::references;
 use crate::exec::Asked;
 use crate::types::own::OwnKind;
 use crate::types::{DataType, Datum};
@@ -176,8 +178,10 @@ fn dependents(view: &View, on: Oid, found: &mut BTreeSet<Oid>) {
         }
     }
     found.extend(view.views().filter(|(_, v)| v.depends_on.contains(&on)).map(|(r, _)| r.id));
+    let constant = references::relation_constant(on);
     let reads = |r: &RelationDescriptor| {
-        r.policies.iter().any(|policy| policy.depends_on.contains(&on))
+        pinned::has_in_query_or_condition(r, &constant)
+            || r.policies.iter().any(|policy| policy.depends_on.contains(&on))
             || r.materialized.as_ref().is_some_and(|view| view.depends_on.contains(&on))
             || r.parents.contains(&on)
             || r.partition.as_ref().is_some_and(|of| of.parent == on)

@@ -51,7 +51,7 @@ pub fn view_definition(view: &View, relation: &RelationDescriptor, pretty: bool)
         _ => return None,
     };
     let names: Vec<String> = shown_columns(relation).into_iter().map(|c| c.name).collect();
-    let printed = query::printed(view, query, &names, pretty);
+    let printed = query::printed(view, query, &names, pretty).or_else(|| query::as_written(view, query, &names));
     Some(printed.map_or_else(|| stored_query(query), |text| text + ";"))
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::attributes::default_oid;
 use super::cells::{Row, row};
-use super::definitions::view_definition;
 use super::user_types::domain_default;
 use super::view::{Constraint, View, constraints, has_default, shown_columns, shown_indexes};
 use super::{Cx, extensions, fixed, view_usage};
@@ -117,6 +116,12 @@ impl Dependencies<'_> {
         view.types().filter(|ty| references::mentions(text, ty.ty)).for_each(|ty| self.add(from, of_type(ty.ty), NORMAL));
     }
 
+    /// The relations that a stored definition has as `regclass` constants.
+    fn uses_relations_in(&mut self, from: Object, text: &str) {
+        let named: BTreeSet<Oid> = references::relation_constants(text).filter(|oid| *oid >= FIRST_USER_OID).collect();
+        named.into_iter().for_each(|oid| self.add(from, class(oid), NORMAL));
+    }
+
     fn user_type(&mut self, ty: &TypeDescriptor) {
         let this = of_type(ty.ty);
         self.add(this, schema(ty.schema), NORMAL);
@@ -146,6 +151,7 @@ impl Dependencies<'_> {
         for check in &domain.checks {
             self.add(constraint(check.oid), this, AUTOMATIC);
             self.uses_types_in(constraint(check.oid), &check.expression);
+            self.uses_relations_in(constraint(check.oid), &check.expression);
         }
         domain.default.iter().for_each(|text| self.uses_types_in(this, text));
         for used in domain_default(self.view, domain).map(|printed| relations_in(self.view, &printed)).unwrap_or_default() {
@@ -163,6 +169,7 @@ impl Dependencies<'_> {
             let policy_object = Object("pg_policy", policy.id, 0);
             self.add(policy_object, this, AUTOMATIC);
             policy.depends_on.iter().for_each(|on| self.add(policy_object, class(*on), NORMAL));
+            policy.using.iter().chain(&policy.check).for_each(|text| self.uses_relations_in(policy_object, text));
         }
         for statistics in &relation.statistics {
             let object = Object("pg_statistic_ext", statistics.id, 0);
@@ -195,9 +202,8 @@ impl Dependencies<'_> {
     fn query(&mut self, relation: &RelationDescriptor, query: &str, reads: &[Oid]) {
         let rule = Object("pg_rewrite", relation.id, 0);
         self.add(rule, class(relation.id), INTERNAL);
-        let mut named = view_definition(self.view, relation, false).map(|printed| relations_in(self.view, &printed)).unwrap_or_default();
-        named.extend(reads);
-        named.into_iter().filter(|on| *on != relation.id).for_each(|on| self.add(rule, class(on), NORMAL));
+        reads.iter().for_each(|on| self.add(rule, class(*on), NORMAL));
+        self.uses_relations_in(rule, query);
         view_usage::grouping_keys(self.view, query, reads).into_iter().for_each(|key| self.add(rule, constraint(key), NORMAL));
     }
 
@@ -242,7 +248,7 @@ impl Dependencies<'_> {
                     self.add(this, class(relation.id), PARTITION_SECONDARY);
                 }
             }
-            Constraint::Check(_) => {}
+            Constraint::Check(check) => self.uses_relations_in(this, &check.expression),
             Constraint::Foreign(key) => {
                 key.referenced_columns.iter().for_each(|number| self.add(this, column(key.referenced_table, *number), NORMAL));
                 if let Some(index) = self.view.referenced_index(key) {

@@ -28,12 +28,19 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 /// A condition as PostgreSQL prints it.
 fn printed(cx: &Cx<'_>, relation: &RelationDescriptor, policy: &Policy, text: Option<&String>) -> Option<String> {
     let columns = relation.table().map_or(&[][..], |table| &table.columns);
-    let named = columns.iter().filter(|c| !c.hidden).map(|c| ScopeColumn::new(c.name.clone(), Some(c.ty))).collect();
+    let called = |c: &ColumnDescriptor| policy.called.get(&c.id).unwrap_or(&c.name).clone();
+    let named =
+        columns.iter().filter(|c| !c.hidden).map(|c| ScopeColumn { name: called(c), shown: c.name.clone(), ty: Some(c.ty) }).collect();
     let table = ScopeRelation { name: policy.table.clone(), shown: relation.name.clone(), columns: named, listed: false };
     let around = Scope { relations: vec![table], ..Scope::default() };
     let queries = Innermost(QueryPrinter { view: &cx.view, pretty: false });
     let print = |printer: &Printer<'_>, text: &String| {
-        let printer = Printer { queries: Some(&queries), around: Some(&around), ..Printer::new(columns, false, printer.relation) };
+        let printer = Printer {
+            queries: Some(&queries),
+            around: Some(&around),
+            objects: printer.objects,
+            ..Printer::new(columns, false, printer.relation)
+        };
         printer.expression(text)
     };
     text.map(|text| cx.view.print(columns, false, |printer| print(printer, text)))

@@ -7,19 +7,24 @@
 //!      LEFT JOIN app.pet p ON ((p.owner = o.id)))
 //!   GROUP BY o.name;
 //! ```
-//! A query within another is printed in the same way and moved to the right. A query with anything that is not known here keeps the text that the catalog has, which
-//! means the same.
+//! A query within another is printed in the same way and moved to the right. A query with anything that is not known here is printed
+//! [`as_written`], which means the same.
 
 use sqlparser::ast::{self, Expr, GroupByExpr, SelectItem, SetExpr};
 
+use super::Lookup;
 use super::view::View;
+use crate::catalog::pinned::named::name_relations;
+use crate::catalog::pinned::{self, Definition, Tree};
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
-use crate::deparse::{Printer, Queries, column_parts, direction};
-use crate::functions::quote_ident;
+use crate::deparse::{Objects, Printer, Queries, column_parts, direction};
+use crate::functions::{SessionView, quote_ident};
 use crate::grammar::ast_extensions::{Cycle, ExprNode, MarkValues, Search, SearchOrder};
 use crate::plan::bind::name_of;
-use crate::types::DataType;
+use crate::types::{DataType, Datum, Io, to_text};
+use crate::value::neutral_session;
 
 /// The name of a column that has none.
 const NAMELESS: &str = "?column?";
@@ -32,11 +37,69 @@ pub fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Optio
     };
     let ast::Statement::Query(query) = &*tree else { return None };
     let mut query = query.clone();
-    references::show(&mut query);
+    references::show_with(&mut query, &|value, ty| view.object_text(value, ty));
     if query.settings.is_some() {
         return None;
     }
     QueryPrinter { view, pretty }.query(&query, None, Some(names), true)
+}
+
+/// The stored text of a query, with the present names of objects. `names` are its columns'.
+pub fn as_written(view: &View, text: &str, names: &[String]) -> Option<String> {
+    let mut has_names = false;
+    let text = pinned::rewritten(Definition::Query, text, |tree| {
+        references::show_with(tree, &|value, ty| view.object_text(value, ty));
+        name_relations(tree, &view.catalog);
+        if let Tree::Query(statement) = tree
+            && let ast::Statement::Query(query) = &mut **statement
+        {
+            has_names = name_columns(query, names);
+        }
+    });
+    let (text, list) = (text.ok()?, names.iter().map(|name| quote_ident(name)).collect::<Vec<_>>().join(", "));
+    Some(if has_names { format!(" {text}") } else { format!(" SELECT {list} FROM ({text}) AS query ({list})") })
+}
+
+/// Gives the result columns of a query these names. Returns `false` if that could change what a clause of the query refers to.
+fn name_columns(query: &mut ast::Query, names: &[String]) -> bool {
+    let mut body = &mut *query.body;
+    while let SetExpr::SetOperation { left, .. } = body {
+        body = left;
+    }
+    let select = match body {
+        SetExpr::Select(select) => select,
+        SetExpr::Query(inner) if query.order_by.is_none() => return name_columns(inner, names),
+        _ => return names.is_empty(),
+    };
+    let is_grouped = !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty());
+    let may_refer = is_grouped || query.order_by.is_some() || select.distinct.is_some();
+    for (item, name) in select.projection.iter_mut().zip(names) {
+        let (expr, own) = match &*item {
+            SelectItem::UnnamedExpr(expr) => (expr, column_parts(expr).and_then(<[_]>::last)),
+            SelectItem::ExprWithAlias { expr, alias } => (expr, Some(alias)),
+            _ => return false,
+        };
+        if own.map(|own| own.value.clone()).or_else(|| Some(name_of(expr)?.0)).as_deref().unwrap_or(NAMELESS) == name {
+            continue;
+        }
+        if may_refer {
+            return false;
+        }
+        *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: pinned::identifier(name) };
+    }
+    true
+}
+
+impl Objects for View {
+    fn catalog(&self) -> &CatalogSnapshot {
+        &self.catalog
+    }
+
+    fn object_text(&self, value: &Datum, ty: DataType) -> String {
+        let session = SessionView { search_path: self.search_path.clone(), ..neutral_session().clone() };
+        let lookup = Lookup::new(self.catalog.clone(), self.database).for_session(&session);
+        to_text(value, ty, Io { session: &session, now: None, catalog: Some(&lookup) })
+    }
 }
 
 pub(super) struct QueryPrinter<'a> {
@@ -216,25 +279,30 @@ impl QueryPrinter<'_> {
         if select.into.is_some() {
             return None;
         }
-        let distinct = match &select.distinct {
-            None => String::new(),
-            Some(ast::Distinct::Distinct) => " DISTINCT".into(),
-            Some(ast::Distinct::On(keys)) => {
-                let keys: Option<Vec<String>> = keys.iter().map(|key| self.print(scope, |printer| printer.sorted(key))).collect();
-                format!(" DISTINCT ON ({})", keys?.join(", "))
-            }
-            Some(_) => return None,
-        };
-        let items = self.items(select, scope)?;
+        let items = self.items(select)?;
         let own: Vec<String> = items.iter().map(|item| item.1.clone()).collect();
         let names = names.unwrap_or(&own);
         if names.len() != items.len() {
             return None;
         }
         let items: Vec<Expr> = items.into_iter().map(|item| item.0).collect();
+        let distinct = match &select.distinct {
+            None => String::new(),
+            Some(ast::Distinct::Distinct) => " DISTINCT".into(),
+            Some(ast::Distinct::On(keys)) => {
+                let key = |key: &Expr| {
+                    let meant = meant(key, &own, &items, scope, false)?;
+                    self.print(scope, |printer| printer.sorted(meant))
+                };
+                format!(" DISTINCT ON ({})", keys.iter().map(key).collect::<Option<Vec<_>>>()?.join(", "))
+            }
+            Some(_) => return None,
+        };
         let mut out = format!(" SELECT{distinct}");
         for (at, (item, name)) in items.iter().zip(names).enumerate() {
-            let item = self.item(item, name, scope, visible)?;
+            // In a set operation, a NULL takes its type from the other operand.
+            let is_untyped = tail.is_none() && matches!(item, Expr::Value(value) if value.value == ast::Value::Null);
+            let item = if is_untyped { format!("NULL AS {}", quote_ident(name)) } else { self.item(item, name, scope, visible)? };
             out += if at == 0 { "" } else { "," };
             // A CASE begins a line of its own anyway.
             out += match (item.starts_with('\n'), at) {
@@ -250,7 +318,7 @@ impl QueryPrinter<'_> {
         if let Some(condition) = &select.selection {
             out += &format!("\n  WHERE {}", self.expression(condition, scope)?);
         }
-        out += &self.group_by(&select.group_by, names, &items, scope)?;
+        out += &self.group_by(&select.group_by, &own, &items, scope)?;
         if let Some(condition) = &select.having {
             out += &format!("\n HAVING {}", self.expression(condition, scope)?);
         }
@@ -263,7 +331,7 @@ impl QueryPrinter<'_> {
         if let Some(order) = &query.order_by {
             let ast::OrderByKind::Expressions(keys) = &order.kind else { return None };
             let key = |key: &ast::OrderByExpr| {
-                let meant = meant(&key.expr, names, &items, scope, false)?;
+                let meant = meant(&key.expr, &own, &items, scope, false)?;
                 Some(self.print(scope, |printer| printer.sorted(meant))? + &direction(&key.options)?)
             };
             out += &format!("\n  ORDER BY {}", keys.iter().map(key).collect::<Option<Vec<_>>>()?.join(", "));
@@ -359,7 +427,7 @@ impl QueryPrinter<'_> {
         match body {
             SetExpr::Select(select) => {
                 let scope = self.scope(&select.from, Some(&around))?;
-                let items = self.items(select, &scope)?;
+                let items = self.items(select)?;
                 // Here it does not matter how the expressions print.
                 let types = self.types(&scope, |printer| items.iter().map(|item| printer.type_of(&item.0)).collect());
                 Some(items.into_iter().zip(types).map(|(item, ty)| ScopeColumn::new(item.1, ty)).collect())
@@ -373,20 +441,14 @@ impl QueryPrinter<'_> {
         }
     }
 
-    /// The expressions of the result columns with their names, stars written out.
-    fn items(&self, select: &ast::Select, scope: &Scope<'_>) -> Option<Vec<(Expr, String)>> {
+    /// The expressions of the result columns with their names.
+    fn items(&self, select: &ast::Select) -> Option<Vec<(Expr, String)>> {
         let mut out = vec![];
         for item in &select.projection {
             match item {
                 SelectItem::UnnamedExpr(e) => out.push((e.clone(), name_of(e).map_or_else(|| NAMELESS.to_owned(), |name| name.0))),
                 SelectItem::ExprWithAlias { expr, alias } => out.push((expr.clone(), alias.value.clone())),
-                SelectItem::Wildcard(_) if !select.from.iter().any(super::relations::merges) => {
-                    out.extend(scope.relations.iter().flat_map(all_columns));
-                }
-                SelectItem::QualifiedWildcard(ast::SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
-                    let ast::ObjectNamePart::Identifier(last) = name.0.last()? else { return None };
-                    out.extend(all_columns(scope.relations.iter().find(|r| r.name == last.value)?));
-                }
+                // Stored text keeps a star only where the names of its columns are ambiguous.
                 _ => return None,
             }
         }
@@ -443,10 +505,4 @@ fn types_of(values: &ast::Values, printer: &Printer<'_>) -> Vec<Option<DataType>
     let width = values.rows.first().map_or(0, |row| row.content.len());
     let of = |at: usize| values.rows.iter().find_map(|row| printer.type_of(row.content.get(at)?));
     (0..width).map(of).collect()
-}
-
-fn all_columns(relation: &ScopeRelation) -> impl Iterator<Item = (Expr, String)> {
-    let part = |name: &str| ast::Ident::with_quote('"', name);
-    let column = move |column: &ScopeColumn| Expr::CompoundIdentifier(vec![part(&relation.name), part(&column.name)]);
-    relation.columns.iter().map(move |c| (column(c), c.name.clone()))
 }

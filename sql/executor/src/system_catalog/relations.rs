@@ -6,6 +6,8 @@ use sqlparser::ast::{self, Expr, JoinConstraint, JoinOperator, ObjectNamePart, T
 
 use super::query::QueryPrinter;
 use super::view::{Class, shown_columns};
+use crate::catalog::descriptor::{ColumnDescriptor, Oid};
+use crate::catalog::pinned::{self, PinnedRelation, keeps_old_names};
 use crate::deparse::Printer;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::functions::{FunctionBody, functions_named, quote_ident};
@@ -19,6 +21,9 @@ impl QueryPrinter<'_> {
         for item in from {
             self.add(item, &mut scope)?;
         }
+        // A column that FULL JOIN has merged is shown without a relation.
+        let merged: Vec<String> = scope.merged.iter().map(|column| column.name.clone()).collect();
+        reserve(&mut scope.relations, &merged);
         Some(scope)
     }
 
@@ -28,18 +33,12 @@ impl QueryPrinter<'_> {
         for join in &item.joins {
             let before = scope.relations.len();
             self.add_factor(&join.relation, scope)?;
+            let names = merged(&join.join_operator, &scope.relations[first..before], &scope.relations[before..])?;
+            reserve(&mut scope.relations[first..], &names);
             if matches!(join.join_operator, JoinOperator::FullOuter(_)) {
-                let names = merged(&join.join_operator, &scope.relations[first..before], &scope.relations[before..])?;
                 let ty = |name: &String| scope.relations[first..].iter().flat_map(|r| &r.columns).find(|c| c.name == *name)?.ty;
                 let columns: Vec<ScopeColumn> = names.iter().map(|name| ScopeColumn::new(name.clone(), ty(name))).collect();
                 scope.merged.extend(columns);
-            }
-        }
-        if merges(item) {
-            // Columns are merged by the names that the text has.
-            for relation in scope.relations.iter_mut().skip(first).filter(|r| r.columns.iter().any(|c| c.shown != c.name)) {
-                relation.listed = true;
-                relation.columns.iter_mut().for_each(|column| column.shown.clone_from(&column.name));
             }
         }
         Some(())
@@ -50,12 +49,20 @@ impl QueryPrinter<'_> {
             return self.add(table_with_joins, scope);
         }
         let mut relation = self.relation_of(factor, scope)?;
+        // Only their schemas tell two relations of one name apart.
+        if scope.relations.iter().any(|other| other.name == relation.name) {
+            return None;
+        }
+        relation.resolve_clashes();
         relation.shown = scope.free_name(&relation.shown);
         scope.relations.push(relation);
         Some(())
     }
 
     fn relation_of(&self, factor: &TableFactor, scope: &Scope<'_>) -> Option<ScopeRelation> {
+        if let Some(pinned) = PinnedRelation::of(factor) {
+            return self.pinned_relation(&pinned);
+        }
         let (alias, own_name, mut columns) = match factor {
             TableFactor::Table { name, alias, args: None, with_ordinality: false, .. } => {
                 let (own_name, columns) = self.table_columns(name, scope)?;
@@ -80,8 +87,9 @@ impl QueryPrinter<'_> {
         if alias.is_some_and(|a| a.columns.len() > columns.len() || a.columns.iter().any(|column| column.data_type.is_some())) {
             return None;
         }
-        let renamed = alias.is_some_and(keeps_old_names);
-        for (column, name) in columns.iter_mut().zip(alias.iter().flat_map(|alias| &alias.columns)) {
+        let renamed =
+            matches!(factor, TableFactor::Table { name, args: None, .. } if name.0.len() > 1) && alias.is_some_and(keeps_old_names);
+        for (column, name) in columns.iter_mut().filter(|column| column.is_seen()).zip(alias.iter().flat_map(|alias| &alias.columns)) {
             column.name.clone_from(&name.name.value);
             if !renamed {
                 column.shown.clone_from(&column.name);
@@ -93,6 +101,31 @@ impl QueryPrinter<'_> {
         Some(ScopeRelation { name, shown, columns, listed })
     }
 
+    /// A pinned relation with its present columns.
+    fn pinned_relation(&self, pinned: &PinnedRelation) -> Option<ScopeRelation> {
+        let Class::Relation(relation) = self.view.class(pinned.oid)? else { return None };
+        let present = pinned::columns(&self.view.catalog, self.view.catalog.relations.get(&pinned.oid)?);
+        let column = |column: ColumnDescriptor| {
+            let present = present.iter().find(|present| present.name == column.name)?;
+            let alias = pinned.column(present.id).filter(|pinned| pinned.aliased);
+            let shown = alias.map_or(column.name, |alias| alias.name.clone());
+            Some(ScopeColumn { name: pinned.name_of(present), shown, ty: Some(column.ty) })
+        };
+        let columns: Vec<ScopeColumn> = shown_columns(relation).into_iter().map(column).collect::<Option<_>>()?;
+        // An alias of a join may count the position of a column that is gone, or has moved.
+        if !columns.iter().filter(|column| column.is_seen()).map(|column| &column.name).eq(pinned.columns.iter().map(|column| &column.name))
+        {
+            return None;
+        }
+        let shown = if pinned.aliased { &pinned.name } else { &relation.name }.clone();
+        Some(ScopeRelation { name: pinned.name.clone(), shown, columns, listed: pinned.columns.iter().any(|column| column.aliased) })
+    }
+
+    /// The relation that a name in FROM means.
+    fn oid_of(&self, name: &ast::ObjectName) -> Option<Oid> {
+        pinned::relation_oid(name).or_else(|| self.view.find(&name.to_string()))
+    }
+
     /// Name and columns of a table, a view or a query of WITH.
     fn table_columns(&self, name: &ast::ObjectName, scope: &Scope<'_>) -> Option<(String, Vec<ScopeColumn>)> {
         if let [ObjectNamePart::Identifier(name)] = &name.0[..]
@@ -100,7 +133,7 @@ impl QueryPrinter<'_> {
         {
             return Some((name.value.clone(), query.columns.clone()));
         }
-        let class = self.view.class(self.view.find(&name.to_string())?)?;
+        let class = self.view.class(self.oid_of(name)?)?;
         let columns = match class {
             Class::Relation(r) => shown_columns(r).into_iter().map(|c| ScopeColumn::new(c.name, Some(c.ty))).collect(),
             Class::System(r) => r.columns.iter().map(|(name, ty)| ScopeColumn::new(*name, Some(*ty))).collect(),
@@ -214,7 +247,12 @@ impl QueryPrinter<'_> {
             TableFactor::Table { name, args: None, inheritance, sample, .. } => {
                 let (own_name, _) = self.table_columns(name, scope)?;
                 let plain = matches!(&name.0[..], [ObjectNamePart::Identifier(name)] if scope.query(&name.value).is_some());
-                let table = if plain { quote_ident(&own_name) } else { self.view.shown_name(self.view.find(&name.to_string())?)? };
+                let table = match scope.query(&own_name) {
+                    _ if plain => quote_ident(&own_name),
+                    // A query of WITH hides the relation's bare name.
+                    Some(_) => self.view.qualified_name(&self.view.class(self.oid_of(name)?)?),
+                    None => self.view.shown_name(self.oid_of(name)?)?,
+                };
                 let only = if matches!(inheritance, Some(ast::TableInheritance::Only { .. })) { "ONLY " } else { "" };
                 let called = if own_name == relation.shown && !relation.listed { String::new() } else { format!(" {shown}{listed}") };
                 format!("{only}{table}{called}{}", self.sample(sample.as_ref(), scope)?)
@@ -265,9 +303,22 @@ impl QueryPrinter<'_> {
     }
 }
 
-/// Whether an alias only keeps the names that a table and its columns had: renaming writes it so.
-fn keeps_old_names(alias: &ast::TableAlias) -> bool {
-    alias.explicit && alias.name.quote_style.is_some() && quote_ident(&alias.name.value) == alias.name.value
+/// Lets the names by which a join merges columns show these columns and no others, whatever their present names are.
+fn reserve(relations: &mut [ScopeRelation], names: &[String]) {
+    for relation in relations {
+        for at in 0..relation.columns.len() {
+            let column = &mut relation.columns[at];
+            if column.shown == column.name {
+                continue;
+            }
+            if names.contains(&column.name) {
+                column.shown.clone_from(&column.name);
+                relation.listed = true;
+            } else if names.contains(&column.shown) {
+                relation.make_unique(at);
+            }
+        }
+    }
 }
 
 /// The call of a function in FROM, whether its rows are numbered, and its alias.
@@ -323,7 +374,7 @@ fn merged(operator: &JoinOperator, left: &[ScopeRelation], right: &[ScopeRelatio
 }
 
 /// Whether a join, at any depth, merges columns.
-pub fn merges(item: &ast::TableWithJoins) -> bool {
+fn merges(item: &ast::TableWithJoins) -> bool {
     let mut factors = std::iter::once(&item.relation).chain(item.joins.iter().map(|j| &j.relation));
     let here = item.joins.iter().any(|j| matches!(constraint(&j.join_operator), Some(JoinConstraint::Using(_) | JoinConstraint::Natural)));
     let inside = |f: &TableFactor| matches!(f, TableFactor::NestedJoin { table_with_joins, alias: None } if merges(table_with_joins));

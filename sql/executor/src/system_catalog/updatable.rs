@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::view::{Class, View, shown_columns};
 use crate::catalog::descriptor::*;
-use crate::plan::bind::{MAX_VIEW_DEPTH, shown_through};
+use crate::catalog::pinned;
+use crate::plan::bind::{MAX_VIEW_DEPTH, shown_through_in};
 
 /// What `pg_relation_is_updatable` adds up: one bit for each kind of statement.
 const UPDATE: i32 = 1 << 2;
@@ -68,8 +69,8 @@ impl View {
             RelationKind::View(view) => view,
             RelationKind::Sequence(_) => return None,
         };
-        let shown = shown_through(relation, view)?;
-        let below = self.find(&shown.relation.to_string())?;
+        let shown = shown_through_in(&self.catalog, relation, view)?;
+        let below = pinned::relation_oid(&shown.relation).or_else(|| self.find(&shown.relation.to_string()))?;
         let writable = self.writable(below, depth.checked_sub(1)?)?;
         let own_names = match self.class(below)? {
             Class::Relation(relation) => shown_columns(relation).into_iter().map(|column| column.name).collect(),

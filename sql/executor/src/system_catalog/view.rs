@@ -2,7 +2,6 @@
 //!
 //! **Hidden.** The `rowid` column of a table without a primary key, and the index over it, appear nowhere.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
@@ -300,14 +299,14 @@ impl View {
     /// Gives expression text PostgreSQL's shape, over the columns of a table.
     pub fn print<T>(&self, columns: &[ColumnDescriptor], pretty: bool, with: impl FnOnce(&Printer<'_>) -> T) -> T {
         let relation = |name: &str| self.find(name).and_then(|oid| self.shown_name(oid)).unwrap_or_else(|| name.to_owned());
-        with(&Printer::new(columns, pretty, &relation))
+        with(&Printer { objects: Some(self), ..Printer::new(columns, pretty, &relation) })
     }
 
     /// The same over the tables of a query, and whether all of it is printed as PostgreSQL would.
     pub fn print_in<T>(&self, scope: &Scope<'_>, pretty: bool, queries: &dyn Queries, with: impl FnOnce(&Printer<'_>) -> T) -> (T, bool) {
         let relation = |name: &str| self.find(name).and_then(|oid| self.shown_name(oid)).unwrap_or_else(|| name.to_owned());
         let (scope, queries) = (Some(scope), Some(queries));
-        let printer = Printer { columns: &[], pretty, relation: &relation, scope, queries, around: None, unsure: Cell::new(false) };
+        let printer = Printer { scope, queries, objects: Some(self), ..Printer::new(&[], pretty, &relation) };
         let printed = with(&printer);
         (printed, !printer.unsure.get())
     }

@@ -4,9 +4,12 @@ use sqlparser::ast;
 
 use super::DdlRun;
 use super::names::display;
+use super::pinned::uses_collation;
 use crate::catalog::collation::{self, CollationDescriptor};
 use crate::catalog::descriptor::*;
+use crate::catalog::pinned::{Definition, definitions};
 use crate::catalog::store::Descriptor;
+use crate::catalog::types::TypeDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CollationAction, CollationStatement};
 use crate::functions::collation::open;
@@ -157,11 +160,11 @@ impl DdlRun<'_> {
                 return Ok(());
             }
             CollationAction::Rename(to) => {
-                self.must_be_unused(&own, "rename")?;
                 if collation::oid(self.catalog(), self.database, to).is_some() {
                     let message = format!("collation \"{to}\" already exists in schema \"{}\"", self.schema_name(own.schema));
                     return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
                 }
+                self.follow_collation(&own.name, to)?;
                 own.name.clone_from(to);
             }
             CollationAction::Owner(to) => own.owner = self.role_oid(to)?,
@@ -184,7 +187,7 @@ impl DdlRun<'_> {
         if !self.rights().has(own.owner) {
             return Err(not_owner("collation", &own.name));
         }
-        self.must_be_unused(&own, "drop")?;
+        self.must_be_unused(&own)?;
         self.replace_collation(own.id, None)?;
         Ok(true)
     }
@@ -192,15 +195,15 @@ impl DdlRun<'_> {
     /// Drops all of a kind: those of a schema or of a role.
     pub(super) fn drop_collations(&mut self, which: impl Fn(&CollationDescriptor) -> bool) -> Result<()> {
         while let Some(own) = collation::own(self.catalog(), self.database, &which) {
-            self.must_be_unused(&own, "drop")?;
+            self.must_be_unused(&own)?;
             self.replace_collation(own.id, None)?;
         }
         Ok(())
     }
 
     /// Columns remember a collation by its name, and so do the texts of views, checks and defaults.
-    fn must_be_unused(&self, own: &CollationDescriptor, verb: &str) -> Result<()> {
-        let names = |text: &str| text.contains("COLLATE") && text.contains(&own.name);
+    fn must_be_unused(&self, own: &CollationDescriptor) -> Result<()> {
+        let names = |text: &str| uses_collation(Definition::Condition, text, &own.name);
         let column_of = |table: &TableDescriptor| {
             let texts = |c: &ColumnDescriptor| [&c.default, &c.generated].into_iter().flatten().any(|text| names(text));
             table.columns.iter().find(|c| c.collation.as_ref() == Some(&own.name) || texts(c)).map(|c| c.name.clone())
@@ -213,12 +216,20 @@ impl DdlRun<'_> {
                 None if table.checks.iter().any(|check| names(&check.expression)) => Some(format!("table {}", relation.name)),
                 None => table.indexes.iter().find(|i| in_index(i)).map(|i| format!("index {}", i.name)),
             },
-            RelationKind::View(view) => names(&view.query).then(|| format!("view {}", relation.name)),
-            RelationKind::Sequence(_) => None,
+            RelationKind::View(_) | RelationKind::Sequence(_) => None,
         };
-        let here = self.catalog().relations.values().filter(|relation| relation.database == self.database);
-        let Some(user) = here.filter_map(|relation| user(relation)).next() else { return Ok(()) };
-        let message = format!("cannot {verb} collation {} because other objects depend on it", own.name);
+        let in_definition = |relation: &RelationDescriptor| {
+            let uses = definitions(relation).iter().any(|(definition, text)| uses_collation(*definition, text, &own.name));
+            uses.then(|| format!("{} {}", super::remove::kind_word(relation), relation.name))
+        };
+        let in_domain = |ty: &TypeDescriptor| {
+            let mut texts = ty.domain().into_iter().flat_map(|domain| domain.checks.iter().map(|c| &c.expression).chain(&domain.default));
+            (ty.database == self.database && texts.any(|text| names(text))).then(|| format!("type {}", ty.name))
+        };
+        let mut here = self.catalog().relations.values().filter(|relation| relation.database == self.database);
+        let user = here.find_map(|relation| user(relation).or_else(|| in_definition(relation)));
+        let Some(user) = user.or_else(|| self.catalog().types.values().find_map(|ty| in_domain(ty))) else { return Ok(()) };
+        let message = format!("cannot drop collation {} because other objects depend on it", own.name);
         let detail = format!("{user} depends on collation {}", own.name);
         Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail))
     }

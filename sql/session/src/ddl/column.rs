@@ -8,6 +8,8 @@ use super::names::quote;
 use super::{DdlRun, MAX_COLUMNS};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
+use crate::catalog::pinned;
+use crate::catalog::types::references;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ColumnDefinition, ColumnProperty, SequenceOption};
 use crate::types::{DataType, NO_TYPMOD};
@@ -116,8 +118,11 @@ impl DdlRun<'_> {
         if unlogged.unwrap_or(relation.unlogged) {
             self.set_unlogged(sequence, true)?;
         }
-        let qualified = format!("{}.{}", quote(&self.schema_name(schema)), quote(&name));
-        descriptor.default = Some(format!("nextval('{}'::regclass)", qualified.replace('\'', "''")));
+        let constant = match pinned::is_active(self.catalog()) {
+            true => references::relation_constant(sequence),
+            false => super::sequence_text(&format!("{}.{}", quote(&self.schema_name(schema)), quote(&name))),
+        };
+        descriptor.default = Some(format!("nextval({constant})"));
         Ok(())
     }
 }

@@ -15,7 +15,8 @@
 //!   like         CREATE TABLE (LIKE …)
 //!   alter        ALTER TABLE
 //!   partition    partitioned tables and their partitions
-//!   rename       what is stored as text follows a relation or column to its new name
+//!   rename       what is stored by name follows a relation or column to its new name
+//!   pinned       what is stored by id follows ATTACH and DETACH PARTITION; renaming collations
 //!   index        CREATE INDEX
 //!   method       access methods other than btree
 //!   reindex      REINDEX
@@ -37,6 +38,7 @@ pub use alter::{duplicates, pass};
 pub use names::{object_name, quote};
 pub use rename::sequence_text;
 pub use rights::{SCRAM_ITERATIONS, md5_answer, scram_verifier};
+pub(crate) use rights::{condition_of_policy, query_of_policy};
 pub use sequence::may_stand_at;
 
 mod absent;
@@ -55,6 +57,7 @@ mod method;
 mod names;
 mod object;
 mod partition;
+mod pinned;
 mod regions;
 mod reindex;
 mod remove;

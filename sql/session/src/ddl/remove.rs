@@ -8,9 +8,13 @@ use super::rename::{StoredName, sequence_text, stored_query, without_place};
 use super::{DdlRun, Job};
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::division;
+use crate::catalog::pinned::{self, Definition};
 use crate::catalog::store::Descriptor;
+use crate::catalog::types::references;
+use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{DropObjects, ObjectWord, Truncate};
+use crate::types::DataType;
 
 impl DdlRun<'_> {
     pub(super) fn drop_objects(&mut self, drop: &DropObjects) -> Result<String> {
@@ -220,6 +224,7 @@ impl DdlRun<'_> {
             RelationKind::Sequence(_) => self.drop_sequence_users(&relation, cascade, gone, what)?,
             RelationKind::View(_) => {}
         }
+        self.drop_constant_users(id, &self.described(&relation), &Dropping { what, cascade, gone }, vec![])?;
         self.changes.drop_relation(id);
         Ok(())
     }
@@ -278,12 +283,7 @@ impl DdlRun<'_> {
             }
             self.changes.put_relation(user);
         }
-        if !cascade && !told.is_empty() {
-            let lines: Vec<String> = told.iter().map(|t| format!("{t} depends on {what}")).collect();
-            return Err(dependents(root, &lines.join("\n")));
-        }
-        self.tell_cascade(told);
-        Ok(())
+        self.drop_constant_users(sequence.id, &what, &Dropping { what: root, cascade, gone }, told)
     }
 
     /// Views and materialized views that read a relation.
@@ -291,8 +291,31 @@ impl DdlRun<'_> {
         self.catalog().relations.values().filter(|r| reads(r).contains(&id)).map(|r| r.id).collect()
     }
 
-    /// Views whose query needs a column of a relation: it says the column's name, and cannot be bound without the column.
+    /// Views whose query needs a column of a relation.
     pub(super) fn viewers_of_column(&self, id: Oid, column: &str) -> Vec<RelationDescriptor> {
+        let catalog = self.catalog();
+        let mut views = self.viewers_by_name(id, column);
+        let Some(column) = catalog.relations.get(&id).and_then(|r| r.table()?.column_named(column)) else { return views };
+        let is_partition = |read: &Oid| catalog.relations.get(read).and_then(|r| r.partition.as_ref()).is_some_and(|of| of.table == id);
+        let has_columns = |read: &Oid| *read == id || is_partition(read);
+        for relation in catalog.relations.values().filter(|r| r.database == self.database) {
+            let query = match &relation.kind {
+                RelationKind::View(view) => Some(&view.query),
+                _ => relation.materialized.as_ref().map(|materialized| &materialized.query),
+            };
+            let may_use =
+                |query: &&String| reads(relation).iter().any(has_columns) || references::mentions_field(query, DataType(id), column.id);
+            let uses = query.filter(may_use).is_some_and(|query| pinned::uses_column(catalog, Definition::Query, query, id, column.id));
+            if uses && views.iter().all(|view| view.id != relation.id) {
+                views.push(relation.as_ref().clone());
+            }
+        }
+        views.sort_by_key(|view| view.id);
+        views
+    }
+
+    /// Those of them that say the column's name, and cannot be bound without the column. This finds the views that are not pinned.
+    fn viewers_by_name(&self, id: Oid, column: &str) -> Vec<RelationDescriptor> {
         let says = |text: &str| {
             let word = |c: char| c.is_alphanumeric() || c == '_';
             text.match_indices(column).any(|(at, found)| !text[..at].ends_with(word) && !text[at + found.len()..].starts_with(word))
@@ -451,6 +474,7 @@ impl DdlRun<'_> {
         let columns: Vec<u32> =
             table.indexes.iter().filter(|i| i.name == last && i.unique).flat_map(|i| i.declared().iter().map(|k| k.column)).collect();
         let gone: Vec<u32> = table.indexes.iter().filter(|i| i.name == last).map(|i| i.id).collect();
+        let oid = table.indexes.iter().find(|i| i.name == last).map_or(0, |i| i.oid);
         table.indexes.retain(|i| i.name != last);
         forget_unused_expressions(table);
         gone.into_iter().for_each(|index| self.changes.discard_index(table.storage_id, index));
@@ -460,7 +484,9 @@ impl DdlRun<'_> {
             self.drop_key_references(other, id, &columns, cascade, &format!("index {last}"))?;
         }
         self.forget_indexes_of_partitions(id);
-        Ok(())
+        let what = format!("index {last}");
+        // A new definition that names the index has looked its table up, so the two changes conflict there.
+        uses::unnoted(|| self.drop_constant_users(oid, &what, &Dropping { what: &what, cascade, gone: &[] }, vec![]))
     }
 
     fn drop_schema(&mut self, name: &ast::ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
@@ -565,6 +591,15 @@ impl DdlRun<'_> {
         }
         Ok(())
     }
+}
+
+/// A DROP in progress.
+pub(super) struct Dropping<'a> {
+    /// What its error message calls the object that the statement names.
+    pub what: &'a str,
+    pub cascade: bool,
+    /// The relations that it drops anyway.
+    pub gone: &'a [Oid],
 }
 
 /// What a DROP takes with it.

@@ -12,6 +12,7 @@ use super::environment::Names;
 use crate::catalog::constraint::constraints;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::keys;
+use crate::catalog::pinned;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::ddl::{Analyzer, Constant, IndexExpression, QueryShape, quote, sequence_text};
@@ -54,7 +55,7 @@ impl SessionAnalyzer {
             database: self.database,
             session: &self.view,
             lookup: Some(lookup),
-            now: None,
+            now: (self.now != 0).then_some(self.now),
             system: crate::catalog::system::find,
             role: None,
             values: &[],
@@ -113,7 +114,9 @@ impl Analyzer for SessionAnalyzer {
         let lookup = self.lookup(catalog);
         let columns = table.and_then(|t| t.table()).map(stored::columns_of).unwrap_or_default();
         let mut expr = table.map_or_else(|| expr.clone(), |t| unqualified(expr, &t.name));
-        name_sequences(&mut expr, catalog, &|name| lookup.relation_oid(name, &self.view.search_path));
+        if !pinned::is_active(catalog) {
+            name_sequences(&mut expr, catalog, &|name| lookup.relation_oid(name, &self.view.search_path));
+        }
         let expr = &expr;
         let purpose = purpose(what);
         let expected = match purpose {

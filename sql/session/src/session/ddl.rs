@@ -22,9 +22,10 @@ use super::ddl_retry::Tries;
 use super::extras::standing;
 use super::run::Commit;
 use super::transaction::BeginOptions;
+use super::upkeep::pin;
 use crate::catalog::descriptor::{IndexState, Oid, RelationKind, SequenceDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::store::CatalogChanges;
+use crate::catalog::store::{CatalogChanges, Descriptor};
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::catalog::{keys, object_locks};
 use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_stand_at, pass};
@@ -33,6 +34,7 @@ use crate::exec::MemoryBudget;
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
 use crate::front::statement::CreateIndex;
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
+use crate::functions::SessionView;
 use crate::rights::Rights;
 use crate::rights::check::refused;
 use crate::types::{DataType, Datum};
@@ -524,7 +526,16 @@ impl Session {
             Step::Remove { table, index } => {
                 self.change_catalog(Change::RemoveUnfilled { table: *table, index: *index }).await.map(|_| None)
             }
+            Step::Pin(object) => self.change_catalog(Change::Pin(*object, self.env.view.clone())).await.map(|_| None),
         }
+    }
+
+    /// Pins the definitions of each object in a transaction of its own.
+    pub(super) async fn pin_definitions(&mut self, objects: &[pin::Object]) -> Result<()> {
+        for object in objects {
+            self.in_own_transaction(&Step::Pin(*object)).await?;
+        }
+        Ok(())
     }
 
     /// Takes a step in a transaction of its own, again while it meets conflicts.
@@ -598,8 +609,21 @@ impl DdlRun<'_> {
                 self.adopt(table, scratch)?;
                 Box::pin(self.settle_partitions(table)).await?;
             }
-            Change::BecomePartition { table, parent } => Box::pin(self.become_partition(table, parent)).await?,
-            Change::LeaveTable { partition, copy } => self.leave_table(partition, copy)?,
+            Change::BecomePartition { table, parent } => {
+                let before = self.changes.snapshot().clone();
+                Box::pin(self.become_partition(table, parent)).await?;
+                self.renumber_pinned_columns(&before, table)?;
+            }
+            Change::LeaveTable { partition, copy } => {
+                let before = self.changes.snapshot().clone();
+                self.leave_table(partition, copy)?;
+                self.renumber_pinned_columns(&before, partition)?;
+            }
+            Change::Pin(object, session) => match pin::pinned_descriptor(&Arc::new(self.changes.snapshot().clone()), object, &session) {
+                Some(Descriptor::Relation(relation)) => self.changes.put_relation(*relation),
+                Some(other) => self.changes.put(other),
+                None => {}
+            },
             Change::Publish { table, index } => self.publish_index(table, index),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
             Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
@@ -625,9 +649,11 @@ pub(super) enum Change<'a> {
     RemoveUnfilled { table: Oid, index: u32 },
     /// These go without a word, and what depends on them.
     Discard(Vec<Oid>),
+    /// Pins the definitions of an earlier release, under these settings.
+    Pin(pin::Object, Arc<SessionView>),
 }
 
-/// One transaction of an online CREATE INDEX.
+/// One transaction of an online CREATE INDEX, or of a migration.
 enum Step {
     /// Find out what there is to index.
     Begin { table: Oid },
@@ -639,6 +665,8 @@ enum Step {
     Publish { table: Oid, index: u32 },
     /// Remove the index.
     Remove { table: Oid, index: u32 },
+    /// Pin the definitions of an object.
+    Pin(pin::Object),
 }
 
 /// A rewrite's error, told of the table the user knows instead of the copy.

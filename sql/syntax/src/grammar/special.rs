@@ -48,7 +48,10 @@ impl Parser<'_> {
         self.expect_token(&Token::LParen)?;
         let field = if self.at_string() {
             let span = self.span();
-            Ident { value: self.string()?, quote_style: None, span }
+            let value = self.string()?;
+            // Stored text prints the field. No unit has a quote in its name, so the replacement changes only an error message.
+            let is_word = !value.is_empty() && value.bytes().all(|b| b.is_ascii_alphabetic() || b == b'_');
+            Ident { value: value.replace(['\'', '\\'], "\""), quote_style: (!is_word).then_some('\''), span }
         } else {
             self.label()?
         };

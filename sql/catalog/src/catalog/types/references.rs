@@ -1,31 +1,36 @@
-//! Users' types, and values of them, in the expressions and queries that the catalog stores as text.
+//! Types, literals and fields in the expressions and queries that the catalog stores as text.
 //!
-//! A stored text outlives the names in it: types are renamed and moved, labels of enums are renamed, and the search path is another one when the text is
-//! read. So the stored text names users' types by OID and labels by position. The text that is shown has the names of the moment:
+//! A stored text outlives the names in it, and the settings of the session that wrote it. So it names types by OID, and has each literal
+//! with its type and with a value that every session reads alike. The text that is shown has the present names:
 //!
-//! ```text
-//!   written    state = 'new'                        past mood[] DEFAULT '{new}'
-//!   stored     state = '␁8000'::"@268451856"        '{␁8000}'::"@1342193680"
-//!   shown      state = 'new'::order_state           '{new}'::order_state[]
-//! ```
-//! The ordinary binder reads both: `"@…"` is a type like any other ([`super::syntax`]), and enums read positions as well as labels.
+//! | written | stored | shown |
+//! |---|---|---|
+//! | `state = 'new'` | `state = '␁8000'::"@268451856"` | `state = 'new'::order_state` |
+//! | `day > '1/2/24'` | `day > '2024-01-02'::"@1082"` | `day > '2024-01-02'::date` |
+//! | `nextval('s')` | `nextval('16401'::"@2205")` | `nextval('s'::regclass)` |
+//! | `(home).city` | `(home)."@536887313.2"` | `(home).city` |
+//! | `span(1, 2)` | `"@805322770"(1, 2)` | `span(1, 2)` |
 //!
-//! A literal of a date or a time outlives the session that wrote it, with its time zone, its order of day and month, and its `now`. It is stored as the
-//! value that it had there: `'2024-01-01'` becomes `'2024-01-01 05:00:00+00'`.
+//! The ordinary binder reads all of these: `"@…"` is a type like any other ([`super::syntax`]), enums read positions as well as labels, and
+//! `regclass` reads an OID. Before [`crate::catalog::pinned::SINCE`], only users' types and the values of dates and times are stored so.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use sqlparser::ast::{self, CastKind, Expr, Ident, ObjectName, ObjectNamePart, Value, VisitMut};
+use sqlparser::ast::{self, AccessExpr, CastKind, Expr, Ident, ObjectName, ObjectNamePart, TableFactor, Value, VisitMut};
 use sqlparser::tokenizer::{Location, Span};
 
 use super::syntax;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::pinned::{each_factor, identifier};
 use crate::error::Result;
+use crate::functions::SessionView;
 use crate::types::own::{self, KnowsTypes, Label, Seen, Shape, within_now};
-use crate::types::{DataType, Datum, Io, NO_TYPMOD, enums, parse_text, to_text};
+use crate::types::{DataType, Datum, Io, NO_TYPMOD, enums, format_typed, parse_text, to_text};
 use crate::value::neutral_session;
 
-/// A literal that was read as a value of a user's type, or as a date or time.
+/// A literal, as the binder has read it.
 #[derive(Clone, Debug)]
 pub struct TypedLiteral {
     /// Where it stands.
@@ -69,87 +74,277 @@ pub fn lasting_text(value: &Datum, ty: DataType) -> String {
     }
 }
 
-/// The name by which stored text calls a type.
+/// The name by which stored text calls a type, or the constructor of a range type.
+pub fn type_reference(ty: DataType) -> Ident {
+    Ident::with_quote('"', format!("@{}", ty.0))
+}
+
 fn reference(ty: DataType) -> ast::DataType {
-    ast::DataType::Custom(ObjectName(vec![ObjectNamePart::Identifier(Ident::with_quote('"', format!("@{}", ty.0)))]), vec![])
+    ast::DataType::Custom(ObjectName::from(vec![type_reference(ty)]), vec![])
 }
 
 /// The type that stored text calls by this name.
 pub fn referenced(name: &str) -> Option<DataType> {
-    name.strip_prefix('@')?.parse().ok().map(DataType).filter(|ty| ty.is_own())
+    name.strip_prefix('@')?.parse().ok().map(DataType).filter(|ty| ty.is_own() || ty.info().is_some())
 }
 
-fn text_as(text: String, data_type: ast::DataType) -> Expr {
-    let value = Value::SingleQuotedString(text).with_span(Span::empty());
-    Expr::Cast { kind: CastKind::DoubleColon, expr: Box::new(Expr::Value(value)), data_type, format: None }
+/// The name by which stored text calls the attribute of a composite type that has this number, from 1.
+pub fn field_reference(ty: DataType, number: u32) -> Ident {
+    Ident::with_quote('"', format!("@{}.{number}", ty.0))
+}
+
+/// The inverse of [`field_reference`].
+pub fn referenced_field(name: &str) -> Option<(DataType, u32)> {
+    let (ty, number) = name.strip_prefix('@')?.split_once('.')?;
+    Some((DataType(ty.parse().ok()?), number.parse().ok()?))
+}
+
+/// The present name of the attribute that stored text calls by this name.
+pub fn field_name(reference: &str) -> Option<Arc<str>> {
+    let (ty, number) = referenced_field(reference)?;
+    Some(own::attributes(ty)?.get(number.checked_sub(1)? as usize)?.as_ref()?.name.clone())
+}
+
+/// A `regclass` constant as pinned text has it.
+pub fn relation_constant(oid: Oid) -> String {
+    format!("'{oid}'::{}", reference(DataType::REGCLASS))
+}
+
+/// The relations that pinned text has as `regclass` constants.
+pub fn relation_constants(text: &str) -> impl Iterator<Item = Oid> {
+    text.match_indices("'::\"@2205\"").filter_map(|(end, _)| text[..end].rsplit('\'').next()?.parse().ok())
+}
+
+/// A string literal that prints correctly: sqlparser takes some quotes in a plain literal for escaped already.
+fn string(text: String) -> Value {
+    if text.contains("''") || text.contains("\\'") { Value::EscapedStringLiteral(text) } else { Value::SingleQuotedString(text) }
+}
+
+fn cast(expr: Expr, data_type: ast::DataType) -> Expr {
+    Expr::Cast { kind: CastKind::DoubleColon, expr: parenthesised(&expr), data_type, format: None }
 }
 
 fn own_type(ty: &ast::DataType) -> Option<DataType> {
     syntax::resolve(ty).ok().map(|(ty, _)| ty).filter(|ty| ty.is_own())
 }
 
-/// Has syntax that was bound, and whose `literals` were read as these values, name types and labels for good.
-pub fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
-    let literal = |span: Span| literals.iter().find(|literal| literal.at == span.start && literal.ty.is_own());
-    let _ = ast::visit_expressions_mut(tree, |expr| {
-        crate::catalog::extension::unqualify(expr);
-        if let Expr::Value(value) | Expr::TypedString(ast::TypedString { value, .. }) = expr {
-            settle_time(value, literals);
-        }
-        let stored = match expr {
-            Expr::Value(value) => literal(value.span).map(|l| text_as(lasting_text(&l.value, l.ty), reference(l.ty))),
-            Expr::TypedString(typed) => literal(typed.value.span).map(|l| text_as(lasting_text(&l.value, l.ty), reference(l.ty))),
-            Expr::Cast { expr: inner, data_type, .. } => own_type(data_type).map(|ty| match &**inner {
-                // The literal has its type already.
-                Expr::Cast { data_type: inside, .. } if *inside == reference(ty) => (**inner).clone(),
-                _ => {
-                    let kind = CastKind::DoubleColon;
-                    Expr::Cast { kind, expr: parenthesised(inner), data_type: reference(ty), format: None }
-                }
-            }),
-            _ => None,
-        };
-        if let Some(stored) = stored {
-            *expr = stored;
-        }
-        ControlFlow::<()>::Continue(())
-    });
+/// The literal and the type of an expression that [`Literals::literal`] has built.
+fn typed_literal(expr: &Expr) -> Option<(&Expr, DataType)> {
+    let Expr::Cast { expr: literal, data_type: ast::DataType::Custom(name, _), .. } = expr else { return None };
+    let ty = referenced(&name.0.first()?.as_ident()?.value)?;
+    matches!(**literal, Expr::Value(_)).then_some((&**literal, ty))
 }
 
-/// Writes a literal that was read as a date or time so that every session reads the same.
-fn settle_time(literal: &mut ast::ValueWithSpan, literals: &[TypedLiteral]) {
-    let Some(written) = literal.value.clone().into_string() else { return };
-    let mut readings = literals.iter().filter(|read| read.at == literal.span.start && *read.written == *written);
-    // `'…' BETWEEN day AND moment` reads it as two types, and no one text says both.
-    if let Some(read) = readings.next().filter(|first| !first.ty.is_own() && readings.all(|other| other.ty == first.ty)) {
-        literal.value = Value::SingleQuotedString(to_text(&read.value, read.ty, neutral_session()));
+/// Whether the value of a literal of this type depends on the settings of the session that reads it.
+pub fn is_read_by_settings(ty: DataType) -> bool {
+    // Bounds of ranges and elements of arrays are read like single values.
+    let part = ty.element().unwrap_or(ty);
+    let part = part.range_of().unwrap_or(part);
+    let part = part.range_subtype().unwrap_or(part);
+    matches!(part, DataType::TIMESTAMPTZ | DataType::TIMESTAMP | DataType::DATE | DataType::TIME | DataType::TIMETZ | DataType::INTERVAL)
+}
+
+/// Rewrites syntax that was bound, and whose `literals` were read as these values, in the form that cluster version 7 reads.
+pub fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
+    Literals::new(literals, neutral_session(), false).rewrite(tree);
+}
+
+/// The same in pinned form, if `pins`. `session` has read the literals.
+pub fn store_as(tree: &mut impl VisitMut, literals: &[TypedLiteral], session: &SessionView, pins: bool) {
+    Literals::new(literals, session, pins).rewrite(tree);
+}
+
+struct Literals<'a> {
+    readings: BTreeMap<Location, Vec<&'a TypedLiteral>>,
+    session: &'a SessionView,
+    pins: bool,
+}
+
+impl<'a> Literals<'a> {
+    fn new(literals: &'a [TypedLiteral], session: &'a SessionView, pins: bool) -> Self {
+        let mut readings: BTreeMap<Location, Vec<&TypedLiteral>> = BTreeMap::new();
+        literals.iter().for_each(|literal| readings.entry(literal.at).or_default().push(literal));
+        Literals { readings, session, pins }
     }
+
+    fn rewrite(&self, tree: &mut impl VisitMut) {
+        let _ = ast::visit_expressions_mut(tree, |expr| {
+            crate::catalog::extension::unqualify(expr);
+            if let Some(stored) = self.expression(expr) {
+                *expr = stored;
+            }
+            ControlFlow::<()>::Continue(())
+        });
+        each_factor(tree, |factor| {
+            for data_type in defined_types(factor) {
+                if let Some(ty) = own_type(data_type) {
+                    *data_type = reference(ty);
+                }
+            }
+        });
+    }
+
+    /// The replacement of an expression whose operands are rewritten already.
+    fn expression(&self, expr: &mut Expr) -> Option<Expr> {
+        match expr {
+            Expr::Value(value) => self.literal(value),
+            Expr::TypedString(typed) => {
+                let literal = self.literal(&mut typed.value);
+                // `char 'abc'` has no length, unlike `'abc'::char`.
+                if matches!(typed.data_type, ast::DataType::Char(None) | ast::DataType::Character(None)) {
+                    return literal;
+                }
+                let is_replaced = literal.is_some() || own_type(&typed.data_type).is_some();
+                let literal = literal.unwrap_or_else(|| Expr::Value(typed.value.clone()));
+                is_replaced.then(|| explicit_cast(&literal, &typed.data_type).unwrap_or_else(|| cast(literal, typed.data_type.clone())))
+            }
+            Expr::Interval(interval) => {
+                let bare = typed_literal(&interval.value)?.0.clone();
+                let typed = std::mem::replace(&mut *interval.value, bare);
+                let has_modifier =
+                    interval.leading_field.is_some() || interval.leading_precision.or(interval.fractional_seconds_precision).is_some();
+                (!has_modifier).then_some(typed)
+            }
+            Expr::Cast { expr: inner, data_type, .. } => explicit_cast(inner, data_type),
+            _ => None,
+        }
+    }
+
+    /// Gives a string literal a text that every session reads alike. Returns it with its type, if the stored form has that.
+    fn literal(&self, literal: &mut ast::ValueWithSpan) -> Option<Expr> {
+        if matches!(literal.value, Value::SingleQuotedByteStringLiteral(_) | Value::HexStringLiteral(_)) {
+            return None;
+        }
+        let written = literal.value.clone().into_string()?;
+        let readings: Vec<&TypedLiteral> =
+            self.readings.get(&literal.span.start)?.iter().copied().filter(|read| *read.written == *written).collect();
+        let read = readings.iter().find(|read| read.ty.is_own()).or(readings.first())?;
+        if !read.ty.is_own() && readings.iter().any(|other| other.ty != read.ty) {
+            if let Some(text) = self.common_text(&readings) {
+                literal.value = string(text);
+            }
+            return None;
+        }
+        let is_typed = read.ty.is_own() || (self.pins && !read.ty.is_pseudo());
+        if is_typed || is_read_by_settings(read.ty) {
+            literal.value = string(value_text(read));
+        }
+        is_typed.then(|| cast(Expr::Value(literal.value.clone().with_span(Span::empty())), reference(read.ty)))
+    }
+
+    /// `'…' BETWEEN day AND moment` reads its literal as two types. Finds a text that gives each of them its value in every session.
+    fn common_text(&self, readings: &[&TypedLiteral]) -> Option<String> {
+        let most_exact_first = [DataType::TIMESTAMPTZ, DataType::TIMETZ, DataType::TIMESTAMP, DataType::DATE];
+        let read = most_exact_first.iter().find_map(|ty| readings.iter().find(|read| read.ty == *ty))?;
+        let local = SessionView { timezone: self.session.timezone.clone(), ..neutral_session().clone() };
+        let text = to_text(&read.value, read.ty, &local);
+        let is_same =
+            |read: &&TypedLiteral| parse_text(read.ty, NO_TYPMOD, &text, neutral_session()).is_ok_and(|value| value == read.value);
+        readings.iter().all(is_same).then_some(text)
+    }
+}
+
+/// The text of a literal's value, without names and independent of settings.
+fn value_text(read: &TypedLiteral) -> String {
+    if read.ty == DataType::REGTYPE {
+        return to_text(&read.value, DataType::OID, neutral_session());
+    }
+    let text = lasting_text(&read.value, read.ty);
+    // Some values have no text that reads back, for example a `"char"` above 127.
+    let reads_back = || parse_text(read.ty, NO_TYPMOD, &text, neutral_session()).is_ok_and(|value| lasting_text(&value, read.ty) == text);
+    if read.ty.is_own() || *text == *read.written || reads_back() { text } else { read.written.to_string() }
+}
+
+/// The replacement of `inner::data_type`, if it needs one.
+fn explicit_cast(inner: &Expr, data_type: &ast::DataType) -> Option<Expr> {
+    let (to, typmod) = syntax::resolve(data_type).ok()?;
+    match typed_literal(inner) {
+        Some((_, ty)) if (ty == to && typmod == NO_TYPMOD) || to == DataType::UNKNOWN => Some(inner.clone()),
+        Some((literal, ty)) if ty == to => Some(cast(literal.clone(), data_type.clone())),
+        _ => to.is_own().then(|| cast(inner.clone(), reference(to))),
+    }
+}
+
+/// The types in the column definition list of a function in FROM.
+fn defined_types(factor: &mut TableFactor) -> impl Iterator<Item = &mut ast::DataType> {
+    let alias = match factor {
+        TableFactor::Table { alias, args: Some(_), .. } | TableFactor::Function { alias, .. } => alias.as_mut(),
+        _ => None,
+    };
+    alias.into_iter().flat_map(|alias| &mut alias.columns).filter_map(|column| column.data_type.as_mut())
 }
 
 /// `CAST(a + b AS t)` needs parentheses as `(a + b)::t`.
 fn parenthesised(expr: &Expr) -> Box<Expr> {
     match expr {
-        Expr::BinaryOp { .. } | Expr::UnaryOp { .. } | Expr::Case { .. } => Box::new(Expr::Nested(Box::new(expr.clone()))),
-        _ => Box::new(expr.clone()),
+        Expr::Value(_)
+        | Expr::Identifier(_)
+        | Expr::CompoundIdentifier(_)
+        | Expr::Function(_)
+        | Expr::Cast { .. }
+        | Expr::Nested(_)
+        | Expr::Tuple(_)
+        | Expr::Array(_) => Box::new(expr.clone()),
+        _ => Box::new(Expr::Nested(Box::new(expr.clone()))),
     }
 }
 
-/// Gives stored syntax the names of the moment.
+/// Gives stored syntax the present names of types, labels and fields.
 pub fn show(tree: &mut impl VisitMut) {
+    show_with(tree, &|value, ty| to_text(value, ty, neutral_session()));
+}
+
+/// The same; `object_text` prints a value of a `reg…` type, or an array of them.
+pub fn show_with(tree: &mut impl VisitMut, object_text: &dyn Fn(&Datum, DataType) -> String) {
     let _ = ast::visit_expressions_mut(tree, |expr| {
-        if let Expr::Cast { expr: inner, data_type: data_type @ ast::DataType::Custom(..), .. } = expr
-            && let Some(ty) = own_type(data_type)
-        {
-            *data_type = ast::DataType::Custom(ObjectName(vec![ObjectNamePart::Identifier(Ident::new(ty.name()))]), vec![]);
-            if let Expr::Value(value) = &mut **inner
-                && let Value::SingleQuotedString(text) = &mut value.value
-                && let Ok(datum) = parse_text(ty, NO_TYPMOD, text, Io::from(neutral_session()))
-            {
-                *text = to_text(&datum, ty, neutral_session());
+        match expr {
+            Expr::Cast { expr: inner, data_type, .. } => {
+                if let (Some(ty), Expr::Value(literal)) = (show_type(data_type), &mut **inner) {
+                    show_literal(&mut literal.value, ty, object_text);
+                }
             }
+            Expr::CompoundFieldAccess { access_chain, .. } => {
+                for field in fields(access_chain) {
+                    if let Some(name) = field_name(&field.value) {
+                        *field = identifier(&name);
+                    }
+                }
+            }
+            Expr::Function(call) => {
+                if let [ObjectNamePart::Identifier(name)] = &mut call.name.0[..]
+                    && let Some(ty) = referenced(&name.value)
+                {
+                    *name = Ident::new(ty.name());
+                }
+            }
+            _ => {}
         }
         ControlFlow::<()>::Continue(())
     });
+    each_factor(tree, |factor| defined_types(factor).for_each(|data_type| _ = show_type(data_type)));
+}
+
+/// The names of the fields that a chain of accesses selects.
+pub fn fields(chain: &mut [AccessExpr]) -> impl Iterator<Item = &mut Ident> {
+    chain.iter_mut().filter_map(|access| if let AccessExpr::Dot(Expr::Identifier(name)) = access { Some(name) } else { None })
+}
+
+/// Replaces a reference by the name of its type, and returns the type.
+fn show_type(data_type: &mut ast::DataType) -> Option<DataType> {
+    let ast::DataType::Custom(name, _) = data_type else { return None };
+    let ty = referenced(&name.0.first()?.as_ident()?.value)?;
+    *name = ObjectName::from(vec![Ident::new(format_typed(ty, NO_TYPMOD))]);
+    Some(ty)
+}
+
+fn show_literal(literal: &mut Value, ty: DataType, object_text: &dyn Fn(&Datum, DataType) -> String) {
+    let names_objects = ty.element().unwrap_or(ty).is_reg();
+    if (names_objects || ty.is_own())
+        && let Some(text) = literal.clone().into_string()
+        && let Ok(value) = parse_text(ty, NO_TYPMOD, &text, Io::from(neutral_session()))
+    {
+        *literal = string(if names_objects { object_text(&value, ty) } else { to_text(&value, ty, neutral_session()) });
+    }
 }
 
 /// A stored query with the names of the moment.
@@ -167,12 +362,21 @@ pub fn shown_query(text: &str) -> String {
     }
 }
 
-/// Whether stored text names a type, or an array of it.
+/// Whether stored text names a type or an array of it, also as a `regtype` constant.
 pub fn mentions(text: &str, ty: DataType) -> bool {
-    // Most texts name no type of a user.
     if !text.contains("\"@") {
         return false;
     }
-    let named = |ty: DataType| text.contains(&format!("\"@{}\"", ty.0));
+    let named = |ty: DataType| {
+        let name = type_reference(ty).to_string();
+        // With a period behind it, this is the name of a pinned relation.
+        text.match_indices(&name).any(|(at, _)| !text[at + name.len()..].starts_with('.'))
+            || text.contains(&format!("'{}'::{}", ty.0, reference(DataType::REGTYPE)))
+    };
     named(ty) || ty.array_type().is_some_and(named)
+}
+
+/// Whether stored text selects the attribute of a composite type that has this number.
+pub fn mentions_field(text: &str, ty: DataType, number: u32) -> bool {
+    text.contains(&field_reference(ty, number).to_string())
 }

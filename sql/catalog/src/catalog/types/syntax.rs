@@ -176,7 +176,7 @@ pub fn interval_typmod(fields: Option<&ast::IntervalFields>, precision: Option<u
 /// A type that a user has made.
 fn own(schema: Option<&ast::Ident>, name: &ast::Ident, modifiers: &[ast::TypeModifier]) -> Result<(DataType, i32)> {
     let found = match schema {
-        None => references::referenced(&name.value).or_else(|| find_type(None, &name.value)),
+        None => find_type(None, &name.value),
         Some(schema) => find_type(Some(&schema.value), &name.value),
     };
     let shown = schema.map_or_else(|| name.value.clone(), |schema| format!("{}.{}", schema.value, name.value));
@@ -201,6 +201,9 @@ fn custom(name: &ast::ObjectName, modifiers: &[ast::TypeModifier]) -> Result<(Da
         _ => return Err(missing(&name.to_string())),
     };
     let lower = ident.value.as_str();
+    if let Some(ty) = references::referenced(lower).filter(|_| modifiers.is_empty()) {
+        return Ok((ty, NO_TYPMOD));
+    }
     // `"char"` in quotes is the one-byte type.
     let found = match lower {
         "char" if ident.quote_style.is_some() => Some(DataType::CHAR_INTERNAL),
@@ -230,7 +233,7 @@ fn custom(name: &ast::ObjectName, modifiers: &[ast::TypeModifier]) -> Result<(Da
             Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{lower}\"")))
         }
         Some(ty) => Ok((ty, NO_TYPMOD)),
-        None if find_type(None, lower).is_some() || references::referenced(lower).is_some() => own(None, ident, modifiers),
+        None if find_type(None, lower).is_some() => own(None, ident, modifiers),
         None => match lower {
             "money" | "xml" | "inet" | "cidr" | "macaddr" | "macaddr8" | "txid_snapshot" | "pg_snapshot" | "jsonpath" | "bit"
             | "varbit" | "tid" | "xid8" => Err(SqlError::unsupported(format!("type {lower}"))),

@@ -86,12 +86,17 @@ impl Binder<'_> {
                 if let Some(fields) = self.variable_fields(name)? {
                     return Ok(Some(fields));
                 }
-                let entry = self.relation_in_sight(name)?;
+                let mut entry = self.relation_in_sight(name)?;
+                entry.cols.retain(|col| col.is_known());
+                self.record_star(super::scope::name_span(name), &entry.cols);
                 entry.cols.iter().for_each(|c| self.asked.read(c.id));
                 Ok(Some(entry.cols.into_iter().map(|c| (c.name, self.column_expr(c.id))).collect()))
             }
             ast::Expr::CompoundFieldAccess { root, access_chain } => match access_chain.split_last() {
                 Some((AccessExpr::Dot(ast::Expr::Wildcard(_)), before)) => {
+                    if before.is_empty() {
+                        self.record_row_access(root, None);
+                    }
                     let value = if before.is_empty() { self.expr(root)? } else { self.access(root, before)? };
                     super::once::check_expansion(&value)?;
                     match self.columns_named(root, &value).filter(|_| before.is_empty()) {
@@ -107,6 +112,7 @@ impl Binder<'_> {
 
     /// The fields of a record by name.
     pub(super) fn fields_of(&mut self, value: Expr, span: Span) -> Result<Vec<(String, Expr)>> {
+        self.record_expansion(span, value.ty());
         if let Some(fields) = self.composite_fields(&value) {
             return Ok(fields);
         }
@@ -121,6 +127,9 @@ impl Binder<'_> {
 
     /// `a[1]`, `a[1:2]`, `(r).f`, `t.a[1]`.
     pub(super) fn access(&mut self, root: &ast::Expr, chain: &[AccessExpr]) -> Result<Expr> {
+        if let Some(AccessExpr::Dot(ast::Expr::Identifier(field))) = chain.first() {
+            self.record_row_access(root, Some(field));
+        }
         let mut value = self.expr(root)?;
         let mut at = 0;
         if let (Some(AccessExpr::Dot(ast::Expr::Identifier(name))), Some(columns)) = (chain.first(), self.columns_named(root, &value)) {
@@ -138,7 +147,9 @@ impl Binder<'_> {
         }
         while at < chain.len() {
             if let AccessExpr::Dot(field) = &chain[at] {
-                value = self.field(value, field)?;
+                self.record_selection(field, value.ty());
+                let field = self.present_field(field)?;
+                value = self.field(value, &field)?;
                 at += 1;
                 continue;
             }

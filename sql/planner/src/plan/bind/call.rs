@@ -74,6 +74,13 @@ impl Binder<'_> {
             [name] => name.value.as_str(),
             [schema, name] if is_in_schema(&schema.value, &name.value) => name.value.as_str(),
             [schema, name] => {
+                if crate::types::own::find_type(Some(&schema.value), &name.value).is_some() {
+                    let args = self.arguments(f, span)?;
+                    let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+                    if let Some(range) = self.range_constructor(Some(&schema.value), &name.value, &bound, span)? {
+                        return Ok(range);
+                    }
+                }
                 return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}.{}() does not exist", schema.value, name.value));
             }
             _ => return self.fail(span, SqlState::SYNTAX_ERROR, "improper qualified name"),

@@ -4,7 +4,6 @@
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use crate::catalog::types::references::TypedLiteral;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
 use crate::functions::records::WITHOUT_DROPPED;
@@ -35,9 +34,7 @@ impl Binder<'_> {
         }
         match parse_text(ty, typmod, text, self.io()) {
             Ok(value) => {
-                if ty.is_own() || by_settings {
-                    self.typed_literals.push(TypedLiteral { at: span.start, written: text.into(), ty, value: value.clone() });
-                }
+                self.record_literal(text, ty, &value, span);
                 Ok(Expr::Const { value, ty })
             }
             Err(error) => Err(self.at(span, error)),

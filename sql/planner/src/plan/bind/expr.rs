@@ -142,7 +142,6 @@ impl Binder<'_> {
     }
 
     fn value(&mut self, value: &Value, span: Span) -> Result<Expr> {
-        let unknown = |text: &str| Ok(Expr::Const { value: Datum::Text(text.into()), ty: DataType::UNKNOWN });
         match value {
             Value::Number(text, _) => self.number(text, false, span),
             Value::Null => Ok(Expr::Const { value: Datum::Null, ty: DataType::UNKNOWN }),
@@ -152,7 +151,7 @@ impl Binder<'_> {
             Value::NationalStringLiteral(text) => Ok(Expr::Const { value: Datum::text(text), ty: DataType::BPCHAR }),
             Value::HexStringLiteral(digits) => self.bits('x', digits, span),
             other => match string_value(other) {
-                Some(text) => unknown(text),
+                Some(text) => Ok(Expr::Const { value: self.string_literal(text, span), ty: DataType::UNKNOWN }),
                 None => self.unsupported(span, "this literal"),
             },
         }

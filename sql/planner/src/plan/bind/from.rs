@@ -12,6 +12,7 @@ use super::rights::{has_option, reader_of};
 use super::scope::{CteEntry, Found, RelEntry, RelKind, Scope, ScopeCol, idents, name_span, shown};
 use super::{Binder, MAX_VIEW_DEPTH, partition};
 use crate::catalog::descriptor::*;
+use crate::catalog::pinned::PinnedRelation;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::sample;
 use crate::grammar::ast_extensions::Sample;
@@ -143,11 +144,9 @@ impl Binder<'_> {
                         merged.push(self.using_column(&left, &right, &name, span)?);
                     }
                 }
-                if let Some(stars) = self.stars.as_mut().filter(|_| self.view_depth == 0) {
-                    stars.push((span.start, merged.iter().map(|m| (None, m.0.clone())).collect()));
-                }
             }
         }
+        self.record_merged(&merged, matches!(constraint, JoinConstraint::Natural).then_some(span));
         for (_, l, r) in &merged {
             [*l, *r].into_iter().for_each(|column| self.asked.read(column));
             let (a, b) = (self.column_expr(*l), self.column_expr(*r));
@@ -257,7 +256,14 @@ impl Binder<'_> {
         match factor {
             TableFactor::Table { name, alias, args: None, sample, inheritance, .. } => {
                 let only = matches!(inheritance, Some(ast::TableInheritance::Only { .. }));
-                let mut item = self.named_relation(name, alias.as_ref(), only)?;
+                let mut item = match PinnedRelation::of(factor) {
+                    Some(pinned) => self.pinned_relation(name, &pinned, only)?,
+                    None => {
+                        let item = self.named_relation(name, alias.as_ref(), only)?;
+                        self.record_relation(name, alias.as_ref(), item.entries.first());
+                        item
+                    }
+                };
                 item.rel = partition::with_inheritance(item.rel, item.entries.first(), inheritance.as_ref());
                 match sample {
                     Some(TableSampleKind::AfterTableAlias(sample) | TableSampleKind::BeforeTableAlias(sample)) => {
@@ -293,6 +299,7 @@ impl Binder<'_> {
                     };
                     self.rename(&mut entry, alias)?;
                     item.star = entry.cols.clone();
+                    entry.cols.retain(|col| !self.is_dropped(col.id));
                     item.entries = vec![entry];
                 }
                 Ok(item)
@@ -321,9 +328,11 @@ impl Binder<'_> {
                 let message = "a column definition list is only allowed for functions returning \"record\"";
                 return self.fail(def.name.span, SqlState::SYNTAX_ERROR, message);
             }
-            col.name = def.name.value.clone();
+            if !self.is_dropped(col.id) {
+                col.name = def.name.value.clone();
+            }
         }
-        if self.view_depth > 0 {
+        if self.view_depth > 0 || self.recording.as_ref().is_some_and(|recording| recording.migrates) {
             // A view goes on calling columns as they were called once. Others that are called so now are none that it knows.
             let (given, rest) = entry.cols.split_at_mut(alias.columns.len());
             for col in rest.iter_mut().filter(|col| given.iter().any(|g| g.name == col.name)) {
@@ -339,7 +348,7 @@ impl Binder<'_> {
         if self.locks_into(called).is_empty() { &[PolicyCommand::Select] } else { &[PolicyCommand::Select, PolicyCommand::Update] }
     }
 
-    fn named_relation(&mut self, name: &ast::ObjectName, alias: Option<&ast::TableAlias>, only: bool) -> Result<FromItem> {
+    pub(super) fn named_relation(&mut self, name: &ast::ObjectName, alias: Option<&ast::TableAlias>, only: bool) -> Result<FromItem> {
         if let [ident] = idents(name)[..]
             && let Some(cte) = self.ctes.iter().rev().find(|c| c.name == ident.value).cloned()
         {
@@ -353,7 +362,7 @@ impl Binder<'_> {
             Found::Relation(relation, schema) => match &relation.kind {
                 RelationKind::Table(_) => {
                     // A query that is only stored may name one that has no rows yet.
-                    let read = self.stars.is_none() && !self.options.is_stored;
+                    let read = self.recording.is_none() && !self.options.is_stored;
                     if read && relation.materialized.as_ref().is_some_and(|m| !m.populated) {
                         let message = format!("materialized view \"{}\" has not been populated", relation.name);
                         return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)

@@ -21,7 +21,7 @@
 //!   arbiters                the target of ON CONFLICT
 //!   rights     what the statement asks for; row security
 //!   variables  what a procedural block around the statement declares
-//!   stored     expressions and queries that the catalog stores as text
+//!   stored     expressions and queries that the catalog stores as text; recording: what is resolved in them; pinned: binds that by id
 //! ```
 //! A [`Binder`] serves one statement. Scopes form a stack, innermost last; a column found in an outer one is just its number.
 
@@ -44,8 +44,10 @@ mod once;
 mod own;
 mod part;
 mod partition;
+mod pinned;
 mod populate;
 mod query;
+mod recording;
 mod records;
 mod recursion;
 mod rewrite;
@@ -77,7 +79,6 @@ use crate::catalog::collation::is_ordered_by_icu;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::object_locks;
 use crate::catalog::table_locks::Wanted;
-use crate::catalog::types::references::TypedLiteral;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Source;
 use crate::front::variables::Variables;
@@ -88,7 +89,7 @@ pub use names::name_of;
 pub(super) use once::first_free_slot;
 pub use rights::reader_of;
 pub(crate) use scope::{CteEntry, Scope};
-pub use view_target::shown_through;
+pub use view_target::{shown_through, shown_through_in};
 pub use whole_row::row_null_test;
 
 /// Expression nesting above which a statement is refused: what the recursive walks over bound trees can take on any thread.
@@ -135,9 +136,6 @@ pub struct Finished {
     /// Some of its texts are not ordered by their bytes (`plan::collation`).
     pub collated: bool,
 }
-
-/// Where a `*` stands, and the columns it means: table and name.
-pub(super) type Star = (sqlparser::tokenizer::Location, Vec<(Option<String>, String)>);
 
 /// Work that few statements need, and that has to be done before the binder can know whether this one does.
 #[derive(Clone, Copy, Debug, Default)]
@@ -214,12 +212,8 @@ pub struct Binder<'a> {
     pub(super) merged: FxHashMap<ColId, crate::plan::expr::Expr>,
     /// Columns that a view computes from those of the table that is written through it.
     pub(super) computed: FxHashMap<ColId, crate::plan::expr::Expr>,
-    /// Literals that were read as values of users' types: for what is stored.
-    pub(super) typed_literals: Vec<TypedLiteral>,
-    /// What each `*` stood for, each unqualified name and each NATURAL, by where it is: for queries that are stored. `None`: nobody asks.
-    pub(super) stars: Option<Vec<Star>>,
-    /// Where relations are named, for the same.
-    pub(super) named_at: Vec<sqlparser::tokenizer::Location>,
+    /// What has been resolved so far, if the statement is bound only to be stored.
+    pub(super) recording: Option<Box<recording::Recording>>,
     /// What the statement asks for.
     pub(super) asked: Asking,
     /// Tables whose policies are being bound.
@@ -266,9 +260,7 @@ impl<'a> Binder<'a> {
             heir: None,
             merged: FxHashMap::default(),
             computed: FxHashMap::default(),
-            typed_literals: Vec::new(),
-            stars: None,
-            named_at: Vec::new(),
+            recording: None,
             asked: Asking::default(),
             guarding: Vec::new(),
             variables: None,

@@ -9,6 +9,7 @@ use super::Binder;
 use super::stored::{self, Purpose};
 use super::whole_row::{RowParts, row_parts, unless_missing};
 use crate::catalog::descriptor::ColumnDescriptor;
+use crate::catalog::types::references::referenced;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::function_by_oid;
 use crate::plan::expr::{DomainChecks, Expr, FunctionRef};
@@ -168,7 +169,8 @@ impl Binder<'_> {
 
     /// A call of what is the name of a user's range or multirange type: its constructor. None if it is no such name, or not called like one.
     pub(super) fn range_constructor(&mut self, schema: Option<&str>, name: &str, args: &[Expr], span: Span) -> Result<Option<Expr>> {
-        let Some(ty) = find_type(schema, name).filter(|ty| ty.is_own()) else { return Ok(None) };
+        let Some(ty) = referenced(name).or_else(|| find_type(schema, name)).filter(|ty| ty.is_own()) else { return Ok(None) };
+        self.record_constructor(span, ty);
         if let Some(range) = ty.range_of() {
             if args.is_empty() {
                 return Ok(Some(Expr::Const { value: Datum::Multirange(Arc::new(Multirange { ty, ranges: vec![] })), ty }));

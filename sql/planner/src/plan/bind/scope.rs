@@ -10,6 +10,7 @@ use super::once::Once;
 use super::whole_row::{Presence, RecordFields};
 use crate::catalog::descriptor::ROWID_NAME;
 use crate::catalog::descriptor::*;
+use crate::catalog::pinned::relation_oid;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::SystemTable;
 use crate::plan::expr::{Expr, FunctionRef};
@@ -22,6 +23,13 @@ use crate::types::{DataType, Datum};
 pub(crate) struct ScopeCol {
     pub name: String,
     pub id: ColId,
+}
+
+impl ScopeCol {
+    /// Whether the query knows it. A stored query does not know the columns that its tables have gained.
+    pub fn is_known(&self) -> bool {
+        !self.name.starts_with(MARKER)
+    }
 }
 
 /// A column's number and its id in the table.
@@ -184,7 +192,9 @@ impl Binder<'_> {
     pub(super) fn relation(&mut self, name: &ast::ObjectName) -> Result<Found> {
         let parts = idents(name);
         let span = name_span(name);
+        let pinned = relation_oid(name);
         let found = match parts[..] {
+            _ if pinned.is_some() => pinned.map(|oid| self.relation_by_oid(oid)).transpose()?.flatten(),
             [relation] => self.search_path().iter().find_map(|(oid, schema)| self.in_schema(*oid, schema, &relation.value)),
             [schema, relation] => {
                 self.must_use(&schema.value)?;
@@ -208,9 +218,7 @@ impl Binder<'_> {
         };
         match found {
             Some(found) => {
-                if self.stars.is_some() && self.view_depth == 0 {
-                    self.named_at.push(span.start);
-                }
+                self.record_name(span, &found);
                 if let Found::Relation(relation, _) = &found {
                     self.relations.push(relation.id);
                 }
@@ -241,10 +249,11 @@ impl Binder<'_> {
                     return self.fail(ident.span, SqlState::AMBIGUOUS_COLUMN, format!("column reference \"{}\" is ambiguous", ident.value));
                 }
                 let id = first.id;
-                self.note_owner(ident, id, n);
+                self.record_owner(std::slice::from_ref(ident), id, n);
                 return Ok(self.reference(id, ident.span, n));
             }
             if let Some(id) = self.unlisted_column(&ident.value, &scope.entries, ident.span)? {
+                self.record_use(id);
                 return Ok(self.reference(id, ident.span, n));
             }
             if let Some(expr) = self.system_column(&ident.value, n, None, ident.span)? {
@@ -267,23 +276,6 @@ impl Binder<'_> {
     pub(super) fn relation_value(&mut self, entry: &RelEntry, span: Span, level: usize) -> Expr {
         let mut columns: Vec<Expr> = entry.cols.iter().map(|c| self.reference(c.id, span, level)).collect();
         if entry.scalar && columns.len() == 1 { columns.swap_remove(0) } else { self.whole_row(entry, columns) }
-    }
-
-    /// For a query that is stored: whose column an unqualified name is. Another table may get a column of that name.
-    fn note_owner(&mut self, ident: &Ident, id: ColId, level: usize) {
-        if self.view_depth > 0 || self.stars.is_none() {
-            return;
-        }
-        let scope = &self.scopes[level];
-        if scope.entries.len() < 2 && level + 1 == self.scopes.len() {
-            return;
-        }
-        let Some(owner) = scope.entries.iter().find(|e| e.cols.iter().any(|c| c.id == id && c.name == ident.value)) else { return };
-        let alike = self.scopes[level..].iter().flat_map(|s| &s.entries).filter(|e| e.name == owner.name).count();
-        let name = owner.name.clone();
-        if let Some(stars) = self.stars.as_mut().filter(|_| alike == 1 && !name.is_empty()) {
-            stars.push((ident.span.start, vec![(Some(name), ident.value.clone())]));
-        }
     }
 
     /// A column's name with that of its table, as error messages show it.
@@ -379,9 +371,11 @@ impl Binder<'_> {
                     );
                 }
                 let id = first.id;
+                self.record_owner(parts, id, n);
                 return Ok(Some(self.reference(id, table.span, n)));
             }
             if let Some(id) = self.unlisted_column(&column.value, &scope.entries[at..=at], column.span)? {
+                self.record_use(id);
                 return Ok(Some(self.reference(id, table.span, n)));
             }
             if let Some(expr) = self.system_column(&column.value, n, Some(at), column.span)? {

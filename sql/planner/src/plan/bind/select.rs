@@ -430,12 +430,12 @@ impl Binder<'_> {
                 }
                 SelectItem::Wildcard(options) => {
                     let scope = self.scope()?;
-                    let star = scope.star.clone();
+                    let star: Vec<_> = scope.star.iter().filter(|col| col.is_known()).cloned().collect();
                     // A table may have no columns.
                     if star.is_empty() && scope.entries.is_empty() {
                         return self.fail(item.span(), SqlState::SYNTAX_ERROR, "SELECT * with no tables specified is not valid");
                     }
-                    self.note_star(options, &star);
+                    self.record_star(options.wildcard_token.0.span, &star);
                     for col in star {
                         self.asked.read(col.id);
                         items.push(Item { expr: self.column_expr(col.id), name: col.name });
@@ -446,8 +446,9 @@ impl Binder<'_> {
                         items.extend(fields.into_iter().map(|(name, expr)| Item { expr, name }));
                         continue;
                     }
-                    let entry = self.relation_in_sight(name)?;
-                    self.note_star(options, &entry.cols);
+                    let mut entry = self.relation_in_sight(name)?;
+                    entry.cols.retain(|col| col.is_known());
+                    self.record_star(options.wildcard_token.0.span, &entry.cols);
                     for col in entry.cols {
                         self.asked.read(col.id);
                         items.push(Item { expr: self.column_expr(col.id), name: col.name });
@@ -455,6 +456,7 @@ impl Binder<'_> {
                 }
                 // `(r).*`: the fields of a record.
                 SelectItem::QualifiedWildcard(ast::SelectItemQualifiedWildcardKind::Expr(e), _) => {
+                    self.record_row_access(e, None);
                     let value = self.expr(e)?;
                     let fields = match self.columns_named(e, &value) {
                         Some(columns) => columns,
@@ -481,20 +483,6 @@ impl Binder<'_> {
         let keys = relation.table().map_or(&[][..], |t| &t.primary.keys).iter();
         let ids = keys.filter_map(|k| cols.iter().find(|c| c.1 == k.column)).map(|c| c.0);
         Ok(ids.map(|id| Item { expr: self.column_expr(id), name: ROW_KEY_COLUMN.to_owned() }).collect())
-    }
-
-    fn note_star(&mut self, options: &ast::WildcardAdditionalOptions, cols: &[super::scope::ScopeCol]) {
-        if self.view_depth > 0 || self.stars.is_none() {
-            return;
-        }
-        let owner = |id: ColId| {
-            self.scopes.iter().rev().flat_map(|s| &s.entries).find(|e| e.cols.iter().any(|c| c.id == id)).map(|e| e.name.clone())
-        };
-        let named = cols.iter().map(|c| (owner(c.id), c.name.clone())).collect();
-        let at = options.wildcard_token.0.span.start;
-        if let Some(stars) = &mut self.stars {
-            stars.push((at, named));
-        }
     }
 
     /// RETURNING: a select list over the scope on top.

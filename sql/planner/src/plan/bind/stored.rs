@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use sqlparser::ast::{self, Ident, ObjectName, ObjectNamePart, Spanned};
+use sqlparser::ast::{self, ObjectName, ObjectNamePart, Spanned, TableFactor};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::recording::Recording;
 use super::scope::{Found, RelEntry, RelKind, Scope, ScopeCol};
 use crate::catalog::descriptor::*;
+use crate::catalog::pinned::{self, identifier};
 use crate::catalog::types::references;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Parsed, Source, Statement};
@@ -15,6 +17,7 @@ use crate::functions::Volatility;
 use crate::plan::PlanContext;
 use crate::plan::expr::Expr;
 use crate::plan::logical::{any, has_subquery};
+use crate::types::casts::{CastContext, CastMethod, ElementCast, find_cast};
 use crate::types::{DataType, NO_TYPMOD};
 
 /// A column that a stored expression may name; the bound expression's `Column { ordinal }` is its place in the slice.
@@ -40,6 +43,16 @@ pub enum Purpose {
 }
 
 impl Purpose {
+    /// The error message for an expression that is not immutable, if it must be.
+    fn immutability_error(self) -> Option<&'static str> {
+        match self {
+            Purpose::Generated => Some("generation expression is not immutable"),
+            Purpose::Predicate => Some("functions in index predicate must be marked IMMUTABLE"),
+            Purpose::Key => Some("functions in index expression must be marked IMMUTABLE"),
+            _ => None,
+        }
+    }
+
     fn name(self) -> &'static str {
         match self {
             Purpose::Default => "DEFAULT expressions",
@@ -71,29 +84,71 @@ pub fn stored_text(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<String> {
-    let mut literals = Vec::new();
-    bind_noting(cx, &Source::new(""), expr, columns, purpose, expected, &mut literals)?;
-    // Casts that go by the time zone or the date style of a session.
-    let dated = |ty: DataType| matches!(ty, DataType::DATE | DataType::TIMESTAMP | DataType::TIMESTAMPTZ);
-    let varies = |from: DataType, to: DataType| {
-        (from == DataType::TIMESTAMPTZ) != (to == DataType::TIMESTAMPTZ) || dated(from) && to.is_string() || from.is_string() && dated(to)
-    };
-    let refusal = match purpose {
-        Purpose::Generated => Some("generation expression is not immutable"),
-        Purpose::Predicate => Some("functions in index predicate must be marked IMMUTABLE"),
-        Purpose::Key => Some("functions in index expression must be marked IMMUTABLE"),
-        _ => None,
-    };
-    if let Some(message) = refusal {
-        // How the column takes the value does not count.
-        let own = bind_noting(cx, &Source::new(""), expr, columns, purpose, None, &mut Vec::new())?;
-        if any(&own, &|e| matches!(e, Expr::Cast { from, to, .. } if varies(from.base(), to.base()))) {
+    let text = rewritten_text(cx, expr, columns, purpose, expected)?;
+    if let Some(message) = purpose.immutability_error() {
+        // How the column takes the value does not count. Definitions of earlier releases are not checked, so that their tables stay writable.
+        let own = bind_ast(cx, &Source::new(""), expr, columns, purpose, None)?;
+        if any(&own, &|e| matches!(e, Expr::Cast { from, to, .. } if !is_immutable_cast(*from, *to))) {
             return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
     }
-    let mut lasting = expr.clone();
-    references::store(&mut lasting, &literals);
-    Ok(lasting.to_string())
+    Ok(text)
+}
+
+/// As [`stored_text`], for an expression that the catalog has accepted before.
+pub fn rewritten_text(
+    cx: &PlanContext<'_>,
+    expr: &ast::Expr,
+    columns: &[Named<'_>],
+    purpose: Purpose,
+    expected: Option<Named<'_>>,
+) -> Result<String> {
+    let (bound, recording) = bind_scalar(cx, &Source::new(""), expr, columns, purpose, expected, Some(Box::default()))?;
+    let recording = recording.unwrap_or_default();
+    let write = |pins: bool| {
+        let mut stored = expr.clone();
+        recording.write(&mut stored, cx, pins);
+        stored.to_string()
+    };
+    checked_form(cx, write, |text| {
+        let (source, stored) = crate::front::parse_expression(text)?;
+        Ok(bind_scalar(cx, &source, &stored, columns, purpose, expected, None)?.0.ty() == bound.ty())
+    })
+}
+
+/// The stored form that `write` gives, pinned if the cluster version allows that. `has_same_types` binds it again.
+///
+/// A pinned form that fails this check is a bug, which debug builds report. Release builds store the older form instead, which still works.
+fn checked_form(cx: &PlanContext<'_>, write: impl Fn(bool) -> String, has_same_types: impl Fn(&str) -> Result<bool>) -> Result<String> {
+    if !pinned::is_active(cx.catalog) {
+        return Ok(write(false));
+    }
+    let text = write(true);
+    let outcome = has_same_types(&text);
+    crate::cancel::check()?;
+    match outcome {
+        Ok(true) => Ok(text),
+        failure if cfg!(debug_assertions) => Err(SqlError::internal(format!("pinning has changed a definition ({failure:?}): {text}"))),
+        _ => Ok(write(false)),
+    }
+}
+
+/// Whether PostgreSQL marks the function of a cast as immutable. The others depend on settings or on the catalog.
+fn is_immutable_cast(from: DataType, to: DataType) -> bool {
+    use DataType as T;
+    let (from, to) = (from.base(), to.base());
+    let has_stable_output = |ty: DataType| {
+        let is_built = ty.is_own() || ty.is_array() || ty.is_range() || ty.is_multirange() || ty.is_reg();
+        is_built || matches!(ty, T::DATE | T::TIMESTAMP | T::TIMESTAMPTZ | T::INTERVAL | T::MONEY | T::ACLITEM | T::RECORD)
+    };
+    match find_cast(from, to, CastContext::Explicit).map(|cast| cast.method) {
+        _ if from == to => true,
+        None | Some(CastMethod::Relabel | CastMethod::Array(ElementCast::Relabel)) => true,
+        Some(CastMethod::Array(_)) => from.element().zip(to.element()).is_none_or(|(from, to)| is_immutable_cast(from, to)),
+        Some(_) if to.is_string() => !has_stable_output(from),
+        Some(_) if from.is_string() => !has_stable_output(to) && !references::is_read_by_settings(to),
+        Some(_) => ![from, to].iter().any(|ty| matches!(*ty, T::TIMESTAMPTZ | T::MONEY)) && (from, to) != (T::TIME, T::TIMETZ),
+    }
 }
 
 /// As [`bind_text`], from syntax.
@@ -105,21 +160,23 @@ pub fn bind_ast(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<Expr> {
-    bind_noting(cx, source, expr, columns, purpose, expected, &mut Vec::new())
+    let (bound, _) = bind_scalar(cx, source, expr, columns, purpose, expected, None)?;
+    Ok(crate::plan::optimize::fold::fold(bound, cx))
 }
 
-/// The same, noting which literals were read as values of users' types.
-fn bind_noting(
+/// The same before constants are folded. Returns `recording` with what was resolved.
+fn bind_scalar(
     cx: &PlanContext<'_>,
     source: &Source,
     expr: &ast::Expr,
     columns: &[Named<'_>],
     purpose: Purpose,
     expected: Option<Named<'_>>,
-    literals: &mut Vec<references::TypedLiteral>,
-) -> Result<Expr> {
+    recording: Option<Box<Recording>>,
+) -> Result<(Expr, Option<Box<Recording>>)> {
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, source, &mut params);
+    binder.recording = recording;
     let mut cols = Vec::new();
     for (name, ty, typmod) in columns {
         let id = binder.column(*name, *ty, *typmod);
@@ -162,17 +219,12 @@ fn bind_noting(
     if any(&bound, &|e| matches!(e, Expr::Param { .. })) && purpose != Purpose::Other {
         return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
     }
-    if matches!(purpose, Purpose::Generated | Purpose::Predicate | Purpose::Key) {
+    if let Some(message) = purpose.immutability_error() {
         let changing = any(&bound, &|e| match e {
             Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => function.0.volatility != Volatility::Immutable,
             _ => false,
         });
         if changing {
-            let message = match purpose {
-                Purpose::Generated => "generation expression is not immutable",
-                Purpose::Key => "functions in index expression must be marked IMMUTABLE",
-                _ => "functions in index predicate must be marked IMMUTABLE",
-            };
             return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
     }
@@ -195,8 +247,7 @@ fn bind_noting(
         (None, Purpose::CopyFilter) => binder.boolean(bound, "WHERE", sqlparser::ast::Spanned::span(expr))?,
         (None, _) => binder.settle(bound)?,
     };
-    literals.append(&mut binder.typed_literals);
-    Ok(crate::plan::optimize::fold::fold(bound, cx))
+    Ok((bound, binder.recording.take()))
 }
 
 /// Column `ordinal` of a row, whose values become those of a domain, or of an array of one.
@@ -218,7 +269,7 @@ pub fn bind_default(cx: &PlanContext<'_>, column: &ColumnDescriptor) -> Result<E
 /// A view's query, checked and written down.
 #[derive(Clone, Debug)]
 pub struct StoredQuery {
-    /// The query with every relation qualified.
+    /// The query in its stored form.
     pub text: String,
     /// Its output: name, type, modifier.
     pub columns: Vec<(String, DataType, i32)>,
@@ -226,11 +277,20 @@ pub struct StoredQuery {
     pub depends_on: Vec<Oid>,
 }
 
-/// Binds a view's query and qualifies the names of relations in it, so that it means the same under any search path.
+/// Binds a view's query and gives it its stored form, which is pinned if the cluster version allows that.
 ///
 /// # Errors
 /// As for the query; `42P16` when two output columns have one name.
 pub fn store_query(cx: &PlanContext<'_>, parsed: &Parsed) -> Result<StoredQuery> {
+    record_query(cx, parsed, Box::default())
+}
+
+/// As [`store_query`], for a query that an earlier release has stored.
+pub fn migrate_query(cx: &PlanContext<'_>, parsed: &Parsed) -> Result<StoredQuery> {
+    record_query(cx, parsed, Box::new(Recording::of_migration()))
+}
+
+fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>) -> Result<StoredQuery> {
     let Statement::Query { ast: tree, as_of: None } = &parsed.statement else {
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "views must not contain data-modifying statements in WITH"));
     };
@@ -238,158 +298,58 @@ pub fn store_query(cx: &PlanContext<'_>, parsed: &Parsed) -> Result<StoredQuery>
         return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
     }
     crate::front::with_stack(parsed.depth, || {
-        let mut params = Vec::new();
-        let mut binder = Binder::new(cx, &parsed.source, &mut params);
-        binder.stars = Some(Vec::new());
-        let bound = binder.statement(tree)?;
-        let mut columns: Vec<(String, DataType, i32)> = Vec::new();
-        for (id, name) in &bound.output {
-            // Names that occur twice are left to the caller, whose column list may rename them.
-            let info = &binder.cols[*id];
-            columns.push((name.clone(), info.ty, info.typmod));
-        }
-        let mut copy: ast::Statement = (**tree).clone();
-        // `*` means the columns there are now, not those added later.
-        let _ = sqlparser::ast::VisitMut::visit(&mut copy, &mut Stars(binder.stars.take().unwrap_or_default()));
-        qualify(cx, &mut copy, &binder.named_at)?;
-        references::store(&mut copy, &binder.typed_literals);
-        let mut depends_on = std::mem::take(&mut binder.relations);
-        depends_on.sort_unstable();
-        depends_on.dedup();
-        Ok(StoredQuery { text: copy.to_string(), columns, depends_on })
+        let (shape, recording) = bind_query(cx, &parsed.source, tree, recording)?;
+        let write = |pins: bool| {
+            let mut copy: ast::Statement = (**tree).clone();
+            recording.write(&mut copy, cx, pins);
+            qualify(cx, &mut copy, &recording);
+            copy.to_string()
+        };
+        let text = checked_form(cx, write, |text| {
+            let Some(stored) = crate::front::parse_one(text)? else { return Ok(false) };
+            let Statement::Query { ast: tree, .. } = &stored.statement else { return Ok(false) };
+            let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, &stored.source, tree, Box::default()))?;
+            Ok(again.columns == shape.columns)
+        })?;
+        Ok(StoredQuery { text, ..shape })
     })
 }
 
-/// Qualifies relation names; names of CTEs stay.
-fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, named: &[sqlparser::tokenizer::Location]) -> Result<()> {
-    use std::ops::ControlFlow;
-    let mut ctes: Vec<String> = Vec::new();
-    let _: ControlFlow<()> = ast::visit_relations(&*statement, |_| ControlFlow::Continue(()));
-    collect_ctes(statement, &mut ctes);
+/// The columns and relations of a query, without its text, and `recording` with what was resolved.
+fn bind_query(
+    cx: &PlanContext<'_>,
+    source: &Source,
+    query: &ast::Statement,
+    recording: Box<Recording>,
+) -> Result<(StoredQuery, Box<Recording>)> {
+    let mut params = Vec::new();
+    let mut binder = Binder::new(cx, source, &mut params);
+    binder.recording = Some(recording);
+    let bound = binder.statement(query)?;
+    // Names that occur twice are left to the caller, whose column list may rename them.
+    let columns = bound.output.iter().map(|(id, name)| (name.clone(), binder.cols[*id].ty, binder.cols[*id].typmod)).collect();
+    let mut depends_on = std::mem::take(&mut binder.relations);
+    depends_on.sort_unstable();
+    depends_on.dedup();
+    Ok((StoredQuery { text: String::new(), columns, depends_on }, binder.recording.take().unwrap_or_default()))
+}
+
+/// Qualifies the relations that are not pinned: those of the system, and all before cluster version 8.
+fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Recording) {
     let source = Source::new("");
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, &source, &mut params);
-    let mut failure = None;
-    let _: ControlFlow<()> = ast::visit_relations_mut(statement, |name: &mut ObjectName| {
-        let [ObjectNamePart::Identifier(ident)] = &name.0[..] else { return ControlFlow::Continue(()) };
-        if ctes.contains(&ident.value) && !named.contains(&ident.span.start) {
-            return ControlFlow::Continue(());
-        }
-        match binder.relation(name) {
-            Ok(Found::Relation(_, schema) | Found::System(_, schema)) => {
-                name.0.insert(0, ObjectNamePart::Identifier(quoted(&schema)));
-                if let Some(ObjectNamePart::Identifier(last)) = name.0.last_mut() {
-                    *last = quoted(&last.value);
-                }
-                ControlFlow::Continue(())
-            }
-            // A function in FROM is visited too: it has no schema to add.
-            Err(e) if e.code == SqlState::UNDEFINED_TABLE => ControlFlow::Continue(()),
-            Err(e) => {
-                failure = Some(e);
-                ControlFlow::Break(())
-            }
+    pinned::each_factor(statement, |factor| {
+        let TableFactor::Table { name, args: None, .. } = factor else { return };
+        let [.., ObjectNamePart::Identifier(last)] = &name.0[..] else { return };
+        let is_named = recording.named_at.contains_key(&super::scope::name_span(name).start);
+        if is_named
+            && pinned::relation_oid(name).is_none()
+            && let Ok(Found::Relation(_, schema) | Found::System(_, schema)) = binder.relation(name)
+        {
+            *name = ObjectName::from(vec![identifier(&schema), identifier(&last.value)]);
         }
     });
-    match failure {
-        Some(e) => Err(e),
-        None => Ok(()),
-    }
-}
-
-fn quoted(name: &str) -> Ident {
-    if crate::front::quote_identifier(name) == name { Ident::new(name) } else { Ident::with_quote('"', name) }
-}
-
-struct Stars(Vec<super::Star>);
-
-impl Stars {
-    /// NATURAL means the columns that are alike now.
-    fn settle_joins(&self, from: &mut ast::TableWithJoins) {
-        if let ast::TableFactor::NestedJoin { table_with_joins, .. } = &mut from.relation {
-            self.settle_joins(table_with_joins);
-        }
-        for join in &mut from.joins {
-            let at = join.relation.span().start;
-            if let ast::TableFactor::NestedJoin { table_with_joins, .. } = &mut join.relation {
-                self.settle_joins(table_with_joins);
-            }
-            let Some(constraint) = constraint_of(&mut join.join_operator).filter(|c| matches!(c, ast::JoinConstraint::Natural)) else {
-                continue;
-            };
-            if let Some((_, columns)) = self.0.iter().find(|s| s.0 == at) {
-                *constraint = match columns.is_empty() {
-                    true => ast::JoinConstraint::On(ast::Expr::Value(ast::Value::Boolean(true).with_empty_span())),
-                    false => ast::JoinConstraint::Using(columns.iter().map(|(_, name)| ObjectName::from(vec![quoted(name)])).collect()),
-                };
-            }
-        }
-    }
-}
-
-fn constraint_of(operator: &mut ast::JoinOperator) -> Option<&mut ast::JoinConstraint> {
-    use ast::JoinOperator as Op;
-    match operator {
-        Op::Join(c) | Op::Inner(c) | Op::Left(c) | Op::LeftOuter(c) | Op::Right(c) | Op::RightOuter(c) | Op::FullOuter(c) => Some(c),
-        _ => None,
-    }
-}
-
-impl ast::VisitorMut for Stars {
-    type Break = ();
-    fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> std::ops::ControlFlow<()> {
-        if let ast::Expr::Identifier(ident) = expr
-            && let Some((_, columns)) = self.0.iter().find(|s| s.0 == ident.span.start)
-            && let [(Some(table), column)] = &columns[..]
-        {
-            *expr = ast::Expr::CompoundIdentifier(vec![quoted(table), quoted(column)]);
-        }
-        std::ops::ControlFlow::Continue(())
-    }
-    fn pre_visit_select(&mut self, select: &mut ast::Select) -> std::ops::ControlFlow<()> {
-        select.from.iter_mut().for_each(|from| self.settle_joins(from));
-        let mut out = Vec::with_capacity(select.projection.len());
-        for item in std::mem::take(&mut select.projection) {
-            let options = match &item {
-                ast::SelectItem::Wildcard(options) | ast::SelectItem::QualifiedWildcard(_, options) => options,
-                _ => {
-                    out.push(item);
-                    continue;
-                }
-            };
-            let at = options.wildcard_token.0.span.start;
-            match self.0.iter().find(|s| s.0 == at) {
-                Some((_, columns)) => out.extend(columns.iter().map(|(table, column)| {
-                    let parts: Vec<Ident> = table.iter().map(|t| quoted(t)).chain([quoted(column)]).collect();
-                    ast::SelectItem::UnnamedExpr(if parts.len() == 1 {
-                        ast::Expr::Identifier(quoted(column))
-                    } else {
-                        ast::Expr::CompoundIdentifier(parts)
-                    })
-                })),
-                None => out.push(item),
-            }
-        }
-        select.projection = out;
-        std::ops::ControlFlow::Continue(())
-    }
-}
-
-struct CteNames<'a>(&'a mut Vec<String>);
-
-impl ast::Visitor for CteNames<'_> {
-    type Break = ();
-    fn pre_visit_query(&mut self, query: &ast::Query) -> std::ops::ControlFlow<()> {
-        for cte in query.with.iter().flat_map(|w| &w.cte_tables) {
-            self.0.push(cte.alias.name.value.clone());
-        }
-        std::ops::ControlFlow::Continue(())
-    }
-}
-
-fn collect_ctes(statement: &ast::Statement, out: &mut Vec<String>) {
-    use sqlparser::ast::Visit;
-    let _ = statement.visit(&mut CteNames(out));
 }
 
 /// Columns of a table for [`bind_text`], in descriptor order.
@@ -496,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_queries_are_qualified_and_stars_expanded() {
+    fn stored_queries_are_pinned_and_stars_expanded() {
         with_context(|cx| {
             let store = |sql: &str| {
                 let parsed = crate::front::parse_one(sql).unwrap().unwrap();
@@ -506,8 +466,8 @@ mod tests {
                 assert_eq!(store_query(cx, &again).unwrap().columns, stored.columns);
                 (stored.text, stored.depends_on)
             };
-            assert_eq!(store("select * from \"T\"").0, "SELECT \"T\".a, \"T\".\"B c\" FROM public.\"T\"");
-            assert_eq!(store("select x.* from \"T\" x where exists (select * from \"T\")").0.matches("public.\"T\"").count(), 2);
+            assert_eq!(store("select * from \"T\"").0, r##"SELECT "T".a, "T"."B c" FROM "@100".public."T" "T" (a "#1", "B c" "#2")"##);
+            assert_eq!(store("select x.* from \"T\" x where exists (select * from \"T\")").0.matches("\"@100\"").count(), 2);
             let (text, depends_on) = store("with \"T\" as (select 1 as one) select * from \"T\"");
             assert_eq!(text, "WITH \"T\" AS (SELECT 1 AS one) SELECT \"T\".one FROM \"T\"");
             assert!(depends_on.is_empty());

@@ -20,6 +20,9 @@ use super::scope::{Found, RelEntry, Scope, ScopeCol};
 use super::{Binder, MAX_VIEW_DEPTH};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
+use crate::catalog::pinned::PinnedRelation;
+use crate::catalog::pinned::named::listed_columns;
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Source, Statement};
 use crate::functions::{FunctionBody, functions_named};
@@ -290,14 +293,15 @@ impl Binder<'_> {
                     return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot change sequence \"{}\"", relation.name)));
                 }
                 RelationKind::View(view) if levels.len() < MAX_VIEW_DEPTH => {
-                    let (mut level, below, called) = level(&relation, view, access)?;
+                    let (mut level, below, called) = level(self.cx.catalog, &relation, view, access)?;
                     // It is the view that names it.
                     self.view_depth += 1;
                     let next = self.relation(&below);
                     self.view_depth -= 1;
                     found = next?;
                     if let Found::Relation(below, _) = &found {
-                        level.renamed = called.into_iter().zip(visible(below)).collect();
+                        let present = listed_columns(self.cx.catalog, below).into_iter().map(|column| column.name.to_owned());
+                        level.renamed = called.into_iter().zip(present).collect();
                         for own in level.columns.iter_mut().filter_map(|(_, own)| own.as_mut()) {
                             if let Some((_, name)) = level.renamed.iter().find(|(called, _)| called == own) {
                                 own.clone_from(name);
@@ -493,14 +497,24 @@ pub struct Through {
     pub columns: Vec<(String, Option<String>)>,
 }
 
-/// Takes a view apart, if its rows are those of one relation.
+/// As [`shown_through_in`], but without [`Through::called`] if the view is pinned.
 pub fn shown_through(relation: &RelationDescriptor, view: &ViewDescriptor) -> Option<Through> {
-    let (level, below, called) = level(&Arc::new(relation.clone()), view, Access::Delete).ok()?;
+    shown_through_in(&CatalogSnapshot::default(), relation, view)
+}
+
+/// Takes a view apart, if its rows are those of one relation.
+pub fn shown_through_in(catalog: &CatalogSnapshot, relation: &RelationDescriptor, view: &ViewDescriptor) -> Option<Through> {
+    let (level, below, called) = level(catalog, &Arc::new(relation.clone()), view, Access::Delete).ok()?;
     Some(Through { relation: below, called, columns: level.columns })
 }
 
 /// Takes a view's query apart; also answers what it reads, and what it calls the columns there.
-fn level(relation: &Arc<RelationDescriptor>, view: &ViewDescriptor, access: Access) -> Result<(Level, ast::ObjectName, Vec<String>)> {
+fn level(
+    catalog: &CatalogSnapshot,
+    relation: &Arc<RelationDescriptor>,
+    view: &ViewDescriptor,
+    access: Access,
+) -> Result<(Level, ast::ObjectName, Vec<String>)> {
     let refuse = |why: &str| {
         let (verb, gerund, event) = access.words();
         let message = format!("cannot {verb} view \"{}\"", relation.name);
@@ -569,6 +583,12 @@ fn level(relation: &Arc<RelationDescriptor>, view: &ViewDescriptor, access: Acce
         renamed: Vec::new(),
         only: is_only(inheritance.as_ref()),
     };
-    let called = alias.iter().flat_map(|a| &a.columns).map(|c| c.name.value.clone()).collect();
+    let called = match select.from.first().and_then(|from| PinnedRelation::of(&from.relation)) {
+        Some(pinned) => {
+            let present = catalog.relations.get(&pinned.oid).map(|below| listed_columns(catalog, below));
+            present.iter().flatten().map(|column| pinned.name_of(column)).collect()
+        }
+        None => alias.iter().flat_map(|a| &a.columns).map(|c| c.name.value.clone()).collect(),
+    };
     Ok((level, name.clone(), called))
 }

@@ -61,6 +61,7 @@ impl DdlRun<'_> {
         let may_be_null = |c: &ColumnDescriptor| c.not_null && (rewrite.is_some() || c.missing_value.is_none());
         let unproven = relation.table().and_then(|t| t.column(column)).is_some_and(may_be_null);
         self.changes.put_relation(relation.clone());
+        self.hide_from_policies(id, column, name)?;
         if let Some(assignment) = rewrite {
             self.jobs.insert(0, Job::Run(format!("UPDATE {} SET {} = {assignment}", self.own_rows(&relation), quote(name))));
         }

@@ -3,7 +3,13 @@
 //! The columns of a policy's own table get their new names in its conditions. Where those have subqueries, the same name may mean something else there: then the
 //! policy goes on calling the column by the old one.
 
+use std::ops::ControlFlow;
+
+use sqlparser::ast;
+
 use crate::catalog::descriptor::*;
+use crate::catalog::partition::parts;
+use crate::catalog::pinned::{self, Definition};
 use crate::ddl::DdlRun;
 use crate::ddl::remove::dependents;
 use crate::ddl::rename::{names_column, with_column_renamed};
@@ -16,6 +22,21 @@ type Found = (Oid, String);
 /// The conditions of a policy.
 fn conditions(policy: &Policy) -> impl Iterator<Item = &String> {
     policy.using.iter().chain(&policy.check)
+}
+
+/// Whether the conditions name the table's columns by their present names, and nothing else by a name.
+fn follows_renames(policy: &Policy) -> bool {
+    policy.called.is_empty() && policy.depends_on.is_empty() && !conditions(policy).any(|text| text.contains("SELECT "))
+}
+
+/// Whether a condition has a name without a relation before it.
+fn has_bare_name(text: &str, name: &str) -> bool {
+    let Ok((_, condition)) = crate::front::parse_expression(text) else { return false };
+    let found = ast::visit_expressions(&condition, |expr| match expr {
+        ast::Expr::Identifier(bare) if bare.value == name => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    found.is_break()
 }
 
 /// Whether a text has a name as a word of its own.
@@ -66,11 +87,15 @@ impl DdlRun<'_> {
         let looks = |r: &RelationDescriptor, policy: &Policy| {
             let called = policy.called.get(&column.id).unwrap_or(&column.name);
             let names = |text: &String| match relation.table() {
-                Some(table) if policy.depends_on.is_empty() => names_column(text, table, column.id),
+                Some(table) if follows_renames(policy) => names_column(text, table, column.id),
                 _ => says(text, called),
             };
-            let own = r.id == id && conditions(policy).any(names);
-            own || policy.depends_on.contains(&id) && conditions(policy).any(|text| says(text, &column.name))
+            let is_own = r.id == id || r.partition.as_ref().is_some_and(|of| of.table == id);
+            let in_subquery = |text: &String| match pinned::relations(Definition::Condition, text).is_empty() {
+                true => policy.depends_on.contains(&id) && says(text, &column.name),
+                false => pinned::uses_column(self.catalog(), Definition::Condition, text, id, column.id),
+            };
+            conditions(policy).any(|text| (is_own && names(text)) || in_subquery(text))
         };
         let found = self.policies_where(looks);
         if found.is_empty() {
@@ -88,20 +113,44 @@ impl DdlRun<'_> {
 
     /// A column has got another name.
     pub(in crate::ddl) fn rename_in_policies(&mut self, id: Oid, column: u32, old: &str, new: &str) -> Result<()> {
-        let mut relation = self.current(id)?;
-        if relation.policies.is_empty() {
-            return Ok(());
-        }
-        for policy in &mut relation.policies {
-            if !policy.depends_on.is_empty() {
+        self.change_policies(id, |policy| {
+            // A column with the table's name would capture references to the whole row.
+            if !follows_renames(policy) || new == policy.table {
                 policy.called.entry(column).or_insert_with(|| old.to_owned());
-                continue;
+                return Ok(());
             }
             for text in policy.using.iter_mut().chain(&mut policy.check) {
                 *text = with_column_renamed(text, old, new)?;
             }
+            Ok(())
+        })
+    }
+
+    /// Hides a new column from the policies in which its name means the whole row or another column.
+    pub(in crate::ddl) fn hide_from_policies(&mut self, id: Oid, column: u32, name: &str) -> Result<()> {
+        self.change_policies(id, |policy| {
+            if name == policy.table
+                || conditions(policy).any(|text| has_bare_name(text, name))
+                || policy.called.values().any(|called| called == name)
+            {
+                policy.called.insert(column, format!("{MARKER}{name}"));
+            }
+            Ok(())
+        })
+    }
+
+    /// Changes the policies of a table and of its partitions.
+    fn change_policies(&mut self, id: Oid, change: impl Fn(&mut Policy) -> Result<()>) -> Result<()> {
+        let table = self.current(id)?;
+        let partitions = table.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)).map(|part| part.relation);
+        for id in partitions.chain([id]) {
+            let mut relation = self.current(id)?;
+            let before = relation.policies.clone();
+            relation.policies.iter_mut().try_for_each(&change)?;
+            if relation.policies != before {
+                self.changes.put_relation(relation);
+            }
         }
-        self.changes.put_relation(relation);
         Ok(())
     }
 

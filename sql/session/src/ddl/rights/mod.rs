@@ -24,6 +24,7 @@ mod roles;
 mod setting;
 
 pub use password::{SCRAM_ITERATIONS, md5_answer, scram_verifier};
+pub(crate) use policy::{condition_of_policy, query_of_policy};
 
 use super::DdlRun;
 use crate::catalog::descriptor::*;

@@ -8,6 +8,8 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, SelectItem, SetExpr};
 
 use crate::catalog::descriptor::*;
+use crate::catalog::pinned::named::listed_columns;
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::DdlRun;
 use crate::ddl::names::quote;
 use crate::error::{Result, SqlError, SqlState};
@@ -151,13 +153,14 @@ impl DdlRun<'_> {
             if !stays(&definition.using, &policy.using) && !stays(&definition.check, &policy.check) {
                 policy.depends_on.clear();
                 policy.called.clear();
+                policy.table.clone_from(&relation.name);
             } else if !policy.called.is_empty() {
                 return Err(SqlError::unsupported("ALTER POLICY of one of two conditions, after a column of the table was renamed,")
                     .hint("Give both conditions."));
             }
         }
-        let using = definition.using.as_ref().map(|e| self.policy_condition(relation, &policy.table, e)).transpose()?;
-        let check = definition.check.as_ref().map(|e| self.policy_condition(relation, &policy.table, e)).transpose()?;
+        let using = definition.using.as_ref().map(|e| self.policy_condition(relation, policy, e)).transpose()?;
+        let check = definition.check.as_ref().map(|e| self.policy_condition(relation, policy, e)).transpose()?;
         for (said, place) in [(using, &mut policy.using), (check, &mut policy.check)] {
             if let Some((text, reads)) = said {
                 *place = Some(text);
@@ -170,9 +173,9 @@ impl DdlRun<'_> {
     }
 
     /// A condition as it is stored, and the other relations that it reads.
-    fn policy_condition(&self, relation: &RelationDescriptor, called: &str, condition: &ast::Expr) -> Result<(String, Vec<Oid>)> {
+    fn policy_condition(&self, relation: &RelationDescriptor, policy: &Policy, condition: &ast::Expr) -> Result<(String, Vec<Oid>)> {
         refuse_aggregates(condition)?;
-        let sql = format!("SELECT ({condition}) FROM {} AS {}", self.qualified(relation), quote(called));
+        let sql = query_of_policy(self.catalog(), relation, policy, &condition.to_string());
         let parsed = crate::front::parse_one(&sql)?.ok_or_else(|| SqlError::internal("an empty policy"))?;
         let shape = self.analyzer.query(self.catalog(), &parsed)?;
         match shape.columns.first() {
@@ -183,17 +186,33 @@ impl DdlRun<'_> {
             }
             None => return Err(SqlError::internal("a policy without a condition")),
         }
-        let stored = crate::front::parse_one(&shape.text)?.ok_or_else(|| SqlError::internal("an empty stored policy"))?;
-        let Statement::Query { ast: tree, .. } = &stored.statement else { return Err(SqlError::internal("a policy that is no query")) };
-        let ast::Statement::Query(query) = &**tree else { return Err(SqlError::internal("a policy that is no query")) };
-        let SetExpr::Select(select) = &*query.body else { return Err(SqlError::internal("a policy that selects nothing")) };
-        let Some(SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = select.projection.first() else {
-            return Err(SqlError::internal("a policy without a condition"));
-        };
-        let expr = if let ast::Expr::Nested(inner) = expr { &**inner } else { expr };
         let reads = shape.depends_on.into_iter().filter(|oid| *oid != relation.id).collect();
-        Ok((expr.to_string(), reads))
+        Ok((condition_of_policy(&shape.text)?, reads))
     }
+}
+
+/// A query that has a condition as its column, over the table with the names that the policy uses.
+pub(crate) fn query_of_policy(catalog: &CatalogSnapshot, relation: &RelationDescriptor, policy: &Policy, condition: &str) -> String {
+    let schema = catalog.schemas.get(&relation.schema).map_or("", |schema| &schema.name);
+    let query = format!("SELECT ({condition}) FROM {}.{} AS {}", quote(schema), quote(&relation.name), quote(&policy.table));
+    if policy.called.is_empty() {
+        return query;
+    }
+    let columns = listed_columns(catalog, relation).into_iter();
+    let names: Vec<String> = columns.map(|column| quote(policy.called.get(&column.id).map_or(column.name, |name| name))).collect();
+    format!("{query} ({})", names.join(", "))
+}
+
+/// The condition in the stored form of [`query_of_policy`].
+pub(crate) fn condition_of_policy(query: &str) -> Result<String> {
+    let stored = crate::front::parse_one(query)?.ok_or_else(|| SqlError::internal("an empty stored policy"))?;
+    let Statement::Query { ast: tree, .. } = &stored.statement else { return Err(SqlError::internal("a policy that is no query")) };
+    let ast::Statement::Query(query) = &**tree else { return Err(SqlError::internal("a policy that is no query")) };
+    let SetExpr::Select(select) = &*query.body else { return Err(SqlError::internal("a policy that selects nothing")) };
+    let Some(SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = select.projection.first() else {
+        return Err(SqlError::internal("a policy without a condition"));
+    };
+    Ok(if let ast::Expr::Nested(inner) = expr { &**inner } else { expr }.to_string())
 }
 
 fn place(relation: &RelationDescriptor, name: &str) -> Result<usize> {

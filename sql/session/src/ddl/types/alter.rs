@@ -96,8 +96,11 @@ impl DdlRun<'_> {
                 }
                 attributes.push(Some(attribute));
             }
-            AttributeAction::Drop { name: wanted, if_exists } => match find(wanted) {
-                Some(at) => attributes[at] = None,
+            AttributeAction::Drop { name: wanted, if_exists, cascade } => match find(wanted) {
+                Some(at) => {
+                    self.drop_field_users(of, at as u32 + 1, &format!("column {wanted} of composite type {}", of.name()), *cascade)?;
+                    attributes[at] = None;
+                }
                 None if *if_exists => {
                     self.notice(SqlState::SUCCESS, format!("{}, skipping", missing(wanted)));
                     return Ok(());

@@ -52,7 +52,7 @@ impl DdlRun<'_> {
     }
 
     /// Adds or replaces a type.
-    fn put_type(&mut self, ty: TypeDescriptor) {
+    pub(super) fn put_type(&mut self, ty: TypeDescriptor) {
         self.changes.put(Descriptor::Type(Box::new(ty)));
     }
 

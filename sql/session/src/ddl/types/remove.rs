@@ -8,12 +8,13 @@ use sqlparser::ast;
 
 use super::undefined_type;
 use crate::catalog::descriptor::*;
+use crate::catalog::partition::parts;
 use crate::catalog::types::{TypeKind, references};
 use crate::ddl::DdlRun;
 use crate::ddl::column::forget_unused_expressions;
 use crate::ddl::index::discard;
 use crate::ddl::names::display;
-use crate::ddl::remove::{dependents, kind_word, reads};
+use crate::ddl::remove::{Dropping, dependents, kind_word, reads};
 use crate::ddl::rename::names_column;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::DataType;
@@ -32,6 +33,27 @@ enum Part {
     View(Oid),
     /// A table's foreign key, which goes with the column that it refers to.
     Key(Oid, Oid),
+    Policy(Oid, String),
+    /// A constraint of a domain.
+    DomainCheck(DataType, Oid),
+    /// Something that the caller has removed already.
+    Removed,
+}
+
+impl Part {
+    /// The relation that it is, or is a part of.
+    fn relation(&self) -> Option<Oid> {
+        match self {
+            Part::Column(id, _)
+            | Part::Default(id, _)
+            | Part::Check(id, _)
+            | Part::Index(id, _)
+            | Part::View(id)
+            | Part::Key(id, _)
+            | Part::Policy(id, _) => Some(*id),
+            Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Removed => None,
+        }
+    }
 }
 
 /// A dependent: its place in the order of telling, what it is called, on what it depends.
@@ -123,7 +145,7 @@ impl DdlRun<'_> {
         let next = if let Part::Type(ty) = dependent.part { Some(ty) } else { None };
         // What belongs to a type that is dropped by name goes with it.
         let of_root = match dependent.part {
-            Part::Type(ty) | Part::Attribute(ty, _) => roots.contains(&ty),
+            Part::Type(ty) | Part::Attribute(ty, _) | Part::DomainCheck(ty, _) => roots.contains(&ty),
             _ => false,
         };
         if of_root || found.iter().any(|f| f.part == dependent.part) {
@@ -188,28 +210,45 @@ impl DdlRun<'_> {
 
     /// What depends directly on this very type, in order.
     fn users(&self, ty: DataType) -> Vec<Dependent> {
-        let on = format!("type {}", self.shown_type(ty));
+        self.users_of(&format!("type {}", self.shown_type(ty)), Some(ty), &|text| references::mentions(text, ty))
+    }
+
+    /// What has the type `ty`, or a definition that `mentions` the object. Messages call that object `on`.
+    fn users_of(&self, on: &str, ty: Option<DataType>, mentions: &dyn Fn(&str) -> bool) -> Vec<Dependent> {
         let mut out = vec![];
-        let mut add = |order, called: String, part| out.push(Dependent { order, called, on: on.clone(), part });
+        let mut add = |order, called: String, part| out.push(Dependent { order, called, on: on.to_owned(), part });
         for relation in self.catalog().relations.values().filter(|r| r.database == self.database) {
             let (id, shown) = (relation.id, || self.shown(relation));
+            for policy in relation.policies.iter().filter(|policy| policy.using.iter().chain(&policy.check).any(|text| mentions(text))) {
+                add((policy.id, 0, 0), format!("policy {} on table {}", policy.name, shown()), Part::Policy(id, policy.name.clone()));
+            }
+            for part in relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)) {
+                for check in part.checks.iter().filter(|check| mentions(&check.expression)) {
+                    let table = self.catalog().relations.get(&part.relation).map(|r| self.shown(r)).unwrap_or_default();
+                    let called = format!("constraint {} on table {table}", check.name);
+                    add((part.relation, 2, i64::from(check.oid)), called, Part::Check(part.relation, check.name.clone()));
+                }
+            }
             match &relation.kind {
-                RelationKind::Table(_) if relation.of_type == Some(ty.0) => {
+                RelationKind::Table(_) if relation.materialized.as_ref().is_some_and(|materialized| mentions(&materialized.query)) => {
+                    add((id, 0, 0), format!("materialized view {}", shown()), Part::View(id));
+                }
+                RelationKind::Table(_) if ty.is_some_and(|ty| relation.of_type == Some(ty.0)) => {
                     add((id, 0, 0), format!("table {}", shown()), Part::View(id));
                 }
                 RelationKind::Table(table) => {
-                    let of_type = |c: &ColumnDescriptor| c.ty == ty || c.ty.element() == Some(ty);
+                    let of_type = |c: &ColumnDescriptor| ty.is_some_and(|ty| c.ty == ty || c.ty.element() == Some(ty));
                     for c in table.columns.iter().filter(|c| !c.index_expression) {
-                        if c.ty == ty {
+                        if Some(c.ty) == ty {
                             add(
                                 (id, 0, -i64::from(c.id)),
                                 format!("column {} of table {}", c.name, shown()),
                                 Part::Column(id, c.name.clone()),
                             );
-                        } else if !of_type(c) && c.default.as_deref().is_some_and(|text| references::mentions(text, ty)) {
+                        } else if !of_type(c) && c.default.as_deref().is_some_and(mentions) {
                             let called = format!("default value for column {} of table {}", c.name, shown());
                             add((id, 1, i64::from(c.id)), called, Part::Default(id, c.id));
-                        } else if c.generated.as_deref().is_some_and(|text| references::mentions(text, ty)) {
+                        } else if c.generated.as_deref().is_some_and(mentions) {
                             add(
                                 (id, 0, -i64::from(c.id)),
                                 format!("column {} of table {}", c.name, shown()),
@@ -218,9 +257,7 @@ impl DdlRun<'_> {
                         }
                     }
                     // What is about a column that goes, goes silently with it.
-                    let told = |text: &str| {
-                        references::mentions(text, ty) && !table.columns.iter().any(|c| of_type(c) && names_column(text, table, c.id))
-                    };
+                    let told = |text: &str| mentions(text) && !table.columns.iter().any(|c| of_type(c) && names_column(text, table, c.id));
                     for check in table.checks.iter().filter(|check| told(&check.expression)) {
                         let called = format!("constraint {} on table {}", check.name, shown());
                         add((id, 2, i64::from(check.oid)), called, Part::Check(id, check.name.clone()));
@@ -234,8 +271,12 @@ impl DdlRun<'_> {
                     }
                 }
                 RelationKind::View(view) => {
-                    if references::mentions(&view.query, ty) {
+                    if mentions(&view.query) {
                         add((id, 0, 0), format!("view {}", shown()), Part::View(id));
+                    }
+                    for c in view.columns.iter().filter(|c| Some(c.ty) != ty && c.default.as_deref().is_some_and(mentions)) {
+                        let called = format!("default value for column {} of {} {}", c.name, kind_word(relation), shown());
+                        add((id, 1, i64::from(c.id)), called, Part::Default(id, c.id));
                     }
                 }
                 RelationKind::Sequence(_) => {}
@@ -243,18 +284,19 @@ impl DdlRun<'_> {
         }
         for other in self.catalog().types.values() {
             let (number, called) = (other.ty.number(), || format!("type {}", self.shown_type(other.ty)));
-            let in_text = |text: &String| references::mentions(text, ty);
             match &other.kind {
+                TypeKind::Domain(domain) if Some(domain.base) == ty || domain.default.as_deref().is_some_and(mentions) => {
+                    add((number, 0, 0), called(), Part::Type(other.ty));
+                }
                 TypeKind::Domain(domain) => {
-                    let used = domain.base == ty || domain.default.iter().chain(domain.checks.iter().map(|c| &c.expression)).any(in_text);
-                    if used {
-                        add((number, 0, 0), called(), Part::Type(other.ty));
+                    for check in domain.checks.iter().filter(|check| mentions(&check.expression)) {
+                        add((check.oid, 0, 0), format!("constraint {}", check.name), Part::DomainCheck(other.ty, check.oid));
                     }
                 }
-                TypeKind::Range(range) if range.subtype == ty => add((number, 0, 0), called(), Part::Type(other.ty)),
+                TypeKind::Range(range) if Some(range.subtype) == ty => add((number, 0, 0), called(), Part::Type(other.ty)),
                 TypeKind::Composite(composite) => {
                     for (at, attribute) in composite.attributes.iter().enumerate() {
-                        if let Some(attribute) = attribute.as_ref().filter(|a| a.ty == ty) {
+                        if let Some(attribute) = attribute.as_ref().filter(|a| Some(a.ty) == ty) {
                             let called = format!("column {} of composite {}", attribute.name, called());
                             add((number, 0, -(at as i64)), called, Part::Attribute(other.ty, at));
                         }
@@ -282,7 +324,15 @@ impl DdlRun<'_> {
 
     fn drop_part(&mut self, part: Part) -> Result<()> {
         match part {
-            Part::View(_) | Part::Key(..) => Ok(()),
+            Part::View(_) | Part::Key(..) | Part::Removed => Ok(()),
+            Part::DomainCheck(ty, oid) => {
+                let Some(mut descriptor) = self.catalog().types.get(&ty.0).map(|ty| ty.as_ref().clone()) else { return Ok(()) };
+                if let TypeKind::Domain(domain) = &mut descriptor.kind {
+                    domain.checks.retain(|check| check.oid != oid);
+                }
+                self.put_type(descriptor);
+                Ok(())
+            }
             Part::Column(table, name) => {
                 self.refuse_region_column(table, &name)?;
                 self.orphans.push((table, name));
@@ -303,9 +353,23 @@ impl DdlRun<'_> {
                 self.put_type(descriptor);
                 Ok(())
             }
-            Part::Default(table, _) | Part::Check(table, _) | Part::Index(table, _) => {
+            Part::Default(table, _) | Part::Check(table, _) | Part::Index(table, _) | Part::Policy(table, _) => {
                 let Some(relation) = self.catalog().relations.get(&table) else { return Ok(()) };
                 let mut relation = relation.as_ref().clone();
+                match (&part, &mut relation.kind, &relation.partition) {
+                    (Part::Policy(_, name), ..) => relation.policies.retain(|policy| policy.name != *name),
+                    (Part::Default(_, column), RelationKind::View(view), _) => {
+                        view.columns.iter_mut().filter(|c| c.id == *column).for_each(|c| c.default = None);
+                    }
+                    (Part::Check(_, name), _, Some(of)) => {
+                        let mut whole = self.current(of.table)?;
+                        if let Some(part) = whole.partitioned.as_mut().and_then(|partitioned| partitioned.division.part_mut(table)) {
+                            part.checks.retain(|check| check.name != *name);
+                        }
+                        self.changes.put_relation(whole);
+                    }
+                    _ => {}
+                }
                 if let RelationKind::Table(table) = &mut relation.kind {
                     match &part {
                         Part::Default(_, column) => table.columns.iter_mut().filter(|c| c.id == *column).for_each(|c| c.default = None),
@@ -332,8 +396,36 @@ impl DdlRun<'_> {
         }
         let mut found = vec![];
         self.gather_users(DataType(relation.id), &[], &mut found);
+        found.retain(|dependent| dependent.part.relation() != Some(relation.id));
         let what = format!("{} {}", kind_word(relation), self.shown(relation));
         self.drop_dependents(&what, found, cascade)
+    }
+
+    /// Drops what has a relation as a `regclass` constant, or refuses to. Messages call the relation `on`, and list `removed` first.
+    pub(in crate::ddl) fn drop_constant_users(&mut self, oid: Oid, on: &str, drop: &Dropping<'_>, removed: Vec<String>) -> Result<()> {
+        let constant = references::relation_constant(oid);
+        let removed = removed.into_iter().map(|called| Dependent { order: (0, 0, 0), called, on: on.to_owned(), part: Part::Removed });
+        let mut found = self.with_indirect_users(self.users_of(on, None, &|text| text.contains(&constant)), drop.gone);
+        found.splice(0..0, removed);
+        self.drop_dependents(drop.what, found, drop.cascade)
+    }
+
+    /// Drops the definitions that select an attribute of a composite type, or refuses to.
+    pub(super) fn drop_field_users(&mut self, ty: DataType, number: u32, on: &str, cascade: bool) -> Result<()> {
+        let found = self.with_indirect_users(self.users_of(on, None, &|text| references::mentions_field(text, ty, number)), &[]);
+        self.drop_dependents(on, found, cascade)
+    }
+
+    /// Adds what depends on `users` in turn. Leaves out the relations in `gone`, and their partitions.
+    fn with_indirect_users(&self, mut users: Vec<Dependent>, gone: &[Oid]) -> Vec<Dependent> {
+        let table_of = |id: Oid| self.catalog().relations.get(&id).and_then(|r| r.partition.as_ref()).map_or(id, |of| of.table);
+        let stays = |dependent: &Dependent| dependent.part.relation().is_none_or(|id| !gone.contains(&id) && !gone.contains(&table_of(id)));
+        users.retain(stays);
+        let direct: Vec<Part> = users.iter().map(|dependent| dependent.part.clone()).collect();
+        let mut found = vec![];
+        users.into_iter().for_each(|dependent| self.gather_behind(dependent, &[], &direct, &mut found));
+        found.retain(stays);
+        found
     }
 
     /// What is in a schema keeps it, or goes with it. Types and relations are told of together, by age.
@@ -387,12 +479,7 @@ impl DdlRun<'_> {
         }
         // What is in the schema itself goes with it in any case.
         let in_schema = |relation: &Oid| self.catalog().relations.get(relation).is_some_and(|r| r.schema == schema);
-        found.retain(|dependent| match &dependent.part {
-            Part::Column(id, _) | Part::Default(id, _) | Part::Check(id, _) | Part::Index(id, _) | Part::View(id) | Part::Key(id, _) => {
-                !in_schema(id)
-            }
-            Part::Type(_) | Part::Attribute(..) => true,
-        });
+        found.retain(|dependent| !dependent.part.relation().is_some_and(|id| in_schema(&id)));
         self.drop_dependents(&format!("schema {name}"), found, cascade)
     }
 }

@@ -1,6 +1,7 @@
 //! What every node does for the catalog while nobody asks it to.
 
 pub mod changes;
+pub(super) mod pin;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub async fn run(database: Arc<Database>) {
         database.catalog.prefetch(),
         follow_statistics(&database),
         changes::run(&database),
+        pin::run(&database),
         give_a_range(&**database.kv()),
         sweep(&database)
     );

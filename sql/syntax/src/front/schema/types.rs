@@ -173,6 +173,8 @@ pub enum AttributeAction {
         name: String,
         /// IF EXISTS.
         if_exists: bool,
+        /// CASCADE.
+        cascade: bool,
     },
     /// ALTER ATTRIBUTE … TYPE.
     Retype(AttributeDefinition),
@@ -372,7 +374,7 @@ fn alter_type(r: &mut Reader<'_>) -> Result<TypeAction> {
             AttributeAction::Add(attribute(r)?)
         } else if r.accept(&["drop", "attribute"]) {
             let if_exists = r.accept(&["if", "exists"]);
-            AttributeAction::Drop { name: r.name()?, if_exists }
+            AttributeAction::Drop { name: r.name()?, if_exists, cascade: r.accept(&["cascade"]) }
         } else {
             r.expect(&["alter", "attribute"])?;
             let name = r.name()?;

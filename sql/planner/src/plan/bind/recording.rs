@@ -1,0 +1,393 @@
+//! Records what the binder resolves in a definition that is to be stored, and writes the results into its syntax.
+//!
+//! Notes are kept by the position of the syntax in its source. Views that the definition reads are not recorded.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use sqlparser::ast::{self, AccessExpr, Ident, ObjectName, SelectItem, SelectItemQualifiedWildcardKind, Spanned, TableFactor, VisitMut};
+use sqlparser::tokenizer::{Location, Span};
+
+use super::Binder;
+use super::names::name_of;
+use super::scope::{Found, RelEntry, ScopeCol, idents, name_span};
+use crate::catalog::descriptor::Oid;
+use crate::catalog::pinned::named::constraint_of;
+use crate::catalog::pinned::{self, PinnedColumn, PinnedRelation, identifier, keeps_old_names};
+use crate::catalog::types::references::{self, TypedLiteral};
+use crate::deparse::column_parts;
+use crate::plan::PlanContext;
+use crate::plan::logical::ColId;
+use crate::types::own::attributes;
+use crate::types::{DataType, Datum};
+
+/// A column reference: the relation, if the name needs one, and the column.
+type Reference = (Option<String>, String);
+
+/// What the binder has resolved.
+#[derive(Default)]
+pub(crate) struct Recording {
+    /// The definition was stored by an earlier release, whose renames have written aliases into it.
+    pub migrates: bool,
+    /// String literals by the address of their text, which every copy of the bound constant shares. Holding the text keeps the address unique.
+    strings: FxHashMap<usize, (Location, Arc<str>)>,
+    literals: Vec<TypedLiteral>,
+    /// Where relations are named, as opposed to queries of WITH. `None`: a relation of the system.
+    pub named_at: BTreeMap<Location, Option<Oid>>,
+    /// A relation with all its columns, and the numbers that each of them got. Syntax can be bound more than once.
+    relations: BTreeMap<Location, (PinnedRelation, Vec<Vec<ColId>>)>,
+    used: BTreeSet<ColId>,
+    /// The columns of each `*` and `t.*`.
+    stars: BTreeMap<Location, Vec<Reference>>,
+    /// The columns of each NATURAL join.
+    natural: BTreeMap<Location, Vec<String>>,
+    /// The relation that qualifies a column reference, with the column's name.
+    owners: BTreeMap<Location, (String, String)>,
+    /// The type of each composite value of which a field is selected, with the field's name.
+    fields: BTreeMap<Location, (DataType, String)>,
+    /// The type of the value in each `(value).*`.
+    expansions: BTreeMap<Location, DataType>,
+    /// The type that each call of a range constructor builds.
+    constructors: BTreeMap<Location, DataType>,
+}
+
+impl Binder<'_> {
+    fn recorder(&mut self) -> Option<&mut Recording> {
+        self.recording.as_deref_mut().filter(|_| self.view_depth == 0)
+    }
+
+    /// Whether the syntax that is being bound is recorded.
+    fn is_recorded(&self) -> bool {
+        self.recording.is_some() && self.view_depth == 0
+    }
+
+    /// The value of a string literal.
+    pub(super) fn string_literal(&mut self, text: &str, span: Span) -> Datum {
+        let text: Arc<str> = text.into();
+        if let Some(recording) = self.recorder() {
+            recording.strings.insert(text.as_ptr().addr(), (span.start, text.clone()));
+        }
+        Datum::Text(text)
+    }
+
+    /// A literal has been read as a value of a type. `span` may be that of the call around it.
+    pub(super) fn record_literal(&mut self, text: &str, ty: DataType, value: &Datum, span: Span) {
+        let Some(recording) = self.recorder() else { return };
+        let at = recording.strings.get(&text.as_ptr().addr()).map_or(span.start, |(at, _)| *at);
+        recording.literals.push(TypedLiteral { at, written: text.into(), ty, value: value.clone() });
+    }
+
+    pub(super) fn record_name(&mut self, span: Span, found: &Found) {
+        if let Some(recording) = self.recorder() {
+            recording.named_at.insert(span.start, if let Found::Relation(relation, _) = found { Some(relation.id) } else { None });
+        }
+    }
+
+    /// `entry` is what a name in FROM has resolved to.
+    pub(super) fn record_relation(&mut self, name: &ObjectName, alias: Option<&ast::TableAlias>, entry: Option<&RelEntry>) -> Option<()> {
+        let (migrates, entry, catalog) = (self.recorder()?.migrates, entry?, self.cx.catalog);
+        // The entry of a partition has the OID of its table.
+        let oid = self.recorder()?.named_at.get(&name_span(name).start).copied().flatten()?;
+        let relation = catalog.relations.get(&oid)?;
+        let alias = alias.filter(|alias| !(migrates && keeps_old_names(alias)));
+        let present = pinned::columns(catalog, relation);
+        let unlisted = entry.cols.first().and_then(|first| self.unlisted.get(&first.id));
+        let cols: Vec<&ScopeCol> = entry.cols.iter().chain(unlisted).collect();
+        let column = |(at, col): (usize, &&ScopeCol)| {
+            let id = present.iter().find(|column| column.name == self.cols[col.id].name)?.id;
+            Some(PinnedColumn { id, name: col.name.clone(), aliased: alias.is_some_and(|alias| at < alias.columns.len()), used: false })
+        };
+        let columns: Vec<PinnedColumn> = cols.iter().enumerate().map(column).collect::<Option<_>>()?;
+        let ids: Vec<ColId> = cols.iter().map(|col| col.id).collect();
+        let schema = catalog.schemas.get(&relation.schema)?.name.clone();
+        let pinned = PinnedRelation { oid: relation.id, schema, name: entry.name.clone(), aliased: alias.is_some(), columns };
+        let (_, numbers) = self.recorder()?.relations.entry(name_span(name).start).or_insert((pinned, Vec::new()));
+        numbers.push(ids);
+        Some(())
+    }
+
+    /// A name has resolved to a column. The whole row of a relation uses none of its columns.
+    pub(super) fn record_use(&mut self, id: ColId) {
+        if let Some(recording) = self.recorder() {
+            recording.used.insert(id);
+        }
+    }
+
+    /// A name that is not qualified by a relation alone has resolved to a column of the scope at `level`.
+    pub(super) fn record_owner(&mut self, parts: &[Ident], id: ColId, level: usize) {
+        let (true, Some(first), Some(name)) = (self.is_recorded(), parts.first(), parts.last()) else { return };
+        self.record_use(id);
+        let scope = &self.scopes[level];
+        if parts.len() == 2 || (parts.len() == 1 && scope.entries.len() < 2 && level + 1 == self.scopes.len()) {
+            return;
+        }
+        let Some(owner) = scope.entries.iter().find(|e| e.cols.iter().any(|c| c.id == id && c.name == name.value)) else { return };
+        let alike = self.scopes[level..].iter().flat_map(|s| &s.entries).filter(|e| e.name == owner.name).count();
+        let owner = owner.name.clone();
+        if let Some(recording) = self.recorder().filter(|_| alike == 1 && !owner.is_empty()) {
+            recording.owners.insert(first.span.start, (owner, name.value.clone()));
+        }
+    }
+
+    /// The `*` at `span` stands for these columns. It stays if they have no unambiguous names.
+    pub(super) fn record_star(&mut self, span: Span, cols: &[ScopeCol]) {
+        if !self.is_recorded() {
+            return;
+        }
+        let references: Option<Vec<Reference>> = cols.iter().map(|col| self.reference_to(col)).collect();
+        if let Some(recording) = self.recorder() {
+            recording.used.extend(cols.iter().map(|col| col.id));
+            recording.stars.extend(references.map(|references| (span.start, references)));
+        }
+    }
+
+    /// A reference that resolves to this column from the innermost scope.
+    fn reference_to(&self, col: &ScopeCol) -> Option<Reference> {
+        let is_only = |cols: &[ScopeCol]| cols.iter().filter(|c| c.name == col.name).map(|c| c.id).eq([col.id]);
+        let mut entries = self.scopes.iter().rev().flat_map(|scope| &scope.entries);
+        let Some(owner) = entries.find(|entry| entry.cols.iter().any(|c| c.id == col.id && c.name == col.name)) else {
+            return is_only(&self.scopes.last()?.star).then(|| (None, col.name.clone()));
+        };
+        let scope = self.scopes.iter().rev().find(|scope| scope.entries.iter().any(|entry| entry.name == owner.name))?;
+        let alike: Vec<&RelEntry> = scope.entries.iter().filter(|entry| entry.name == owner.name).collect();
+        let is_unique = matches!(alike[..], [entry] if is_only(&entry.cols)) && !owner.name.is_empty();
+        is_unique.then(|| (Some(owner.name.clone()), col.name.clone()))
+    }
+
+    /// A join merges these columns: name, left, right. `natural` is its position if it is NATURAL.
+    pub(super) fn record_merged(&mut self, merged: &[(String, ColId, ColId)], natural: Option<Span>) {
+        if let Some(recording) = self.recorder() {
+            recording.used.extend(merged.iter().flat_map(|(_, left, right)| [*left, *right]));
+            let names: Vec<String> = merged.iter().map(|(name, ..)| name.clone()).collect();
+            recording.natural.extend(natural.map(|span| (span.start, names)));
+        }
+    }
+
+    /// `(t).a` uses the column that `t.a` uses, and `(t).*` stands for the columns of `t.*`. `field` is `None` for the star.
+    pub(super) fn record_row_access(&mut self, root: &ast::Expr, field: Option<&Ident>) -> Option<()> {
+        self.recorder()?;
+        let is_column = |name: &Ident| self.scopes.iter().flat_map(|scope| &scope.star).any(|col| col.name == name.value);
+        let name = match root {
+            ast::Expr::Nested(inner) => return self.record_row_access(inner, field),
+            ast::Expr::Identifier(name) if !is_column(name) => name,
+            ast::Expr::QualifiedWildcard(name, _) => idents(name).pop()?,
+            _ => return None,
+        };
+        let entry = self.scopes.iter().rev().flat_map(|scope| &scope.entries).find(|entry| entry.name == name.value && !entry.scalar)?;
+        let cols: Vec<ScopeCol> = entry.cols.iter().filter(|col| col.is_known()).cloned().collect();
+        match field {
+            Some(field) => self.record_use(cols.iter().find(|col| col.name == field.value)?.id),
+            None => self.record_star(root.span(), &cols),
+        }
+        Some(())
+    }
+
+    /// `field` is selected from a value of this type.
+    pub(super) fn record_selection(&mut self, field: &ast::Expr, ty: DataType) {
+        if let (Some(recording), ast::Expr::Identifier(name)) = (self.recorder(), field) {
+            recording.fields.insert(name.span.start, (ty.base(), name.value.clone()));
+        }
+    }
+
+    /// All fields are selected from the value at `span`.
+    pub(super) fn record_expansion(&mut self, span: Span, ty: DataType) {
+        if let Some(recording) = self.recorder() {
+            recording.expansions.insert(span.start, ty.base());
+        }
+    }
+
+    pub(super) fn record_constructor(&mut self, span: Span, ty: DataType) {
+        if let Some(recording) = self.recorder() {
+            recording.constructors.insert(span.start, ty);
+        }
+    }
+}
+
+impl Recording {
+    /// For a definition that an earlier release has stored.
+    pub(super) fn of_migration() -> Recording {
+        Recording { migrates: true, ..Recording::default() }
+    }
+
+    /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the form that cluster version 7 reads.
+    pub(super) fn write(&self, tree: &mut impl VisitMut, cx: &PlanContext<'_>, pins: bool) {
+        let _ = tree.visit(&mut Writer { recording: self, pins });
+        references::store_as(tree, &self.literals, cx.session, pins);
+    }
+}
+
+struct Writer<'a> {
+    recording: &'a Recording,
+    pins: bool,
+}
+
+impl ast::VisitorMut for Writer<'_> {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &mut ast::Select) -> ControlFlow<()> {
+        select.from.iter_mut().for_each(|from| self.join(from, false));
+        select.projection = std::mem::take(&mut select.projection).into_iter().flat_map(|item| self.select_items(item)).collect();
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<()> {
+        match expr {
+            ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) => self.qualify(expr),
+            ast::Expr::Tuple(items) => *items = std::mem::take(items).into_iter().flat_map(|item| self.row_items(item)).collect(),
+            ast::Expr::Function(call) => match self.literal_of(call) {
+                Some(literal) => *expr = literal,
+                None => self.call(call),
+            },
+            ast::Expr::CompoundFieldAccess { access_chain, .. } if self.pins => {
+                for field in references::fields(access_chain) {
+                    self.pin_field(field);
+                }
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Writer<'_> {
+    /// `is_aliased`: the join is part of one that has an alias.
+    fn join(&self, from: &mut ast::TableWithJoins, is_aliased: bool) {
+        for join in &mut from.joins {
+            let Some(constraint @ ast::JoinConstraint::Natural) = constraint_of(&mut join.join_operator) else { continue };
+            *constraint = match self.recording.natural.get(&join.relation.span().start) {
+                None => continue,
+                Some(names) if names.is_empty() => ast::JoinConstraint::On(ast::Expr::Value(ast::Value::Boolean(true).with_empty_span())),
+                Some(names) => ast::JoinConstraint::Using(names.iter().map(|name| ObjectName::from(vec![identifier(name)])).collect()),
+            };
+        }
+        for factor in std::iter::once(&mut from.relation).chain(from.joins.iter_mut().map(|join| &mut join.relation)) {
+            match factor {
+                TableFactor::NestedJoin { table_with_joins, alias } => self.join(table_with_joins, is_aliased || alias.is_some()),
+                TableFactor::Table { name, args: None, .. } if self.pins => {
+                    if let Some(pinned) = self.pinned_relation(name, is_aliased) {
+                        pinned.write(factor);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// `lists_all`: the alias of a join stands for all columns, used or not.
+    fn pinned_relation(&self, name: &ObjectName, lists_all: bool) -> Option<PinnedRelation> {
+        let (relation, numbers) = self.recording.relations.get(&name_span(name).start)?;
+        let mut pinned = relation.clone();
+        for (at, column) in pinned.columns.iter_mut().enumerate() {
+            column.used = numbers.iter().filter_map(|ids| ids.get(at)).any(|id| self.recording.used.contains(id));
+        }
+        pinned.columns.retain(|column| column.used || column.aliased || lists_all);
+        Some(pinned)
+    }
+
+    /// Expands a star. Names a computed column, since the name that is derived from its syntax may be that of a type or a field.
+    fn select_items(&self, item: SelectItem) -> Vec<SelectItem> {
+        let expanded = match &item {
+            SelectItem::UnnamedExpr(ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_)) => None,
+            SelectItem::UnnamedExpr(expr) => {
+                let alias = identifier(&name_of(expr).map_or_else(|| "?column?".into(), |name| name.0));
+                let SelectItem::UnnamedExpr(expr) = item else { return vec![item] };
+                return vec![SelectItem::ExprWithAlias { expr, alias }];
+            }
+            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::Expr(value), _) => {
+                let named = |(expr, alias)| SelectItem::ExprWithAlias { expr, alias };
+                match self.columns_of(value.span()) {
+                    Some(columns) => Some(columns.into_iter().map(SelectItem::UnnamedExpr).collect()),
+                    None => self.fields_of(value.span(), value, &[]).map(|fields| fields.into_iter().map(named).collect()),
+                }
+            }
+            SelectItem::Wildcard(options) | SelectItem::QualifiedWildcard(_, options) => {
+                self.columns_of(options.wildcard_token.0.span).map(|columns| columns.into_iter().map(SelectItem::UnnamedExpr).collect())
+            }
+            _ => None,
+        };
+        expanded.unwrap_or_else(|| vec![item])
+    }
+
+    /// Expands a star in a row constructor.
+    fn row_items(&self, item: ast::Expr) -> Vec<ast::Expr> {
+        let expanded = match &item {
+            ast::Expr::QualifiedWildcard(name, _) => self.columns_of(name_span(name)),
+            ast::Expr::CompoundFieldAccess { root, access_chain } => match access_chain.split_last() {
+                Some((AccessExpr::Dot(ast::Expr::Wildcard(_)), [])) if self.recording.stars.contains_key(&root.span().start) => {
+                    self.columns_of(root.span())
+                }
+                Some((AccessExpr::Dot(ast::Expr::Wildcard(_)), before)) => {
+                    self.fields_of(root.span(), root, before).map(|fields| fields.into_iter().map(|(expr, _)| expr).collect())
+                }
+                _ => None,
+            },
+            _ => None,
+        };
+        expanded.unwrap_or_else(|| vec![item])
+    }
+
+    fn columns_of(&self, star: Span) -> Option<Vec<ast::Expr>> {
+        let column = |(relation, column): &Reference| match relation {
+            Some(relation) => ast::Expr::CompoundIdentifier(vec![identifier(relation), identifier(column)]),
+            None => ast::Expr::Identifier(identifier(column)),
+        };
+        Some(self.recording.stars.get(&star.start)?.iter().map(column).collect())
+    }
+
+    /// A selection of each attribute of the composite value that `chain` selects from `root`, with the attribute's name.
+    fn fields_of(&self, span: Span, root: &ast::Expr, chain: &[AccessExpr]) -> Option<Vec<(ast::Expr, Ident)>> {
+        let ty = *self.recording.expansions.get(&span.start).filter(|_| self.pins)?;
+        let (root, chain) = match root {
+            ast::Expr::CompoundFieldAccess { root, access_chain } => (&**root, [&access_chain[..], chain].concat()),
+            root => (root, chain.to_vec()),
+        };
+        let selection = |number: u32| {
+            let field = AccessExpr::Dot(ast::Expr::Identifier(references::field_reference(ty, number)));
+            ast::Expr::CompoundFieldAccess { root: Box::new(root.clone()), access_chain: chain.iter().cloned().chain([field]).collect() }
+        };
+        let attributes = attributes(ty)?;
+        let present = attributes.iter().zip(1..).filter_map(|(attribute, number)| Some((attribute.as_ref()?, number)));
+        Some(present.map(|(attribute, number)| (selection(number), identifier(&attribute.name))).collect())
+    }
+
+    fn pin_field(&self, field: &mut Ident) -> Option<()> {
+        let (ty, _) = self.recording.fields.get(&field.span.start).filter(|(_, name)| *name == field.value)?;
+        let at = attributes(*ty)?.iter().position(|attribute| attribute.as_ref().is_some_and(|a| *a.name == *field.value))?;
+        *field = references::field_reference(*ty, at as u32 + 1);
+        Some(())
+    }
+
+    fn qualify(&self, expr: &mut ast::Expr) {
+        let parts = column_parts(expr).unwrap_or_default();
+        let owner = parts.first().and_then(|first| self.recording.owners.get(&first.span.start));
+        if let Some((relation, column)) = owner.filter(|(_, column)| parts.last().is_some_and(|last| last.value == *column)) {
+            *expr = ast::Expr::CompoundIdentifier(vec![identifier(relation), identifier(column)]);
+        }
+    }
+
+    /// The literal in `date('…')`, which is no call: the name gives the literal its type.
+    fn literal_of(&self, call: &ast::Function) -> Option<ast::Expr> {
+        let ty = DataType::from_typname(&idents(&call.name).last()?.value).filter(|_| self.pins)?;
+        let ast::FunctionArguments::List(list) = &call.args else { return None };
+        let [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] = &list.args[..] else { return None };
+        let ast::Expr::Value(literal) = argument else { return None };
+        let is_read = self.recording.literals.iter().any(|read| read.at == literal.span.start && read.ty == ty);
+        (is_read && !matches!(literal.value, ast::Value::Number(..))).then(|| argument.clone())
+    }
+
+    fn call(&self, call: &mut ast::Function) {
+        if let Some(ty) = self.recording.constructors.get(&name_span(&call.name).start).filter(|_| self.pins) {
+            call.name = ObjectName::from(vec![references::type_reference(*ty)]);
+        }
+        let is_row = matches!(idents(&call.name)[..], [name] if name.value == "row");
+        let (true, ast::FunctionArguments::List(list)) = (is_row, &mut call.args) else { return };
+        let argument = |expr| ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(expr));
+        let expanded = |arg| match arg {
+            ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(item)) => self.row_items(item).into_iter().map(argument).collect(),
+            other => vec![other],
+        };
+        list.args = std::mem::take(&mut list.args).into_iter().flat_map(expanded).collect();
+    }
+}

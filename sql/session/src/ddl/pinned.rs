@@ -1,0 +1,155 @@
+//! Keeps stored definitions right when a schema change gives columns other ids, or a collation another name.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{self, Expr, ObjectName};
+
+use super::DdlRun;
+use crate::catalog::descriptor::*;
+use crate::catalog::partition::{division, each_part, parts};
+use crate::catalog::pinned::{self, Definition, PinnedRelation, Tree, each_definition, each_factor};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::types::{TypeKind, references};
+use crate::error::Result;
+use crate::types::DataType;
+
+impl DdlRun<'_> {
+    /// Applies `change` to every definition in the database whose text contains `needle`.
+    fn rewrite_definitions(&mut self, needle: &str, change: &dyn Fn(&mut Tree)) -> Result<()> {
+        let mut outcome = Ok(());
+        let mut rewrite = |definition: Definition, text: &mut String| {
+            if text.contains(needle) {
+                match pinned::rewritten(definition, text, change) {
+                    Ok(rewritten) => *text = rewritten,
+                    Err(error) => outcome = Err(error),
+                }
+            }
+        };
+        let catalog = self.catalog().clone();
+        for old in catalog.relations.values().filter(|relation| relation.database == self.database) {
+            let mut relation = old.as_ref().clone();
+            each_definition(&mut relation, &mut rewrite);
+            if relation != **old {
+                self.changes.put_relation(relation);
+            }
+        }
+        let database = self.database;
+        for old in catalog.types.values().filter(|ty| ty.database == database) {
+            let mut ty = old.as_ref().clone();
+            if let TypeKind::Domain(domain) = &mut ty.kind {
+                let checks = domain.checks.iter_mut().map(|check| &mut check.expression);
+                checks.chain(&mut domain.default).for_each(|text| rewrite(Definition::Condition, text));
+            }
+            if ty != **old {
+                self.put_type(ty);
+            }
+        }
+        outcome
+    }
+
+    /// After ATTACH or DETACH PARTITION: the columns of `root` and of its partitions have the ids of another table than `before`.
+    pub fn renumber_pinned_columns(&mut self, before: &CatalogSnapshot, root: Oid) -> Result<()> {
+        let after = self.catalog().clone();
+        let table = after.relations.get(&root).and_then(|r| after.relations.get(&r.partition.as_ref().map_or(root, |of| of.table)));
+        let below = table.and_then(|table| division(table, root)).map(parts).unwrap_or_default();
+        for oid in below.iter().map(|part| part.relation).chain([root]) {
+            let (Some(old), Some(new)) = (before.relations.get(&oid), after.relations.get(&oid)) else { continue };
+            let (old, new) = (pinned::columns(before, old), pinned::columns(&after, new));
+            let new_id = |id: u32| {
+                let name = old.iter().find(|column| column.id == id).map(|column| column.name);
+                // A dropped column must not take the id of another one.
+                new.iter().find(|column| Some(column.name) == name).map_or(u32::MAX, |column| column.id)
+            };
+            if old.len() != new.len() || old.iter().zip(1..).any(|(column, at)| column.id != at || new_id(at) != at) {
+                self.rewrite_definitions(&format!("\"@{oid}"), &|tree| renumber(tree, oid, &new_id))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Columns, indexes and definitions name a collation by its name, which is unique in the database.
+    pub(super) fn follow_collation(&mut self, old: &str, new: &str) -> Result<()> {
+        let catalog = self.catalog().clone();
+        let rename = |name: &mut String| {
+            if name == old {
+                new.clone_into(name);
+            }
+        };
+        let database = self.database;
+        for before in catalog.relations.values().filter(|relation| relation.database == database) {
+            let mut relation = before.as_ref().clone();
+            each_collation(&mut relation, &rename);
+            if relation != **before {
+                self.changes.put_relation(relation);
+            }
+        }
+        self.rewrite_definitions("COLLATE", &|tree| {
+            let _ = ast::visit_expressions_mut(tree, |expr| {
+                if let Expr::Collate { collation, .. } = expr
+                    && is_named(collation, old)
+                {
+                    *collation = ObjectName::from(vec![pinned::identifier(new)]);
+                }
+                ControlFlow::<()>::Continue(())
+            });
+        })
+    }
+}
+
+fn renumber(tree: &mut Tree, oid: Oid, new_id: &dyn Fn(u32) -> u32) {
+    each_factor(tree, |factor| {
+        if let Some(mut pinned) = PinnedRelation::of(factor).filter(|pinned| pinned.oid == oid) {
+            pinned.columns.iter_mut().for_each(|column| column.id = new_id(column.id));
+            pinned.write(factor);
+        }
+    });
+    let _ = ast::visit_expressions_mut(tree, |expr| {
+        if let Expr::CompoundFieldAccess { access_chain, .. } = expr {
+            for field in references::fields(access_chain) {
+                if let Some((ty, number)) = references::referenced_field(&field.value).filter(|(ty, _)| *ty == DataType(oid)) {
+                    *field = references::field_reference(ty, new_id(number));
+                }
+            }
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
+/// Calls `visit` with the collations of a relation's columns, index keys and partition keys.
+fn each_collation(relation: &mut RelationDescriptor, visit: &dyn Fn(&mut String)) {
+    let columns = match &mut relation.kind {
+        RelationKind::Table(table) => {
+            std::iter::once(&mut table.primary).chain(&mut table.indexes).flat_map(|index| index.collations.values_mut()).for_each(visit);
+            &mut table.columns[..]
+        }
+        RelationKind::View(view) => &mut view.columns[..],
+        RelationKind::Sequence(_) => &mut [],
+    };
+    columns.iter_mut().flat_map(|column| &mut column.collation).for_each(visit);
+    if let Some(partitioned) = &mut relation.partitioned {
+        partitioned.division.collations.values_mut().for_each(visit);
+        each_part(&mut partitioned.division, &mut |part| {
+            if let PartRows::Divided(division) = &mut part.rows {
+                division.collations.values_mut().for_each(visit);
+            }
+        });
+    }
+}
+
+fn is_named(collation: &ObjectName, name: &str) -> bool {
+    collation.0.last().and_then(|part| part.as_ident()).is_some_and(|last| last.value == name)
+}
+
+/// Whether a definition has `COLLATE name`.
+pub(super) fn uses_collation(definition: Definition, text: &str, name: &str) -> bool {
+    let mut found = false;
+    if text.contains("COLLATE") {
+        let _ = pinned::rewritten(definition, text, |tree| {
+            let _ = ast::visit_expressions_mut(tree, |expr| {
+                found |= matches!(expr, Expr::Collate { collation, .. } if is_named(collation, name));
+                ControlFlow::<()>::Continue(())
+            });
+        });
+    }
+    found
+}

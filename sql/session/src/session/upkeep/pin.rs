@@ -1,0 +1,179 @@
+//! The migration that pins the definitions of earlier releases ([`crate::catalog::pinned`]).
+//!
+//! Each node runs it once, as soon as the cluster version allows. It binds every definition as a statement would, and stores the result if
+//! that differs. Pinning a pinned definition changes nothing, so nodes can run it at the same time, and again after a restart. Each object
+//! is one schema change in a transaction of its own. Until it has run, renames keep the older form right as they did before.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_txn::api::TxnOptions;
+
+use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID, RelationDescriptor};
+use crate::catalog::pinned::{self, Definition, each_definition};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::store::Descriptor;
+use crate::catalog::types::{TypeDescriptor, TypeKind};
+use crate::ddl::{condition_of_policy, query_of_policy};
+use crate::error::{Result, SqlError};
+use crate::front::{parse_expression, parse_one};
+use crate::functions::SessionView;
+use crate::plan::PlanContext;
+use crate::plan::bind::stored::{self, Named, Purpose};
+use crate::session::api::SessionStart;
+use crate::session::{Database, Session};
+use crate::system_catalog::Lookup;
+use crate::types::own::{self, Seen};
+use crate::value::neutral_session;
+
+/// How often a node checks whether the cluster version has risen.
+const VERSION_POLL: Duration = Duration::from_secs(1);
+/// How long a node waits after a failure.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// The process id of the migration's session. Clients have positive ones.
+const MIGRATION_PID: i32 = -1;
+
+/// An object that can have definitions.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::session) enum Object {
+    Relation(Oid),
+    Type(Oid),
+}
+
+/// Waits for the cluster version, and returns when all definitions are pinned.
+pub(super) async fn run(database: &Arc<Database>) {
+    while !database.kv().version().allows(pinned::SINCE) {
+        tokio::time::sleep(VERSION_POLL).await;
+    }
+    while let Err(error) = pin_all(database).await {
+        tracing::debug!(%error, "stored definitions are not pinned yet");
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+}
+
+async fn pin_all(database: &Arc<Database>) -> Result<()> {
+    let mut txn = database.kv().begin(TxnOptions { read_only: true, ..TxnOptions::default() });
+    let catalog = database.catalog.snapshot(txn.as_mut()).await;
+    txn.rollback().await;
+    let catalog = catalog?;
+    let user = catalog.role(ROOT_ROLE_OID).map(|root| root.name.clone()).unwrap_or_default();
+    let databases: Vec<(Oid, String)> = catalog.databases.values().map(|database| (database.id, database.name.clone())).collect();
+    for (oid, name) in databases {
+        let objects = unpinned(&catalog, oid).await;
+        if objects.is_empty() {
+            continue;
+        }
+        let parameters = vec![("default_transaction_read_only".into(), "off".into())];
+        let start = SessionStart { user: user.clone(), database: name.clone(), parameters, client: String::new(), facts: vec![] };
+        let mut session = Session::open(database.clone(), start, MIGRATION_PID).await?;
+        let types = session.env.types.clone();
+        let outcome = own::within(&types, pin!(session.pin_definitions(&objects))).await;
+        session.close().await;
+        outcome?;
+        tracing::info!(database = name, objects = objects.len(), "pinned the definitions of an earlier release");
+    }
+    Ok(())
+}
+
+fn objects_of(catalog: &CatalogSnapshot, database: Oid) -> Vec<Object> {
+    let relations = catalog.relations.values().filter(|r| r.database == database).map(|r| Object::Relation(r.id));
+    let types = catalog.types.values().filter(|ty| ty.database == database).map(|ty| Object::Type(ty.ty.0));
+    relations.chain(types).collect()
+}
+
+/// The objects of a database that the migration would change.
+async fn unpinned(catalog: &Arc<CatalogSnapshot>, database: Oid) -> Vec<Object> {
+    let mut found = Vec::new();
+    for object in objects_of(catalog, database) {
+        found.extend(pinned_descriptor(catalog, object, neutral_session()).map(|_| object));
+        tokio::task::yield_now().await;
+    }
+    found
+}
+
+/// The descriptor of an object with its definitions pinned, if that is another one. `session` has the settings that read its literals.
+pub(in crate::session) fn pinned_descriptor(catalog: &Arc<CatalogSnapshot>, object: Object, session: &SessionView) -> Option<Descriptor> {
+    match object {
+        Object::Relation(oid) => {
+            let old = catalog.relations.get(&oid)?;
+            let new = with_context(catalog, session, (old.database, old.schema, old.owner), |cx| pinned_relation(cx, old));
+            (new != **old).then(|| Descriptor::Relation(Box::new(new)))
+        }
+        Object::Type(oid) => {
+            let old = catalog.types.get(&oid)?;
+            let new = with_context(catalog, session, (old.database, old.schema, old.owner), |cx| pinned_type(cx, old));
+            (new != **old).then(|| Descriptor::Type(new.into()))
+        }
+    }
+}
+
+/// The search path of a definition's creator is not stored. Uses the one that its owner has by default, and then the object's own schema.
+fn with_context<T>(
+    catalog: &Arc<CatalogSnapshot>,
+    session: &SessionView,
+    (database, schema, owner): (Oid, Oid, Oid),
+    work: impl FnOnce(&PlanContext<'_>) -> T,
+) -> T {
+    let of_owner = catalog.role(owner).map(|owner| owner.name.clone());
+    let own = catalog.schemas.get(&schema).map(|schema| schema.name.clone());
+    let search_path = of_owner.into_iter().chain(session.search_path.iter().cloned()).chain(["public".into()]).chain(own);
+    let search_path = std::iter::once("pg_catalog".to_owned()).chain(search_path).collect();
+    let name = catalog.databases.get(&database).map(|database| database.name.clone()).unwrap_or_default();
+    let session = SessionView { search_path, database: name, ..session.clone() };
+    let lookup = Arc::new(Lookup::new(catalog.clone(), database).for_session(&session));
+    let system = crate::catalog::system::find;
+    let cx = PlanContext { catalog, database, session: &session, lookup: Some(&*lookup), now: None, system, role: None, values: &[] };
+    own::within_now(&Seen::of(lookup.clone()), || work(&cx))
+}
+
+fn pinned_relation(cx: &PlanContext<'_>, old: &RelationDescriptor) -> RelationDescriptor {
+    let columns = old.table().map(stored::columns_of).unwrap_or_default();
+    let mut new = old.clone();
+    each_definition(&mut new, &mut |definition, text| {
+        let pinned = match definition {
+            Definition::Query => query(cx, text),
+            Definition::Default(ty, typmod) => expression(cx, text, &[], Purpose::Default, Some(("", ty, typmod))),
+            Definition::Generated(ty, typmod) => expression(cx, text, &columns, Purpose::Generated, Some(("", ty, typmod))),
+            Definition::Key => expression(cx, text, &columns, Purpose::Other, None),
+            Definition::Condition => expression(cx, text, &columns, Purpose::Check, None),
+            Definition::Policy(at) => {
+                query(cx, &query_of_policy(cx.catalog, old, &old.policies[at], text)).and_then(|query| condition_of_policy(&query))
+            }
+        };
+        replace(text, pinned, &old.name);
+    });
+    new
+}
+
+fn pinned_type(cx: &PlanContext<'_>, old: &TypeDescriptor) -> TypeDescriptor {
+    let mut new = old.clone();
+    let TypeKind::Domain(domain) = &mut new.kind else { return new };
+    let (value, expected) = ([("value", domain.base.base(), domain.typmod)], Some(("", domain.base, domain.typmod)));
+    if let Some(text) = &mut domain.default {
+        let pinned = expression(cx, text, &[], Purpose::Default, expected);
+        replace(text, pinned, &old.name);
+    }
+    for check in &mut domain.checks {
+        let pinned = expression(cx, &check.expression, &value, Purpose::Check, None);
+        replace(&mut check.expression, pinned, &old.name);
+    }
+    new
+}
+
+/// A definition that does not bind any more stays as it is: statements report the same error.
+fn replace(text: &mut String, pinned: Result<String>, object: &str) {
+    match pinned {
+        Ok(pinned) => *text = pinned,
+        Err(error) => tracing::warn!(object, %error, "a stored definition is invalid, and is not pinned"),
+    }
+}
+
+fn query(cx: &PlanContext<'_>, text: &str) -> Result<String> {
+    let parsed = parse_one(text)?.ok_or_else(|| SqlError::internal("an empty stored query"))?;
+    Ok(stored::migrate_query(cx, &parsed)?.text)
+}
+
+fn expression(cx: &PlanContext<'_>, text: &str, columns: &[Named<'_>], purpose: Purpose, expected: Option<Named<'_>>) -> Result<String> {
+    stored::rewritten_text(cx, &parse_expression(text)?.1, columns, purpose, expected)
+}

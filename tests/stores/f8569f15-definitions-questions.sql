@@ -1,0 +1,14 @@
+SELECT * FROM counted;
+SELECT * FROM whole ORDER BY 1;
+SELECT * FROM pairs ORDER BY 1;
+SELECT * FROM joined ORDER BY 1;
+SELECT * FROM cities ORDER BY 1;
+SELECT * FROM start;
+SELECT * FROM next;
+SELECT * FROM waits;
+REFRESH MATERIALIZED VIEW kept;
+SELECT * FROM kept;
+INSERT INTO walk DEFAULT VALUES RETURNING n < 500;
+INSERT INTO shop.stock (id) VALUES (1) ON CONFLICT (id) WHERE kind::oid::text <> 'none' DO NOTHING;
+SET ROLE reader;
+SELECT id FROM shop.stock;
