@@ -55,6 +55,8 @@ pub(super) struct Lowerer<'a> {
     steps_left: usize,
     /// How often the right side of a join was also planned as a lateral one.
     pub lateral_trials: usize,
+    /// The statement writes or locks rows.
+    pub writes: bool,
     /// Scalar subqueries that are joins in the tree that is being lowered.
     pub joined_subqueries: Vec<usize>,
     /// Rows of common table expressions that are planned.
@@ -77,6 +79,7 @@ impl<'a> Lowerer<'a> {
             subplans: FxHashMap::default(),
             steps_left,
             lateral_trials: 0,
+            writes: false,
             joined_subqueries: Vec::new(),
             ctes: FxHashMap::default(),
             trials: 0,
@@ -225,7 +228,7 @@ impl<'a> Lowerer<'a> {
             let mut phys = self.lower_inner(rel, need, want, limit)?;
             // Internal statements look for the rows that violate a new constraint.
             if cfg!(debug_assertions) && self.cx.role.is_some() {
-                phys.plan.guarantees = properties::guarantees(rel, &phys, &self.cols).map(Arc::new).or(phys.plan.guarantees);
+                phys.plan.guarantees = properties::guarantees(rel, &phys, &self.cols, self.writes).map(Arc::new).or(phys.plan.guarantees);
             }
             Ok(phys)
         })

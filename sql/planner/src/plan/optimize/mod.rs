@@ -75,10 +75,11 @@ pub fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Resul
 }
 
 fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>, steps: usize) -> Result<Plan> {
-    let Finished { mut cols, mut subqueries, .. } = finished;
+    let Finished { mut cols, mut subqueries, writes, .. } = finished;
     let rel = pushdown::Rewriter { cx, cols: &mut cols, subqueries: &mut subqueries }.rewrite(bound.rel);
     let ids: Vec<ColId> = bound.output.iter().map(|o| o.0).collect();
     let mut lowerer = lower::Lowerer::new(cx, cols, subqueries, steps);
+    lowerer.writes = writes;
     let need: ColSet = ids.iter().copied().collect();
     let phys = lowerer.lower(&rel, &need, &[], None)?;
     let mut plan = if bound.returns_rows { lowerer.exactly(phys, &ids) } else { phys.plan };

@@ -18,13 +18,15 @@ pub(super) use nulls::rejects_nulls;
 
 use super::lower::Phys;
 use crate::plan::expr::Expr;
-use crate::plan::logical::{ColId, ColInfo, Rel};
+use crate::plan::logical::{ColId, ColInfo, ColSet, Rel};
 use crate::plan::node::{Guarantees, SortKey};
 
 /// The properties of `rel` that can be seen in the columns of its plan; `None` if there are none.
-pub(super) fn guarantees(rel: &Rel, phys: &Phys, infos: &[ColInfo]) -> Option<Guarantees> {
+///
+/// Nullability is left out if the statement `writes`: the repair of a damaged table deletes or updates rows that violate NOT NULL.
+pub(super) fn guarantees(rel: &Rel, phys: &Phys, infos: &[ColInfo], writes: bool) -> Option<Guarantees> {
     let place = |col: ColId| phys.layout.iter().position(|c| *c == col);
-    let never_null = nulls::not_null_columns(rel, infos);
+    let never_null = if writes { ColSet::default() } else { nulls::not_null_columns(rel, infos) };
     let not_null: Vec<usize> = (0..phys.layout.len()).filter(|at| never_null.contains(&phys.layout[*at])).collect();
     let keys: Vec<Vec<usize>> = keys::keys(rel).into_iter().filter_map(|key| key.into_iter().map(place).collect()).collect();
     let sort_key = |o: &super::access::OrderCol| {
