@@ -59,7 +59,7 @@ select label, generate_series(1, count(*)) from item group by label order by lab
 -- A volatile value that is sorted by is the value that is returned, ranked or aggregated.
 select setval('counter', 1000);
 select nextval('counter') as n from item order by n desc for update;
-select rank() over (order by nextval('counter') / 100), count(*) over (partition by nextval('counter') / 100) from item;
+select rank() over (order by nextval('counter') / 100), count(*) over (partition by nextval('counter') / 200) from item;
 select percentile_disc(0.5) within group (order by nextval('counter')) from item;
 select array_agg(nextval('counter') order by nextval('counter') desc) filter (where id > 1) from item;
 select currval('counter');
