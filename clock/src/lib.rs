@@ -18,6 +18,7 @@ mod entropy;
 pub mod heavy;
 mod host;
 mod mark;
+pub mod memory;
 mod physical;
 pub mod polls;
 #[cfg(test)]

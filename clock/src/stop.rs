@@ -9,7 +9,7 @@
 use std::cell::RefCell;
 use std::num::NonZeroU8;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Stop>>> = const { RefCell::new(None) };
@@ -18,7 +18,16 @@ thread_local! {
 /// Whether a piece of work is to stop, and why: shared by those who do it and those who may ask. One after the other it serves many pieces, such as the
 /// statements of a session, so that a request meant for one never meets the next.
 #[derive(Debug, Default)]
-pub struct Stop(AtomicU64);
+pub struct Stop {
+    state: AtomicU64,
+    /// Bytes by which the present piece of work has grown the heap.
+    grown: AtomicUsize,
+}
+
+/// The reason that the allocator gives ([`crate::memory::heap`]).
+pub const OUT_OF_MEMORY: NonZeroU8 = NonZeroU8::MAX;
+/// Work that has grown the heap by less is never stopped for lack of memory.
+const GROWN_BYTES_MIN: usize = 1 << 20;
 
 /// One of the pieces of work that a [`Stop`] serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,13 +39,14 @@ impl Stop {
     /// The next piece of work begins: what was asked of the last one is forgotten.
     pub fn begin(&self) -> Piece {
         let next = |state: u64| ((state >> REASON_BITS) + 1) << REASON_BITS;
-        let before = self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, |state| Some(next(state))).unwrap_or_else(|state| state);
+        self.grown.store(0, Ordering::Relaxed);
+        let before = self.state.fetch_update(Ordering::AcqRel, Ordering::Acquire, |state| Some(next(state))).unwrap_or_else(|state| state);
         Piece(next(before))
     }
 
     /// What is being done now.
     pub fn piece(&self) -> Piece {
-        Piece(self.0.load(Ordering::Acquire) >> REASON_BITS << REASON_BITS)
+        Piece(self.state.load(Ordering::Acquire) >> REASON_BITS << REASON_BITS)
     }
 
     /// Asks what is being done now to stop. The first reason stands.
@@ -46,12 +56,12 @@ impl Stop {
 
     /// Asks this piece of work to stop, if it is still the one that is being done.
     pub fn ask_piece(&self, piece: Piece, why: NonZeroU8) {
-        let _ = self.0.compare_exchange(piece.0, piece.0 | u64::from(why.get()), Ordering::AcqRel, Ordering::Acquire);
+        let _ = self.state.compare_exchange(piece.0, piece.0 | u64::from(why.get()), Ordering::AcqRel, Ordering::Acquire);
     }
 
     /// Why to stop, if somebody has asked.
     pub fn asked(&self) -> Option<NonZeroU8> {
-        NonZeroU8::new(self.0.load(Ordering::Acquire) as u8)
+        NonZeroU8::new(self.state.load(Ordering::Acquire) as u8)
     }
 }
 
@@ -78,6 +88,21 @@ pub fn current() -> Option<Arc<Stop>> {
     CURRENT.with_borrow(Option::clone)
 }
 
+/// Counts a change of the heap for the work that this thread is doing, and stops that work if it grows while the heap `is_full`. The allocator calls this,
+/// so it neither allocates nor panics.
+pub(crate) fn count_memory(change: isize, is_full: bool) {
+    let _ = CURRENT.try_with(|current| {
+        let Ok(current) = current.try_borrow() else { return };
+        let Some(stop) = current.as_ref() else { return };
+        // Tasks of one statement may overwrite each other's update. The figure only selects the work to stop.
+        let grown = stop.grown.load(Ordering::Relaxed).saturating_add_signed(change);
+        stop.grown.store(grown, Ordering::Relaxed);
+        if is_full && change > 0 && grown >= GROWN_BYTES_MIN {
+            stop.ask(OUT_OF_MEMORY);
+        }
+    });
+}
+
 /// Gives the thread another one, and answers with the one that it had.
 pub(crate) fn replace(stop: Option<Arc<Stop>>) -> Option<Arc<Stop>> {
     CURRENT.replace(stop)
@@ -101,6 +126,19 @@ mod tests {
         assert_eq!(stop.asked(), None);
         stop.ask_piece(second, WHY);
         assert_eq!(stop.asked(), Some(WHY));
+    }
+
+    #[test]
+    fn a_full_heap_stops_only_work_that_has_grown() {
+        let stop = Arc::new(Stop::default());
+        replace(Some(stop.clone()));
+        count_memory(8 << 20, false);
+        stop.begin();
+        count_memory(64 << 10, true);
+        assert_eq!(asked(), None);
+        count_memory(8 << 20, true);
+        assert_eq!(asked(), Some(OUT_OF_MEMORY));
+        replace(None);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The `meridian` binary: has the commands of `meridian::cli` carried out.
 
+mod allocator;
+
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -8,10 +10,11 @@ use clap::{CommandFactory, Parser};
 use meridian::cli::{Cli, Command};
 use meridian::cluster;
 use meridian::serve::ServeOptions;
+use meridian_clock::memory::heap::Metered;
 
 /// A statement is a few dozen small allocations that often end on another thread: what glibc's allocator is slow at (a tenth of a point read).
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Metered<allocator::Purging> = Metered(allocator::Purging);
 
 /// Stack of a worker thread: recursion over deep values and plans is limited by depth, and must fit here in unoptimised builds too. Untouched
 /// pages cost nothing.
@@ -37,6 +40,9 @@ fn main() -> ExitCode {
     };
     let running = async {
         meridian_clock::heavy::start(WORKER_STACK_BYTES).context("starting a thread for heavy statements")?;
+        if matches!(cli.command, Command::Start { .. } | Command::StartSingleNode(_)) {
+            allocator::watch().context("starting the thread that watches memory")?;
+        }
         run(cli.command).await
     };
     let outcome = runtime.block_on(running);

@@ -14,6 +14,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
+use meridian_clock::memory::Budget;
 pub use meridian_replication::api::HotRange;
 pub use meridian_replication::api::NodeInfo;
 use meridian_replication::api::{NodeId, RangeDescriptor};
@@ -420,6 +421,10 @@ pub const LOCKS_SHOWN_MAX: usize = 20_000;
 pub trait Kv: Send + Sync + fmt::Debug {
     /// Begins a transaction: `L = now().latest`. Sends nothing.
     fn begin(&self, options: TxnOptions) -> Box<dyn KvTxn>;
+    /// The memory that the transactions and statements of this node share.
+    fn memory(&self) -> Arc<Budget> {
+        Budget::unlimited()
+    }
     /// Registers the evaluator of scan programs, on every node before it serves.
     fn register_programs(&self, evaluator: Arc<dyn ProgramEvaluator>);
     /// Makes a range begin at `key`.

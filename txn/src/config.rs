@@ -1,15 +1,19 @@
 //! The settings of the transactional layer.
 
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
+use meridian_clock::memory::Budget;
 
 /// Limits and periods of the transactional layer.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Bytes that one transaction may buffer.
     pub buffer_bytes_max: usize,
+    /// The memory that the buffers of all transactions share with the statements of the node.
+    pub memory: Arc<Budget>,
     /// Bytes of writes that one proposal carries at most. A transaction with more lays intents, also where all of them are in one range.
     pub proposal_bytes_max: usize,
     /// Old versions are kept at least this long. The same on all nodes.
@@ -43,6 +47,7 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             buffer_bytes_max: 512 << 20,
+            memory: Budget::unlimited(),
             proposal_bytes_max: 4 << 20,
             gc_ttl: Duration::from_secs(4 * 3600),
             snapshot_age_max: Duration::from_secs(24 * 3600),

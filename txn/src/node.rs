@@ -175,6 +175,10 @@ impl Kv for Node {
         Box::new(Txn::begin(self.gateway.clone(), options))
     }
 
+    fn memory(&self) -> Arc<meridian_clock::memory::Budget> {
+        self.gateway.config.memory.clone()
+    }
+
     fn register_programs(&self, evaluator: Arc<dyn ProgramEvaluator>) {
         self.gateway.router.leaseholders().register_programs(evaluator);
     }

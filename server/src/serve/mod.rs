@@ -3,6 +3,7 @@
 //! Each room has its flags, what they lead to, and its figures:
 //! ```text
 //!   store      data, caches, the space on the disk
+//!   memory     the budget and its parts
 //!   time       the clock
 //!   cluster    peers, placement
 //!   retention  how far back old versions reach after `--gc-ttl` was raised
@@ -17,6 +18,7 @@ mod clients;
 mod cluster;
 pub mod flags;
 mod greeting;
+mod memory;
 mod pages;
 mod retention;
 mod security;
@@ -40,6 +42,8 @@ use tokio::sync::watch;
 
 pub use self::clients::ClientFlags;
 pub use self::cluster::{ClusterFlags, UpgradeFlags};
+use self::memory::MemoryPlan;
+pub use self::memory::resident_bytes;
 use self::pages::Administrators;
 use self::security::Security;
 pub use self::security::{SecurityFlags, tls_paths};
@@ -114,7 +118,8 @@ pub async fn run(options: ServeOptions) -> Result<()> {
     let (entropy, tasks) = (Entropy::from_os(), TaskGroup::new());
     let files = FileBudget::raise(flags.clients.max_connections, !single)?;
     let has_peers = options.member.as_ref().is_some_and(|member| !member.cluster.others().is_empty());
-    let engine = store::open(&flags.store, files.store, has_peers)?;
+    let memory = MemoryPlan::apply(&flags.store)?;
+    let engine = store::open(&flags.store, &memory, files.store, has_peers)?;
     let clock = time::start(source, single, &*engine)?;
     let transport = cluster::open_transport(&options, &clock, &entropy, &tasks).await?;
     let sql = TcpListener::bind(&flags.clients.listen).await.with_context(|| format!("listening for SQL on {}", flags.clients.listen))?;
@@ -126,6 +131,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
         node: Mutex::new(None),
         not_ready: Mutex::new(Some("starting".into())),
         engine: engine.clone(),
+        memory,
         transport: transport.clone(),
         security: security.clone(),
         #[cfg(debug_assertions)]
@@ -169,7 +175,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
         registry: cluster::registry_options(&options),
         store: cluster::store(&options),
         placement: cluster::placement(&options),
-        txn: store::txn_config(&flags.store, collected_below),
+        txn: store::txn_config(&flags.store, &status.memory, collected_below),
     };
     *status.not_ready.lock() = Some(begins_by.into());
     if let Some(text) = greeting::waiting(&options).filter(|_| !is_member) {

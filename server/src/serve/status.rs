@@ -10,6 +10,7 @@ use meridian_replication::transport::Transport;
 use meridian_storage::Engine;
 use parking_lot::Mutex;
 
+use super::memory::MemoryPlan;
 use super::security::Security;
 use super::{PROBE_INTERVAL, clients, cluster, greeting, security, store, time};
 use crate::http::{Metric, NodeStatus, ReplicaCheck};
@@ -21,6 +22,7 @@ pub(super) struct Status {
     pub node: Mutex<Option<(Arc<Node>, Arc<SqlListener>)>>,
     pub not_ready: Mutex<Option<String>>,
     pub engine: Arc<dyn Engine>,
+    pub memory: MemoryPlan,
     pub transport: Arc<dyn Transport>,
     pub security: Security,
     #[cfg(debug_assertions)]
@@ -85,6 +87,7 @@ impl NodeStatus for Status {
 
     fn metrics(&self) -> Vec<Metric> {
         let mut metrics = store::metrics(&*self.engine);
+        metrics.extend(self.memory.metrics());
         metrics.extend(self.security.metrics());
         let Some((node, listener)) = self.node.lock().clone() else { return metrics };
         metrics.extend(time::metrics(&node));
@@ -144,6 +147,7 @@ fn statements(node: &Node) -> Vec<Metric> {
         ("sql_errors_total", "Statements that ended in an error.", &sql.errors),
         ("sql_retries_total", "Statements run again inside the server.", &sql.retries),
         ("sql_serialization_failures_total", "Serialization failures shown to clients.", &sql.serialization_failures),
+        ("sql_out_of_memory_total", "Statements that failed for lack of memory (53200).", &sql.out_of_memory),
         ("sql_plans_total", "Statements planned anew.", &sql.plans),
         ("sql_commits_total", "Transactions committed.", &sql.commits),
         ("sql_rollbacks_total", "Transactions rolled back.", &sql.rollbacks),

@@ -13,6 +13,7 @@ use meridian_storage::{Batch, Engine, Reader, Space, StorageError};
 use meridian_txn::Config as TxnConfig;
 
 use super::flags;
+use super::memory::MemoryPlan;
 use crate::http::Metric;
 
 /// Cores that one statement's scan of a large table takes at most.
@@ -35,6 +36,10 @@ pub struct StoreFlags {
     /// COPY touches no file of the server.
     #[arg(long, value_parser = flags::directory)]
     pub copy_dir: Option<PathBuf>,
+    /// Memory of the node, in MiB, the cache included. Near it statements spill, then wait, then fail with 53200. By default four fifths of the
+    /// machine's memory, or of the cgroup's limit if that is lower.
+    #[arg(long)]
+    pub memory_mib: Option<usize>,
     /// Size of the cache, in MiB. A quarter is for blocks of the store. Rows that are read again take up to five eighths, and columns of tables
     /// that are aggregated take the rest.
     #[arg(long, default_value_t = 256)]
@@ -60,12 +65,6 @@ pub struct StoreFlags {
     pub range_merge_after: Duration,
 }
 
-impl StoreFlags {
-    fn cache_bytes(&self) -> usize {
-        self.cache_mib << 20
-    }
-}
-
 /// Has the store remember whether a damaged one lies beside it, so that `init` founds nothing there.
 fn note_set_aside(engine: &RocksEngine, lies_there: bool) -> Result<()> {
     if engine.get(Space::Meta, SET_ASIDE_META_KEY)?.is_some() == lies_there {
@@ -81,12 +80,13 @@ fn note_set_aside(engine: &RocksEngine, lies_there: bool) -> Result<()> {
 
 /// Opens the store, or creates it. A damaged one of a node that `has_peers` is put aside, and the node joins anew: the others have everything. Alone, a node with a
 /// damaged store serves nothing. At most `open_files` data files are kept open.
-pub(super) fn open(flags: &StoreFlags, open_files: u64, has_peers: bool) -> Result<Arc<dyn Engine>> {
+pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, open_files: u64, has_peers: bool) -> Result<Arc<dyn Engine>> {
     let dir = &flags.data_dir;
     std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     crate::permissions::restrict_store(dir);
     let rocks = RocksOptions {
-        block_cache_bytes: flags.cache_bytes() / 4,
+        block_cache_bytes: memory.block_cache(),
+        memtable_bytes: memory.memtables,
         min_free_bytes: flags.min_free_mib << 20,
         open_files_max: i32::try_from(open_files).unwrap_or(i32::MAX),
         ..RocksOptions::default()
@@ -171,7 +171,7 @@ fn end(trouble: &Trouble, dir: &Path, has_peers: bool) {
 }
 
 /// How transactions use memory and keep old versions.
-pub(super) fn txn_config(flags: &StoreFlags, collected_below: meridian_clock::Timestamp) -> TxnConfig {
+pub(super) fn txn_config(flags: &StoreFlags, memory: &MemoryPlan, collected_below: meridian_clock::Timestamp) -> TxnConfig {
     let defaults = TxnConfig::default();
     // A short TTL wants to be followed closely.
     let gc_period = (flags.gc_ttl / 4).clamp(Duration::from_secs(1), defaults.gc_period);
@@ -182,8 +182,9 @@ pub(super) fn txn_config(flags: &StoreFlags, collected_below: meridian_clock::Ti
         collected_below,
         gc_period,
         scan_tasks,
-        row_cache_bytes: flags.cache_bytes() / 8 * 5,
-        column_cache_bytes: flags.cache_bytes() / 8,
+        row_cache_bytes: memory.cache / 8 * 5,
+        column_cache_bytes: memory.cache / 8,
+        memory: memory.statements.clone(),
         unused_caches: flags.without_cache.clone(),
         ..defaults
     }

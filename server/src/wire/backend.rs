@@ -5,7 +5,7 @@ use meridian_sql::encoding::Encoding;
 use meridian_sql::error::{Result, SqlError};
 use meridian_sql::session::RESULT_TYPE_CHANGED;
 use meridian_sql::session::api::{Field, Format, TransactionStatus};
-use meridian_sql::types::{DataType, Datum, Io, write_binary, write_text};
+use meridian_sql::types::{DataType, Datum, Io, limits, write_binary, write_text};
 use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
 
@@ -172,6 +172,10 @@ pub fn data_row(
                 output.put_i32(-1);
                 continue;
             }
+            let _claim = match field.format {
+                Format::Text => limits::reserve_text_form(datum)?,
+                Format::Binary => limits::reserve_binary_form(datum)?,
+            };
             let bytes = match field.format {
                 Format::Text => {
                     scratch.text.clear();
@@ -184,6 +188,7 @@ pub fn data_row(
                     encoding.encode_binary(field.ty, &scratch.binary)?
                 }
             };
+            limits::check_length(output.len() + bytes.len())?;
             output.put_i32(bytes.len() as i32);
             output.put_slice(&bytes);
         }

@@ -15,7 +15,7 @@ use meridian_sql::session::settings::SocketSettings;
 use tokio::sync::watch;
 
 use super::backend;
-use super::frontend::{Frontend, Target, decode};
+use super::frontend::{Frontend, Target};
 use super::io::ClientIo;
 use super::sessions::Work;
 use super::sink::WireSink;
@@ -56,7 +56,7 @@ pub async fn serve(io: &mut ClientIo, session: &mut Session, work: &Work, mut ph
     loop {
         let next = pin!(next_message(io, session, &mut phase)).await;
         let (tag, message) = match next {
-            Ok(Next::Message(tag, body)) => (tag, decode(tag, body, io.encoding())),
+            Ok(Next::Message(tag, body)) => (tag, io.decode(tag, body)),
             Ok(Next::End(end)) => return end,
             Err(error) => return fatal(io, &error).await,
         };

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
+use meridian_clock::memory::{GRANULE_BYTES, heap};
 use meridian_sql::encoding::{ClientEncoding, Encoding};
 use meridian_sql::error::{Result, SqlError, SqlState};
+use meridian_sql::types::limits;
 use rustls_pki_types::CertificateDer;
 
 use super::backend;
-use super::frontend::violation;
+use super::frontend::{Frontend, decode, violation};
 use super::socket::{Line, Outbox, Socket, Stream};
 
 /// Output beyond this is sent without waiting for Sync.
@@ -17,6 +19,18 @@ pub const FLUSH_BYTES: usize = 64 * 1024;
 pub const MAX_STARTUP_BYTES: usize = 10_000;
 /// What an idle connection keeps of each buffer.
 const IDLE_BUFFER_BYTES: usize = 8 * 1024;
+/// A longer length field is no message at all, as in PostgreSQL: the connection is closed.
+const FRAME_BYTES_MAX: usize = 0x3fff_ffff;
+/// A message needs this many times its length while it is buffered, decoded and parsed.
+const MESSAGE_COPIES: usize = 5;
+
+/// A message that is read and discarded, so that its client gets an error and the connection goes on.
+struct Refused {
+    tag: u8,
+    /// Bytes that have not been discarded yet.
+    left: usize,
+    error: SqlError,
+}
 
 /// One client's byte streams.
 pub struct ClientIo {
@@ -26,6 +40,9 @@ pub struct ClientIo {
     pub output: BytesMut,
     sent: u64,
     max_message_bytes: usize,
+    /// Whether a message that is too long is [`Refused`]. Otherwise it ends the connection.
+    discards: bool,
+    refused: Option<Box<Refused>>,
     encoding: Arc<ClientEncoding>,
 }
 
@@ -37,12 +54,34 @@ pub fn lost(error: std::io::Error) -> SqlError {
 impl ClientIo {
     /// Streams over `socket`; messages longer than `max_message_bytes` are refused.
     pub fn new(socket: Socket, max_message_bytes: usize) -> Self {
-        ClientIo { socket, input: BytesMut::new(), output: BytesMut::new(), sent: 0, max_message_bytes, encoding: Arc::default() }
+        ClientIo {
+            socket,
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+            sent: 0,
+            max_message_bytes,
+            discards: false,
+            refused: None,
+            encoding: Arc::default(),
+        }
     }
 
     /// Changes the limit (it is small until the client has authenticated).
     pub fn set_max_message_bytes(&mut self, bytes: usize) {
         self.max_message_bytes = bytes;
+    }
+
+    /// From now on a message that is too long, or for which the node has no memory, is an error that the connection survives ([`Self::decode`]).
+    pub fn discard_long_messages(&mut self) {
+        self.discards = true;
+    }
+
+    /// Decodes the message that was read last.
+    pub fn decode(&mut self, tag: u8, body: Bytes) -> Result<Frontend> {
+        match self.refused.take() {
+            Some(refused) => Err(refused.error),
+            None => decode(tag, body, self.encoding()),
+        }
     }
 
     /// Follows a session's encoding from now on.
@@ -134,8 +173,35 @@ impl ClientIo {
         Ok((self.input.len() > length).then_some(length))
     }
 
+    /// Whether to refuse the first message in the input. Asked again as more of it arrives, since a length field alone reserves nothing.
+    fn refusal(&self) -> Option<Box<Refused>> {
+        let [tag, a, b, c, d, ..] = self.input[..] else { return None };
+        let length = u32::from_be_bytes([a, b, c, d]) as usize;
+        if !self.discards || !(GRANULE_BYTES..=FRAME_BYTES_MAX).contains(&length) {
+            return None;
+        }
+        let error = if length > self.max_message_bytes {
+            let message = format!("message of {length} bytes exceeds the maximum allowed ({})", self.max_message_bytes);
+            SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).hint("Send several statements, or load the data with COPY.")
+        } else if !heap::fits(length.saturating_mul(MESSAGE_COPIES).saturating_sub(self.input.capacity())) {
+            limits::out_of_memory(&format!("a message of {length} bytes"))
+        } else {
+            return None;
+        };
+        Some(Box::new(Refused { tag, left: length + 1, error }))
+    }
+
     /// A message that has arrived already.
     pub fn buffered_message(&mut self) -> Result<Option<(u8, Bytes)>> {
+        if self.refused.is_none() {
+            self.refused = self.refusal();
+        }
+        if let Some(refused) = &mut self.refused {
+            let arrived = refused.left.min(self.input.len());
+            refused.left -= arrived;
+            self.input.advance(arrived);
+            return Ok((refused.left == 0).then(|| (refused.tag, Bytes::new())));
+        }
         let Some(length) = self.buffered_length()? else { return Ok(None) };
         let tag = self.input[0];
         let mut frame = self.input.split_to(length + 1);

@@ -326,6 +326,7 @@ impl SqlListener {
     /// Tells a client that it is in, and others that it is there.
     fn begin<'a>(&self, mut io: Box<ClientIo>, mut session: Session, seat: Seat<'a>) -> Connected<'a> {
         io.set_max_message_bytes(self.config.max_message_bytes);
+        io.discard_long_messages();
         io.follow_encoding(session.client_encoding());
         let (pid, secret, work) = (session.pid(), rand::rng().random(), Arc::new(Work::default()));
         self.sessions.add(pid, secret, session.cancel_handle(), work.clone(), io.line());

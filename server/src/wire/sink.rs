@@ -12,7 +12,7 @@ use pgwire::messages::copy::{CopyInResponse, CopyOutResponse};
 use tokio::time::Instant;
 
 use super::backend;
-use super::frontend::{Frontend, decode, violation};
+use super::frontend::{Frontend, violation};
 use super::io::ClientIo;
 
 /// How often a client that loads data is sent something. One that has died may have sent megabytes before, and its system says so only when it gets an answer, or when all of that
@@ -144,7 +144,7 @@ impl ResultSink for WireSink<'_> {
             let Some((tag, body)) = self.io.message().await? else {
                 return Err(SqlError::new(SqlState::CONNECTION_FAILURE, "unexpected EOF on client connection during COPY from stdin"));
             };
-            match decode(tag, body, self.io.encoding())? {
+            match self.io.decode(tag, body)? {
                 Frontend::CopyData(data) => return Ok(Some(data)),
                 Frontend::CopyDone => return Ok(None),
                 Frontend::CopyFail(reason) => {

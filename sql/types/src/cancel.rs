@@ -55,6 +55,7 @@ impl Reason {
 fn outcome(asked: Option<NonZeroU8>) -> Result<()> {
     match asked {
         None => Ok(()),
+        Some(stop::OUT_OF_MEMORY) => Err(crate::types::limits::out_of_memory("this statement")),
         Some(code) => Err(Reason::ALL.into_iter().find(|reason| reason.code() == code).unwrap_or(Reason::Request).error()),
     }
 }
@@ -62,7 +63,7 @@ fn outcome(asked: Option<NonZeroU8>) -> Result<()> {
 /// An error if the statement that this thread is computing for is to stop. Costs a few nanoseconds.
 ///
 /// # Errors
-/// `57014`, or `57P01` if the session is to end.
+/// `57014`; `57P01` if the session is to end; `53200` if the statement has taken the node over its memory budget.
 #[inline]
 pub fn check() -> Result<()> {
     match stop::asked() {

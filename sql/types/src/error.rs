@@ -227,6 +227,7 @@ impl From<KvError> for SqlError {
             KvError::Unavailable(_) => SqlState::CANNOT_CONNECT_NOW,
             KvError::TimestampOutOfRange(_) => SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
             KvError::LimitExceeded(_) => SqlState::PROGRAM_LIMIT_EXCEEDED,
+            KvError::OutOfMemory => return crate::types::limits::out_of_memory("the writes of the transaction"),
             KvError::ReadOnly => SqlState::READ_ONLY_SQL_TRANSACTION,
             KvError::Corruption(_) => SqlState::DATA_CORRUPTED,
             KvError::Program(_) | KvError::Internal(_) => SqlState::INTERNAL_ERROR,

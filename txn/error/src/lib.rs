@@ -57,6 +57,9 @@ pub enum KvError {
     /// `XX000`: a bug of ours.
     #[error("internal error: {0}")]
     Internal(String),
+    /// `53200`: the gateway has no memory for more writes. Never sent to another node.
+    #[error("out of memory")]
+    OutOfMemory,
 }
 
 /// Why a transaction has to begin again.

@@ -63,10 +63,7 @@ impl Txn {
         bulk.portions += 1;
         let (anchor, portion) = (bulk.anchor.clone(), bulk.portions);
         if keep {
-            if self.buffer.bytes() > self.gateway.config.buffer_bytes_max {
-                let max = self.gateway.config.buffer_bytes_max >> 20;
-                return Err(KvError::LimitExceeded(format!("the transaction has written more than {max} MiB; split it into smaller ones")));
-            }
+            self.reserve_buffer(rows.iter().map(|(key, value)| key.len() + value.len()).sum())?;
             rows.iter().for_each(|(key, value)| self.buffer.keep_laid(key.clone(), value.clone()));
         }
         let writes = rows.into_iter().map(|(key, value)| Write { key, value: Some(value), landing: Landing::Fresh(portion) }).collect();

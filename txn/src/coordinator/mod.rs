@@ -50,6 +50,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::heavy::{self, Stay};
+use meridian_clock::memory::{Charge, Level};
 use meridian_clock::{Clock, Timestamp};
 use meridian_replication::api::RangeId;
 use meridian_storage::mvcc::AttemptId;
@@ -167,6 +168,8 @@ pub(crate) struct Txn {
     /// Tells the garbage collector that the transaction reads at `read_ts`, until it is over.
     open: Option<Open>,
     buffer: WriteBuffer,
+    /// What `buffer` takes of the node's memory.
+    buffer_charge: Charge,
     bulk: Option<Bulk>,
     /// A bulk load was part of this attempt, even if `bulk` has been taken to its end.
     wrote_bulk: bool,
@@ -232,6 +235,7 @@ impl Txn {
             attempt,
             restarts: 0,
             buffer: WriteBuffer::default(),
+            buffer_charge: Charge::default(),
             bulk: None,
             wrote_bulk: false,
             reads: ReadSet::default(),
@@ -404,7 +408,8 @@ impl Txn {
     }
 
     fn buffer_write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError> {
-        check_size(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+        let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+        check_size(bytes)?;
         self.check_open()?;
         if self.options.read_only || self.only_reads || self.options.as_of.is_some() {
             return Err(KvError::ReadOnly);
@@ -412,13 +417,22 @@ impl Txn {
         if expect == Expect::Absent && !self.buffer.writes(&key) && self.reads.point(&key).is_some_and(|p| p.is_locked() && p.live) {
             return Err(KvError::KeyExists { key });
         }
-        if self.buffer.bytes() > self.gateway.config.buffer_bytes_max {
-            return Err(KvError::LimitExceeded(format!(
-                "the transaction has written more than {} MiB; split it into smaller ones",
-                self.gateway.config.buffer_bytes_max >> 20
-            )));
-        }
+        self.reserve_buffer(bytes)?;
         self.buffer.write(key, value, expect)
+    }
+
+    /// Checks that the write buffer may grow by `bytes`, and charges them to the node.
+    fn reserve_buffer(&mut self, bytes: usize) -> Result<(), KvError> {
+        let (config, buffered) = (&self.gateway.config, self.buffer.bytes());
+        if buffered > config.buffer_bytes_max {
+            let max = config.buffer_bytes_max >> 20;
+            return Err(KvError::LimitExceeded(format!("the transaction has written more than {max} MiB; split it into smaller ones")));
+        }
+        if self.buffer_charge.set(&config.memory, buffered + bytes) && config.memory.exceeds(Level::RefuseWrites) {
+            self.buffer_charge.set(&config.memory, buffered);
+            return Err(KvError::OutOfMemory);
+        }
+        Ok(())
     }
 
     /// The sets of reads and writes are gone through and freed at the end. If they are large, that happens on a thread of its own.
@@ -702,6 +716,7 @@ impl KvTxn for Txn {
 
     fn rollback_to(&mut self, savepoint: Savepoint) -> Result<(), KvError> {
         self.buffer.rollback_to(savepoint)?;
+        self.buffer_charge.set(&self.gateway.config.memory, self.buffer.bytes());
         self.reads.insisted.rollback_to(savepoint);
         // What failed was a read, or the wait for a lock. Whatever it had read or locked by then still counts, so the transaction may go on without it.
         if self.state == State::Failed {
@@ -787,7 +802,7 @@ impl KvTxn for Txn {
         }
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
-        self.buffer = WriteBuffer::default();
+        (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
         (self.wrote_bulk, self.pinned) = (false, false);
         (self.snapshot_reads, self.lease_epoch) = (SnapshotReads::default(), None);
         (self.reads, self.long_reads) = (ReadSet::default(), false);

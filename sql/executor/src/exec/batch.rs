@@ -1,10 +1,14 @@
 //! A batch of rows: what operators hand each other, so that an async boundary is crossed once per thousand rows.
 
 pub use crate::plan::node::BATCH_ROWS;
-use crate::types::Datum;
+use crate::types::{Datum, limits};
 
 /// Bytes of a batch, about, at most.
 pub const BATCH_BYTES: usize = 256 * 1024;
+/// A batch of wide rows ends at about this many bytes, however few rows it has.
+const WIDE_BATCH_BYTES: usize = 4 << 20;
+/// Of a batch with more rows, only every so many rows are measured.
+const MEASURED_ROWS: usize = 16;
 
 /// Rows, flattened: `datums.len() == width * len`.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +36,16 @@ impl RowBatch {
     }
     /// Whether it is time to hand it on.
     pub fn is_full(&self) -> bool {
-        self.len >= BATCH_ROWS
+        self.len >= BATCH_ROWS || self.is_wide()
+    }
+    /// Whether it has too many bytes to take more rows, judging by its last row.
+    #[inline]
+    pub fn is_wide(&self) -> bool {
+        if self.len > MEASURED_ROWS && !self.len.is_multiple_of(MEASURED_ROWS) {
+            return false;
+        }
+        let last = &self.datums[self.datums.len().saturating_sub(self.width)..];
+        last.iter().map(limits::estimated_bytes).sum::<usize>().saturating_mul(self.len) >= WIDE_BATCH_BYTES
     }
     /// A row.
     pub fn row(&self, index: usize) -> &[Datum] {

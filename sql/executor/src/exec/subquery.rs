@@ -185,9 +185,34 @@ async fn collect(plan: &Plan, rows_max: usize, cx: &mut ExecContext<'_>) -> Resu
 
 /// Evaluates `exprs` over every row of a batch. `suspending` says whether any of them may stop for a subquery.
 pub async fn project(exprs: &[&Expr], suspending: bool, input: &RowBatch, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+    project_until(exprs, suspending, input, |_| false, cx).await
+}
+
+/// As [`project`], but stops early if the results are wide. The rows that are left are returned too.
+pub async fn project_part(
+    exprs: &[&Expr],
+    suspending: bool,
+    mut input: RowBatch,
+    cx: &mut ExecContext<'_>,
+) -> Result<(RowBatch, Option<RowBatch>)> {
+    let out = project_until(exprs, suspending, &input, RowBatch::is_wide, cx).await?;
+    if out.len == input.len {
+        return Ok((out, None));
+    }
+    input.skip(out.len);
+    Ok((out, Some(input)))
+}
+
+async fn project_until(
+    exprs: &[&Expr],
+    suspending: bool,
+    input: &RowBatch,
+    is_enough: impl Fn(&RowBatch) -> bool,
+    cx: &mut ExecContext<'_>,
+) -> Result<RowBatch> {
     if suspending {
         let around = cx.state.rows_to_come;
-        let outcome = project_suspending(exprs, input, around, cx).await;
+        let outcome = project_suspending(exprs, input, around, is_enough, cx).await;
         cx.state.rows_to_come = around;
         if around == 0 {
             sequence::give_back(cx).await;
@@ -205,12 +230,21 @@ pub async fn project(exprs: &[&Expr], suspending: bool, input: &RowBatch, cx: &m
                 out.datums.push(eval(expr, input.row(at), &mut ecx)?);
             }
             out.len += 1;
+            if out.len < input.len && is_enough(&out) {
+                return Ok(out);
+            }
         }
     }
     Ok(out)
 }
 
-async fn project_suspending(exprs: &[&Expr], input: &RowBatch, around: u64, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+async fn project_suspending(
+    exprs: &[&Expr],
+    input: &RowBatch,
+    around: u64,
+    is_enough: impl Fn(&RowBatch) -> bool,
+    cx: &mut ExecContext<'_>,
+) -> Result<RowBatch> {
     let mut out = RowBatch::with_capacity(exprs.len(), input.len);
     for (at, row) in input.rows().enumerate() {
         cx.state.rows_to_come = around + (input.len - at - 1) as u64;
@@ -220,6 +254,9 @@ async fn project_suspending(exprs: &[&Expr], input: &RowBatch, around: u64, cx: 
             out.datums.push(value);
         }
         out.len += 1;
+        if is_enough(&out) {
+            break;
+        }
     }
     Ok(out)
 }

@@ -8,7 +8,7 @@ use super::compare::six;
 use super::order::order;
 use super::strings::t;
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{Array, DataType, Datum};
+use crate::types::{Array, DataType, Datum, limits};
 
 /// Most elements an array may have.
 const MAX_ELEMENTS: i64 = 134_217_727;
@@ -83,10 +83,7 @@ fn fill(types: &[DataType], x: &[Datum]) -> Result<Datum> {
         total = total.saturating_mul(i64::from(n));
         dims.push((n, i4(lower)?));
     }
-    // In memory an element is a datum: the 1 GB limit of a value bounds them more tightly than their number does.
-    if total > MAX_ELEMENTS.min((super::text_basic::MAX_VALUE_BYTES / size_of::<Datum>()) as i64) {
-        return err(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({MAX_ELEMENTS})"));
-    }
+    let _claim = limits::reserve_array(total as usize, (total as usize).saturating_mul(x[0].size() - size_of::<Datum>()))?;
     let element = types.first().copied().unwrap_or(DataType::TEXT);
     if dims.is_empty() || total == 0 {
         return Ok(one_dimension(element, vec![]));

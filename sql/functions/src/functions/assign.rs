@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use super::{FunctionBody, FunctionDef, ScalarFn, Volatility};
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::array::MAX_ELEMENTS;
-use crate::types::json::key_order;
-use crate::types::{Array, DataType, Datum, Jsonb};
+use crate::types::json::{MAX_DEPTH, key_order};
+use crate::types::{Array, DataType, Datum, Jsonb, limits};
 
 const fn definition(name: &'static str, returns: DataType, body: ScalarFn) -> FunctionDef {
     FunctionDef {
@@ -139,6 +138,9 @@ fn jsonb(base: &Datum, value: &Datum, path: &Datum, by_number: &Datum) -> Result
     let Datum::Array(path) = path else { return Err(null_subscript("jsonb")) };
     let steps: Option<Vec<&str>> = path.elements.iter().map(|e| if let Datum::Text(s) = e { Some(&**s) } else { None }).collect();
     let steps = steps.ok_or_else(|| null_subscript("jsonb"))?;
+    if steps.len() > MAX_DEPTH {
+        return Err(limits::too_deep("JSON", MAX_DEPTH));
+    }
     let value = if let Datum::Jsonb(value) = value { (**value).clone() } else { Jsonb::Null };
     let mut base = match (base, by_number) {
         (Datum::Jsonb(base), _) => (**base).clone(),
@@ -161,7 +163,7 @@ fn put(place: &mut Jsonb, path: &[&str], depth: usize, value: Jsonb) -> Result<(
                 pairs.insert(at, (Arc::from(*step), missing(path, depth + 1)));
                 at
             });
-            put(&mut pairs[at].1, path, depth + 1, value)
+            limits::deeper(|| put(&mut pairs[at].1, path, depth + 1, value))
         }
         Jsonb::Array(elements) => {
             let index: i64 = step.parse().map_err(|_| {
@@ -173,14 +175,16 @@ fn put(place: &mut Jsonb, path: &[&str], depth: usize, value: Jsonb) -> Result<(
                 let message = format!("path element at position {} is out of range: {index}", depth + 1);
                 SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
             })?;
-            if at > MAX_ELEMENTS {
+            if at > limits::VALUE_BYTES_MAX / size_of::<Jsonb>() {
                 return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "number of jsonb array elements exceeds the maximum allowed"));
             }
             if at >= elements.len() {
+                let _claim = limits::reserve((at + 1) * size_of::<Jsonb>())?;
+                elements.reserve_exact(at + 1 - elements.len());
                 elements.resize(at, Jsonb::Null);
                 elements.push(missing(path, depth + 1));
             }
-            put(&mut elements[at], path, depth + 1, value)
+            limits::deeper(|| put(&mut elements[at], path, depth + 1, value))
         }
         _ => Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "cannot replace existing key")
             .detail("The path assumes key is a composite object, but it is a scalar value.")),

@@ -163,6 +163,6 @@ pub(super) const ENTRIES: &[Entry] = &[
     set("generate_subscripts", |_, x, e| subscripts(x, e)),
     set("generate_subscripts_nodir", |_, x, e| subscripts(x, e)),
     set("array_unnest", |_, x, e| array(&x[0])?.elements.iter().try_for_each(|v| e(vec![v.clone()]))),
-    set("text_to_table", |_, x, e| super::strings::split(x)?.unwrap_or_default().into_iter().try_for_each(|v| e(vec![v]))),
-    set("text_to_table_null", |_, x, e| super::strings::split(x)?.unwrap_or_default().into_iter().try_for_each(|v| e(vec![v]))),
+    set("text_to_table", |_, x, e| super::strings::split(x, &mut |v| e(vec![v]))),
+    set("text_to_table_null", |_, x, e| super::strings::split(x, &mut |v| e(vec![v]))),
 ];

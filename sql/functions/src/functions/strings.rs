@@ -5,9 +5,13 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::args::{Entry, array, boolean, bytes, err, i4, i8, invalid, one_dimension, s, text, txt};
 use super::{EvalContext, FunctionBody, TypedFn};
+use crate::cancel::Steps;
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{DataType, Datum, to_text};
+use crate::types::{DataType, Datum, limits, to_text};
+
+/// What a string takes beside its bytes and its datum.
+const STRING_HEADER_BYTES: usize = 16;
 
 /// A typed entry.
 pub(super) const fn t(key: &'static str, body: TypedFn) -> Entry {
@@ -32,15 +36,16 @@ pub fn quote_literal(value: &str) -> String {
 }
 
 /// The value as its output function prints it.
-pub(super) fn output(ctx: &EvalContext<'_>, ty: DataType, d: &Datum) -> String {
-    to_text(d, ty, ctx)
+pub(super) fn output(ctx: &EvalContext<'_>, ty: DataType, d: &Datum) -> Result<String> {
+    let _claim = limits::reserve_text_form(d)?;
+    Ok(to_text(d, ty, ctx))
 }
 
 /// The value as a cast to `text` gives it: as output, but booleans in full and `bpchar` without its blanks.
-fn cast_to_text(ctx: &EvalContext<'_>, ty: DataType, d: &Datum) -> String {
+fn cast_to_text(ctx: &EvalContext<'_>, ty: DataType, d: &Datum) -> Result<String> {
     match (d, ty) {
-        (Datum::Bool(b), _) => b.to_string(),
-        (Datum::Text(s), DataType::BPCHAR) => s.trim_end_matches(' ').to_owned(),
+        (Datum::Bool(b), _) => Ok(b.to_string()),
+        (Datum::Text(s), DataType::BPCHAR) => Ok(s.trim_end_matches(' ').to_owned()),
         _ => output(ctx, ty, d),
     }
 }
@@ -49,13 +54,21 @@ fn type_at(types: &[DataType], i: usize) -> DataType {
     types.get(i).copied().unwrap_or(DataType::TEXT)
 }
 
-/// The values of a `VARIADIC "any"` list, the array of an explicit `VARIADIC` spread out.
-fn concat_items(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum], from: usize) -> Vec<Option<String>> {
-    x.iter()
-        .enumerate()
-        .skip(from)
-        .map(|(i, d)| if matches!(d, Datum::Null) { None } else { Some(output(ctx, type_at(types, i), d)) })
-        .collect()
+/// The arguments from `from` on that are not NULL, as text with `separator` between them.
+fn concat(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum], from: usize, separator: &str) -> Result<String> {
+    let values = x.iter().enumerate().skip(from).filter(|(_, d)| !d.is_null());
+    join_texts(values.map(|(i, d)| output(ctx, type_at(types, i), d)), separator)
+}
+
+fn join_texts(texts: impl Iterator<Item = Result<String>>, separator: &str) -> Result<String> {
+    let mut out = String::new();
+    for (i, text) in texts.enumerate() {
+        let (before, text) = (if i > 0 { separator } else { "" }, text?);
+        limits::check_length(out.len() + before.len() + text.len())?;
+        out.push_str(before);
+        out.push_str(&text);
+    }
+    Ok(out)
 }
 
 /// `format(…)`.
@@ -129,7 +142,7 @@ fn format(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Datu
                 width = match &x[at] {
                     Datum::Null => 0,
                     d @ (Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_)) => i8(d)?,
-                    d => crate::types::text_io::parse_integer(&output(ctx, type_at(types, at), d), "integer")?,
+                    d => crate::types::text_io::parse_integer(&output(ctx, type_at(types, at), d)?, "integer")?,
                 };
                 if width < 0 {
                     left = true;
@@ -158,12 +171,13 @@ fn format(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Datu
             ('s', Datum::Null) => String::new(),
             ('L', Datum::Null) => "NULL".to_owned(),
             ('I', Datum::Null) => return err(SqlState::NULL_VALUE_NOT_ALLOWED, "null values cannot be formatted as an SQL identifier"),
-            ('I', v) => quote_ident(&output(ctx, type_at(types, at), v)),
-            ('L', v) => quote_literal(&output(ctx, type_at(types, at), v)),
-            (_, v) => output(ctx, type_at(types, at), v),
+            ('I', v) => quote_ident(&output(ctx, type_at(types, at), v)?),
+            ('L', v) => quote_literal(&output(ctx, type_at(types, at), v)?),
+            (_, v) => output(ctx, type_at(types, at), v)?,
         };
         let missing = (width - piece.chars().count() as i64).max(0) as usize;
-        super::text_basic::check_length(out.len() + missing)?;
+        let _claim = limits::reserve_string(missing)?;
+        limits::check_length(out.len() + missing + piece.len())?;
         let blanks = std::iter::repeat_n(' ', missing);
         if left {
             out.push_str(&piece);
@@ -177,7 +191,7 @@ fn format(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Datu
 }
 
 fn hex(b: &[u8]) -> String {
-    b.iter().map(|v| format!("{v:02x}")).collect()
+    b.iter().flat_map(|v| [v >> 4, v & 15]).map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
 fn encode(b: &[u8], how: &str) -> Result<Datum> {
@@ -262,13 +276,16 @@ fn base64_decode(s: &str) -> Result<Vec<u8>> {
 }
 
 fn normalize(s: &str, form: &str) -> Result<String> {
-    Ok(match form.to_ascii_uppercase().as_str() {
-        "NFC" => s.nfc().collect(),
-        "NFD" => s.nfd().collect(),
-        "NFKC" => s.nfkc().collect(),
-        "NFKD" => s.nfkd().collect(),
-        _ => return Err(invalid(format!("invalid normalization form: {form}"))),
-    })
+    // One character can become eighteen.
+    let mut steps = Steps::default();
+    let step = |c: char| steps.one().map(|()| c);
+    match form.to_ascii_uppercase().as_str() {
+        "NFC" => s.nfc().map(step).collect(),
+        "NFD" => s.nfd().map(step).collect(),
+        "NFKC" => s.nfkc().map(step).collect(),
+        "NFKD" => s.nfkd().map(step).collect(),
+        _ => Err(invalid(format!("invalid normalization form: {form}"))),
+    }
 }
 
 /// `unistr`: `\XXXX`, `\+XXXXXX`, `\uXXXX`, `\UXXXXXXXX`, surrogate pairs.
@@ -377,18 +394,18 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("quote_ident", |_, x| Ok(txt(quote_ident(text(&x[0])?)))),
     s("quote_literal", |_, x| Ok(txt(quote_literal(text(&x[0])?)))),
     s("quote_nullable", |_, x| Ok(if let Datum::Null = x[0] { txt("NULL") } else { txt(quote_literal(text(&x[0])?)) })),
-    t("quote_literal(anyelement)", |c, ty, x| Ok(txt(quote_literal(&cast_to_text(c, type_at(ty, 0), &x[0]))))),
+    t("quote_literal(anyelement)", |c, ty, x| Ok(txt(quote_literal(&cast_to_text(c, type_at(ty, 0), &x[0])?)))),
     t("quote_nullable(anyelement)", |c, ty, x| {
-        Ok(if let Datum::Null = x[0] { txt("NULL") } else { txt(quote_literal(&cast_to_text(c, type_at(ty, 0), &x[0]))) })
+        Ok(if let Datum::Null = x[0] { txt("NULL") } else { txt(quote_literal(&cast_to_text(c, type_at(ty, 0), &x[0])?)) })
     }),
-    t("textanycat(text,anynonarray)", |c, ty, x| Ok(txt(text(&x[0])?.to_owned() + &cast_to_text(c, type_at(ty, 1), &x[1])))),
-    t("anytextcat(anynonarray,text)", |c, ty, x| Ok(txt(cast_to_text(c, type_at(ty, 0), &x[0]) + text(&x[1])?))),
-    t("text_concat", |c, ty, x| Ok(txt(concat_items(c, ty, x, 0).into_iter().flatten().collect::<String>()))),
+    t("textanycat(text,anynonarray)", |c, ty, x| Ok(txt(text(&x[0])?.to_owned() + &cast_to_text(c, type_at(ty, 1), &x[1])?))),
+    t("anytextcat(anynonarray,text)", |c, ty, x| Ok(txt(cast_to_text(c, type_at(ty, 0), &x[0])? + text(&x[1])?))),
+    t("text_concat", |c, ty, x| Ok(txt(concat(c, ty, x, 0, "")?))),
     t("text_concat_ws", |c, ty, x| {
         if let Datum::Null = x[0] {
             return Ok(Datum::Null);
         }
-        Ok(txt(concat_items(c, ty, x, 1).into_iter().flatten().collect::<Vec<_>>().join(text(&x[0])?)))
+        Ok(txt(concat(c, ty, x, 1, text(&x[0])?)?))
     }),
     t("text_format", |c, ty, x| format(c, ty, x)),
     t("text_format_nv", |c, ty, x| format(c, ty, x)),
@@ -445,8 +462,8 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("parse_ident", |_, x| parse_ident(text(&x[0])?, x.get(1).map_or(Ok(true), boolean)?)),
     s("array_to_text", |c, x| join(c, x)),
     s("array_to_text_null", |c, x| join(c, x)),
-    s("text_to_array", |_, x| Ok(split(x)?.map_or(Datum::Null, |v| one_dimension(DataType::TEXT, v)))),
-    s("text_to_array_null", |_, x| Ok(split(x)?.map_or(Datum::Null, |v| one_dimension(DataType::TEXT, v)))),
+    s("text_to_array", |_, x| split_to_array(x)),
+    s("text_to_array_null", |_, x| split_to_array(x)),
 ];
 
 /// `array_to_string`: NULL elements are left out, or shown as the third argument.
@@ -456,32 +473,43 @@ fn join(ctx: &EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
     }
     let a = array(&x[0])?;
     let null = super::args::opt(x, 2).map(text).transpose()?;
-    let items: Vec<String> = a
-        .elements
-        .iter()
-        .filter_map(|d| if matches!(d, Datum::Null) { null.map(str::to_owned) } else { Some(output(ctx, a.element, d)) })
-        .collect();
-    Ok(txt(items.join(text(&x[1])?)))
+    let (separator, shown) = (text(&x[1])?, a.elements.iter().filter(|d| null.is_some() || !d.is_null()));
+    limits::check_length(shown.clone().count().saturating_sub(1).saturating_mul(separator.len()))?;
+    let item = |d: &Datum| null.filter(|_| d.is_null()).map_or_else(|| output(ctx, a.element, d), |null| Ok(null.to_owned()));
+    join_texts(shown.map(item), separator).map(txt)
 }
 
-/// `string_to_array` and `string_to_table`; None for a NULL string.
-pub(super) fn split(x: &[Datum]) -> Result<Option<Vec<Datum>>> {
-    if matches!(x[0], Datum::Null) {
-        return Ok(None);
+/// `string_to_array`
+fn split_to_array(x: &[Datum]) -> Result<Datum> {
+    if x[0].is_null() {
+        return Ok(Datum::Null);
     }
     let value = text(&x[0])?;
+    let count = match x[1].as_str() {
+        None => value.chars().count(),
+        Some("") => 1,
+        Some(separator) => value.matches(separator).take(limits::ELEMENTS_MAX).count() + 1,
+    };
+    let _claim = limits::reserve_array(count, value.len() + count * STRING_HEADER_BYTES)?;
+    let mut elements = Vec::with_capacity(count);
+    split(x, &mut |element| {
+        elements.push(element);
+        Ok(())
+    })?;
+    Ok(one_dimension(DataType::TEXT, elements))
+}
+
+/// Gives `emit` the pieces of `string_to_array` and `string_to_table`.
+pub(super) fn split(x: &[Datum], emit: &mut dyn FnMut(Datum) -> Result<()>) -> Result<()> {
+    let Some(value) = x[0].as_str().filter(|value| !value.is_empty()) else { return Ok(()) };
     let null = super::args::opt(x, 2).map(text).transpose()?;
-    let item = |v: &str| if null == Some(v) { Datum::Null } else { txt(v) };
-    if value.is_empty() {
-        return Ok(Some(vec![]));
+    let mut steps = Steps::default();
+    let mut item = |v: &str| steps.one().and_then(|()| emit(if null == Some(v) { Datum::Null } else { txt(v) }));
+    match x[1].as_str() {
+        None => value.chars().try_for_each(|c| item(c.encode_utf8(&mut [0; 4]))),
+        Some("") => item(value),
+        Some(separator) => value.split(separator).try_for_each(item),
     }
-    Ok(Some(match &x[1] {
-        Datum::Null => value.chars().map(|c| item(c.encode_utf8(&mut [0; 4]))).collect(),
-        sep => match text(sep)? {
-            "" => vec![item(value)],
-            sep => value.split(sep).map(item).collect(),
-        },
-    }))
 }
 
 fn parse_ident(s: &str, strict: bool) -> Result<Datum> {
@@ -492,6 +520,7 @@ fn parse_ident(s: &str, strict: bool) -> Result<Datum> {
     let mut parts: Vec<String> = Vec::new();
     let mut rest = s.trim_start();
     loop {
+        crate::cancel::check()?;
         if let Some(inner) = rest.strip_prefix('"') {
             let mut name = String::new();
             let mut chars = inner.char_indices().peekable();

@@ -6,17 +6,11 @@ use super::args::{Entry, bytes, err, i4, invalid, s, text, txt};
 use crate::cancel::{self, Steps};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
-
-/// Longest string or byte string a function makes: PostgreSQL's 1 GB limit on a value.
-pub(super) const MAX_VALUE_BYTES: usize = 0x3fff_ffff;
+pub(super) use crate::types::limits::check_length;
+use crate::types::limits::{VALUE_BYTES_MAX, reserve_string};
 
 /// Bytes that are written between two looks at whether the statement may go on.
 const PIECE_BYTES: usize = 1 << 20;
-
-/// `54000` when a result would be longer than a value may be.
-pub(super) fn check_length(len: usize) -> Result<()> {
-    if len > MAX_VALUE_BYTES { err(SqlState::PROGRAM_LIMIT_EXCEEDED, "requested length too large") } else { Ok(()) }
-}
 
 fn count(s: &str) -> i32 {
     i32::try_from(if s.is_ascii() { s.len() } else { s.chars().count() }).unwrap_or(i32::MAX)
@@ -87,7 +81,10 @@ fn initcap(s: &str) -> String {
 
 fn pad(s: &str, width: i32, fill: &str, left: bool) -> Result<Datum> {
     let width = width.max(0) as usize;
-    check_length(width * 4)?;
+    // PostgreSQL allows for four bytes a character.
+    if width * 4 > VALUE_BYTES_MAX {
+        check_length(width * 4)?;
+    }
     let have = count(s) as usize;
     if have >= width {
         return Ok(txt(&s[..offset(s, width)]));
@@ -95,6 +92,7 @@ fn pad(s: &str, width: i32, fill: &str, left: bool) -> Result<Datum> {
     if fill.is_empty() {
         return Ok(txt(s));
     }
+    let _claim = reserve_string(s.len() + (width - have) * fill.len() / count(fill) as usize)?;
     let padding = fill.chars().cycle().take(width - have);
     if left { gather(padding.chain(s.chars())) } else { gather(s.chars().chain(padding)) }
 }
@@ -133,12 +131,7 @@ fn split_part(s: &str, sep: &str, n: i32) -> Result<Datum> {
     }
     let index = n.unsigned_abs() as usize - 1;
     // `rsplit` would cut overlapping separators differently: count from the front, as PostgreSQL does.
-    let part = if n > 0 {
-        s.split(sep).nth(index)
-    } else {
-        let parts: Vec<&str> = s.split(sep).collect();
-        parts.len().checked_sub(index + 1).map(|i| parts[i])
-    };
+    let part = if n > 0 { s.split(sep).nth(index) } else { s.split(sep).count().checked_sub(index + 1).and_then(|i| s.split(sep).nth(i)) };
     Ok(txt(part.unwrap_or("")))
 }
 
@@ -184,7 +177,7 @@ fn translate(s: &str, from: &str, to: &str) -> Result<Datum> {
 fn repeat(s: &str, n: i32) -> Result<Datum> {
     let n = n.max(0) as usize;
     let length = s.len().saturating_mul(n);
-    check_length(length)?;
+    let _claim = reserve_string(length)?;
     // In pieces, between which the statement can be cancelled.
     let at_once = (PIECE_BYTES / s.len().max(1)).max(1);
     let (piece, mut out) = (s.repeat(at_once.min(n)), String::with_capacity(length));
@@ -238,10 +231,14 @@ fn chr(n: i32) -> Result<Datum> {
 pub(super) const ENTRIES: &[Entry] = &[
     s("textcat", |_, x| {
         let (a, b) = (text(&x[0])?, text(&x[1])?);
-        check_length(a.len() + b.len())?;
+        let _claim = reserve_string(a.len() + b.len())?;
         Ok(txt([a, b].concat()))
     }),
-    s("byteacat", |_, x| Ok(Datum::Bytea([bytes(&x[0])?, bytes(&x[1])?].concat().into()))),
+    s("byteacat", |_, x| {
+        let (a, b) = (bytes(&x[0])?, bytes(&x[1])?);
+        let _claim = reserve_string(a.len() + b.len())?;
+        Ok(Datum::Bytea([a, b].concat().into()))
+    }),
     s("textlen", |_, x| Ok(Datum::Int4(count(text(&x[0])?)))),
     s("bpcharlen", |_, x| Ok(Datum::Int4(count(text(&x[0])?.trim_end_matches(' '))))),
     s("byteaoctetlen", |_, x| Ok(Datum::Int4(bytes(&x[0])?.len() as i32))),

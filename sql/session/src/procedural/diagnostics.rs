@@ -7,6 +7,7 @@ use super::host::Host;
 use super::machine::Machine;
 use super::values::assign;
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::limits;
 use crate::types::{DataType, Datum};
 
 /// `P0001`
@@ -48,6 +49,7 @@ pub async fn raise(machine: &mut Machine, raise: &Raise, host: &mut impl Host) -
         if value.value.is_null() {
             return Err(SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, "RAISE statement option cannot be null"));
         }
+        let _claim = limits::reserve_text_form(&value.value)?;
         let text = host.text(&value);
         let given = match option {
             RaiseOption::Errcode => code.is_some(),
@@ -116,6 +118,8 @@ async fn formatted(frame: &Frame, format: &str, raise: &Raise, host: &mut impl H
             None => {
                 let Some(value) = values.next() else { return Err(SqlError::internal("RAISE has too few values")) };
                 let value = host.value(*value, frame).await?;
+                let _claim = limits::reserve_text_form(&value.value)?;
+                limits::check_length(out.len())?;
                 out.push_str(&if value.value.is_null() { "<NULL>".to_owned() } else { host.text(&value) });
                 after
             }

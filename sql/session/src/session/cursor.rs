@@ -13,7 +13,6 @@ use super::extended::{Portal, PortalState, plannable};
 use super::run::Commit;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;
-use crate::exec::memory::MemoryBudget;
 use crate::exec::spill::BatchLog;
 use crate::front::{Declare, Fetch, FetchDirection};
 use crate::plan::node::{Node, Plan, RowLock};
@@ -147,9 +146,9 @@ impl Session {
         if let Some(txn) = &mut self.txn {
             txn.kv.begin_statement();
         }
-        let (keeps, memory) =
-            ((declare.scroll != Some(false) || declare.hold) && locks.is_none(), self.env.settings.ready().work_mem_bytes);
-        let batches = || BatchLog::new(width, &MemoryBudget::new(memory), &self.db.spill.anew());
+        let keeps = (declare.scroll != Some(false) || declare.hold) && locks.is_none();
+        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let batches = || BatchLog::new(width, &memory, &spill);
         let cursor = CursorState {
             hold: declare.hold,
             settled: false,

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use meridian_clock::Entropy;
+use meridian_clock::memory::Budget;
 use meridian_txn::api::{Kv, KvError, RetryCause, TxnOptions};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -41,6 +42,8 @@ pub struct SqlCounters {
     pub retries_by_cause: CauseCounters,
     /// Conflicts that reached a client, by cause.
     pub conflicts_by_cause: CauseCounters,
+    /// Statements that failed for lack of memory.
+    pub out_of_memory: AtomicU64,
     /// Statements planned anew.
     pub plans: AtomicU64,
     /// Transactions committed.
@@ -84,6 +87,9 @@ impl SqlCounters {
         Self::add(&self.errors);
         if error.code == SqlState::SERIALIZATION_FAILURE {
             Self::add(&self.serialization_failures);
+        }
+        if error.code == SqlState::OUT_OF_MEMORY {
+            Self::add(&self.out_of_memory);
         }
         self.conflicts_by_cause.add(error);
     }
@@ -147,6 +153,8 @@ pub struct Database {
     pub changes: Changes,
     /// Where queries spill.
     pub(super) spill: SpillArea,
+    /// The memory that the statements of this node share.
+    pub(super) memory: Arc<Budget>,
     /// Counters.
     pub counters: SqlCounters,
     pub(super) sessions: Arc<Mutex<SessionTable>>,
@@ -170,6 +178,7 @@ impl Database {
         Arc::new(Database {
             catalog: CatalogStore::new(kv.clone()),
             started: super::environment::kv_micros(&*kv),
+            memory: kv.memory(),
             kv,
             system: Arc::new(SystemCatalog::new(Arc::new(extras))),
             plans: PlanCache::default(),

@@ -30,7 +30,6 @@ use crate::catalog::uses::{self, Recorder, Uses};
 use crate::catalog::{keys, object_locks};
 use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_stand_at, pass};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::MemoryBudget;
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
 use crate::front::statement::CreateIndex;
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
@@ -324,7 +323,7 @@ impl Session {
                 let catalog = self.catalog().await?;
                 let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
                 self.transaction().kv.begin_statement();
-                let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+                let memory = self.memory_budget();
                 let spill = self.db.spill.anew();
                 let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
                 let rows: BoxFuture<'_, Result<()>> = Box::pin(crate::exec::fk::exclude::validate(&relation, index, &mut cx));
@@ -415,7 +414,7 @@ impl Session {
         let txn = self.transaction();
         txn.kv.begin_statement();
         txn.kv.insist(!txn.leased);
-        let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+        let memory = self.memory_budget();
         let spill = self.db.spill.anew();
         let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
         let checks = cx.expressions.row_checks(&relation)?;
@@ -432,7 +431,7 @@ impl Session {
         self.transaction().kv.only_reads();
         let catalog = self.catalog().await?;
         let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
-        let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+        let memory = self.memory_budget();
         let spill = self.db.spill.anew();
         let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
         let checks = cx.expressions.row_checks(&relation)?;
@@ -452,7 +451,7 @@ impl Session {
         let txn = self.transaction();
         txn.kv.rely_on(&catalog.known(&uses), catalog.stored.whole(), txn.catalog_at);
         txn.kv.begin_statement();
-        let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+        let memory = self.memory_budget();
         let spill = self.db.spill.anew();
         let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
         let checks = cx.expressions.row_checks(&relation)?;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_clock::heavy;
+use meridian_clock::memory::Level;
 use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, Savepoint, View};
 
 use super::Session;
@@ -26,6 +27,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::relational::lock_rows::Pace;
 use crate::exec::{self, ExecContext, Execution, MemoryBudget, RowBatch, SpillArea};
 use crate::front::Parsed;
+use crate::plan::node::{Node, Plan};
 use crate::plan::weight::is_light;
 use crate::plan::{self, Command, PlanContext, Prepared};
 use crate::types::{DataType, Datum, Io, own};
@@ -181,6 +183,13 @@ impl Session {
                 return Box::pin(self.advance_or_fail()).await.map(|()| Ran::Outdated);
             }
             return if Box::pin(self.confirm_catalog()).await? { Err(error) } else { Ok(Ran::Outdated) };
+        }
+        // Only the first statement of a transaction queues: a later one may hold the locks or the memory that others wait for.
+        if self.db.memory.exceeds(Level::Queue)
+            && (!planned.light || buffers_rows(&planned.prepared.plan))
+            && self.transaction().answered == 0
+        {
+            Box::pin(self.cancel.run(self.db.memory.wait_for_room())).await?;
         }
         sink.mark();
         let mut tries = 0;
@@ -367,12 +376,17 @@ impl Session {
         sink.rows(&batch.datums, Io { session: &self.env.view, now: None, catalog: Some(&*lookup) }).await
     }
 
+    /// `work_mem` for one execution, as a part of the node's memory.
+    pub(super) fn memory_budget(&self) -> MemoryBudget {
+        MemoryBudget::within(self.db.memory.clone(), self.env.settings.ready().work_mem_bytes)
+    }
+
     /// An execution about to begin, with its memory and disk allowances.
     pub(super) fn running(&self, planned: &Planned, analyze: bool) -> Running {
         Running {
             execution: exec::open_with(&planned.prepared.plan, analyze),
             rest: None,
-            memory: MemoryBudget::new(self.env.settings.ready().work_mem_bytes),
+            memory: self.memory_budget(),
             spill: self.db.spill.anew(),
             light: planned.light,
             writes: !planned.prepared.read_only,
@@ -538,7 +552,7 @@ impl Session {
             return Ok(());
         }
         let checks = async {
-            let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+            let memory = self.memory_budget();
             let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, self.db.spill.anew()).await?;
             let checks: BoxFuture<'_, Result<()>> = Box::pin(exec::fk::run_deferred(only_immediate, &mut cx));
             checks.await
@@ -606,6 +620,22 @@ impl Session {
             None => error,
         }
     }
+}
+
+/// Whether a plan has an operator that keeps rows in memory.
+fn buffers_rows(root: &Plan) -> bool {
+    plan::walk::any_node(root, &mut |part| {
+        matches!(
+            part.node,
+            Node::Sort { .. }
+                | Node::Aggregate(_)
+                | Node::Distinct { .. }
+                | Node::Window { .. }
+                | Node::HashJoin { .. }
+                | Node::SetOp { .. }
+                | Node::With { .. }
+        )
+    })
 }
 
 /// Other sessions cannot see that a temporary table uses a type, and may drop it. Its values have no meaning then.

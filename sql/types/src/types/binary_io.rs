@@ -218,9 +218,11 @@ fn read_further(ty: DataType, c: &mut Cursor<'_>) -> Result<Datum> {
         _ if ty.is_multirange() => Datum::Multirange(Arc::new(range::read_multirange(ty, c)?)),
         _ => {
             let all = c.take(c.0.len())?;
-            return other::parse_binary(ty, all).unwrap_or_else(|| {
-                Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, format!("no binary input function available for type {}", ty.name())))
-            });
+            return other::parse_binary(ty, all)
+                .unwrap_or_else(|| {
+                    Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, format!("no binary input function available for type {}", ty.name())))
+                })
+                .and_then(super::limits::checked);
         }
     })
 }

@@ -9,8 +9,10 @@ use std::sync::Arc;
 use super::cast_table::CASTS;
 use super::text_io::{Io, parse_with, write_with};
 use super::{Array, DataType, Datum, Jsonb, Multirange, NO_TYPMOD, Numeric, datetime, float, interval, json, other};
+use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::EvalContext;
+use crate::types::limits;
 
 /// How much a cast was asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -180,7 +182,11 @@ pub fn cast_with(cast: &Cast, value: Datum, typmod: i32, explicit: bool, io: &Io
                 ElementCast::InOut => CastMethod::InOut,
             };
             let element = Cast { from: from.base(), to: to.base(), method };
-            let elements = array.elements.iter().map(|e| cast_with(&element, e.clone(), typmod, explicit, io)).collect::<Result<_>>()?;
+            let elements = array
+                .elements
+                .iter()
+                .map(|e| cancel::check().and_then(|()| cast_with(&element, e.clone(), typmod, explicit, io)))
+                .collect::<Result<_>>()?;
             let dims = if cast.to.is_vector() { vector_bounds(array, cast.to)? } else { array.dims.clone() };
             return Ok(Datum::Array(Arc::new(Array { element: to, dims, elements })));
         }
@@ -201,6 +207,7 @@ fn in_out(value: Datum, cast: &Cast, typmod: i32, explicit: bool, io: &Io<'_>) -
     let text = match &value {
         Datum::Text(text) => &**text,
         value => {
+            let _claim = limits::reserve_text_form(value)?;
             write_with(value, cast.from, io, &mut written);
             written.as_str()
         }
@@ -390,7 +397,11 @@ pub fn apply_typmod(ty: DataType, typmod: i32, value: Datum, explicit: bool) -> 
         (DataType::TIMESTAMPTZ, Datum::TimestampTz(t)) => Datum::TimestampTz(datetime::round_timestamp(t, typmod)?),
         (DataType::INTERVAL, Datum::Interval(i)) => Datum::Interval(interval::apply_typmod(i, typmod)?),
         (_, Datum::Array(a)) if ty.element().is_some() => {
-            let elements = a.elements.iter().map(|e| apply_typmod(a.element, typmod, e.clone(), explicit)).collect::<Result<_>>()?;
+            let elements = a
+                .elements
+                .iter()
+                .map(|e| cancel::check().and_then(|()| apply_typmod(a.element, typmod, e.clone(), explicit)))
+                .collect::<Result<_>>()?;
             Datum::Array(Arc::new(Array { element: a.element, dims: a.dims.clone(), elements }))
         }
         (_, value @ Datum::Other(_)) => other::apply_typmod(ty, typmod, value, explicit)?,

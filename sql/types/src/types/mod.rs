@@ -20,6 +20,7 @@ pub mod float;
 mod golden;
 pub mod interval;
 pub mod json;
+pub mod limits;
 mod name;
 pub mod numeric;
 pub mod other;

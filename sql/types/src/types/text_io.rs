@@ -9,7 +9,7 @@ use super::casts::apply_typmod;
 use super::digits::push_integer;
 use super::other::language;
 use super::own::{self, OwnKind};
-use super::{DataType, Datum, Jsonb, Numeric, array, bytes, datetime, enums, float, interval, json, other, range, record};
+use super::{DataType, Datum, Jsonb, Numeric, array, bytes, datetime, enums, float, interval, json, limits, other, range, record};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::{CatalogLookup, EvalContext, SessionView};
 
@@ -195,7 +195,8 @@ fn parse_further(ty: DataType, typmod: i32, text: &str, io: &Io<'_>) -> Result<D
         _ if ty.is_range() => Ok(Datum::Range(Arc::new(range::parse_range(ty, text, io)?))),
         _ if ty.is_multirange() => Ok(Datum::Multirange(Arc::new(range::parse_multirange(ty, text, io)?))),
         _ => other::parse_text(ty, typmod, text, io)
-            .unwrap_or_else(|| Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot accept a value of type {}", ty.name())))),
+            .unwrap_or_else(|| Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot accept a value of type {}", ty.name()))))
+            .and_then(limits::checked),
     }
 }
 

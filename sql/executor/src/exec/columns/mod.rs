@@ -45,6 +45,10 @@ pub use column::Column;
 use super::walk;
 use crate::functions::Volatility;
 use crate::plan::expr::Expr;
+use crate::types::{Datum, limits};
+
+/// A constant of this many bytes makes the results of a call wide.
+const WIDE_CONSTANT_BYTES: usize = 4096;
 
 /// In place of a row's number: no row, whose values are all NULL.
 pub const NONE: u32 = u32::MAX;
@@ -53,10 +57,26 @@ pub const NONE: u32 = u32::MAX;
 pub type Rows = Option<Arc<Vec<u32>>>;
 
 /// Whether an expression may be computed over many rows before the next one is: it asks nobody, and gives the same whenever it is called.
+/// Its values must not be much wider than its input either, since all of them are in memory at once.
 pub fn is_plain(expr: &Expr) -> bool {
     !walk::any(expr, &mut |e| match e {
         Expr::Subquery { .. } | Expr::ExecutorCall { .. } => true,
+        Expr::Call { function, .. } if matches!(function.0.name, "repeat" | "array_fill") => true,
+        Expr::Call { function, args, .. }
+            if function.0.returns.len() < 0 && args.iter().any(|arg| is_wide_argument(function.0.name, arg)) =>
+        {
+            true
+        }
         Expr::Call { function, .. } | Expr::AnyAll { function, .. } => function.0.volatility == Volatility::Volatile,
         _ => false,
     })
+}
+
+/// Whether `argument` is a long constant, or a large width for a function that pads.
+fn is_wide_argument(function: &str, argument: &Expr) -> bool {
+    match argument {
+        Expr::Const { value: Datum::Int4(width), .. } => matches!(function, "lpad" | "rpad") && *width >= WIDE_CONSTANT_BYTES as i32,
+        Expr::Const { value, .. } => limits::estimated_bytes(value) >= WIDE_CONSTANT_BYTES,
+        _ => false,
+    }
 }

@@ -56,11 +56,12 @@ impl<'p> Prepared<'p> {
         self.aggregate.phase == AggregatePhase::Complete && self.aggregate.sets.is_empty() && self.spec.takes_columns()
     }
 
-    async fn project(&self, batch: RowBatch, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+    /// The keys and arguments of some rows of `batch`, and the rows that are left.
+    async fn project(&self, batch: RowBatch, cx: &mut ExecContext<'_>) -> Result<(RowBatch, Option<RowBatch>)> {
         if self.aggregate.phase == AggregatePhase::Final {
-            return Ok(batch);
+            return Ok((batch, None));
         }
-        subquery::project(&self.spec.exprs, self.suspends, &batch, cx).await
+        subquery::project_part(&self.spec.exprs, self.suspends, batch, cx).await
     }
 
     /// The output row of a group.
@@ -172,17 +173,21 @@ impl HashAggregate {
                 }
                 batch => batch.into_rows(),
             };
-            let rows = plan.project(batch, cx).await?;
-            for row in rows.rows() {
-                if aggregate.sets.is_empty() {
-                    table.feed(plan, &row[..plan.spec.groups], row, cx)?;
-                    continue;
-                }
-                for (number, set) in aggregate.sets.iter().enumerate() {
-                    key.clear();
-                    key.extend((0..plan.spec.groups).map(|g| if set.contains(&g) { row[g].clone() } else { Datum::Null }));
-                    key.push(Datum::Int4(number as i32));
-                    table.feed(plan, &key, row, cx)?;
+            let mut left = Some(batch);
+            while let Some(batch) = left {
+                let rows;
+                (rows, left) = plan.project(batch, cx).await?;
+                for row in rows.rows() {
+                    if aggregate.sets.is_empty() {
+                        table.feed(plan, &row[..plan.spec.groups], row, cx)?;
+                        continue;
+                    }
+                    for (number, set) in aggregate.sets.iter().enumerate() {
+                        key.clear();
+                        key.extend((0..plan.spec.groups).map(|g| if set.contains(&g) { row[g].clone() } else { Datum::Null }));
+                        key.push(Datum::Int4(number as i32));
+                        table.feed(plan, &key, row, cx)?;
+                    }
                 }
             }
         }
@@ -287,6 +292,29 @@ impl SortedAggregate {
         SortedAggregate { input, current: None, done: false, calls_in_order: true }
     }
 
+    /// Feeds projected rows, and appends the groups that they end to `out`.
+    fn feed_rows(&mut self, plan: &Prepared<'_>, rows: &RowBatch, held: &mut Reservation, out: &mut RowBatch) -> Result<()> {
+        for row in rows.rows() {
+            let key = &row[..plan.spec.groups];
+            if !self.current.as_ref().is_some_and(|(current, _)| value::equal_rows(current, key)) {
+                if let Some((key, states)) = self.current.take() {
+                    plan.output(&key, states, out)?;
+                    held.release();
+                }
+                self.current = Some((key.to_vec(), plan.spec.calls.iter().map(|c| c.start()).collect()));
+            }
+            if let Some((_, states)) = &mut self.current {
+                for (call, state) in plan.spec.calls.iter().zip(states) {
+                    let bytes = call.feed(state, row)?;
+                    if bytes > 0 {
+                        held.require(bytes, "An aggregate")?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Feeds rows in columns. All of their groups but the last are over.
     fn feed_columns(
         &mut self,
@@ -352,24 +380,11 @@ impl Operator for SortedAggregate {
                 }
                 batch => batch.into_rows(),
             };
-            let rows = plan.project(batch, cx).await?;
-            for row in rows.rows() {
-                let key = &row[..plan.spec.groups];
-                if !self.current.as_ref().is_some_and(|(current, _)| value::equal_rows(current, key)) {
-                    if let Some((key, states)) = self.current.take() {
-                        plan.output(&key, states, &mut out)?;
-                        held.release();
-                    }
-                    self.current = Some((key.to_vec(), plan.spec.calls.iter().map(|c| c.start()).collect()));
-                }
-                if let Some((_, states)) = &mut self.current {
-                    for (call, state) in plan.spec.calls.iter().zip(states) {
-                        let bytes = call.feed(state, row)?;
-                        if bytes > 0 {
-                            held.require(bytes, "An aggregate")?;
-                        }
-                    }
-                }
+            let mut left = Some(batch);
+            while let Some(batch) = left {
+                let rows;
+                (rows, left) = plan.project(batch, cx).await?;
+                self.feed_rows(&plan, &rows, &mut held, &mut out)?;
             }
         }
         Ok((!out.is_empty()).then_some(out))

@@ -173,7 +173,7 @@ pub struct Project {
     suspends: bool,
     /// It calls functions that change something (`nextval`): for no more rows than are wanted.
     acts: bool,
-    /// Input rows that nobody has wanted yet.
+    /// Input rows that were not wanted yet, or did not fit into the last batch.
     unwanted: Option<RowBatch>,
     /// Each output is the input column of the same number.
     identity: bool,
@@ -252,7 +252,12 @@ impl Columnar for Project {
             self.unwanted = Some(unwanted);
         }
         let exprs: Vec<&Expr> = exprs.iter().collect();
-        subquery::project(&exprs, self.suspends, &rows, cx).await.map(|rows| Some(Batch::Rows(rows)))
+        let (projected, left) = subquery::project_part(&exprs, self.suspends, rows, cx).await?;
+        if let Some(mut left) = left {
+            self.unwanted.take().iter().flat_map(RowBatch::rows).for_each(|row| left.push(row));
+            self.unwanted = Some(left);
+        }
+        Ok(Some(Batch::Rows(projected)))
     }
 
     fn rest(&mut self) -> &mut Rest {

@@ -101,6 +101,11 @@ pub async fn key_exprs(keys: &[SortKey], row: &[Datum], cx: &mut ExecContext<'_>
     Ok(out)
 }
 
+/// A run of this many bytes is spilled however few rows it has.
+const RUN_BYTES_MIN: usize = 32 << 20;
+/// A merge holds one row of each run. Of wide rows, fewer runs are merged at once, so that those take about this much.
+const MERGED_ROWS_BYTES: usize = 32 << 20;
+
 /// Sorts rows that are `keys ++ payload`, in bounded memory.
 pub struct Sorter {
     orders: Arc<[Order]>,
@@ -157,14 +162,18 @@ impl Sorter {
         {
             return Ok(());
         }
-        let fits = self.reservation.grow(value::row_size(&row) + 32);
+        let bytes = value::row_size(&row) + 32;
+        if bytes * self.fan_in > MERGED_ROWS_BYTES {
+            self.fan_in = (MERGED_ROWS_BYTES / bytes).max(2);
+        }
+        let fits = self.reservation.grow(bytes);
         self.rows.push(row.into());
         if let Some(limit) = self.limit
             && self.rows.len() >= limit * 2 + BATCH_ROWS
         {
             self.cut(limit)?;
         }
-        if !fits && self.rows.len() > 16 {
+        if !fits && (self.rows.len() > 16 || self.reservation.held() >= RUN_BYTES_MIN) {
             self.spill_run()?;
         }
         Ok(())

@@ -10,7 +10,7 @@ use super::agg;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::Accumulator;
 use crate::functions::args::{Entry, array, bytes, err, f8, one_dimension, text};
-use crate::types::{Array, DataType, Datum, Interval};
+use crate::types::{Array, DataType, Datum, Interval, limits};
 
 fn not_mergeable<T>() -> Result<T> {
     Err(SqlError::internal("this aggregate has no partial form"))
@@ -107,7 +107,8 @@ impl Accumulator for ArrayAgg {
     }
     fn finish(&self) -> Result<Datum> {
         // No rows give NULL, not an empty array.
-        Ok(if self.items.is_empty() { Datum::Null } else { one_dimension(self.element, self.items.clone()) })
+        let _claim = limits::reserve_array(self.items.len(), 0)?;
+        limits::checked(if self.items.is_empty() { Datum::Null } else { one_dimension(self.element, self.items.clone()) })
     }
     fn size(&self) -> usize {
         48 + self.bytes
@@ -149,6 +150,7 @@ impl Accumulator for ArrayOfArrays {
         let Some(first) = self.parts.first() else { return Ok(Datum::Null) };
         let mut dims = vec![(i32::try_from(self.parts.len()).unwrap_or(i32::MAX), 1)];
         dims.extend(first.dims.iter().copied());
+        let _claim = limits::reserve_array(self.parts.len().saturating_mul(first.elements.len()), 0)?;
         let elements = self.parts.iter().flat_map(|p| p.elements.iter().cloned()).collect();
         Ok(Datum::Array(Arc::new(Array { element: first.element, dims, elements })))
     }

@@ -10,7 +10,7 @@ use crate::functions::args::Entry;
 use crate::functions::json::{js, key, to_jsonb, write_json};
 use crate::functions::{Accumulator, SessionView};
 use crate::types::json::write_string;
-use crate::types::{DataType, Datum, Io, Jsonb};
+use crate::types::{DataType, Datum, Io, Jsonb, limits};
 
 static ISO_UTC: LazyLock<SessionView> = LazyLock::new(|| SessionView {
     user: String::new(),
@@ -118,7 +118,8 @@ impl Accumulator for Values {
         Err(SqlError::internal("this aggregate has no partial form"))
     }
     fn finish(&self) -> Result<Datum> {
-        Ok(match (self.seen, self.object) {
+        let _claim = limits::reserve(self.bytes)?;
+        limits::checked(match (self.seen, self.object) {
             (false, _) => Datum::Null,
             (true, true) => Datum::Jsonb(Arc::new(Jsonb::object(self.pairs.clone()))),
             (true, false) => Datum::Jsonb(Arc::new(Jsonb::Array(self.items.clone()))),

@@ -75,6 +75,7 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("jsonb_typeof", |_, x| Ok(txt(jsonb(&x[0])?.type_name()))),
     s("json_typeof", |_, x| Ok(txt(raw::type_name(text(&x[0])?)))),
     s("jsonb_pretty", |_, x| {
+        let _claims = (limits::reserve_text_form(&x[0])?, limits::reserve_string(jsonb(&x[0])?.indentation_bytes(0))?);
         let mut out = String::new();
         jsonb(&x[0])?.write_pretty(&mut out, 0);
         Ok(txt(out))
@@ -82,6 +83,8 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("jsonb_strip_nulls", |_, x| Ok(jb(jsonb(&x[0])?.strip_nulls()))),
     s("json_strip_nulls", |_, x| {
         let mut out = String::new();
+        // Functions that build `json` do not check its depth.
+        crate::types::json::validate(text(&x[0])?)?;
         strip_nulls_text(read(&x[0])?, &mut out);
         Ok(js(out))
     }),

@@ -14,7 +14,7 @@ pub use populate::JSON_RECORDS;
 use super::args::{array, err, invalid, jsonb, text, txt};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::json::{ops, parse, raw, write_string};
-use crate::types::{Array, DataType, Datum, Io, Jsonb, Record, record_fields, to_text};
+use crate::types::{Array, DataType, Datum, Io, Jsonb, Record, limits, record_fields, to_text};
 
 fn jb(j: Jsonb) -> Datum {
     Datum::Jsonb(Arc::new(j))
@@ -306,7 +306,7 @@ fn strip_nulls_text(v: &str, out: &mut String) {
             }
             write_string(out, k);
             out.push(':');
-            strip_nulls_text(m, out);
+            limits::deeper(|| strip_nulls_text(m, out));
         }
         out.push('}');
     } else if let Some(elements) = raw::elements(v) {
@@ -315,7 +315,7 @@ fn strip_nulls_text(v: &str, out: &mut String) {
             if i > 0 {
                 out.push(',');
             }
-            strip_nulls_text(e, out);
+            limits::deeper(|| strip_nulls_text(e, out));
         }
         out.push(']');
     } else {

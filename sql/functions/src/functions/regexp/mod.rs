@@ -52,7 +52,7 @@ fn not_global(flags: &str, function: &str) -> Result<Options> {
 }
 
 /// `\1`, `\&`, `\\` of a replacement.
-fn expand(template: &str, subject: &str, found: &Found, out: &mut String) {
+fn expand(template: &str, subject: &str, found: &Found, out: &mut String) -> Result<()> {
     let mut chars = template.chars();
     while let Some(ch) = chars.next() {
         if ch != '\\' {
@@ -68,7 +68,9 @@ fn expand(template: &str, subject: &str, found: &Found, out: &mut String) {
                 out.push(other);
             }
         }
+        super::text_basic::check_length(out.len())?;
     }
+    Ok(())
 }
 
 /// Byte offset of the character position `start` (from one), past the end if beyond.
@@ -104,7 +106,7 @@ fn replace(x: &[Datum], o: Options, start: i32, n: i32) -> Result<Datum> {
         }
         let whole = found.whole();
         out.push_str(&subject[last..whole.start]);
-        expand(template, subject, &found, &mut out);
+        expand(template, subject, &found, &mut out)?;
         last = whole.end;
         super::text_basic::check_length(out.len())?;
         Ok(n == 0)
@@ -125,6 +127,7 @@ fn pieces(x: &[Datum], function: &str) -> Result<Vec<Datum>> {
     let subject = text(&x[0])?;
     let (mut out, mut last) = (Vec::new(), 0);
     re.each(subject, 0, |found| {
+        crate::cancel::check()?;
         let whole = found.whole();
         if whole.start < subject.len() && whole.end > last {
             out.push(txt(&subject[last..whole.start]));

@@ -20,6 +20,7 @@ use super::compare::{six, three_way};
 use super::sets::set;
 use crate::cancel::Steps;
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::limits::deeper;
 use crate::types::other::language;
 use crate::types::other::tsquery::{self, Join, Part, Query, Term, TsQuery};
 use crate::types::other::tsvector::{Lexeme, PLACE_MAX, Place, TsVector};
@@ -128,12 +129,12 @@ fn json_to_vector(config: Config, json: &Jsonb, parts: Parts) -> Result<Datum> {
             Jsonb::String(text) if parts.strings => one(text),
             Jsonb::Number(n) if parts.numbers => one(&n.to_string()),
             Jsonb::Bool(b) if parts.booleans => one(if *b { "true" } else { "false" }),
-            Jsonb::Array(all) => all.iter().try_for_each(|j| add(config, j, parts, place, out)),
+            Jsonb::Array(all) => all.iter().try_for_each(|j| deeper(|| add(config, j, parts, place, out))),
             Jsonb::Object(all) => all.iter().try_for_each(|(key, value)| {
                 if parts.keys {
                     add(config, &Jsonb::String(key.clone()), STRINGS, place, out)?;
                 }
-                add(config, value, parts, place, out)
+                deeper(|| add(config, value, parts, place, out))
             }),
             _ => Ok(()),
         }
@@ -251,8 +252,8 @@ fn headline(ctx: &EvalContext<'_>, x: &[Datum], named: bool) -> Result<Datum> {
     fn json_headline(json: &mut Jsonb, one: &dyn Fn(&str) -> Result<String>) -> Result<()> {
         match json {
             Jsonb::String(text) => *text = Arc::from(one(text)?),
-            Jsonb::Array(all) => all.iter_mut().try_for_each(|j| json_headline(j, one))?,
-            Jsonb::Object(all) => all.iter_mut().try_for_each(|(_, j)| json_headline(j, one))?,
+            Jsonb::Array(all) => all.iter_mut().try_for_each(|j| deeper(|| json_headline(j, one)))?,
+            Jsonb::Object(all) => all.iter_mut().try_for_each(|(_, j)| deeper(|| json_headline(j, one)))?,
             _ => {}
         }
         Ok(())
@@ -295,7 +296,7 @@ fn contains(whole: &TsQuery, part: &TsQuery) -> bool {
 
 /// `querytree`: the part of a query that an index can look for.
 fn indexable(q: &Query) -> Option<Query> {
-    match q {
+    deeper(|| match q {
         Query::Term(_) => Some(q.clone()),
         Query::Not(_) => None,
         Query::And(p) | Query::Phrase(p, _) => match (indexable(&p.0), indexable(&p.1)) {
@@ -306,7 +307,7 @@ fn indexable(q: &Query) -> Option<Query> {
             (a, b) => a.or(b),
         },
         Query::Or(p) => Some(Query::Or(Box::new((indexable(&p.0)?, indexable(&p.1)?)))),
-    }
+    })
 }
 
 fn lexize(x: &[Datum]) -> Result<Datum> {
@@ -422,14 +423,14 @@ pub(super) const ENTRIES: &[Entry] = &[
                 continue;
             }
             if let (Some(now), Some(target)) = (&whole, &query(target)?.0) {
-                whole = rewrite::rewrite(now, target, query(substitute)?.0.as_ref());
+                whole = rewrite::rewrite(now, target, query(substitute)?.0.as_ref())?;
             }
         }
         Ok(asked(TsQuery(whole)))
     }),
     s("tsquery_rewrite", |_, x| {
         let (Some(whole), Some(target)) = (&query(&x[0])?.0, &query(&x[1])?.0) else { return Ok(x[0].clone()) };
-        Ok(asked(TsQuery(rewrite::rewrite(whole, target, query(&x[2])?.0.as_ref()))))
+        Ok(asked(TsQuery(rewrite::rewrite(whole, target, query(&x[2])?.0.as_ref())?)))
     }),
     s("ts_rank_wttf", |_, x| ranked(x, rank::rank)),
     s("ts_rank_wtt", |_, x| ranked(x, rank::rank)),

@@ -2,6 +2,10 @@
 
 use std::cmp::Ordering;
 
+use crate::cancel;
+use crate::error::Result;
+use crate::types::json::MAX_DEPTH;
+use crate::types::limits;
 use crate::types::other::tsquery::{Query, Term};
 
 #[derive(Clone)]
@@ -38,6 +42,7 @@ impl Tree {
                         (_, other) => parts.push(Tree(other)),
                     }
                 }
+                cancel::check_or_unwind();
                 parts.sort_by(Tree::order);
                 if matches!(query, Query::And(_)) { Node::And(parts) } else { Node::Or(parts) }
             }
@@ -159,6 +164,10 @@ fn kind_of(q: &Query) -> i32 {
 }
 
 /// `ts_rewrite(query, target, substitute)`
-pub(super) fn rewrite(query: &Query, target: &Query, with: Option<&Query>) -> Option<Query> {
-    Tree::of(query).replaced(&Tree::of(target), with).map(Tree::into_query)
+pub(super) fn rewrite(query: &Query, target: &Query, with: Option<&Query>) -> Result<Option<Query>> {
+    // Rewriting recurses without growing the stack, and stored queries may be deeper than the limit.
+    if query.depth().max(target.depth()) > MAX_DEPTH {
+        return Err(limits::too_deep("tsquery", MAX_DEPTH));
+    }
+    cancel::catch(|| Tree::of(query).replaced(&Tree::of(target), with).map(Tree::into_query))
 }

@@ -9,6 +9,7 @@ use super::{Question, TermSet, Terms, all, key_term, names_asked, short};
 use crate::cancel::Steps;
 use crate::error::Result;
 use crate::types::codec::encode_key;
+use crate::types::limits::deeper;
 use crate::types::other::Other;
 use crate::types::other::jsonpath::{Comparison, Item, JsonPath, Path};
 use crate::types::{DataType, Datum, Jsonb};
@@ -53,11 +54,11 @@ fn contained(wanted: &Jsonb, names: bool) -> Result<Vec<Terms>> {
 }
 
 fn has_leaf(json: &Jsonb) -> bool {
-    match json {
+    deeper(|| match json {
         Jsonb::Array(elements) => elements.iter().any(has_leaf),
         Jsonb::Object(pairs) => pairs.iter().any(|(_, value)| has_leaf(value)),
         _ => true,
-    }
+    })
 }
 
 /// Adds a key to the way to a value. Keys have no zero bytes.
@@ -67,7 +68,7 @@ fn push_key(way: &mut Vec<u8>, key: &str) {
 }
 
 fn leaves(json: &Jsonb, way: &mut Vec<u8>, found: &mut dyn FnMut(Vec<u8>) -> Result<()>) -> Result<()> {
-    match json {
+    deeper(|| match json {
         Jsonb::Object(pairs) => pairs.iter().try_for_each(|(key, value)| {
             let length = way.len();
             push_key(way, key);
@@ -77,7 +78,7 @@ fn leaves(json: &Jsonb, way: &mut Vec<u8>, found: &mut dyn FnMut(Vec<u8>) -> Res
         }),
         Jsonb::Array(elements) => elements.iter().try_for_each(|element| leaves(element, way, found)),
         scalar => found(leaf_term(way, scalar)?),
-    }
+    })
 }
 
 fn leaf_term(way: &[u8], scalar: &Jsonb) -> Result<Vec<u8>> {

@@ -27,6 +27,7 @@ use crate::cancel::Steps;
 use crate::error::Result;
 use crate::functions::SessionView;
 use crate::types::codec::encode_key;
+use crate::types::limits::deeper;
 use crate::types::other::hstore::Hstore;
 use crate::types::other::tsquery::Query;
 use crate::types::{DataType, Datum, Other};
@@ -286,28 +287,32 @@ fn ones(terms: impl IntoIterator<Item = Vec<u8>>) -> Vec<Terms> {
 }
 
 fn lexemes_asked(query: &Query) -> Option<Terms> {
-    match query {
-        Query::Term(term) if term.prefix => {
-            let mut prefix = term.text.as_bytes().to_vec();
-            prefix.truncate(KEPT_BYTES);
-            Some(Terms::Prefix(prefix))
+    deeper(|| {
+        match query {
+            Query::Term(term) if term.prefix => {
+                let mut prefix = term.text.as_bytes().to_vec();
+                prefix.truncate(KEPT_BYTES);
+                Some(Terms::Prefix(prefix))
+            }
+            Query::Term(term) => Some(Terms::One(short(term.text.as_bytes().to_vec()))),
+            // What is not there has no entries.
+            Query::Not(_) => None,
+            Query::And(both) | Query::Phrase(both, _) => all([&both.0, &both.1].into_iter().filter_map(lexemes_asked).collect()),
+            Query::Or(both) => Some(Terms::Any(vec![lexemes_asked(&both.0)?, lexemes_asked(&both.1)?])),
         }
-        Query::Term(term) => Some(Terms::One(short(term.text.as_bytes().to_vec()))),
-        // What is not there has no entries.
-        Query::Not(_) => None,
-        Query::And(both) | Query::Phrase(both, _) => all([&both.0, &both.1].into_iter().filter_map(lexemes_asked).collect()),
-        Query::Or(both) => Some(Terms::Any(vec![lexemes_asked(&both.0)?, lexemes_asked(&both.1)?])),
-    }
+    })
 }
 
 /// Whether a query asks for nothing but which lexemes there are.
 fn is_about_lexemes(query: &Query) -> bool {
-    match query {
-        Query::Term(term) => term.weights == 0 && (term.text.len() <= KEPT_BYTES),
-        Query::And(both) | Query::Or(both) => is_about_lexemes(&both.0) && is_about_lexemes(&both.1),
-        // Where lexemes stand is not in the index, and what is not there has no entries.
-        Query::Phrase(..) | Query::Not(_) => false,
-    }
+    deeper(|| {
+        match query {
+            Query::Term(term) => term.weights == 0 && (term.text.len() <= KEPT_BYTES),
+            Query::And(both) | Query::Or(both) => is_about_lexemes(&both.0) && is_about_lexemes(&both.1),
+            // Where lexemes stand is not in the index, and what is not there has no entries.
+            Query::Phrase(..) | Query::Not(_) => false,
+        }
+    })
 }
 
 fn pairs_asked(question: Question, value: &Datum) -> Option<Terms> {

@@ -2,12 +2,15 @@
 //!
 //! Most functions go through their arguments in one piece, and some of them are other people's code: nobody can tell them to stop. So where an argument is long,
 //! the call is done apart (`meridian_clock::heavy`), and a statement that is to stop leaves it behind. Such a call sees values and settings only.
+//!
+//! Nor can such a call be stopped when memory runs out, so the memory that it may need is set aside first.
 
 use meridian_clock::{Entropy, heavy};
 
 use crate::cancel;
 use crate::error::{Result, SqlError};
-use crate::functions::{EvalContext, FunctionDef, NoCatalog};
+use crate::functions::{EvalContext, FunctionBody, FunctionDef, NoCatalog};
+use crate::types::limits::{self, Claim};
 use crate::types::{DataType, Datum, own};
 use crate::value;
 
@@ -17,6 +20,13 @@ const LONG_BYTES: usize = 1 << 20;
 const LONG_SUBJECT_BYTES: usize = 64 << 10;
 /// How much dearer an expression is that counts repetitions: it is as if it were written out.
 const COUNTED: usize = 64;
+/// Memory for each byte of the arguments, if the result is built in a buffer and then copied.
+const COPIED: usize = 2;
+/// The same where each character or word becomes an object.
+const TOKENIZED: usize = 48;
+/// Parts of the names of the functions that do so.
+const TOKENIZERS: [&str; 11] =
+    ["to_char", "to_date", "to_timestamp", "to_number", "tsvector", "tsquery", "ts_headline", "ts_match", "trgm", "similarity", "hstore"];
 
 fn bytes(value: &Datum) -> usize {
     match value {
@@ -46,12 +56,39 @@ pub(super) fn is_long(function: &FunctionDef, args: &[Datum]) -> bool {
     }
 }
 
-/// Does `call` apart.
-pub(super) fn apart(call: impl FnOnce(&mut EvalContext<'_>) -> Result<Datum> + Send + 'static, cx: &EvalContext<'_>) -> Result<Datum> {
+/// Sets aside the memory that a call may need, judging by the size of its arguments. Functions whose results do not follow from that reserve more themselves.
+pub(super) fn reserve_for_call(function: &FunctionDef, args: &[Datum]) -> Result<Claim> {
+    // These write out every part of their arguments, also where the parts are shared.
+    let writes_out = matches!(function.body, FunctionBody::Typed(_))
+        && matches!(function.returns, DataType::TEXT | DataType::JSON | DataType::JSONB | DataType::BYTEA);
+    let total: usize = args.iter().map(if writes_out { Datum::size } else { bytes }).sum();
+    if total <= LONG_BYTES {
+        return Ok(Claim::default());
+    }
+    let factor = match function.name {
+        name if TOKENIZERS.iter().any(|part| name.contains(part)) => TOKENIZED,
+        _ if function.returns.len() > 0 => 0,
+        _ => COPIED,
+    };
+    limits::reserve(total.saturating_mul(factor))
+}
+
+/// Does `call` apart. `claim` lasts as long as the call does, also if it is left behind.
+pub(super) fn apart(
+    claim: Claim,
+    call: impl FnOnce(&mut EvalContext<'_>) -> Result<Datum> + Send + 'static,
+    cx: &EvalContext<'_>,
+) -> Result<Datum> {
     let (session, transaction_micros, statement_micros) = (cx.session.clone(), cx.transaction_micros, cx.statement_micros);
     let done = heavy::apart(own::carried(move || {
-        let mut rng = Entropy::seeded(0).rng();
-        call(&mut EvalContext { transaction_micros, statement_micros, session: &session, rng: &mut rng, catalog: &NoCatalog })
+        let (_claim, mut rng) = (claim, Entropy::seeded(0).rng());
+        limits::checked(call(&mut EvalContext {
+            transaction_micros,
+            statement_micros,
+            session: &session,
+            rng: &mut rng,
+            catalog: &NoCatalog,
+        })?)
     }));
     done.unwrap_or_else(|| {
         Err(cancel::check().err().unwrap_or_else(|| SqlError::internal("a call was left behind, and nobody had asked for it")))
@@ -62,7 +99,14 @@ pub(super) fn apart(call: impl FnOnce(&mut EvalContext<'_>) -> Result<Datum> + S
 pub(super) fn cast(value: Datum, (from, to): (DataType, DataType), typmod: i32, explicit: bool, cx: &mut EvalContext<'_>) -> Result<Datum> {
     if bytes(&value) > LONG_BYTES {
         cancel::check()?;
-        return apart(move |cx| value::cast(value, from, to, typmod, explicit, cx), cx);
+        // Input of arrays and JSON checks as it goes, and output is reserved where it is written.
+        let is_tokenized = from.is_string()
+            && to.len() < 0
+            && !to.is_string()
+            && to.element().is_none()
+            && !matches!(to, DataType::BYTEA | DataType::JSON | DataType::JSONB | DataType::NUMERIC);
+        let claim = limits::reserve(bytes(&value) * if is_tokenized { TOKENIZED } else { 1 })?;
+        return apart(claim, move |cx| value::cast(value, from, to, typmod, explicit, cx), cx);
     }
     value::cast(value, from, to, typmod, explicit, cx)
 }

@@ -20,7 +20,7 @@ use crate::error::{Result, SqlError};
 use crate::functions::{EvalContext, FunctionBody, FunctionDef, Volatility};
 use crate::plan::expr::Expr;
 use crate::plan::node::Plan;
-use crate::types::{DataType, Datum, Record};
+use crate::types::{DataType, Datum, Record, limits};
 use crate::{cancel, value};
 
 /// Nesting at which the stack is checked.
@@ -213,7 +213,7 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
         Expr::Subscript { input, indices, .. } => special::subscript(input, indices, row, cx),
         Expr::Row { fields } => {
             let values = fields.iter().map(|f| eval(f, row, cx)).collect::<Result<Vec<_>>>()?;
-            Ok(Datum::Record(Record::anonymous(values, fields.iter().map(Expr::ty), None)))
+            limits::checked(Datum::Record(Record::anonymous(values, fields.iter().map(Expr::ty), None)))
         }
         Expr::Field { input, index, .. } => match eval(input, row, cx)? {
             // A value that is older than the attribute has none.
@@ -272,10 +272,11 @@ fn call(function: &'static FunctionDef, args: &[Expr], row: &[Datum], cx: &mut E
         FunctionBody::Typed(body) => {
             cancel::check()?;
             let types: SmallVec<[DataType; 4]> = args.iter().map(Expr::ty).collect();
+            let claim = long::reserve_for_call(function, &values)?;
             if long::is_long(function, &values) {
-                return long::apart(move |cx| body(cx, &types, &values), &cx.functions);
+                return long::apart(claim, move |cx| body(cx, &types, &values), &cx.functions);
             }
-            body(&mut cx.functions, &types, &values)
+            limits::checked(body(&mut cx.functions, &types, &values)?)
         }
         _ => invoke(function, &values, cx),
     }
@@ -298,10 +299,10 @@ pub fn invoke(function: &'static FunctionDef, args: &[Datum], cx: &mut EvalCx<'_
         FunctionBody::Scalar(body) => {
             cancel::check()?;
             if long::is_long(function, args) {
-                let args = args.to_vec();
-                return long::apart(move |cx| body(cx, &args), &cx.functions);
+                let (claim, args) = (long::reserve_for_call(function, args)?, args.to_vec());
+                return long::apart(claim, move |cx| body(cx, &args), &cx.functions);
             }
-            body(&mut cx.functions, args)
+            limits::checked(body(&mut cx.functions, args)?)
         }
         _ => Err(SqlError::unsupported(format!("calling {}() in this place", function.name))),
     }

@@ -8,6 +8,7 @@ use super::{EvalCx, Pending, Slot, SubRows, eval, invoke};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
 use crate::plan::expr::{Expr, SubqueryKind};
+use crate::types::limits;
 use crate::types::{Array, DataType, Datum, Other};
 use crate::value;
 
@@ -74,12 +75,14 @@ pub fn array(elements: &[Expr], element: DataType, nested: bool, row: &[Datum], 
 pub fn array_from(values: Vec<Datum>, element: DataType, nested: bool) -> Result<Datum> {
     if !nested {
         let dims = if values.is_empty() { Vec::new() } else { vec![(values.len() as i32, 1)] };
-        return Ok(Datum::Array(Arc::new(Array { element, dims, elements: values })));
+        return limits::checked(Datum::Array(Arc::new(Array { element, dims, elements: values })));
     }
     let mismatch =
         || SqlError::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "multidimensional arrays must have array expressions with matching dimensions");
     let mut dims: Option<Vec<(i32, i32)>> = None;
-    let mut flat = Vec::new();
+    let total = values.iter().map(|value| if let Datum::Array(inner) = value { inner.elements.len() } else { 0 }).sum();
+    let _claim = limits::reserve_array(total, 0)?;
+    let mut flat = Vec::with_capacity(total);
     let count = values.len() as i32;
     for value in values {
         let inner = match value {
@@ -104,7 +107,7 @@ pub fn array_from(values: Vec<Datum>, element: DataType, nested: bool) -> Result
         }
         _ => Vec::new(),
     };
-    Ok(Datum::Array(Arc::new(Array { element, dims, elements: flat })))
+    limits::checked(Datum::Array(Arc::new(Array { element, dims, elements: flat })))
 }
 
 /// `a[i]`, `a[i][j]`, `a[l:u]`: outside the bounds NULL, of a slice the empty array.

@@ -11,7 +11,6 @@ use super::is_conflict;
 use super::place::{in_piece, in_text};
 use super::sink::{Inner, Wanted};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::MemoryBudget;
 use crate::front::variables::{Conflict, Field, Kind, Names, Sight, Use, Variables};
 use crate::front::{self, Ast, CopyEnd, Ddl, FetchDirection, Parsed, Statement, Transaction};
 use crate::functions::EvalContext;
@@ -207,7 +206,7 @@ impl<'a> BlockHost<'a> {
     }
 
     fn all(&self) -> Wanted {
-        Wanted::All(MemoryBudget::new(self.session.env.settings.ready().work_mem_bytes), self.session.db.spill.anew())
+        Wanted::All(self.session.memory_budget(), self.session.db.spill.anew())
     }
 }
 

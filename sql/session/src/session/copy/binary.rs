@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{DataType, Datum, write_binary};
+use crate::types::{DataType, Datum, limits, write_binary};
 
 /// Signature, no flags, no header extension.
 pub const HEADER: &[u8; 19] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
@@ -28,6 +28,8 @@ pub fn write_row(row: &[Datum], types: impl Iterator<Item = DataType>, encoding:
             continue;
         }
         let at = out.len();
+        limits::check_length(at)?;
+        let _claim = limits::reserve_binary_form(value)?;
         out.extend_from_slice(&[0; 4]);
         write_binary(value, ty, out);
         if !encoding.passes() {

@@ -14,7 +14,7 @@ use crate::catalog::partition;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::copy::BulkWriter;
 use crate::exec::subquery::eval_suspending;
-use crate::exec::{ExecContext, MemoryBudget, fk, sequence};
+use crate::exec::{ExecContext, fk, sequence};
 use crate::front::{self, Copy};
 use crate::plan::eval::eval;
 use crate::plan::expr::Expr;
@@ -137,7 +137,7 @@ impl Session {
             if let Some(piece) = piece {
                 input.feed(&piece).map_err(|error| input.place(target, error))?;
             }
-            let memory = MemoryBudget::new(self.env.settings.ready().work_mem_bytes);
+            let memory = self.memory_budget();
             let spill = self.db.spill.anew();
             let view = self.env.view.clone();
             let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;

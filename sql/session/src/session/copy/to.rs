@@ -17,7 +17,7 @@ use crate::session::Session;
 use crate::session::api::{Field, ResultSink};
 use crate::session::plan_cache::Planned;
 use crate::session::run::Commit;
-use crate::types::{Datum, Io, write_text};
+use crate::types::{Datum, Io, limits, write_text};
 
 /// Lines that are handed on together, about.
 const TOGETHER_BYTES: usize = 32 << 10;
@@ -127,6 +127,8 @@ impl Session {
         let (mut text, mut out, mut ends) = (String::new(), vec![], vec![]);
         for row in batch.rows() {
             for (at, (datum, field)) in row.iter().zip(fields).enumerate() {
+                let _claim = limits::reserve_text_form(datum)?;
+                limits::check_length(out.len())?;
                 text.clear();
                 write_text(datum, field.ty, io, &mut text);
                 file.put(at, fields.len(), (!datum.is_null()).then_some(text.as_str()), &mut out);

@@ -3,7 +3,8 @@
 pub mod ops;
 
 use super::text_io::{Io, parse_integer, parse_with, write_with};
-use super::{Array, DataType, Datum};
+use super::{Array, DataType, Datum, limits};
+use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 
 /// Most dimensions an array may have.
@@ -253,7 +254,8 @@ pub fn parse_array(element: DataType, typmod: i32, text: &str, io: &Io<'_>) -> R
                     Some(depth) if depth != counts.len() => return Err(mismatch()),
                     _ => leaf_depth = Some(counts.len()),
                 }
-                if elements.len() >= MAX_ELEMENTS {
+                cancel::check()?;
+                if elements.len() >= limits::ELEMENTS_MAX {
                     return Err(too_large());
                 }
                 elements.push(match item {
@@ -358,6 +360,7 @@ pub fn write_array(out: &mut String, array: &Array, io: &Io<'_>) {
 pub fn parse_vector(ty: DataType, text: &str) -> Result<Datum> {
     let mut elements = Vec::new();
     for word in text.split_ascii_whitespace() {
+        cancel::check()?;
         elements.push(if ty == DataType::INT2VECTOR {
             Datum::Int2(parse_integer(word, "smallint")?)
         } else {

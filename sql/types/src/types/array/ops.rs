@@ -2,7 +2,7 @@
 
 use super::{MAX_DIMENSIONS, MAX_ELEMENTS, too_large};
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{Array, Datum, compare_typed};
+use crate::types::{Array, Datum, compare_typed, limits};
 
 fn incompatible(detail: &str) -> SqlError {
     SqlError::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "cannot concatenate incompatible arrays").detail(detail)
@@ -95,16 +95,16 @@ impl Array {
         let at = i64::from(subscripts[0]);
         let (first, end) = (i64::from(lower), i64::from(lower) + i64::from(length));
         let new_length = if at < first { end - at } else { at - first + 1 };
-        if new_length > MAX_ELEMENTS as i64 {
-            return Err(too_large());
-        }
+        let _claim = limits::reserve_array(new_length as usize, 0)?;
         if at < first {
-            let mut elements = vec![value];
+            let mut elements = Vec::with_capacity(new_length as usize);
+            elements.push(value);
             elements.resize((first - at) as usize, Datum::Null);
             elements.append(&mut out.elements);
             out.elements = elements;
             out.dims[0] = (new_length as i32, subscripts[0]);
         } else {
+            out.elements.reserve_exact(new_length as usize - out.elements.len());
             out.elements.resize((at - first) as usize, Datum::Null);
             out.elements.push(value);
             out.dims[0] = (new_length as i32, lower);
@@ -141,11 +141,7 @@ impl Array {
         }
         let (a, b) = (self.dims.len(), other.dims.len());
         let lengths = |dims: &[(i32, i32)]| dims.iter().map(|d| d.0).collect::<Vec<_>>();
-        let elements = || {
-            let mut all = self.elements.clone();
-            all.extend(other.elements.iter().cloned());
-            all
-        };
+        let _claim = limits::reserve_array(self.elements.len() + other.elements.len(), 0)?;
         let add = |x: i32, y: i32| x.checked_add(y).ok_or_else(too_large);
         let dims = if a == b {
             if lengths(&self.dims[1..]) != lengths(&other.dims[1..]) {
@@ -165,7 +161,7 @@ impl Array {
         } else {
             return Err(incompatible(&format!("Arrays of {a} and {b} dimensions are not compatible for concatenation.")));
         };
-        Ok(Array { element: self.element, dims, elements: elements() })
+        Ok(Array { element: self.element, dims, elements: [&self.elements[..], &other.elements].concat() })
     }
     /// `array_position(a, value, start)`; NULL finds NULL. `0A000` for more than one dimension.
     pub fn position(&self, value: &Datum, start: Option<i32>) -> Result<Option<i32>> {
@@ -252,6 +248,7 @@ impl Array {
         if first.dims.len() == MAX_DIMENSIONS {
             return Err(super::too_many_dimensions(MAX_DIMENSIONS + 1));
         }
+        let _claim = limits::reserve_array(parts.len().saturating_mul(first.elements.len()), 0)?;
         let mut dims = vec![(parts.len() as i32, 1)];
         dims.extend(&first.dims);
         Ok(Some(Array { element: first.element, dims, elements: parts.iter().flat_map(|p| p.elements.iter().cloned()).collect() }))
@@ -274,6 +271,7 @@ pub fn fill(element: crate::types::DataType, value: &Datum, lengths: &[i32], low
     if count == 0 {
         return Ok(Array::empty(element));
     }
+    let _claim = limits::reserve_array(count, count.saturating_mul(value.size() - size_of::<Datum>()))?;
     let dims = lengths.iter().enumerate().map(|(i, n)| (*n, lowers.map_or(1, |l| l[i]))).collect();
     Ok(Array { element, dims, elements: vec![value.clone(); count] })
 }

@@ -7,6 +7,7 @@ use num_bigint::{BigInt, Sign};
 
 use super::{corrupt, further};
 use crate::error::{Result, SqlError};
+use crate::types::limits::{STORED_DEPTH_MAX, deeper};
 use crate::types::numeric::pow10;
 use crate::types::{Array, DataType, Datum, Interval, Jsonb, Numeric, other};
 
@@ -148,21 +149,21 @@ fn put_jsonb(j: &Jsonb, order: Order, top: bool, out: &mut Vec<u8>) {
         Jsonb::Array(a) => {
             rank(out, 4);
             encoding::put_int(out, a.len() as i64, order);
-            a.iter().for_each(|e| put_jsonb(e, order, false, out));
+            deeper(|| a.iter().for_each(|e| put_jsonb(e, order, false, out)));
         }
         Jsonb::Object(o) => {
             rank(out, 5);
             encoding::put_int(out, o.len() as i64, order);
             for (key, value) in o {
                 encoding::put_bytes(out, key.as_bytes(), order);
-                put_jsonb(value, order, false, out);
+                deeper(|| put_jsonb(value, order, false, out));
             }
         }
     }
 }
 
 fn read_jsonb(input: &[u8], order: Order, depth: usize) -> Result<(Jsonb, &[u8])> {
-    if depth > crate::types::json::MAX_DEPTH {
+    if depth > STORED_DEPTH_MAX {
         return Err(corrupt("jsonb nesting"));
     }
     let (rank, rest) = encoding::read_int(input, order)?;
@@ -185,7 +186,7 @@ fn read_jsonb(input: &[u8], order: Order, depth: usize) -> Result<(Jsonb, &[u8])
             let (count, mut rest) = encoding::read_int(rest, order)?;
             let mut elements = Vec::new();
             for _ in 0..count {
-                let (element, after) = read_jsonb(rest, order, depth + 1)?;
+                let (element, after) = deeper(|| read_jsonb(rest, order, depth + 1))?;
                 elements.push(element);
                 rest = after;
             }
@@ -196,7 +197,7 @@ fn read_jsonb(input: &[u8], order: Order, depth: usize) -> Result<(Jsonb, &[u8])
             let mut pairs: Vec<(Arc<str>, Jsonb)> = Vec::new();
             for _ in 0..count {
                 let (key, after) = encoding::read_bytes(rest, order)?;
-                let (value, after) = read_jsonb(after, order, depth + 1)?;
+                let (value, after) = deeper(|| read_jsonb(after, order, depth + 1))?;
                 pairs.push((Arc::from(utf8(key)?), value));
                 rest = after;
             }

@@ -8,6 +8,7 @@ use num_traits::ToPrimitive;
 use super::corrupt;
 use crate::error::Result;
 use crate::types::json::MAX_DEPTH;
+use crate::types::limits::{STORED_DEPTH_MAX, deeper};
 use crate::types::range::Bound;
 use crate::types::{Array, DataType, Datum, Interval, Jsonb, Multirange, Numeric, Position, Range, Record, other};
 
@@ -228,14 +229,14 @@ fn jsonb(out: &mut Vec<u8>, j: &Jsonb) {
         Jsonb::Array(a) => {
             out.push(5);
             unsigned(out, a.len() as u64);
-            a.iter().for_each(|e| jsonb(out, e));
+            deeper(|| a.iter().for_each(|e| jsonb(out, e)));
         }
         Jsonb::Object(o) => {
             out.push(6);
             unsigned(out, o.len() as u64);
             for (key, value) in o {
                 sized(out, key.as_bytes());
-                jsonb(out, value);
+                deeper(|| jsonb(out, value));
             }
         }
     }
@@ -302,7 +303,7 @@ impl<'a> Input<'a, '_> {
         })
     }
     fn jsonb(&mut self, depth: usize) -> Result<Jsonb> {
-        if depth > MAX_DEPTH {
+        if depth > STORED_DEPTH_MAX {
             return Err(corrupt("jsonb nesting"));
         }
         Ok(match self.byte()? {
@@ -316,11 +317,11 @@ impl<'a> Input<'a, '_> {
             4 => Jsonb::String(self.text()?),
             5 => {
                 let n = self.count()?;
-                Jsonb::Array((0..n).map(|_| self.jsonb(depth + 1)).collect::<Result<_>>()?)
+                Jsonb::Array(deeper(|| (0..n).map(|_| self.jsonb(depth + 1)).collect::<Result<_>>())?)
             }
             6 => {
                 let n = self.count()?;
-                Jsonb::Object((0..n).map(|_| Ok((self.text()?, self.jsonb(depth + 1)?))).collect::<Result<_>>()?)
+                Jsonb::Object(deeper(|| (0..n).map(|_| Ok((self.text()?, self.jsonb(depth + 1)?))).collect::<Result<_>>())?)
             }
             _ => return Err(corrupt("jsonb")),
         })
@@ -373,13 +374,13 @@ impl<'a> Input<'a, '_> {
                 let ndim = self.count()?;
                 let dims = (0..ndim).map(|_| Ok((self.int()?, self.int()?))).collect::<Result<Vec<(i32, i32)>>>()?;
                 let n = self.count()?;
-                let elements = (0..n).map(|_| self.datum(depth + 1)).collect::<Result<_>>()?;
+                let elements = deeper(|| (0..n).map(|_| self.datum(depth + 1)).collect::<Result<_>>())?;
                 Datum::Array(Arc::new(Array { element, dims, elements }))
             }
             tag::OID => Datum::Oid(self.int()?),
             tag::RECORD => {
                 let n = self.count()?;
-                Datum::Record((0..n).map(|_| self.datum(depth + 1)).collect::<Result<Vec<_>>>()?.into())
+                Datum::Record(deeper(|| (0..n).map(|_| self.datum(depth + 1)).collect::<Result<Vec<_>>>())?.into())
             }
             tag::DESCRIBED_RECORD => {
                 let names = if let Datum::Array(names) = self.datum(depth + 1)? { Some(names) } else { None };

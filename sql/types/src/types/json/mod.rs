@@ -15,9 +15,10 @@ use std::sync::Arc;
 pub use parse::{MAX_DEPTH, parse, validate};
 
 use super::Numeric;
+use super::limits::deeper;
 
-/// A `jsonb` value.
-#[derive(Clone, Debug)]
+/// A `jsonb` value. It may be nested deeper than a stack allows, so recursion over it goes through [`deeper`].
+#[derive(Debug)]
 pub enum Jsonb {
     /// `null`
     Null,
@@ -31,6 +32,30 @@ pub enum Jsonb {
     Array(Vec<Jsonb>),
     /// An object; keys unique and ordered by [`key_order`].
     Object(Vec<(Arc<str>, Jsonb)>),
+}
+
+impl Clone for Jsonb {
+    fn clone(&self) -> Self {
+        match self {
+            Jsonb::Null => Jsonb::Null,
+            Jsonb::Bool(b) => Jsonb::Bool(*b),
+            Jsonb::Number(n) => Jsonb::Number(n.clone()),
+            Jsonb::String(s) => Jsonb::String(s.clone()),
+            Jsonb::Array(elements) => Jsonb::Array(deeper(|| elements.clone())),
+            Jsonb::Object(pairs) => Jsonb::Object(deeper(|| pairs.clone())),
+        }
+    }
+}
+
+impl Drop for Jsonb {
+    #[inline]
+    fn drop(&mut self) {
+        match self {
+            Jsonb::Array(elements) => deeper(|| elements.clear()),
+            Jsonb::Object(pairs) => deeper(|| pairs.clear()),
+            _ => {}
+        }
+    }
 }
 
 /// The order of keys inside an object: by length in bytes, then by bytes.
@@ -95,8 +120,8 @@ impl Jsonb {
             + match self {
                 Jsonb::Number(n) => n.size(),
                 Jsonb::String(s) => s.len() + 16,
-                Jsonb::Array(a) => a.iter().map(Jsonb::size).sum(),
-                Jsonb::Object(o) => o.iter().map(|(k, v)| k.len() + 32 + v.size()).sum(),
+                Jsonb::Array(a) => deeper(|| a.iter().map(Jsonb::size).sum()),
+                Jsonb::Object(o) => deeper(|| o.iter().map(|(k, v)| k.len() + 32 + v.size()).sum()),
                 _ => 0,
             }
     }
@@ -118,11 +143,11 @@ impl Jsonb {
             (Jsonb::Array(a), Jsonb::Array(b)) => a
                 .len()
                 .cmp(&b.len())
-                .then_with(|| a.iter().zip(b).map(|(x, y)| x.compare_inner(y)).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)),
+                .then_with(|| a.iter().zip(b).map(|(x, y)| deeper(|| x.compare_inner(y))).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)),
             (Jsonb::Object(a), Jsonb::Object(b)) => a.len().cmp(&b.len()).then_with(|| {
                 a.iter()
                     .zip(b)
-                    .map(|((ka, va), (kb, vb))| ka.as_bytes().cmp(kb.as_bytes()).then_with(|| va.compare_inner(vb)))
+                    .map(|((ka, va), (kb, vb))| ka.as_bytes().cmp(kb.as_bytes()).then_with(|| deeper(|| va.compare_inner(vb))))
                     .find(|o| o.is_ne())
                     .unwrap_or(Ordering::Equal)
             }),
@@ -166,8 +191,8 @@ impl Hash for Jsonb {
             Jsonb::Bool(b) => b.hash(state),
             Jsonb::Number(n) => n.hash(state),
             Jsonb::String(s) => s.hash(state),
-            Jsonb::Array(a) => a.hash(state),
-            Jsonb::Object(o) => o.hash(state),
+            Jsonb::Array(a) => deeper(|| a.hash(state)),
+            Jsonb::Object(o) => deeper(|| o.hash(state)),
         }
     }
 }
@@ -210,7 +235,7 @@ impl Jsonb {
                     if i > 0 {
                         out.push_str(", ");
                     }
-                    element.write(out);
+                    deeper(|| element.write(out));
                 }
                 out.push(']');
             }
@@ -222,10 +247,19 @@ impl Jsonb {
                     }
                     write_string(out, key);
                     out.push_str(": ");
-                    value.write(out);
+                    deeper(|| value.write(out));
                 }
                 out.push('}');
             }
+        }
+    }
+    /// Bytes of the line breaks and indentation that [`Jsonb::write_pretty`] adds.
+    pub fn indentation_bytes(&self, indent: usize) -> usize {
+        let line = |value: &Jsonb| 4 * indent + 5 + deeper(|| value.indentation_bytes(indent + 1));
+        match self {
+            Jsonb::Array(elements) => 4 * indent + 1 + elements.iter().map(line).sum::<usize>(),
+            Jsonb::Object(pairs) => 4 * indent + 1 + pairs.iter().map(|(_, value)| line(value)).sum::<usize>(),
+            _ => 0,
         }
     }
     /// `jsonb_pretty`
@@ -242,7 +276,7 @@ impl Jsonb {
                         out.push(',');
                     }
                     line(out, indent + 1);
-                    element.write_pretty(out, indent + 1);
+                    deeper(|| element.write_pretty(out, indent + 1));
                 }
                 line(out, indent);
                 out.push(']');
@@ -256,7 +290,7 @@ impl Jsonb {
                     line(out, indent + 1);
                     write_string(out, key);
                     out.push_str(": ");
-                    value.write_pretty(out, indent + 1);
+                    deeper(|| value.write_pretty(out, indent + 1));
                 }
                 line(out, indent);
                 out.push('}');

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{Jsonb, key_order, parse, write_string};
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::limits::deeper;
 use crate::types::text_io::{Io, write_with};
 use crate::types::{Array, DataType, Datum, Numeric, datetime, record_fields};
 
@@ -68,11 +69,11 @@ impl Jsonb {
         }
     }
     fn contains_inner(&self, other: &Jsonb) -> bool {
-        match (self, other) {
+        deeper(|| match (self, other) {
             (Jsonb::Object(_), Jsonb::Object(wanted)) => wanted.iter().all(|(k, v)| self.get(k).is_some_and(|mine| mine.contains_inner(v))),
             (Jsonb::Array(mine), Jsonb::Array(wanted)) => wanted.iter().all(|w| mine.iter().any(|m| m.contains_inner(w))),
             (a, b) => a.is_scalar() && b.is_scalar() && a == b,
-        }
+        })
     }
     /// `||`
     pub fn concat(&self, other: &Jsonb) -> Jsonb {
@@ -126,32 +127,34 @@ impl Jsonb {
         Ok(out)
     }
     fn delete_at<S: AsRef<str>>(&mut self, path: &[S], depth: usize) -> Result<()> {
-        let step = path[depth].as_ref();
-        let last = depth + 1 == path.len();
-        match self {
-            Jsonb::Object(pairs) => {
-                if let Ok(at) = pairs.binary_search_by(|(k, _)| key_order(k, step)) {
-                    if last {
-                        pairs.remove(at);
-                    } else {
-                        pairs[at].1.delete_at(path, depth + 1)?;
+        deeper(|| {
+            let step = path[depth].as_ref();
+            let last = depth + 1 == path.len();
+            match self {
+                Jsonb::Object(pairs) => {
+                    if let Ok(at) = pairs.binary_search_by(|(k, _)| key_order(k, step)) {
+                        if last {
+                            pairs.remove(at);
+                        } else {
+                            pairs[at].1.delete_at(path, depth + 1)?;
+                        }
                     }
                 }
-            }
-            Jsonb::Array(elements) => {
-                let index = index_step(step, depth + 1)?;
-                let at = if index < 0 { index + elements.len() as i64 } else { index };
-                if let Some(at) = usize::try_from(at).ok().filter(|at| *at < elements.len()) {
-                    if last {
-                        elements.remove(at);
-                    } else {
-                        elements[at].delete_at(path, depth + 1)?;
+                Jsonb::Array(elements) => {
+                    let index = index_step(step, depth + 1)?;
+                    let at = if index < 0 { index + elements.len() as i64 } else { index };
+                    if let Some(at) = usize::try_from(at).ok().filter(|at| *at < elements.len()) {
+                        if last {
+                            elements.remove(at);
+                        } else {
+                            elements[at].delete_at(path, depth + 1)?;
+                        }
                     }
                 }
+                _ => {}
             }
-            _ => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
     /// `jsonb_set` and `jsonb_insert`.
     pub fn set_path<S: AsRef<str>>(&self, path: &[S], value: &Jsonb, change: PathChange) -> Result<Jsonb> {
@@ -165,52 +168,54 @@ impl Jsonb {
         Ok(out)
     }
     fn set_at<S: AsRef<str>>(&mut self, path: &[S], depth: usize, value: &Jsonb, change: PathChange) -> Result<()> {
-        let step = path[depth].as_ref();
-        let last = depth + 1 == path.len();
-        let create = !matches!(change, PathChange::Set { create: false });
-        match self {
-            Jsonb::Object(pairs) => match pairs.binary_search_by(|(k, _)| key_order(k, step)) {
-                Ok(at) if !last => pairs[at].1.set_at(path, depth + 1, value, change)?,
-                Ok(_) if matches!(change, PathChange::Insert { .. }) => {
-                    return Err(invalid("cannot replace existing key").hint("Try using the function jsonb_set to replace key value."));
-                }
-                Ok(at) => pairs[at].1 = value.clone(),
-                Err(at) if last && create => pairs.insert(at, (Arc::from(step), value.clone())),
-                Err(_) => {}
-            },
-            Jsonb::Array(elements) => {
-                let index = index_step(step, depth + 1)?;
-                let length = elements.len() as i64;
-                let at = if index < 0 { index + length } else { index };
-                if !last {
-                    if let Some(element) = usize::try_from(at).ok().and_then(|at| elements.get_mut(at)) {
-                        element.set_at(path, depth + 1, value, change)?;
+        deeper(|| {
+            let step = path[depth].as_ref();
+            let last = depth + 1 == path.len();
+            let create = !matches!(change, PathChange::Set { create: false });
+            match self {
+                Jsonb::Object(pairs) => match pairs.binary_search_by(|(k, _)| key_order(k, step)) {
+                    Ok(at) if !last => pairs[at].1.set_at(path, depth + 1, value, change)?,
+                    Ok(_) if matches!(change, PathChange::Insert { .. }) => {
+                        return Err(invalid("cannot replace existing key").hint("Try using the function jsonb_set to replace key value."));
                     }
-                    return Ok(());
-                }
-                if (0..length).contains(&at) {
-                    match change {
-                        PathChange::Set { .. } => elements[at as usize] = value.clone(),
-                        PathChange::Insert { after } => elements.insert(at as usize + usize::from(after), value.clone()),
+                    Ok(at) => pairs[at].1 = value.clone(),
+                    Err(at) if last && create => pairs.insert(at, (Arc::from(step), value.clone())),
+                    Err(_) => {}
+                },
+                Jsonb::Array(elements) => {
+                    let index = index_step(step, depth + 1)?;
+                    let length = elements.len() as i64;
+                    let at = if index < 0 { index + length } else { index };
+                    if !last {
+                        if let Some(element) = usize::try_from(at).ok().and_then(|at| elements.get_mut(at)) {
+                            element.set_at(path, depth + 1, value, change)?;
+                        }
+                        return Ok(());
                     }
-                } else if create {
-                    // Outside the array: at the end it lies nearest to.
-                    elements.insert(if at < 0 { 0 } else { elements.len() }, value.clone());
+                    if (0..length).contains(&at) {
+                        match change {
+                            PathChange::Set { .. } => elements[at as usize] = value.clone(),
+                            PathChange::Insert { after } => elements.insert(at as usize + usize::from(after), value.clone()),
+                        }
+                    } else if create {
+                        // Outside the array: at the end it lies nearest to.
+                        elements.insert(if at < 0 { 0 } else { elements.len() }, value.clone());
+                    }
                 }
+                _ => {}
             }
-            _ => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
     /// `jsonb_strip_nulls`: removes object fields that are null, at every depth.
     pub fn strip_nulls(&self) -> Jsonb {
-        match self {
+        deeper(|| match self {
             Jsonb::Object(pairs) => {
                 Jsonb::Object(pairs.iter().filter(|(_, v)| !matches!(v, Jsonb::Null)).map(|(k, v)| (k.clone(), v.strip_nulls())).collect())
             }
             Jsonb::Array(elements) => Jsonb::Array(elements.iter().map(Jsonb::strip_nulls).collect()),
             other => other.clone(),
-        }
+        })
     }
 }
 

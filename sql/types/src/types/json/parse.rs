@@ -3,20 +3,22 @@
 use std::sync::Arc;
 
 use super::Jsonb;
+use crate::cancel::Steps;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Numeric;
+use crate::types::limits::{deeper, too_deep};
 
 /// Deepest nesting accepted; beyond it `54001`.
-pub const MAX_DEPTH: usize = 1500;
+pub const MAX_DEPTH: usize = 10_000;
 
 /// Checks `json` input.
 pub fn validate(text: &str) -> Result<()> {
-    Parser { text, at: 0, token: 0, depth: 0, build: false }.document().map(|_| ())
+    Parser { text, at: 0, token: 0, depth: 0, build: false, steps: Steps::default() }.document().map(|_| ())
 }
 
 /// Reads `jsonb` input into normal form.
 pub fn parse(text: &str) -> Result<Jsonb> {
-    Parser { text, at: 0, token: 0, depth: 0, build: true }.document()
+    Parser { text, at: 0, token: 0, depth: 0, build: true, steps: Steps::default() }.document()
 }
 
 struct Parser<'a> {
@@ -28,6 +30,7 @@ struct Parser<'a> {
     depth: usize,
     /// Whether values are wanted, or validity only.
     build: bool,
+    steps: Steps,
 }
 
 impl<'a> Parser<'a> {
@@ -124,6 +127,7 @@ impl<'a> Parser<'a> {
     }
 
     fn value(&mut self, what: &str) -> Result<Jsonb> {
+        self.steps.one()?;
         match self.peek() {
             Some(b'{') => self.nested(Self::object),
             Some(b'[') => self.nested(Self::array),
@@ -133,6 +137,10 @@ impl<'a> Parser<'a> {
             }
             Some(b'-' | b'0'..=b'9') => {
                 let text = self.number()?;
+                if text.len() > 3 && self.build {
+                    // An exponent can make thousands of digits.
+                    crate::cancel::check()?;
+                }
                 Ok(if self.build { Jsonb::Number(Numeric::parse(text)?) } else { Jsonb::Null })
             }
             Some(b'a'..=b'z' | b'A'..=b'Z' | b'_' | 0x80..) => {
@@ -153,11 +161,10 @@ impl<'a> Parser<'a> {
     fn nested(&mut self, inner: fn(&mut Self) -> Result<Jsonb>) -> Result<Jsonb> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-                .hint(format!("JSON values may be nested at most {MAX_DEPTH} deep.")));
+            return Err(too_deep("JSON", MAX_DEPTH));
         }
         self.at += 1;
-        let value = inner(self);
+        let value = deeper(|| inner(self));
         self.depth -= 1;
         value
     }

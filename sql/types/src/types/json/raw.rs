@@ -121,7 +121,7 @@ pub fn as_text(text: &str) -> Option<String> {
 
 fn unquote(text: &str) -> Option<String> {
     match super::parse(text) {
-        Ok(super::Jsonb::String(s)) => Some(s.to_string()),
+        Ok(super::Jsonb::String(ref s)) => Some(s.to_string()),
         _ => None,
     }
 }

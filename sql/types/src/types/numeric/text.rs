@@ -52,22 +52,23 @@ impl Numeric {
         if whole.len() + fraction.len() == 0 || !whole.bytes().chain(fraction.bytes()).all(|b| b.is_ascii_digit()) {
             return Err(bad(text));
         }
-        let mut coefficient = parse_digits(whole, fraction);
+        // The limits are checked first, because converting the digits takes quadratic time.
+        let scale = fraction.len() as i64 - exponent;
+        let whole = whole.trim_start_matches('0');
+        let significant = if whole.is_empty() { fraction.trim_start_matches('0') } else { fraction };
+        let digits = (whole.len() + significant.len()) as i64;
+        if scale > i64::from(MAX_SCALE) || digits > 0 && digits - scale > MAX_INTEGER_DIGITS {
+            return Err(overflow());
+        }
+        let mut coefficient = parse_digits(whole, significant);
         if negative {
             coefficient = -coefficient;
-        }
-        let scale = fraction.len() as i64 - exponent;
-        if scale > i64::from(MAX_SCALE) {
-            return Err(overflow());
         }
         if scale >= 0 {
             return Numeric::new(coefficient, scale as u32);
         }
         if coefficient.is_zero() {
             return Ok(Numeric::zero());
-        }
-        if -scale > MAX_INTEGER_DIGITS {
-            return Err(overflow());
         }
         Numeric::new(coefficient * pow10(-scale as u32), 0)
     }

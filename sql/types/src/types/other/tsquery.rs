@@ -8,6 +8,7 @@ use std::cmp::Ordering;
 use super::tsvector::{PLACE_MAX, TsVector, take_text, take_word, weight_letter, weight_of, write_quoted};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::binary_io::Cursor;
+use crate::types::limits::{STORED_DEPTH_MAX, deeper};
 
 /// Deepest nesting of a query.
 const DEPTH_MAX: usize = 1000;
@@ -22,7 +23,7 @@ pub struct Term {
     pub weights: u8,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Debug, PartialEq, Eq, Hash)]
 pub enum Query {
     Term(Term),
     Not(Box<Query>),
@@ -30,6 +31,37 @@ pub enum Query {
     Or(Box<(Query, Query)>),
     /// The second so many places after the first.
     Phrase(Box<(Query, Query)>, u16),
+}
+
+impl Clone for Query {
+    fn clone(&self) -> Self {
+        deeper(|| match self {
+            Query::Term(term) => Query::Term(term.clone()),
+            Query::Not(query) => Query::Not(query.clone()),
+            Query::And(pair) => Query::And(pair.clone()),
+            Query::Or(pair) => Query::Or(pair.clone()),
+            Query::Phrase(pair, distance) => Query::Phrase(pair.clone(), *distance),
+        })
+    }
+}
+
+/// A chain of operators is as deep as it is long.
+impl Drop for Query {
+    fn drop(&mut self) {
+        let clear = |operand: &mut Query| {
+            if !matches!(operand, Query::Term(_)) {
+                deeper(|| *operand = Query::Term(Term::default()));
+            }
+        };
+        match self {
+            Query::Term(_) => {}
+            Query::Not(query) => clear(query),
+            Query::And(pair) | Query::Or(pair) | Query::Phrase(pair, _) => {
+                clear(&mut pair.0);
+                clear(&mut pair.1);
+            }
+        }
+    }
 }
 
 /// A whole `tsquery`; one of stop words alone is empty and matches nothing.
@@ -137,90 +169,106 @@ fn merge(left: &Places, by_left: i32, right: &Places, by_right: i32, both: bool,
 impl Query {
     /// Whether a document matches that answers how each term occurs in it.
     pub fn matches(&self, find: &mut dyn FnMut(&Term) -> Hit) -> bool {
-        match self {
+        deeper(|| match self {
             Query::Term(term) => !matches!(find(term), Hit::No),
             Query::Not(q) => !q.matches(find),
             Query::And(p) => p.0.matches(find) && p.1.matches(find),
             Query::Or(p) => p.0.matches(find) || p.1.matches(find),
             Query::Phrase(..) => matches!(self.places(find), Some(Some(_))),
-        }
+        })
     }
 
     /// `Some(None)`: perhaps, since places are not known. `None`: nowhere.
     fn places(&self, find: &mut dyn FnMut(&Term) -> Hit) -> Option<Option<Places>> {
-        let found = |at: Vec<i32>, except: bool, width: i32| {
-            if at.is_empty() && !except { None } else { Some(Some(Places { at, except, width })) }
-        };
-        match self {
-            Query::Term(term) => match find(term) {
-                Hit::No => None,
-                Hit::Somewhere => Some(None),
-                Hit::At(at) => found(at.into_iter().map(i32::from).collect(), false, 0),
-            },
-            Query::Not(q) => match q.places(find) {
-                None => Some(Some(Places { except: true, ..Places::default() })),
-                Some(None) => Some(None),
-                Some(Some(p)) => found(p.at, !p.except, p.width),
-            },
-            Query::And(pair) | Query::Phrase(pair, _) => {
-                let (l, r) = (pair.0.places(find)?, pair.1.places(find)?);
-                let (Some(l), Some(r)) = (l, r) else { return Some(None) };
-                let (by_left, by_right, width) = match self {
-                    Query::Phrase(_, distance) => {
-                        let distance = i32::from(*distance);
-                        (distance + r.width, 0, distance + l.width + r.width)
-                    }
-                    _ => {
-                        let width = l.width.max(r.width);
-                        (width - l.width, width - r.width, width)
-                    }
-                };
-                let at = match (l.except, r.except) {
-                    (true, true) => return found(merge(&l, by_left, &r, by_right, true, true, true), true, width),
-                    (true, false) => merge(&l, by_left, &r, by_right, false, false, true),
-                    (false, true) => merge(&l, by_left, &r, by_right, false, true, false),
-                    (false, false) => merge(&l, by_left, &r, by_right, true, false, false),
-                };
-                found(at, false, width)
-            }
-            Query::Or(pair) => {
-                let (l, r) = (pair.0.places(find), pair.1.places(find));
-                if l.is_none() && r.is_none() {
-                    return None;
+        deeper(|| {
+            let found = |at: Vec<i32>, except: bool, width: i32| {
+                if at.is_empty() && !except { None } else { Some(Some(Places { at, except, width })) }
+            };
+            match self {
+                Query::Term(term) => match find(term) {
+                    Hit::No => None,
+                    Hit::Somewhere => Some(None),
+                    Hit::At(at) => found(at.into_iter().map(i32::from).collect(), false, 0),
+                },
+                Query::Not(q) => match q.places(find) {
+                    None => Some(Some(Places { except: true, ..Places::default() })),
+                    Some(None) => Some(None),
+                    Some(Some(p)) => found(p.at, !p.except, p.width),
+                },
+                Query::And(pair) | Query::Phrase(pair, _) => {
+                    let (l, r) = (pair.0.places(find)?, pair.1.places(find)?);
+                    let (Some(l), Some(r)) = (l, r) else { return Some(None) };
+                    let (by_left, by_right, width) = match self {
+                        Query::Phrase(_, distance) => {
+                            let distance = i32::from(*distance);
+                            (distance + r.width, 0, distance + l.width + r.width)
+                        }
+                        _ => {
+                            let width = l.width.max(r.width);
+                            (width - l.width, width - r.width, width)
+                        }
+                    };
+                    let at = match (l.except, r.except) {
+                        (true, true) => return found(merge(&l, by_left, &r, by_right, true, true, true), true, width),
+                        (true, false) => merge(&l, by_left, &r, by_right, false, false, true),
+                        (false, true) => merge(&l, by_left, &r, by_right, false, true, false),
+                        (false, false) => merge(&l, by_left, &r, by_right, true, false, false),
+                    };
+                    found(at, false, width)
                 }
-                let (Some(l), Some(r)) = (l.unwrap_or(Some(Places::default())), r.unwrap_or(Some(Places::default()))) else {
-                    return Some(None);
-                };
-                let width = l.width.max(r.width);
-                let merged = |both, left, right| merge(&l, width - l.width, &r, width - r.width, both, left, right);
-                match (l.except, r.except) {
-                    (true, true) => found(merged(true, false, false), true, width),
-                    (true, false) => found(merged(false, true, false), true, width),
-                    (false, true) => found(merged(false, false, true), true, width),
-                    (false, false) => found(merged(true, true, true), false, width),
+                Query::Or(pair) => {
+                    let (l, r) = (pair.0.places(find), pair.1.places(find));
+                    if l.is_none() && r.is_none() {
+                        return None;
+                    }
+                    let (Some(l), Some(r)) = (l.unwrap_or(Some(Places::default())), r.unwrap_or(Some(Places::default()))) else {
+                        return Some(None);
+                    };
+                    let width = l.width.max(r.width);
+                    let merged = |both, left, right| merge(&l, width - l.width, &r, width - r.width, both, left, right);
+                    match (l.except, r.except) {
+                        (true, true) => found(merged(true, false, false), true, width),
+                        (true, false) => found(merged(false, true, false), true, width),
+                        (false, true) => found(merged(false, false, true), true, width),
+                        (false, false) => found(merged(true, true, true), false, width),
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Every term, from the left.
     pub fn terms<'a>(&'a self, out: &mut Vec<&'a Term>) {
-        match self {
+        deeper(|| match self {
             Query::Term(term) => out.push(term),
             Query::Not(q) => q.terms(out),
             Query::And(p) | Query::Or(p) | Query::Phrase(p, _) => {
                 p.0.terms(out);
                 p.1.terms(out);
             }
+        })
+    }
+    /// Most operators above a term.
+    pub fn depth(&self) -> usize {
+        let (mut deepest, mut open) = (0, vec![(self, 0)]);
+        while let Some((query, depth)) = open.pop() {
+            match query {
+                Query::Term(_) => deepest = deepest.max(depth),
+                Query::Not(operand) => open.push((operand, depth + 1)),
+                Query::And(pair) | Query::Or(pair) | Query::Phrase(pair, _) => open.extend([(&pair.0, depth + 1), (&pair.1, depth + 1)]),
+            }
         }
+        deepest
     }
     /// Terms and operators.
     pub fn nodes(&self) -> usize {
-        1 + match self {
-            Query::Term(_) => 0,
-            Query::Not(q) => q.nodes(),
-            Query::And(p) | Query::Or(p) | Query::Phrase(p, _) => p.0.nodes() + p.1.nodes(),
-        }
+        deeper(|| {
+            1 + match self {
+                Query::Term(_) => 0,
+                Query::Not(q) => q.nodes(),
+                Query::And(p) | Query::Or(p) | Query::Phrase(p, _) => p.0.nodes() + p.1.nodes(),
+            }
+        })
     }
 
     fn priority(&self) -> u8 {
@@ -234,97 +282,103 @@ impl Query {
     }
 
     fn write(&self, parent: u8, right_of_phrase: bool, out: &mut String) {
-        let own = self.priority();
-        let enclosed = own < parent || right_of_phrase && matches!(self, Query::Phrase(..));
-        if enclosed {
-            out.push_str("( ");
-        }
-        match self {
-            Query::Term(term) => {
-                write_quoted(&term.text, out);
-                if term.prefix || term.weights != 0 {
-                    out.push(':');
-                }
-                if term.prefix {
-                    out.push('*');
-                }
-                out.extend((0..4).rev().filter(|w| term.weights >> w & 1 == 1).map(weight_letter));
+        deeper(|| {
+            let own = self.priority();
+            let enclosed = own < parent || right_of_phrase && matches!(self, Query::Phrase(..));
+            if enclosed {
+                out.push_str("( ");
             }
-            Query::Not(q) => {
-                out.push('!');
-                q.write(own, false, out);
-            }
-            Query::And(p) | Query::Or(p) | Query::Phrase(p, _) => {
-                p.0.write(own, false, out);
-                match self {
-                    Query::And(_) => out.push_str(" & "),
-                    Query::Or(_) => out.push_str(" | "),
-                    Query::Phrase(_, 1) => out.push_str(" <-> "),
-                    Query::Phrase(_, n) => out.push_str(&format!(" <{n}> ")),
-                    _ => {}
+            match self {
+                Query::Term(term) => {
+                    write_quoted(&term.text, out);
+                    if term.prefix || term.weights != 0 {
+                        out.push(':');
+                    }
+                    if term.prefix {
+                        out.push('*');
+                    }
+                    out.extend((0..4).rev().filter(|w| term.weights >> w & 1 == 1).map(weight_letter));
                 }
-                p.1.write(own, matches!(self, Query::Phrase(..)), out);
+                Query::Not(q) => {
+                    out.push('!');
+                    q.write(own, false, out);
+                }
+                Query::And(p) | Query::Or(p) | Query::Phrase(p, _) => {
+                    p.0.write(own, false, out);
+                    match self {
+                        Query::And(_) => out.push_str(" & "),
+                        Query::Or(_) => out.push_str(" | "),
+                        Query::Phrase(_, 1) => out.push_str(" <-> "),
+                        Query::Phrase(_, n) => out.push_str(&format!(" <{n}> ")),
+                        _ => {}
+                    }
+                    p.1.write(own, matches!(self, Query::Phrase(..)), out);
+                }
             }
-        }
-        if enclosed {
-            out.push_str(" )");
-        }
+            if enclosed {
+                out.push_str(" )");
+            }
+        })
     }
 
     fn write_binary(&self, out: &mut Vec<u8>) {
-        match self {
-            Query::Term(term) => {
-                out.extend([1, term.weights, u8::from(term.prefix)]);
-                out.extend_from_slice(term.text.as_bytes());
-                out.push(0);
-            }
-            Query::Not(q) => {
-                out.extend([2, 1]);
-                q.write_binary(out);
-            }
-            Query::And(p) | Query::Or(p) | Query::Phrase(p, _) => {
-                match self {
-                    Query::And(_) => out.extend([2, 2]),
-                    Query::Or(_) => out.extend([2, 3]),
-                    Query::Phrase(_, n) => {
-                        out.extend([2, 4]);
-                        out.extend_from_slice(&n.to_be_bytes());
-                    }
-                    _ => {}
+        deeper(|| {
+            match self {
+                Query::Term(term) => {
+                    out.extend([1, term.weights, u8::from(term.prefix)]);
+                    out.extend_from_slice(term.text.as_bytes());
+                    out.push(0);
                 }
-                // The right operand comes first.
-                p.1.write_binary(out);
-                p.0.write_binary(out);
+                Query::Not(q) => {
+                    out.extend([2, 1]);
+                    q.write_binary(out);
+                }
+                Query::And(p) | Query::Or(p) | Query::Phrase(p, _) => {
+                    match self {
+                        Query::And(_) => out.extend([2, 2]),
+                        Query::Or(_) => out.extend([2, 3]),
+                        Query::Phrase(_, n) => {
+                            out.extend([2, 4]);
+                            out.extend_from_slice(&n.to_be_bytes());
+                        }
+                        _ => {}
+                    }
+                    // The right operand comes first.
+                    p.1.write_binary(out);
+                    p.0.write_binary(out);
+                }
             }
-        }
+        })
     }
 
     fn read_binary(c: &mut Cursor<'_>, depth: usize) -> Result<Query> {
-        let bad = |message: &str| SqlError::new(SqlState::INVALID_BINARY_REPRESENTATION, message);
-        if depth > DEPTH_MAX {
-            return Err(bad("invalid tsquery: nested too deeply"));
-        }
-        let [kind, what] = c.array::<2>()?;
-        if kind == 1 {
-            let prefix = c.array::<1>()?[0] != 0;
-            if what > 15 {
-                return Err(bad("invalid tsquery: invalid weight bitmap"));
+        deeper(|| {
+            let bad = |message: &str| SqlError::new(SqlState::INVALID_BINARY_REPRESENTATION, message);
+            if depth > STORED_DEPTH_MAX {
+                return Err(bad("invalid tsquery: nested too deeply"));
             }
-            return Ok(Query::Term(Term { text: take_text(c)?, prefix, weights: what }));
-        }
-        if kind != 2 || !(1..=4).contains(&what) {
-            return Err(bad("invalid tsquery: unrecognized operator type"));
-        }
-        let distance = if what == 4 { c.i16()? as u16 } else { 0 };
-        let right = Query::read_binary(c, depth + 1)?;
-        if what == 1 {
-            return Ok(Query::Not(Box::new(right)));
-        }
-        let pair = Box::new((Query::read_binary(c, depth + 1)?, right));
-        Ok(match what {
-            2 => Query::And(pair),
-            3 => Query::Or(pair),
-            _ => Query::Phrase(pair, distance),
+            let [kind, what] = c.array::<2>()?;
+            if kind == 1 {
+                let prefix = c.array::<1>()?[0] != 0;
+                if what > 15 {
+                    return Err(bad("invalid tsquery: invalid weight bitmap"));
+                }
+                return Ok(Query::Term(Term { text: take_text(c)?, prefix, weights: what }));
+            }
+            if kind != 2 || !(1..=4).contains(&what) {
+                return Err(bad("invalid tsquery: unrecognized operator type"));
+            }
+            let distance = if what == 4 { c.i16()? as u16 } else { 0 };
+            let right = Query::read_binary(c, depth + 1)?;
+            if what == 1 {
+                return Ok(Query::Not(Box::new(right)));
+            }
+            let pair = Box::new((Query::read_binary(c, depth + 1)?, right));
+            Ok(match what {
+                2 => Query::And(pair),
+                3 => Query::Or(pair),
+                _ => Query::Phrase(pair, distance),
+            })
         })
     }
 }
@@ -379,6 +433,10 @@ impl TsQuery {
     }
     pub(super) fn read_binary(c: &mut Cursor<'_>) -> Result<TsQuery> {
         Ok(TsQuery(if c.i32()? == 0 { None } else { Some(Query::read_binary(c, 0)?) }))
+    }
+    /// Most operators above a term.
+    pub fn depth(&self) -> usize {
+        self.0.as_ref().map_or(0, Query::depth)
     }
     pub fn size(&self) -> usize {
         self.nodes() * size_of::<Query>() + self.terms().iter().map(|t| t.text.len()).sum::<usize>()
@@ -475,6 +533,7 @@ impl Parser<'_, '_> {
                 _ => return Ok(left),
             };
             let right = if least == 2 { self.operand()? } else { self.infix(least + 1)? };
+            crate::cancel::check()?;
             left = left.join(how, right);
         }
     }

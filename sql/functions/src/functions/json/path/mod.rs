@@ -18,6 +18,7 @@ use moment::Moment;
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::EvalContext;
+use crate::types::limits::deeper;
 use crate::types::other::jsonpath::{Arithmetic, DEEPEST, Item, JsonPath, Method, Path};
 use crate::types::{Jsonb, Numeric};
 
@@ -530,14 +531,14 @@ fn offset(base: &Jsonb, object: &Jsonb) -> usize {
             Jsonb::Number(n) => Ok(aligned + stored_length(n)),
             Jsonb::Array(a) => {
                 let start = aligned + 4 + 4 * a.len();
-                a.iter().try_fold(start, |at, e| walk(e, at, is_it))
+                a.iter().try_fold(start, |at, e| deeper(|| walk(e, at, is_it)))
             }
             Jsonb::Object(o) => {
                 if is_it(j) {
                     return Err(aligned);
                 }
                 let start = aligned + 4 + 8 * o.len() + o.iter().map(|(k, _)| k.len()).sum::<usize>();
-                o.iter().try_fold(start, |at, (_, v)| walk(v, at, is_it))
+                o.iter().try_fold(start, |at, (_, v)| deeper(|| walk(v, at, is_it)))
             }
         }
     }

@@ -1,0 +1,141 @@
+//! The node's memory budget: its default, how it is divided, and its metrics.
+//!
+//! ```text
+//!   --memory-mib = process + memtables + cache + statements and transactions
+//! ```
+//! The block cache and the memtables belong to RocksDB, which bounds them. Everything else is on the heap that `meridian_clock::memory::heap` counts.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use meridian_clock::memory::{Budget, heap};
+use meridian_storage::rocks::RocksOptions;
+
+use super::StoreFlags;
+use crate::http::Metric;
+
+/// The smallest budget that a node starts with.
+const BUDGET_MIB_MIN: usize = 256;
+/// The memory of a machine that does not tell its own.
+const UNKNOWN_MACHINE_BYTES: usize = 4 << 30;
+/// Code, stacks and the allocator's free pages.
+const OUTSIDE_HEAP_BYTES: usize = 64 << 20;
+/// The heap of an idle node: catalog, plans, Raft, connections.
+const IDLE_HEAP_BYTES: usize = 32 << 20;
+/// The cache gets at most this share of what it divides with statements.
+const CACHE_PERCENT_MAX: usize = 70;
+
+/// The parts of a node's budget, in bytes.
+#[derive(Debug)]
+pub(super) struct MemoryPlan {
+    total: usize,
+    pub memtables: usize,
+    pub cache: usize,
+    pub statements: Arc<Budget>,
+}
+
+impl MemoryPlan {
+    /// Divides the budget that the flags ask for, and limits the heap accordingly.
+    pub fn apply(flags: &StoreFlags) -> Result<Self> {
+        let default_mib = || ((available_bytes() / 5 * 4) >> 20).max(BUDGET_MIB_MIN);
+        let memory_mib = flags.memory_mib.unwrap_or_else(default_mib);
+        ensure!(memory_mib >= BUDGET_MIB_MIN, "--memory-mib must be at least {BUDGET_MIB_MIN}");
+        let plan = MemoryPlan::divide(memory_mib.saturating_mul(1 << 20), flags.cache_mib.saturating_mul(1 << 20));
+        let (cache_mib, statements_mib) = (plan.cache >> 20, plan.statements.limit() >> 20);
+        if cache_mib < flags.cache_mib {
+            tracing::warn!(memory_mib, cache_mib, "the cache is smaller than --cache-mib, to fit into --memory-mib");
+        }
+        tracing::info!(memory_mib, cache_mib, statements_mib, "memory budget");
+        heap::set_limit(plan.total - OUTSIDE_HEAP_BYTES - plan.memtables - plan.block_cache());
+        Ok(plan)
+    }
+
+    fn divide(total: usize, wanted_cache: usize) -> Self {
+        let memtables = RocksOptions::default().memtable_bytes.min(total / 8);
+        let shared = total - OUTSIDE_HEAP_BYTES - IDLE_HEAP_BYTES - memtables;
+        let cache = wanted_cache.min(shared / 100 * CACHE_PERCENT_MAX);
+        MemoryPlan { total, memtables, cache, statements: Budget::new(shared - cache) }
+    }
+
+    /// The part of the cache that holds blocks of the store.
+    pub fn block_cache(&self) -> usize {
+        self.cache / 4
+    }
+
+    /// The budget, its use, and the resident memory of the process.
+    pub fn metrics(&self) -> Vec<Metric> {
+        let gauge = |name, help, value: usize| Metric::gauge(name, help, value as u64);
+        let statements = &self.statements;
+        let mut metrics = vec![
+            gauge("memory_budget_bytes", "The node's memory budget (--memory-mib).", self.total),
+            gauge("memory_heap_bytes", "Memory that the node has allocated, without the storage engine.", heap::allocated()),
+            gauge("memory_heap_limit_bytes", "The part of the budget that is for the heap.", heap::limit()),
+            gauge("sql_memory_limit_bytes", "The part of the budget that is for operators and write buffers.", statements.limit()),
+            gauge("sql_memory_bytes", "Memory that operators and write buffers hold.", statements.charged()),
+            gauge("sql_memory_waiting", "Statements that wait for memory.", statements.waiting()),
+            Metric::counter("sql_memory_waits_total", "Statements that have waited for memory.", statements.waits()),
+        ];
+        let resident = resident_bytes();
+        metrics.extend(resident.map(|bytes| gauge("process_resident_memory_bytes", "Resident memory of the process.", bytes)));
+        metrics
+    }
+}
+
+/// The resident memory of this process, if the system tells it.
+pub fn resident_bytes() -> Option<usize> {
+    proc_bytes("/proc/self/status", "VmRSS:")
+}
+
+/// The memory of the machine, or the limit of the process's cgroup if that is lower.
+fn available_bytes() -> usize {
+    let machine = proc_bytes("/proc/meminfo", "MemTotal:").unwrap_or(UNKNOWN_MACHINE_BYTES);
+    let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    cgroup_limit(&groups, |file| std::fs::read_to_string(Path::new("/sys/fs/cgroup").join(file)).ok())
+        .map_or(machine, |limit| limit.min(machine))
+}
+
+/// A line such as `MemTotal:  16384 kB`.
+fn proc_bytes(file: &str, label: &str) -> Option<usize> {
+    let text = std::fs::read_to_string(file).ok()?;
+    let kib: usize = text.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?.parse().ok()?;
+    kib.checked_mul(1024)
+}
+
+/// The lowest memory limit of the cgroups in `groups` (the text of `/proc/self/cgroup`) and their ancestors, in version 1 or 2. `read` reads a
+/// file below the mount point.
+fn cgroup_limit(groups: &str, read: impl Fn(&Path) -> Option<String>) -> Option<usize> {
+    let limit_of = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
+        let (mount, file) = match controllers {
+            "" => ("", "memory.max"),
+            _ if controllers.split(',').any(|name| name == "memory") => ("memory", "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        let limit = |group: &Path| read(&Path::new(mount).join(group).join(file))?.trim().parse::<usize>().ok();
+        Path::new(group.trim_start_matches('/')).ancestors().filter_map(limit).min()
+    };
+    groups.lines().filter_map(limit_of).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cache_shrinks_to_leave_room_for_statements() {
+        let roomy = MemoryPlan::divide(768 << 20, 256 << 20);
+        assert_eq!((roomy.memtables >> 20, roomy.cache >> 20, roomy.statements.limit() >> 20), (96, 256, 320));
+        let tight = MemoryPlan::divide(BUDGET_MIB_MIN << 20, 4096 << 20);
+        assert_eq!((tight.memtables >> 20, tight.cache >> 20, tight.statements.limit() >> 20), (32, 89, 38));
+    }
+
+    #[test]
+    fn the_lowest_limit_of_a_cgroup_and_its_ancestors_counts() {
+        let files = [("a/b/memory.max", "max\n"), ("a/memory.max", "2000\n"), ("memory/memory.limit_in_bytes", "1000\n")];
+        let read = |path: &Path| files.iter().find(|(file, _)| path == Path::new(file)).map(|(_, text)| text.to_string());
+        assert_eq!(cgroup_limit("0::/a/b\n", read), Some(2000));
+        assert_eq!(cgroup_limit("5:cpu:/a\n4:memory:/not/mounted\n", read), Some(1000));
+        assert_eq!(cgroup_limit("0::/\n", read), None);
+    }
+}
