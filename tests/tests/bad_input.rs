@@ -1,6 +1,8 @@
 //! A corpus of bad input. Each item gets a clean error with PostgreSQL's SQLSTATE, the server answers the next client, and its memory
 //! stays within bounds. `scripts/verify fuzz` looks for what is not listed here.
 
+#[path = "bad_input/memory.rs"]
+mod memory;
 #[path = "bad_input/nested.rs"]
 mod nested;
 
