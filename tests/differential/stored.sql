@@ -137,12 +137,12 @@ create view st_defined as select * from json_to_record('{"m": "sad"}') as r (m s
 create materialized view st_labels as select 'sad'::st_mood::text as label;
 alter type st_mood rename to st_feeling;
 alter type st_feeling rename value 'glad' to 'happy';
+select public.st_span(1, 3)::text;
 alter type st_span rename to st_stretch;
 alter type st_place rename attribute city to town;
 alter type st_place add attribute city int;
 alter table st_person rename city to born;
 select st_mood::text, name, span::text from st_types;
-select public.st_stretch(1, 3)::text;
 select * from st_fields;
 select m::text from st_defined;
 insert into st_person values ('(Ulm,1,1)', 'Ulm');
@@ -164,9 +164,9 @@ drop collation st_swedish;
 -- Partitions get the column numbers of their table.
 create table st_whole (gone int, k int, v text) partition by list (k);
 alter table st_whole drop column gone;
-create table st_part (k int, v text);
-insert into st_part values (1, 'one');
-create view st_of_part as select v, k from st_part;
+create table st_part (v text, k int);
+insert into st_part values ('one', 1);
+create view st_of_part as select v, k, (r).v as field from st_part, (select p as r from st_part p) x;
 alter table st_whole attach partition st_part for values in (1);
 create table st_other partition of st_whole for values in (2);
 insert into st_other values (2, 'two');

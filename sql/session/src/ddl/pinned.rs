@@ -9,9 +9,8 @@ use crate::catalog::descriptor::*;
 use crate::catalog::partition::{division, each_part, parts};
 use crate::catalog::pinned::{self, Definition, PinnedRelation, Tree, each_definition, each_factor};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::types::{TypeKind, references};
+use crate::catalog::types::TypeKind;
 use crate::error::Result;
-use crate::types::DataType;
 
 impl DdlRun<'_> {
     /// Applies `change` to every definition in the database whose text contains `needle`.
@@ -96,22 +95,13 @@ impl DdlRun<'_> {
     }
 }
 
+/// Pinned fields stay as they are: the attributes of a row type keep their numbers.
 fn renumber(tree: &mut Tree, oid: Oid, new_id: &dyn Fn(u32) -> u32) {
     each_factor(tree, |factor| {
         if let Some(mut pinned) = PinnedRelation::of(factor).filter(|pinned| pinned.oid == oid) {
             pinned.columns.iter_mut().for_each(|column| column.id = new_id(column.id));
             pinned.write(factor);
         }
-    });
-    let _ = ast::visit_expressions_mut(tree, |expr| {
-        if let Expr::CompoundFieldAccess { access_chain, .. } = expr {
-            for field in references::fields(access_chain) {
-                if let Some((ty, number)) = references::referenced_field(&field.value).filter(|(ty, _)| *ty == DataType(oid)) {
-                    *field = references::field_reference(ty, new_id(number));
-                }
-            }
-        }
-        ControlFlow::<()>::Continue(())
     });
 }
 
