@@ -31,7 +31,8 @@ const CATALOG_QUERIES: [&str; 4] = [
      from pg_class c join pg_attribute a on a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped \
      where c.relnamespace = 's'::regnamespace and c.relkind in ('r', 'p', 'v', 'm')",
     "select indexdef from pg_indexes where schemaname = 's'",
-    "select conrelid::regclass, conname, pg_get_constraintdef(oid) from pg_constraint where connamespace = 's'::regnamespace",
+    "select conrelid::regclass, conname, pg_get_constraintdef(oid) from pg_constraint \
+     where connamespace = 's'::regnamespace and (conparentid = 0 or contype <> 'f')",
     "select relname, relrowsecurity, pg_get_expr(relpartbound, oid), (select count(*) from pg_policy where polrelid = c.oid) \
      from pg_class c where relnamespace = 's'::regnamespace and relkind in ('r', 'p')",
 ];

@@ -96,7 +96,7 @@ impl Server {
 
     pub fn receive(&mut self, steps: &[&str]) -> Vec<Reply> {
         let mut receive = |step: &&str| {
-            self.reply(step.starts_with("\\pipeline ")).unwrap_or_else(|error| {
+            self.reply(step.starts_with("\\pipeline "), is_described(step)).unwrap_or_else(|error| {
                 self.session = None;
                 vec![End::Lost(format!("{error:#}")).into()]
             })
@@ -104,7 +104,20 @@ impl Server {
         steps.iter().map(&mut receive).collect()
     }
 
-    fn reply(&mut self, is_pipeline: bool) -> Result<Reply> {
+    fn reply(&mut self, is_pipeline: bool, is_described: bool) -> Result<Reply> {
+        if !is_described {
+            return self.answers(is_pipeline).map(|(reply, _)| reply);
+        }
+        let ((mut reply, described), (mut executed, _)) = (self.answers(false)?, self.answers(false)?);
+        for (column, described) in executed.iter_mut().flat_map(|part| &mut part.columns).zip(described) {
+            column.modifier = described.modifier;
+        }
+        reply.append(&mut executed);
+        Ok(reply)
+    }
+
+    /// The answers up to ReadyForQuery, and the columns of a description that no result followed.
+    fn answers(&mut self, is_pipeline: bool) -> Result<(Reply, Vec<Column>)> {
         let session = self.session.as_mut().context("no session")?;
         let (mut reply, mut columns, mut rows) = (Vec::new(), Vec::new(), Vec::new());
         let mut is_last = !is_pipeline;
@@ -130,7 +143,7 @@ impl Server {
                 Answer::Ready(status) => {
                     reply.push(End::Ready(char::from(status)).into());
                     if is_last {
-                        return Ok(reply);
+                        return Ok((reply, columns));
                     }
                 }
                 _ => {}
@@ -162,7 +175,17 @@ impl Server {
     }
 }
 
+/// Whether a step's modifiers are taken from Describe. In the answer to a Query, PostgreSQL has those of the plan, and folding a conditional
+/// expression to one of its constants can give it a modifier.
+fn is_described(step: &str) -> bool {
+    let is_plannable = ["select ", "with ", "insert ", "update ", "delete "].iter().any(|verb| step.trim_start_matches('(').starts_with(verb));
+    is_plannable && !step.contains(';') && ["coalesce(", "case ", "nullif("].iter().any(|word| step.contains(word))
+}
+
 fn encode(step: &str) -> Vec<u8> {
+    if is_described(step) {
+        return [wire::parse("", step), wire::message(b'D', b"S\0"), wire::sync(), wire::query(step.as_bytes())].concat();
+    }
     let Some(items) = step.strip_prefix("\\pipeline ") else { return wire::query(step.as_bytes()) };
     let mut messages = Vec::new();
     for item in items.split(" \\; ") {
