@@ -89,3 +89,17 @@ select nextval('counter') from item order by id offset 2;
 select count(*) from (select sum(nextval('counter')) from item) q;
 select exists (select nextval('counter') from item);
 select nextval('counter');
+
+-- Values inside other values.
+create extension hstore;
+select to_json(q), to_jsonb(q), to_json(array[h]) from (select 'a=>1, b=>NULL'::hstore as h) q;
+select array['[0:1]={1,2}'::int[]]::text, array['[0:1]={1,2}'::int[], '[0:1]={3,4}']::text, parse_ident('Ä.Bc');
+select array['[0:1]={1,2}'::int[], '{3,4}'];
+insert into tag select distinct on (grp) 10 + grp, null, 'z' from item where grp > 0 returning *;
+create table slashed (s text default 'a\b' check (s <> 'c\d')) partition by list (s);
+create table slashed_one partition of slashed for values in ('e\f');
+select pg_get_expr(relpartbound, oid) from pg_class where relname = 'slashed_one';
+select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'slashed'::regclass;
+set work_mem = '64kB';
+select percentile_disc(0.5) within group (order by g::text) from generate_series(1, 8000) g;
+reset work_mem;

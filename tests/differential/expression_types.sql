@@ -96,3 +96,9 @@ select count(*) over (order by small range 1.5 preceding) from reading;
 select count(*) over (order by small rows 1.5 preceding) from reading order by small;
 create domain level as int;
 select count(*) over (order by small::level range 1 preceding) from reading order by small;
+
+-- Which of equal or padded values an aggregate yields.
+select min(v), max(v) from (values ('a'::char(3)), (E'a\t'::char(3))) q (v);
+select min(n), max(n) from (values (1.0), (1.00)) q (n);
+select concat(v, '|') from (values ('a '::bpchar), ('a')) q (v) group by v;
+select 'É' collate "C" ilike any (array['é']), 'Ab' collate "C" not ilike all (array['a%', null]);

@@ -56,3 +56,20 @@ select m.id from many m left join one on one.id = m.id where one.id not in (sele
 -- A condition above EXCEPT does not see the rows that are removed.
 select * from (select 1.0 as n except select 1.00) s where n::text = '1.0';
 select * from (select v from many except select x from one) s where 2 / v > 0 order by 1;
+
+-- An array inside ANY is a list of its elements, however it is written.
+create table spread (id int primary key, k int, v int);
+insert into spread select g, g % 7, g % 13 from generate_series(1, 70) g;
+create index on spread (k, v);
+analyze spread;
+select v from spread where k = any (array[(select array[3, 1])]) order by v limit 4;
+
+-- A limit above a subquery does not change what the subquery computes.
+create sequence numbering;
+select n from (select nextval('numbering') as n, id from (select id from spread order by id) s) q order by id desc limit 1;
+
+-- A correlated condition keeps rows away from a cast.
+create table attribute (id int primary key, value text);
+insert into attribute select g, case when g % 2 = 0 then g::text else 'none' end from generate_series(1, 40) g;
+select count(*) from spread where id * 2 in (select value::int from attribute a where a.id = spread.id * 2);
+select count(*) from spread where exists (select from (select value::int as n from attribute a where a.id = spread.id * 2) q where n > 4);

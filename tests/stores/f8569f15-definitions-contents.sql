@@ -27,3 +27,7 @@ GRANT SELECT ON shop.stock, shop.item TO reader;
 ALTER TABLE shop.item RENAME old_label TO label;
 ALTER TABLE shop.item RENAME TO article;
 ALTER TABLE shop.article ADD old_label int;
+-- This release divides the integer, and later ones the numeric that NULLIF yields.
+CREATE TABLE halved (id int PRIMARY KEY);
+INSERT INTO halved VALUES (1), (2), (3);
+CREATE INDEX halved_odd ON halved (id) WHERE nullif(id, 0.0) / 2 * 2 = id;

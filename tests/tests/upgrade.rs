@@ -130,6 +130,9 @@ fn definitions_of_f8569f15_are_pinned_once_the_upgrade_is_finished() -> Result<(
     restart(&mut server)?;
     wait_until_pinned(&server)?;
     answers("after the migration")?;
+    let through_index = || sql(port(984), "SELECT count(*), bt_index_check('halved_odd') FROM halved WHERE nullif(id, 0.0) / 2 * 2 = id");
+    wait_until("the index is rebuilt", Duration::from_secs(30), || through_index().is_ok_and(|answer| answer.trim() == "3|"))?;
+    ensure!(server.log().contains("rebuilding an index"), "{}", server.log());
     ensure!(sql(port(984), "DROP SEQUENCE steps")?.contains("other objects depend on it"));
     let changes = stores().join("f8569f15-definitions-changes.sql");
     let said = psql(port(984), &["-f", changes.to_str().context("a path in UTF-8")?])?;

@@ -46,6 +46,7 @@ pub mod keys;
 pub mod locality;
 mod log;
 pub mod login_secret;
+mod migrations;
 pub mod names;
 pub mod object_locks;
 pub mod objects;

@@ -15,10 +15,15 @@ use crate::catalog::extension;
 use crate::catalog::pinned::named::name_relations;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
-use crate::functions::{ResolvedCall, quote_ident, quote_literal, resolve_function};
+use crate::functions::{ResolvedCall, quote_ident, resolve_function};
 use crate::grammar::ast_extensions::FrameEnd;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed};
 use scope::Scope;
+
+/// A string as `ruleutils.c` prints it: a backslash is an ordinary character, as under `standard_conforming_strings`.
+pub fn string_constant(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
 
 /// What an expression is printed with.
 pub struct Printer<'a> {
@@ -192,7 +197,7 @@ impl Printer<'_> {
             }
             Expr::Value(value) => atom(literal(&value.value, expected)),
             Expr::TypedString(typed) => match &typed.value.value {
-                Value::SingleQuotedString(s) => atom(format!("{}::{}", quote_literal(s), type_name(&typed.data_type))),
+                Value::SingleQuotedString(s) => atom(format!("{}::{}", string_constant(s), type_name(&typed.data_type))),
                 _ => self.as_written(expr),
             },
             Expr::Interval(ast::Interval {
@@ -204,7 +209,7 @@ impl Printer<'_> {
             }) => {
                 let Some(text) = string_of(value) else { return self.as_written(expr) };
                 let fields = last_field.as_ref().map_or_else(|| first.to_string(), |last| format!("{first} to {last}"));
-                atom(format!("{}::interval {}", quote_literal(&text), fields.to_lowercase()))
+                atom(format!("{}::interval {}", string_constant(&text), fields.to_lowercase()))
             }
             Expr::Cast { expr: inner, data_type, .. } => self.cast(inner, data_type),
             Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
@@ -315,7 +320,7 @@ impl Printer<'_> {
                 return atom(typed_literal(&s, ty));
             }
             let s = if to_name == "regclass" { (self.relation)(&s) } else { s };
-            return atom(format!("{}::{to_name}", quote_literal(&s)));
+            return atom(format!("{}::{to_name}", string_constant(&s)));
         }
         // Parentheses would keep the constructor from taking its type from the cast.
         if matches!(inner, Expr::Array(array) if array.elem.is_empty()) {
@@ -763,7 +768,7 @@ fn typed_literal(s: &str, ty: DataType) -> String {
         DataType::NUMERIC if s.trim().starts_with(|c: char| c.is_ascii_digit()) && s.contains(['.', 'e', 'E']) => s.trim().to_owned(),
         DataType::BOOL if s.len() <= 5 && s.starts_with(['t', 'T', 'y', 'Y', '1']) => "true".into(),
         DataType::BOOL if s.len() <= 5 && s.starts_with(['f', 'F', 'n', 'N', '0']) => "false".into(),
-        ty => format!("{}::{}", quote_literal(s), format_typed(ty, NO_TYPMOD)),
+        ty => format!("{}::{}", string_constant(s), format_typed(ty, NO_TYPMOD)),
     }
 }
 

@@ -76,12 +76,13 @@ impl Reservation {
         let (used, node_is_short) = self.add(bytes, Level::Spill);
         used <= self.budget.limit && !(node_is_short && self.held >= NODE_SPILL_BYTES_MIN)
     }
-    /// Adds `bytes` that cannot be spilled. `53200` at four times the budget, or when the node is full.
+    /// Adds `bytes` that cannot be spilled. `53200` at four times the budget or its default, whichever is more, or when the node is full.
     pub fn require(&mut self, bytes: usize, what: &str) -> Result<()> {
         let (used, node_is_full) = self.add(bytes, Level::Full);
-        if used > self.budget.limit.saturating_mul(4) {
+        let limit = self.budget.limit.max(DEFAULT_WORK_MEM_BYTES).saturating_mul(4);
+        if used > limit {
             return Err(SqlError::new(SqlState::OUT_OF_MEMORY, "out of memory")
-                .detail(format!("{what} needs more than four times the query's memory budget of {} bytes.", self.budget.limit))
+                .detail(format!("{what} cannot spill, and needs more than {limit} bytes."))
                 .hint("Raise work_mem, or make the query touch fewer rows at once."));
         }
         if node_is_full {

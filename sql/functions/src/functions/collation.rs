@@ -61,16 +61,22 @@ pub static TURKIC: FunctionDef = function("turkic", DataType::TEXT, |_, x| {
 });
 
 /// `(text, name of a function)`: what `lower`, `upper` or `initcap` yields under the collation `C`, where only ASCII has letters. It has no name in SQL.
-pub static ASCII_CASE: FunctionDef = function("ascii_case", DataType::TEXT, |_, x| {
-    let (Some(text), Some(function)) = (x[0].as_str(), x[1].as_str()) else { return Err(SqlError::internal("the case of no text")) };
+pub static ASCII_CASE: FunctionDef = function("ascii_case", DataType::TEXT, |_, x| Ok(ascii_case(&x[0], super::args::text(&x[1])?)));
+
+fn ascii_case(value: &Datum, function: &str) -> Datum {
+    if let Datum::Array(texts) = value {
+        let elements = texts.elements.iter().map(|text| ascii_case(text, function)).collect();
+        return Datum::Array(crate::types::Array { element: DataType::TEXT, dims: texts.dims.clone(), elements }.into());
+    }
+    let Some(text) = value.as_str() else { return Datum::Null };
     let mut in_word = false;
     let changed = text.chars().map(|c| {
         let capital = function == "upper" || function == "initcap" && !in_word;
         in_word = c.is_ascii_alphanumeric();
         if capital { c.to_ascii_uppercase() } else { c.to_ascii_lowercase() }
     });
-    Ok(Datum::text(changed.collect::<String>()))
-});
+    Datum::text(changed.collect::<String>())
+}
 
 /// `upper` under a collation of ICU: `ß` becomes `SS`. It has no name in SQL.
 pub static FULL_UPPER: FunctionDef = function("upper", DataType::TEXT, |_, x| Ok(Datum::text(super::args::text(&x[0])?.to_uppercase())));

@@ -96,7 +96,7 @@ pub trait Accumulator: Send {
     fn finish(&self) -> Result<Datum>;
     /// Approximate bytes held, for memory limits.
     fn size(&self) -> usize;
-    /// For `min` and `max`: how a value compares with the one held that takes its place. They keep the first of the least or greatest and nothing else.
+    /// For `min` and `max`: how a value compares with the one held that takes its place. They keep one of the least or greatest and nothing else.
     fn keeps(&self) -> Option<std::cmp::Ordering> {
         None
     }

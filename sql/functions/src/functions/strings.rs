@@ -552,7 +552,7 @@ fn parse_ident(s: &str, strict: bool) -> Result<Datum> {
                     _ => bad(None),
                 });
             }
-            parts.push(rest[..end].to_lowercase());
+            parts.push(rest[..end].to_ascii_lowercase());
             rest = &rest[end..];
         }
         rest = rest.trim_start();

@@ -118,7 +118,7 @@ impl DdlRun<'_> {
                 _ => return Err(SqlError::unsupported(format!("CREATE DATABASE … {} = {value}", option.to_ascii_uppercase()))),
             }
         }
-        refuse_ascii_ctype(options)?;
+        self.notices.extend(ascii_ctype_warning(options).map(|warning| ("WARNING", warning)));
         if self.catalog().database_named(name).is_some() {
             if if_not_exists {
                 self.notice(SqlState::DUPLICATE_DATABASE, format!("database \"{name}\" already exists, skipping"));
@@ -252,16 +252,15 @@ impl DdlRun<'_> {
     }
 }
 
-/// `0A000` for a database in which only ASCII characters would be letters: `upper`, `ILIKE` and `\w` know all of Unicode in every database.
-fn refuse_ascii_ctype(options: &[(String, String)]) -> Result<()> {
+/// `upper`, `ILIKE` and `\w` know all of Unicode in every database. Earlier releases accepted a locale in which only ASCII has letters, so
+/// it is still accepted, and the client is told what it gets.
+fn ascii_ctype_warning(options: &[(String, String)]) -> Option<SqlError> {
     let given = |name: &str| options.iter().find(|(option, _)| option == name);
-    match given("lc_ctype").or_else(|| given("locale")) {
-        Some((option, value)) if matches!(value.to_ascii_lowercase().as_str(), "c" | "posix") => {
-            let error = SqlError::unsupported(format!("CREATE DATABASE … {} = {value}", option.to_ascii_uppercase()));
-            Err(error.hint("Use LC_COLLATE 'C' LC_CTYPE 'C.UTF-8': texts sort by their bytes, and letters outside ASCII have cases."))
-        }
-        _ => Ok(()),
-    }
+    let (_, value) = given("lc_ctype").or_else(|| given("locale"))?;
+    matches!(value.to_ascii_lowercase().as_str(), "c" | "posix").then(|| {
+        SqlError::new(SqlState::of("01000"), format!("the database gets LC_CTYPE \"C.UTF-8\" instead of \"{value}\""))
+            .detail("Letters outside ASCII have cases in every database. Texts sort by their bytes, as requested.")
+    })
 }
 
 /// When something is created in a new schema: views and indexes may stand before the tables that they are on.

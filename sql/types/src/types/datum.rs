@@ -169,8 +169,13 @@ fn compare_all(a: &[Datum], b: &[Datum]) -> Ordering {
 }
 
 fn compare_arrays(a: &Array, b: &Array) -> Ordering {
-    let elements = if a.element == DataType::BPCHAR {
-        a.elements.iter().zip(&b.elements).map(|(x, y)| compare_typed(a.element, x, y)).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
+    let elements = if a.element.base() == DataType::BPCHAR {
+        a.elements
+            .iter()
+            .zip(&b.elements)
+            .map(|(x, y)| compare_typed(DataType::BPCHAR, x, y))
+            .find(|o| o.is_ne())
+            .unwrap_or(Ordering::Equal)
     } else {
         compare_all(&a.elements, &b.elements)
     };

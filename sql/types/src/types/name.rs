@@ -26,7 +26,7 @@ pub fn split_name(text: &str) -> Option<Vec<String>> {
             if name.is_empty() || name.contains(['"', ' ']) {
                 return None;
             }
-            parts.push(name.to_lowercase());
+            parts.push(name.to_ascii_lowercase());
             rest = &rest[end..];
         }
         match rest.strip_prefix('.') {

@@ -178,7 +178,8 @@ impl Server {
 /// Whether a step's modifiers are taken from Describe. In the answer to a Query, PostgreSQL has those of the plan, and folding a conditional
 /// expression to one of its constants can give it a modifier.
 fn is_described(step: &str) -> bool {
-    let is_plannable = ["select ", "with ", "insert ", "update ", "delete "].iter().any(|verb| step.trim_start_matches('(').starts_with(verb));
+    let is_plannable =
+        ["select ", "with ", "insert ", "update ", "delete "].iter().any(|verb| step.trim_start_matches('(').starts_with(verb));
     is_plannable && !step.contains(';') && ["coalesce(", "case ", "nullif("].iter().any(|word| step.contains(word))
 }
 

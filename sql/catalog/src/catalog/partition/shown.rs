@@ -6,7 +6,7 @@ use super::{bounds, division, has_index, unlead};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::object_name;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::functions::quote_literal;
+use crate::deparse::string_constant;
 use crate::types::{DataType, to_text};
 use crate::value;
 
@@ -124,7 +124,7 @@ pub fn reference_name(table: &RelationDescriptor, partition: Oid, child: &Relati
 /// `FOR VALUES …` or `DEFAULT`
 pub fn bound_definition(table: &TableDescriptor, division: &Division, bound: &PartitionBound) -> String {
     let key = division.columns(table);
-    let one = |text: &str, place: usize| key.get(place).map_or_else(|| quote_literal(text), |column| shown_value(text, column));
+    let one = |text: &str, place: usize| key.get(place).map_or_else(|| string_constant(text), |column| shown_value(text, column));
     let side = |bounds: &[RangeBound]| {
         let bound = |(place, bound): (usize, &RangeBound)| match bound {
             RangeBound::Min => "MINVALUE".to_owned(),
@@ -153,9 +153,9 @@ fn shown_value(text: &str, column: &ColumnDescriptor) -> String {
         DataType::BOOL => if text.starts_with('t') { "true" } else { "false" }.to_owned(),
         // Stored texts name labels of enums by position.
         ty if ty.is_own() => match bounds::read(text, column) {
-            Ok(value) => quote_literal(&to_text(&value, ty, value::neutral_session())),
-            Err(_) => quote_literal(text),
+            Ok(value) => string_constant(&to_text(&value, ty, value::neutral_session())),
+            Err(_) => string_constant(text),
         },
-        _ => quote_literal(text),
+        _ => string_constant(text),
     }
 }

@@ -69,6 +69,15 @@ pub(super) fn not_yet_written(writer: &TableWriter, width: usize, batch: &RowBat
     batch.rows().map(|row| Ok(!cx.state.written.contains_row(writer, &row[..width])?)).collect::<Result<_>>().map(Some)
 }
 
+/// A row with new values in these places.
+fn assigned(old: &[Datum], ordinals: &[usize], values: &[Datum]) -> Vec<Datum> {
+    let mut new = old.to_vec();
+    for (ordinal, value) in ordinals.iter().zip(values) {
+        new[*ordinal] = value.clone();
+    }
+    new
+}
+
 impl UpdateOperator {
     /// Over a source.
     pub fn new(source: Box<dyn Operator>, update: &Update) -> Self {
@@ -113,6 +122,10 @@ impl Operator for UpdateOperator {
         let mut values = subquery::project(&exprs, self.assignments_suspend, &batch, cx).await?;
         // A subquery may have run a writing CTE since the rows were locked.
         if let Some(keep) = not_yet_written(writer, width, &batch, cx)? {
+            // As in PostgreSQL, the constraints and policies also apply to a row that is then left as it is.
+            for (source, values) in batch.rows().zip(values.rows()).zip(&keep).filter(|row| !row.1).map(|row| row.0) {
+                check_constraints(&update.table, &update.checks, &mut assigned(&source[..width], ordinals, values), cx)?;
+            }
             batch.retain(&keep);
             values.retain(&keep);
         }
@@ -120,10 +133,7 @@ impl Operator for UpdateOperator {
         let mut moved = Vec::new();
         for (source, values) in batch.rows().zip(values.rows()) {
             let old = &source[..width];
-            let mut new = old.to_vec();
-            for (ordinal, value) in ordinals.iter().zip(values) {
-                new[*ordinal] = value.clone();
-            }
+            let mut new = assigned(old, ordinals, values);
             check_constraints(&update.table, &update.checks, &mut new, cx)?;
             let before = writer.entries_before(old, &update.checks, touched, cx)?;
             let after = writer.entries_after(&new, &update.checks, touched, cx)?;

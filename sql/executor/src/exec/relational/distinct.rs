@@ -34,7 +34,7 @@ pub struct DistinctSet {
 }
 
 impl DistinctSet {
-    /// Nothing seen, and never spilling: past four times the budget it is `53200`.
+    /// Nothing seen, and never spilling: past the limit of `Reservation::require` it is `53200`.
     pub fn in_memory(width: usize, cx: &ExecContext<'_>) -> Self {
         DistinctSet { in_memory: true, ..DistinctSet::new(width, 0, cx) }
     }

@@ -3,10 +3,9 @@
 use super::agg;
 use crate::error::Result;
 use crate::functions::args::{Entry, boolean, i8};
-use crate::functions::order::order;
 use crate::functions::{Accumulator, Takes};
 use crate::types::other::bits::Join;
-use crate::types::{DataType, Datum};
+use crate::types::{DataType, Datum, compare_typed};
 
 #[derive(Default)]
 struct Count(i64);
@@ -45,12 +44,18 @@ impl Accumulator for Count {
 struct Extreme {
     best: Datum,
     want: std::cmp::Ordering,
+    /// Of `character`: trailing blanks do not count, and the first of equal values stays. Of other types the last one does, as in PostgreSQL.
+    blank_padded: bool,
 }
 
 impl Accumulator for Extreme {
     fn update(&mut self, args: &[Datum]) -> Result<()> {
         let value = &args[0];
-        if !matches!(value, Datum::Null) && (matches!(self.best, Datum::Null) || order(value, &self.best)? == self.want) {
+        let is_better = || match self.blank_padded {
+            true => compare_typed(DataType::BPCHAR, value, &self.best) == self.want,
+            false => value.compare(&self.best) != self.want.reverse(),
+        };
+        if !value.is_null() && (self.best.is_null() || is_better()) {
             self.best = value.clone();
         }
         Ok(())
@@ -68,7 +73,7 @@ impl Accumulator for Extreme {
         64
     }
     fn keeps(&self) -> Option<std::cmp::Ordering> {
-        Some(self.want)
+        (!self.blank_padded).then_some(self.want)
     }
 }
 
@@ -103,11 +108,19 @@ impl Accumulator for Fold {
 fn count(_: &[DataType]) -> Box<dyn Accumulator> {
     Box::<Count>::default()
 }
-fn max(_: &[DataType]) -> Box<dyn Accumulator> {
-    Box::new(Extreme { best: Datum::Null, want: std::cmp::Ordering::Greater })
+fn max(types: &[DataType]) -> Box<dyn Accumulator> {
+    Box::new(Extreme {
+        best: Datum::Null,
+        want: std::cmp::Ordering::Greater,
+        blank_padded: types.first().is_some_and(|ty| ty.base() == DataType::BPCHAR),
+    })
 }
-fn min(_: &[DataType]) -> Box<dyn Accumulator> {
-    Box::new(Extreme { best: Datum::Null, want: std::cmp::Ordering::Less })
+fn min(types: &[DataType]) -> Box<dyn Accumulator> {
+    Box::new(Extreme {
+        best: Datum::Null,
+        want: std::cmp::Ordering::Less,
+        blank_padded: types.first().is_some_and(|ty| ty.base() == DataType::BPCHAR),
+    })
 }
 fn bool_and(_: &[DataType]) -> Box<dyn Accumulator> {
     Box::new(Fold { value: Datum::Null, combine: |a, b| Ok(Datum::Bool(boolean(a)? && boolean(b)?)) })

@@ -344,7 +344,9 @@ impl Binder<'_> {
                     self.cols[col].ty = ty;
                 }
             }
-            Rel::Sort { input, .. } | Rel::Limit { input, .. } | Rel::Filter { input, .. } => self.type_literal(input, col, ty)?,
+            Rel::Sort { input, .. } | Rel::Limit { input, .. } | Rel::Filter { input, .. } | Rel::DistinctOn { input, .. } => {
+                self.type_literal(input, col, ty)?
+            }
             Rel::With { body, .. } => self.type_literal(body, col, ty)?,
             _ => {}
         }

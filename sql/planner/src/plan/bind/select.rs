@@ -141,7 +141,7 @@ impl Binder<'_> {
         }
         self.scope()?.has_grouping_sets = super::group::has_sets(&s.group_by);
         let mut items = self.select_list(&s.projection)?;
-        if resolve || distinct {
+        if resolve || matches!(s.distinct, Some(Distinct::Distinct)) {
             for item in &mut items {
                 let e = std::mem::replace(&mut item.expr, Self::null(DataType::TEXT));
                 item.expr = self.settle(e)?;

@@ -106,6 +106,18 @@ pub(super) fn has_case(function: &str) -> bool {
     matches!(function, "lower" | "upper" | "initcap") || function.ends_with("iclike") || function.ends_with("icnlike")
 }
 
+/// A text, or an array of texts, with the case of its ASCII letters changed as `function` does it.
+fn in_ascii_case(texts: &Expr, function: &str) -> Expr {
+    let ty = if texts.ty().is_array() { DataType::TEXT_ARRAY } else { DataType::TEXT };
+    let args = vec![texts.clone(), Expr::Const { value: Datum::text(function), ty: DataType::TEXT }];
+    Expr::Call { function: FunctionRef(&ASCII_CASE), args, ty }
+}
+
+/// LIKE for ILIKE, and NOT LIKE for NOT ILIKE.
+fn like_of(ilike: &FunctionRef) -> Result<FunctionRef> {
+    function(if ilike.0.name.ends_with("nlike") { NOT_LIKE } else { LIKE })
+}
+
 fn is_row(ty: DataType) -> bool {
     ty == DataType::RECORD || ty.is_composite()
 }
@@ -412,6 +424,13 @@ impl Pass<'_> {
 
     /// Under `C` and `POSIX`, only the letters of ASCII have a case. Under ICU, a letter can become several.
     fn ascii_case(&self, e: &mut Expr) -> Result<()> {
+        if let Expr::AnyAll { left, array, function: called, .. } = e
+            && has_case(called.0.name)
+            && self.of(left).or(self.of(array)).is_ascii()
+        {
+            [left, array].into_iter().for_each(|texts| **texts = in_ascii_case(texts, "lower"));
+            *called = like_of(called)?;
+        }
         let Expr::Call { function: called, args, .. } = e else { return Ok(()) };
         let name = called.0.name;
         if let ([text], "lower" | "upper") = (&args[..], name)
@@ -424,15 +443,11 @@ impl Pass<'_> {
         if !has_case(name) || !args.iter().all(|arg| is_text(arg.ty())) || !self.of_all(&*args).is_ascii() {
             return Ok(());
         }
-        let changed = |text: &Expr, name: &str| {
-            let args = vec![text.clone(), Expr::Const { value: Datum::text(name), ty: DataType::TEXT }];
-            Expr::Call { function: FunctionRef(&ASCII_CASE), args, ty: DataType::TEXT }
-        };
         if let [text] = &args[..] {
-            *e = changed(text, name);
+            *e = in_ascii_case(text, name);
         } else {
-            args.iter_mut().for_each(|arg| *arg = changed(arg, "lower"));
-            *called = function(if name.ends_with("nlike") { NOT_LIKE } else { LIKE })?;
+            args.iter_mut().for_each(|arg| *arg = in_ascii_case(arg, "lower"));
+            *called = like_of(called)?;
         }
         Ok(())
     }

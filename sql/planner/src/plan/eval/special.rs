@@ -93,7 +93,7 @@ pub fn array_from(values: Vec<Datum>, element: DataType, nested: bool) -> Result
         };
         match &dims {
             None => dims = Some(inner.dims.clone()),
-            Some(known) if known.iter().map(|d| d.0).eq(inner.dims.iter().map(|d| d.0)) => {}
+            Some(known) if *known == inner.dims => {}
             Some(_) => return Err(mismatch()),
         }
         flat.extend(inner.elements.iter().cloned());
@@ -103,7 +103,7 @@ pub fn array_from(values: Vec<Datum>, element: DataType, nested: bool) -> Result
             if inner.len() >= 6 {
                 return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "number of array dimensions exceeds the maximum allowed (6)"));
             }
-            std::iter::once((count, 1)).chain(inner.into_iter().map(|(len, _)| (len, 1))).collect()
+            std::iter::once((count, 1)).chain(inner).collect()
         }
         _ => Vec::new(),
     };

@@ -679,8 +679,12 @@ fn order(
     let id_of = |col: ColId| request.table.cols.iter().find(|c| c.0 == col).map(|c| c.1);
     let mut keys = own[range.equal.len()..].iter();
     let mut direction: Option<bool> = None;
-    let many =
-        partitions.is_some() && range.any && cost::array_length(range.equal.last().unwrap_or(&Expr::Row { fields: Vec::new() })) != 1.0;
+    let is_single = |array: &Expr| match array {
+        Expr::Const { value: crate::types::Datum::Array(array), .. } => array.elements.len() == 1,
+        Expr::Array { elements, nested: false, .. } => elements.len() == 1,
+        _ => false,
+    };
+    let many = partitions.is_some() && range.any && !range.equal.last().is_some_and(is_single);
     for want in request.want {
         let Some(id) = id_of(want.col) else { return (false, false) };
         if fixed.contains(&id) {

@@ -20,7 +20,7 @@ impl Lowerer<'_> {
     /// The tree in which `count` rows are taken below the joins; `None` if that is not the same, or no news.
     pub(super) fn taken_early(&self, rel: &Rel, keys: &[SortKey], count: &Expr) -> Option<Rel> {
         match rel {
-            Rel::Project { input, exprs } => {
+            Rel::Project { input, exprs } if !exprs.iter().any(|e| volatile(&e.1)) => {
                 let mut keys = keys.to_vec();
                 for key in &mut keys {
                     if !inline(&mut key.expr, exprs, COPIES_MAX) || volatile(&key.expr) || has_subquery(&key.expr) {

@@ -558,7 +558,9 @@ impl<'a> Lowerer<'a> {
             })
         };
         let inner_want: Vec<OrderCol> = want.iter().map_while(|o| translate(o.col).map(|col| OrderCol { col, ..*o })).collect();
-        let inner_want = if inner_want.len() == want.len() { inner_want } else { Vec::new() };
+        // A volatile expression runs before the sort above it, so for all rows and in the input's own order.
+        let is_passed_down = inner_want.len() == want.len() && !kept.iter().any(|e| volatile(&e.1));
+        let inner_want = if is_passed_down { inner_want } else { Vec::new() };
         let phys = self.lower(input, &inner, &inner_want, limit)?;
         let ids: Vec<ColId> = kept.iter().map(|e| e.0).collect();
         let order = properties::order::after_projection(exprs, &phys.order);

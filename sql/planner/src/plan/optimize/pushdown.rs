@@ -539,10 +539,14 @@ impl Rewriter<'_> {
                 for p in preds {
                     if self.avoids(&p, outer) || volatile(&p) || has_subquery(&p) { keep.push(p) } else { take.push(p) }
                 }
-                out.extend(take);
+                // A condition that can fail must not see the rows that the pulled ones exclude.
+                let is_guarded = !take.is_empty();
+                let (guarded, keep): (Vec<Expr>, Vec<Expr>) =
+                    keep.into_iter().partition(|p| is_guarded && needs_guard(p) && !volatile(p) && !has_subquery(p));
+                out.extend(take.into_iter().chain(guarded));
                 self.filter(input, keep)
             }
-            Rel::Project { input, mut exprs } => {
+            Rel::Project { input, mut exprs } if !exprs.iter().any(|e| needs_guard(&e.1)) => {
                 let before = out.len();
                 let input = self.pull(*input, outer, out);
                 let available: ColSet = input.outputs().into_iter().collect();
@@ -574,6 +578,17 @@ impl Rewriter<'_> {
             other => other,
         }
     }
+}
+
+/// Whether an expression parses a text or divides by a column: queries keep the rows for which that fails away from it by a condition.
+fn needs_guard(e: &Expr) -> bool {
+    any(e, &|e| match e {
+        Expr::Cast { input, from, to, .. } => {
+            from.is_string() && !to.is_string() && !matches!(**input, Expr::Const { .. } | Expr::Param { .. })
+        }
+        Expr::Call { function, args, .. } => function.0.name.ends_with("div") && !matches!(args.last(), Some(Expr::Const { .. })),
+        _ => false,
+    })
 }
 
 /// Whether a column comes from a stored table as it is.

@@ -2,6 +2,7 @@
 
 pub mod changes;
 pub(super) mod pin;
+mod verify_indexes;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -73,7 +73,7 @@ async fn pin_all(database: &Arc<Database>) -> Result<()> {
         outcome?;
         tracing::info!(database = name, objects = objects.len(), "pinned the definitions of an earlier release");
     }
-    Ok(())
+    Box::pin(super::verify_indexes::run(database, &catalog, MIGRATION_PID)).await
 }
 
 fn objects_of(catalog: &CatalogSnapshot, database: Oid) -> Vec<Object> {

@@ -6,7 +6,7 @@ use super::{Jsonb, key_order, parse, write_string};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::limits::deeper;
 use crate::types::text_io::{Io, write_with};
-use crate::types::{Array, DataType, Datum, Numeric, datetime, record_fields};
+use crate::types::{Array, DataType, Datum, Numeric, Other, datetime, record_fields};
 
 fn invalid(message: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
@@ -231,6 +231,12 @@ fn text_form(value: &Datum, ty: DataType, io: &Io<'_>) -> String {
     text
 }
 
+/// The value of a type that has a cast to `json`.
+fn cast_to_json(value: &Datum) -> Option<Jsonb> {
+    let Datum::Other(other) = value else { return None };
+    if let Other::Hstore(pairs) = &**other { Some(pairs.to_json(false)) } else { None }
+}
+
 /// `to_jsonb(value)`
 pub fn to_jsonb(value: &Datum, ty: DataType, io: &Io<'_>) -> Result<Jsonb> {
     Ok(match value {
@@ -247,7 +253,7 @@ pub fn to_jsonb(value: &Datum, ty: DataType, io: &Io<'_>) -> Result<Jsonb> {
             let pairs = record_fields(ty, fields).into_iter().map(|(name, ty, field)| Ok((name, to_jsonb(field, ty, io)?)));
             Jsonb::object(pairs.collect::<Result<_>>()?)
         }
-        _ => Jsonb::string(&text_form(value, ty, io)),
+        _ => cast_to_json(value).unwrap_or_else(|| Jsonb::string(&text_form(value, ty, io))),
     })
 }
 
@@ -278,7 +284,10 @@ pub fn write_json(value: &Datum, ty: DataType, io: &Io<'_>, out: &mut String) {
             let fields = record_fields(ty, fields);
             write_json_row(fields.iter().map(|(name, ty, field)| ((&**name, *ty), *field)), io, out);
         }
-        _ => write_string(out, &text_form(value, ty, io)),
+        _ => match cast_to_json(value) {
+            Some(json) => json.write(out),
+            None => write_string(out, &text_form(value, ty, io)),
+        },
     }
 }
 

@@ -1,0 +1,30 @@
+//! Marks of the migrations that run once in a cluster and leave no other trace.
+
+use bytes::Bytes;
+use meridian_storage::Key;
+use meridian_txn::api::Expect;
+
+use super::store::{CatalogStore, catalog_key, read};
+use crate::error::Result;
+
+fn key(name: &str) -> Key {
+    catalog_key(format!("M{name}").as_bytes())
+}
+
+impl CatalogStore {
+    /// Whether a node has finished this migration.
+    pub async fn has_migrated(&self, name: &'static str) -> Result<bool> {
+        self.internal(move |txn| Box::pin(async move { Ok(read(txn, key(name)).await?.is_some()) })).await
+    }
+
+    /// Records that it is finished.
+    pub async fn mark_migrated(&self, name: &'static str) -> Result<()> {
+        self.internal(move |txn| {
+            Box::pin(async move {
+                read(txn, key(name)).await?;
+                Ok(txn.put(key(name), Bytes::from_static(b"done"), Expect::AsRead)?)
+            })
+        })
+        .await
+    }
+}
