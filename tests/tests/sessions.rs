@@ -7,7 +7,7 @@ use std::thread;
 
 use meridian_tests::differential::client::{Answer, Client};
 use meridian_tests::differential::servers::{DATABASE, Meridian, USER};
-use meridian_tests::wire::{Answer as WireAnswer, Raw, execute, message, query, sync};
+use meridian_tests::wire::{Answer as WireAnswer, Raw, bind, execute, message, parse, query, sync};
 
 /// Rows of the table that is indexed under load.
 const ROWS: u32 = 50_000;
@@ -149,6 +149,36 @@ fn a_declared_cursor_is_a_portal() -> anyhow::Result<()> {
     assert_eq!(rows([execute("c", 4), sync()].concat())?, done(0));
     assert_eq!(rows([execute("nothing", 0), sync()].concat())?.0, "34000");
     assert_eq!(rows([execute("c", 0), sync()].concat())?.0, "25P02");
+    Ok(())
+}
+
+/// A query's portal does not see what its own or another transaction writes between Bind and Execute.
+#[test]
+fn a_portal_has_the_snapshot_of_its_bind() -> anyhow::Result<()> {
+    let node = Meridian::start()?;
+    let mut other = Session::open(&node)?;
+    other.ok("CREATE TABLE t (k int PRIMARY KEY)")?;
+    let mut raw = Raw::connect(node.port)?;
+    let mut rows = |messages: &[Vec<u8>]| -> anyhow::Result<usize> {
+        let outcome = raw.outcome(&messages.concat())?;
+        assert_eq!(outcome.code, "", "{}", outcome.message);
+        Ok(outcome.rows)
+    };
+    rows(&[parse("all", "SELECT k FROM t"), parse("add", "INSERT INTO t VALUES (3)"), sync()])?;
+    let portal = |name: &str| bind(name, "all", 0, &[]);
+    for level in ["READ COMMITTED", "REPEATABLE READ"] {
+        other.ok("DELETE FROM t; INSERT INTO t VALUES (1)")?;
+        rows(&[query(format!("BEGIN ISOLATION LEVEL {level}").as_bytes())])?;
+        rows(&[portal("first"), portal("second"), portal("fetched"), sync()])?;
+        other.ok("INSERT INTO t VALUES (2)")?;
+        assert_eq!(rows(&[execute("first", 0), sync()])?, 1, "{level}");
+        assert_eq!(rows(&[bind("", "add", 0, &[]), execute("", 0), execute("second", 0), sync()])?, 1, "{level}");
+        assert_eq!(rows(&[query(b"FETCH ALL FROM fetched")])?, 1, "{level}");
+        assert_eq!(rows(&[portal(""), execute("", 0), sync()])?, if level == "READ COMMITTED" { 3 } else { 2 });
+        rows(&[query(b"ROLLBACK")])?;
+    }
+    // In one pipeline, outside a block.
+    assert_eq!(rows(&[portal("early"), bind("", "add", 0, &[]), execute("", 0), execute("early", 0), sync()])?, 2);
     Ok(())
 }
 

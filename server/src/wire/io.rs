@@ -259,6 +259,16 @@ impl ClientIo {
         self.input.first() == Some(&b'S')
     }
 
+    /// Whether the next message, a Describe aside, has arrived and is the Execute of this portal.
+    pub fn execute_is_next(&self, portal: &str) -> bool {
+        let next = match self.input[..] {
+            [b'D', a, b, c, d, ..] => self.input[1..].get(u32::from_be_bytes([a, b, c, d]) as usize..).unwrap_or_default(),
+            _ => &self.input[..],
+        };
+        let [b'E', _, _, _, _, body @ ..] = next else { return false };
+        body.strip_prefix(portal.as_bytes()).is_some_and(|rest| rest.first() == Some(&0))
+    }
+
     /// Says why the client cannot stay, and closes.
     pub async fn refuse(&mut self, error: &SqlError) {
         let encoding = self.encoding();

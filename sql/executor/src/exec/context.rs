@@ -15,6 +15,7 @@ use meridian_txn::api::{Expect, Get, Got, Kv, KvError, KvTxn, LockWait, Page, Sc
 use rustc_hash::FxHashMap;
 
 use super::cancel::CancelToken;
+use super::dml::key_changes::KeyChanges;
 use super::dml::written_rows::WrittenRows;
 use super::eval::EvalCx;
 use super::fk::{DeferredChecks, StatementChecks};
@@ -111,6 +112,8 @@ pub struct ExecContext<'a> {
     pub sequences: &'a mut Sequences,
     /// Constraint checks put off to commit.
     pub deferred: &'a mut DeferredChecks,
+    /// Changes of primary keys that open cursors follow.
+    pub key_changes: &'a mut KeyChanges,
     /// Randomness.
     pub rng: &'a mut Rng,
     /// Whether to stop.

@@ -22,11 +22,12 @@ use meridian_txn::api::{
 use rustc_hash::FxHashMap;
 
 use super::context::{ExecContext, kv_error};
-use super::snapshot;
+use super::{snapshot, walk};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind, SequenceDescriptor};
 use crate::catalog::keys::sequence_key;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
+use crate::plan::expr::Expr;
 use crate::plan::sequence::{self, Allowed};
 use crate::types::Datum;
 
@@ -88,6 +89,16 @@ impl Sequences {
         self.current.insert(sequence, value);
         self.last = Some(sequence);
     }
+}
+
+/// Whether RETURNING may use a sequence. Each row must then be computed and returned before the next one takes its numbers.
+pub fn is_used_in(returning: Option<&[Expr]>) -> bool {
+    let mut uses = |expr: &Expr| match expr {
+        Expr::ExecutorCall { function, .. } => matches!(function.0.name, "currval" | "lastval" | "nextval" | "setval"),
+        Expr::Subquery { volatile, .. } => *volatile,
+        _ => false,
+    };
+    returning.into_iter().flatten().any(|expr| walk::any(expr, &mut uses))
 }
 
 /// Calls an executor function: the sequence functions here, the others through the session's hook.

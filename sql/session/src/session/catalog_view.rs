@@ -130,7 +130,12 @@ impl Session {
         }
         if txn.isolation == Isolation::ReadCommitted {
             txn.kv.begin_statement();
-        } else if txn.explicit && txn.answered == 0 && txn.changes.is_none() && txn.is_outside_savepoints() {
+        } else if txn.explicit
+            && txn.answered == 0
+            && txn.changes.is_none()
+            && txn.is_outside_savepoints()
+            && self.portals.values().all(|portal| portal.snapshot.is_none())
+        {
             txn.kv.look_now();
             // If the snapshot has not moved, the catalog is not looked up again.
             txn.view = CatalogView { shared: txn.view.shared.take(), ..CatalogView::default() };

@@ -1,7 +1,7 @@
 //! `WHERE CURRENT OF cursor`: the row that a cursor stands on.
 //!
 //! A cursor over one table reads that table's primary key beside its own columns ([`with_row_key`]). UPDATE and DELETE are then planned with the key of the row
-//! last fetched in the place of the cursor's name.
+//! last fetched in the place of the cursor's name. If the transaction has changed that key since, it is the row's present key ([`KeyChanges`]).
 
 use sqlparser::ast;
 use sqlparser::tokenizer::Span;
@@ -9,6 +9,7 @@ use sqlparser::tokenizer::Span;
 use super::Session;
 use super::api::Field;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::dml::key_changes::{KeyChanges, Watch};
 use crate::front::{Ast, Parsed, Statement};
 use crate::grammar::ast_extensions::{ExprNode, ROW_KEY_COLUMN};
 use crate::types::Datum;
@@ -25,13 +26,16 @@ pub struct RowKey {
     current: Option<Vec<Datum>>,
     /// The cursor's transaction is over: its rows may be others by now.
     outlived: bool,
+    /// Follows the keys of its table until then.
+    watch: Option<Watch>,
 }
 
 impl RowKey {
     /// The current row of a cursor with these fields.
-    pub fn new(fields: &[Field]) -> Self {
+    pub fn new(fields: &[Field], changes: &mut KeyChanges) -> Self {
         let visible = fields.iter().take_while(|f| f.name != ROW_KEY_COLUMN).count();
-        RowKey { visible, fields: fields[visible..].to_vec(), current: None, outlived: false }
+        let watch = fields.get(visible).map(|field| changes.watch(field.table));
+        RowKey { visible, fields: fields[visible..].to_vec(), current: None, outlived: false, watch }
     }
 
     /// The cursor lives on after its transaction.
@@ -97,6 +101,8 @@ impl Session {
             return Err(state(format!("cursor \"{name}\" is held from a previous transaction")));
         }
         let Some(row) = &key.current else { return Err(state(format!("cursor \"{name}\" is not positioned on a row"))) };
+        // A deleted row has no key, and the condition holds for no row.
+        let row = self.txn.as_ref().zip(key.watch.as_ref()).and_then(|(txn, watch)| txn.key_changes.follow(watch, row)).unwrap_or_default();
         let texts: Vec<String> = row.iter().zip(&key.fields).map(|(d, f)| value::to_text(d, f.ty, value::neutral_session())).collect();
         let node = ExprNode::CurrentRow { cursor: name, table: key.fields[0].table, key: texts.iter().map(String::as_str).collect() };
         Ok(node.into_expr(Span::empty()))

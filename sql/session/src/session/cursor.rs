@@ -141,7 +141,7 @@ impl Session {
             check_locking(declare, lock)?;
         }
         let format = if declare.binary { Format::Binary } else { Format::Text };
-        let (width, key) = (fields.len(), RowKey::new(fields));
+        let (width, key) = (fields.len(), RowKey::new(fields, &mut self.transaction().key_changes));
         let fields: Arc<[Field]> = fields[..key.visible].iter().map(|f| Field { format, ..f.clone() }).collect();
         if let Some(txn) = &mut self.txn {
             txn.kv.begin_statement();
@@ -180,6 +180,7 @@ impl Session {
             fields: Some(fields),
             state: PortalState::Running(Box::new(self.running_from_now(&planned))),
             cursor: Some(cursor),
+            snapshot: None,
         };
         self.portals.insert(declare.name.clone(), portal);
         if declare.hold {
@@ -322,7 +323,9 @@ impl Session {
             PortalState::Ready if planned.prepared.command == crate::plan::Command::Select => {
                 self.may_run(&planned.prepared)?;
                 self.transaction().kv.begin_statement();
-                Box::new(self.running(&planned, false))
+                let mut running = self.running(&planned, false);
+                running.view = Box::pin(self.snapshot_of(portal)).await?.map(|snapshot| snapshot.view);
+                Box::new(running)
             }
             PortalState::Ready => return Err(SqlError::unsupported("FETCH from a portal of a statement that writes")),
         };

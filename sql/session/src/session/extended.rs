@@ -53,6 +53,8 @@ pub struct Portal {
     pub(super) state: PortalState,
     /// What a cursor remembers beyond a portal.
     pub(super) cursor: Option<super::cursor::CursorState>,
+    /// What it saw at Bind, unless Execute followed directly.
+    pub(super) snapshot: Option<super::portal_snapshot::PortalSnapshot>,
 }
 
 /// Where a portal stands.
@@ -297,6 +299,7 @@ impl Session {
             fields: None,
             state: PortalState::Ready,
             cursor: None,
+            snapshot: None,
         };
         let expected = match &statement.parsed {
             Some(parsed) if plannable(parsed) => {
@@ -430,6 +433,9 @@ impl Session {
                 let other = self.fitting(&planned, parsed, &statement.declared, &portal.params).await?;
                 let fitting = other.as_ref().unwrap_or(&planned);
                 let params = portal.params.clone();
+                if portal.snapshot.is_some() {
+                    self.transaction().portal_snapshot = Box::pin(self.snapshot_of(&mut portal)).await?;
+                }
                 let ran = pin!(self.run_planned(fitting, params, fields.as_ref(), u64::from(max_rows), commit, sink)).await?;
                 match ran {
                     Ran::Outdated => planned = self.planned(statement).await?,

@@ -68,6 +68,7 @@ mod locking;
 pub mod login;
 pub mod peers;
 mod plan_cache;
+mod portal_snapshot;
 pub mod redact;
 mod regions;
 mod run;

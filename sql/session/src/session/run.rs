@@ -80,7 +80,7 @@ pub struct Running {
     /// Those of which it reads every column.
     whole_rows: Arc<[Oid]>,
     /// What it saw last: other statements may come between two portions.
-    view: Option<View>,
+    pub(super) view: Option<View>,
 }
 
 impl Session {
@@ -177,6 +177,7 @@ impl Session {
         commit: Commit,
         sink: &mut dyn ResultSink,
     ) -> Result<Ran> {
+        let mut snapshot = self.txn.as_mut().and_then(|txn| txn.portal_snapshot.take());
         self.check_writable(&planned.prepared)?;
         if let Err(error) = self.may_run(&planned.prepared) {
             if error.code == SqlState::SERIALIZATION_FAILURE {
@@ -201,7 +202,9 @@ impl Session {
                 return Ok(Ran::Outdated);
             }
             let txn = self.transaction();
-            let first = txn.answered == 0;
+            let (first, key_changes) = (txn.answered == 0, txn.key_changes.mark());
+            // Another run has a new snapshot, which would show what the transaction has done since Bind.
+            let is_repeatable = snapshot.is_none_or(|snapshot| snapshot.answered == txn.answered);
             // Only READ COMMITTED goes back to the beginning of a statement. A mark would keep its many new rows from being written while it runs.
             let mark = (!first && txn.isolation == Isolation::ReadCommitted).then(|| txn.kv.savepoint());
             if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit {
@@ -209,7 +212,7 @@ impl Session {
             }
             let locks = self.env.functions.advisory.mark();
             let mut running = self.running(planned, false);
-            running.uses = None;
+            (running.uses, running.view) = (None, snapshot.take().map(|snapshot| snapshot.view));
             if let Some(fields) = fields {
                 sink.begin(fields).await?;
             }
@@ -254,7 +257,7 @@ impl Session {
                 Err(error) => error,
             };
             tries += 1;
-            if tries > MAX_STATEMENT_RETRIES || !self.may_retry(&error, first, commit, tries) || !sink.rewind() {
+            if tries > MAX_STATEMENT_RETRIES || !is_repeatable || !self.may_retry(&error, first, commit, tries) || !sink.rewind() {
                 // T3: an error tells of what was seen, too.
                 if let Some(txn) = &mut self.txn {
                     let _ = Box::pin(self.cancel.run(txn.kv.wait_reply())).await;
@@ -267,6 +270,7 @@ impl Session {
             }
             self.db.counters.retried(&error);
             self.take_back(mark)?;
+            self.transaction().key_changes.rollback_to(key_changes);
             Box::pin(self.env.functions.advisory.take_back(&locks)).await?;
             self.look_anew();
             let catalog = self.catalog().await?;
@@ -277,7 +281,7 @@ impl Session {
     }
 
     /// Takes the statement's table locks, then its snapshot. `false`: the plan does not fit the catalog of that snapshot.
-    async fn begin_locked(&mut self, planned: &Planned) -> Result<bool> {
+    pub(super) async fn begin_locked(&mut self, planned: &Planned) -> Result<bool> {
         self.lock_for_statement(&planned.prepared.object_locks).await?;
         let txn = self.transaction();
         txn.kv.begin_statement();
@@ -524,6 +528,7 @@ impl Session {
             expressions,
             sequences,
             deferred: &mut txn.deferred,
+            key_changes: &mut txn.key_changes,
             rng,
             cancel: self.cancel.clone(),
             memory,

@@ -14,11 +14,13 @@ use super::api::ResultSink;
 use super::catalog_view::CatalogView;
 use super::database::SqlCounters;
 use super::ddl_locks::DdlLocking;
+use super::portal_snapshot::PortalSnapshot;
 use super::settings::Settings;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
 use crate::catalog::uses::Recorder;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::dml::key_changes::KeyChanges;
 use crate::exec::fk::DeferredChecks;
 use crate::exec::snapshot;
 use crate::front;
@@ -72,6 +74,10 @@ pub struct OpenTransaction {
     pub written: super::upkeep::changes::Changes,
     /// Constraint checks put off to commit.
     pub deferred: DeferredChecks,
+    /// Changes of primary keys that its cursors follow.
+    pub key_changes: KeyChanges,
+    /// The snapshot of the portal that is about to run.
+    pub portal_snapshot: Option<PortalSnapshot>,
     /// Statements that have been answered: while there is none the transaction can be run again inside the server.
     pub answered: u64,
     /// Reads in the past.
@@ -98,6 +104,8 @@ struct NamedSavepoint {
     locks: usize,
     /// How many object locks.
     object_locks: usize,
+    /// How many primary keys it had changed.
+    key_changes: usize,
 }
 
 /// What BEGIN may say, resolved.
@@ -119,13 +127,14 @@ impl OpenTransaction {
         self.restart();
         self.deferred.forget_checks();
         for savepoint in &mut self.savepoints {
-            (savepoint.kv, savepoint.object_locks) = (self.kv.savepoint(), 0);
+            (savepoint.kv, savepoint.object_locks, savepoint.key_changes) = (self.kv.savepoint(), 0, 0);
         }
     }
 
     /// Begins a new attempt, without locks and with a new snapshot.
     pub(super) fn restart(&mut self) {
         self.kv.restart();
+        self.key_changes.rollback_to(0);
         self.locks.release_to(0);
         (self.catalog, self.view) = (None, CatalogView::default());
         (self.leased, self.locked_marked_table) = (self.locks.is_active(), false);
@@ -241,6 +250,8 @@ impl Session {
             changes: None,
             written: super::upkeep::changes::Changes::default(),
             deferred: DeferredChecks::default(),
+            key_changes: KeyChanges::default(),
+            portal_snapshot: None,
             answered: 0,
             in_the_past: as_of.is_some(),
             only_planned: false,
@@ -512,6 +523,7 @@ impl Session {
             portals,
             locks,
             object_locks: txn.locks.count(),
+            key_changes: txn.key_changes.mark(),
         });
         Ok(())
     }
@@ -538,6 +550,7 @@ impl Session {
         // The snapshot may have moved since.
         (txn.catalog, txn.catalog_at) = (savepoint.catalog.clone().filter(|_| txn.changes.is_some()), Timestamp::ZERO);
         txn.deferred = savepoint.deferred.clone();
+        txn.key_changes.rollback_to(savepoint.key_changes);
         txn.read_only = savepoint.read_only;
         let ((settings, local), portals) = (savepoint.settings.clone(), savepoint.portals.clone());
         let locks = savepoint.locks;

@@ -18,7 +18,7 @@ use crate::exec::context::{ExecContext, table_of};
 use crate::exec::copy::{BULK_ROWS, BulkWriter};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::relational::cte;
-use crate::exec::{Operator, fk, subquery, walk};
+use crate::exec::{Operator, fk, sequence, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{ConflictUpdate, Insert, Node, OnConflict, Plan};
 use crate::types::Datum;
@@ -28,6 +28,8 @@ pub struct InsertOperator {
     source: Box<dyn Operator>,
     state: Option<State>,
     returning_suspends: bool,
+    /// RETURNING must see the sequences as each row left them.
+    row_by_row: bool,
 }
 
 struct State {
@@ -48,7 +50,16 @@ struct State {
 impl InsertOperator {
     /// Over a source.
     pub fn new(source: Box<dyn Operator>, insert: &Insert) -> Self {
-        InsertOperator { source, state: None, returning_suspends: walk::any_suspends(insert.returning.iter().flatten()) }
+        let returning_suspends = walk::any_suspends(insert.returning.iter().flatten());
+        InsertOperator { source, state: None, returning_suspends, row_by_row: sequence::is_used_in(insert.returning.as_deref()) }
+    }
+
+    /// The next batch of the source, whose size does not depend on how many rows the client has asked for.
+    async fn pull(&mut self, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        let asked = std::mem::replace(&mut cx.pace.wanted, if self.row_by_row { 1 } else { u64::MAX });
+        let batch = self.source.next(&insert.source, cx).await;
+        cx.pace.wanted = asked;
+        batch
     }
 
     async fn start(&mut self, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<State> {
@@ -67,9 +78,9 @@ impl InsertOperator {
             .collect::<Result<Vec<_>>>()?;
         let (ahead, touched) = (VecDeque::new(), FxHashSet::default());
         let mut state = State { writer, ordinals, ahead, source_done: false, blind: false, bulk: None, touched };
-        if insert.conflict.is_none() {
+        if insert.conflict.is_none() && !self.row_by_row {
             while !state.source_done && state.ahead.iter().map(|batch| batch.len).sum::<usize>() < BULK_ROWS {
-                match self.source.next(&insert.source, cx).await? {
+                match self.pull(insert, cx).await? {
                     None => state.source_done = true,
                     Some(batch) => state.ahead.push_back(batch),
                 }
@@ -85,7 +96,7 @@ impl InsertOperator {
         }
         if insert.conflict.is_some() && fk::exclude::excludes(table) {
             // Rows are looked for among those that the statement has written: its source must not see them.
-            while let Some(batch) = self.source.next(&insert.source, cx).await? {
+            while let Some(batch) = self.pull(insert, cx).await? {
                 state.ahead.push_back(batch);
             }
             state.source_done = true;
@@ -100,7 +111,7 @@ impl InsertOperator {
         if state.source_done {
             return Ok(None);
         }
-        self.source.next(&insert.source, cx).await
+        self.pull(insert, cx).await
     }
 }
 

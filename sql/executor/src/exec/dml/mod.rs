@@ -14,6 +14,7 @@ pub mod checks;
 pub mod delete;
 pub mod describe;
 pub mod insert;
+pub mod key_changes;
 mod key_locks;
 pub mod merge;
 pub mod update;

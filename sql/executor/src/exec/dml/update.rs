@@ -1,5 +1,7 @@
 //! UPDATE.
 
+use std::collections::VecDeque;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use rustc_hash::FxHashSet;
@@ -10,7 +12,7 @@ use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::relational::basic::mismatch;
-use crate::exec::{Operator, fk, subquery, walk};
+use crate::exec::{Operator, fk, sequence, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, Update};
 use crate::types::Datum;
@@ -24,6 +26,10 @@ pub struct UpdateOperator {
     met: Option<FxHashSet<Bytes>>,
     /// Primary keys that rows have moved to. The source reads with locks, and may come upon them there.
     arrived: FxHashSet<Bytes>,
+    /// RETURNING must see the sequences as each row left them.
+    row_by_row: bool,
+    /// Source rows that wait for their turn then.
+    waiting: VecDeque<RowBatch>,
 }
 
 /// What follows from the statement alone.
@@ -87,7 +93,21 @@ impl UpdateOperator {
             returning_suspends: walk::any_suspends(update.returning.iter().flatten()),
             met: may_repeat(&update.source).then(FxHashSet::default),
             arrived: FxHashSet::default(),
+            row_by_row: sequence::is_used_in(update.returning.as_deref()),
+            waiting: VecDeque::new(),
         }
+    }
+
+    async fn next_source(&mut self, update: &Update, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        while self.waiting.is_empty() {
+            match self.source.next(&update.source, cx).await? {
+                Some(batch) if self.row_by_row => {
+                    self.waiting.extend(batch.rows().map(|row| RowBatch { width: batch.width, len: 1, datums: row.to_vec() }));
+                }
+                whole => return Ok(whole),
+            }
+        }
+        Ok(self.waiting.pop_front())
     }
 
     /// Rows of the batch whose target has not been updated yet.
@@ -113,7 +133,7 @@ impl Operator for UpdateOperator {
         let Node::Update(update) = &plan.node else { return Err(mismatch()) };
         let writing = update.derived.get(|| Writing::new(update))?;
         let Writing { writer, ordinals, touched, moves } = &*writing;
-        let Some(mut batch) = self.source.next(&update.source, cx).await? else { return Ok(None) };
+        let Some(mut batch) = self.next_source(update, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
         let table = table_of(&update.table)?;
         let width = table.columns.len();
@@ -175,6 +195,6 @@ impl Operator for UpdateOperator {
     }
 
     fn exhausted(&self) -> bool {
-        self.source.exhausted()
+        self.waiting.is_empty() && self.source.exhausted()
     }
 }

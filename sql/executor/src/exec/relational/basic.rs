@@ -79,7 +79,9 @@ impl Operator for Values {
         if rows.is_empty() {
             return Ok(None);
         }
-        let rows = &rows[..rows.len().min(BATCH_ROWS)];
+        // A row may call `nextval`, so no more are computed than are wanted.
+        let wanted = if self.suspends { cx.pace.wanted.clamp(1, BATCH_ROWS as u64) as usize } else { BATCH_ROWS };
+        let rows = &rows[..rows.len().min(wanted)];
         self.position += rows.len();
         let mut out = RowBatch::with_capacity(plan.columns.len(), rows.len());
         let unit = RowBatch { width: 0, len: 1, datums: Vec::new() };

@@ -16,27 +16,43 @@ use crate::error::{Result, SqlError};
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::SetOpKind;
+use crate::plan::walk;
 use crate::rights::RowSecurity;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// Rows, and their columns.
 type Rows = (Rel, Vec<ColId>);
 
-/// UPDATE and DELETE evaluate their FROM and their subqueries again for each heir of `table`. Refuses one that may have other rows then.
-pub(super) fn must_be_repeatable(table: &RelationDescriptor, rel: &Rel) -> Result<()> {
-    fn varies(rel: &Rel, limited: bool) -> bool {
-        let limited = limited || matches!(rel, Rel::Limit { limit: Some(_), .. });
-        // A locking read skips the rows that the statement has changed, so a limit reaches other rows.
-        let mut found = limited && matches!(rel, Rel::Lock { .. });
-        rel.exprs(&mut |e| found = found || volatile(e));
-        rel.inputs(&mut |input| found = found || varies(input, limited));
-        found
-    }
-    if table.heirs.is_empty() || !varies(rel, false) {
-        return Ok(());
-    }
-    Err(SqlError::unsupported("a volatile subquery in a statement that changes a table with inheritance children")
-        .hint("Compute it in a WITH query, or use ONLY."))
+/// How UPDATE or DELETE of a table with heirs gets the rows of its FROM or USING.
+#[derive(Default)]
+pub(crate) enum SharedFrom {
+    /// Each table evaluates it.
+    #[default]
+    No,
+    /// It has been found to vary.
+    Found(Box<Rel>),
+    /// Each table reads the CTE with this id.
+    Cte(usize),
+}
+
+fn has_lock(rel: &Rel) -> bool {
+    let mut found = matches!(rel, Rel::Lock { .. });
+    rel.inputs(&mut |input| found = found || has_lock(input));
+    found
+}
+
+/// Calls `visit` with each node of a tree and of its subqueries.
+fn each_node(rel: &Rel, subqueries: &[Subquery], visit: &mut dyn FnMut(&Rel)) {
+    visit(rel);
+    rel.exprs(&mut |expr| {
+        walk::any(expr, &mut |part| {
+            if let Expr::Subquery { plan, .. } = part {
+                each_node(&subqueries[subquery_ref(plan)].rel, subqueries, visit);
+            }
+            false
+        });
+    });
+    rel.inputs(&mut |input| each_node(input, subqueries, visit));
 }
 
 impl Binder<'_> {
@@ -104,21 +120,97 @@ impl Binder<'_> {
         (Rel::SetOp { kind: SetOpKind::Union, all: true, cols: cols.clone(), left, left_cols, right, right_cols }, cols)
     }
 
+    /// The rows of FROM or USING, or a scan of the CTE that has them.
+    pub(super) fn shared_with_heirs(&mut self, from: Rel, target: Option<&RelationDescriptor>) -> Rel {
+        if let SharedFrom::Cte(cte) = self.shared_from {
+            return Rel::CteScan { cte, cols: from.outputs() };
+        }
+        if target.is_some_and(|table| !table.heirs.is_empty()) && self.must_be_shared(&from, self.cte_count) {
+            self.shared_from = SharedFrom::Found(Box::new(from.clone()));
+        }
+        from
+    }
+
+    /// Whether a query may have other rows each time, and can be evaluated before the statement. CTEs with ids up to `outer_ctes` are visible there.
+    fn must_be_shared(&self, rel: &Rel, outer_ctes: usize) -> bool {
+        let (mut differs, mut defined, mut read) = (false, Vec::new(), Vec::new());
+        each_node(rel, &self.subqueries, &mut |node| match node {
+            Rel::With { ctes, .. } => defined.extend(ctes.iter().map(|cte| cte.id)),
+            Rel::Recursive { id, .. } => defined.push(*id),
+            Rel::CteScan { cte: id, .. } | Rel::WorkTable { id, .. } => read.push(*id),
+            // A locking read skips the rows that the statement has changed, so a limit reaches other rows.
+            Rel::Limit { limit: Some(_), .. } => differs = differs || has_lock(node),
+            _ => {}
+        });
+        (differs || rel.calls_volatile()) && read.iter().all(|id| *id <= outer_ctes || defined.contains(id))
+    }
+
+    fn shared_cte(&mut self, rel: Rel, cols: Vec<ColId>) -> CteRel {
+        self.cte_count += 1;
+        CteRel { id: self.cte_count, name: format!("shared_{}", self.cte_count), rel, cols, modifies: false, materialized: Some(true) }
+    }
+
     /// Binds UPDATE or DELETE of a table, and again for each heir.
+    ///
+    /// A FROM or an uncorrelated subquery that varies must be evaluated once for all tables. The first binding then only supplies those as CTEs,
+    /// and the parent is bound again to read them.
     pub(super) fn with_heirs(&mut self, mut change: impl FnMut(&mut Self) -> Result<(Rel, Output)>) -> Result<(Rel, Output)> {
-        let around = self.changed.take();
-        let first_subquery = self.subqueries.len();
-        let done = change(self);
-        let changed = std::mem::replace(&mut self.changed, around);
-        let (mut rel, mut output) = done?;
-        let Some(changed) = changed.filter(|table| !table.heirs.is_empty()) else { return Ok((rel, output)) };
+        let around = (self.changed.take(), std::mem::take(&mut self.shared_from));
+        let result = self.with_shared_queries(&mut change);
+        (self.changed, self.shared_from) = around;
+        result
+    }
+
+    fn with_shared_queries(&mut self, change: &mut dyn FnMut(&mut Self) -> Result<(Rel, Output)>) -> Result<(Rel, Output)> {
+        let (first_subquery, outer_ctes) = (self.subqueries.len(), self.cte_count);
+        let parent = change(self)?;
+        let Some(changed) = self.changed.take().filter(|table| !table.heirs.is_empty()) else { return Ok(parent) };
         if changed.row_security.enabled {
             return Err(SqlError::unsupported("changing what inherits from a table with row security"));
         }
-        for subquery in self.subqueries[first_subquery..].iter().filter(|subquery| subquery.free.is_empty()) {
-            must_be_repeatable(&changed, &subquery.rel)?;
+        let (count, mut ctes, mut shared) = (self.subqueries.len() - first_subquery, Vec::new(), Vec::new());
+        for at in 0..count {
+            let subquery = &self.subqueries[first_subquery + at];
+            if subquery.free.is_empty() && self.must_be_shared(&subquery.rel, outer_ctes) {
+                let cte = self.shared_cte(subquery.rel.clone(), subquery.cols.clone());
+                shared.push((at, cte.id));
+                ctes.push(cte);
+            }
         }
-        for heir in self.heirs(&changed) {
+        if let SharedFrom::Found(from) = std::mem::take(&mut self.shared_from) {
+            let cols = from.outputs();
+            let cte = self.shared_cte(*from, cols);
+            self.shared_from = SharedFrom::Cte(cte.id);
+            ctes.push(cte);
+        }
+        if ctes.is_empty() {
+            return self.and_heirs(&changed, parent, change);
+        }
+        let mut change = |binder: &mut Self| {
+            let first_subquery = binder.subqueries.len();
+            let bound = change(binder)?;
+            if binder.subqueries.len() - first_subquery != count {
+                return Err(SqlError::internal("an inheritance child has other subqueries than its parent"));
+            }
+            for (at, cte) in &shared {
+                let subquery = &mut binder.subqueries[first_subquery + at];
+                subquery.rel = Rel::CteScan { cte: *cte, cols: subquery.cols.clone() };
+            }
+            Ok(bound)
+        };
+        let parent = change(self)?;
+        let (body, output) = self.and_heirs(&changed, parent, &mut change)?;
+        Ok((Rel::With { ctes, body: Box::new(body) }, output))
+    }
+
+    /// The change of a parent, followed by that of each heir.
+    fn and_heirs(
+        &mut self,
+        changed: &RelationDescriptor,
+        (mut rel, mut output): (Rel, Output),
+        change: &mut dyn FnMut(&mut Self) -> Result<(Rel, Output)>,
+    ) -> Result<(Rel, Output)> {
+        for heir in self.heirs(changed) {
             // Rights and policies are those of the table that the statement names.
             let mut heir = (*heir).clone();
             heir.row_security = RowSecurity::default();

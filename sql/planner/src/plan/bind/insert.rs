@@ -233,6 +233,10 @@ impl Binder<'_> {
                 [] => column.ty,
                 steps => self.part_type(column, steps, query.span())?,
             };
+            if self.cols[*col].ty == DataType::UNKNOWN && ty == DataType::INTERVAL {
+                // The fields of an interval column decide what a bare number means.
+                self.cols[*col].typmod = column.typmod;
+            }
             types.push((*col, if self.cols[*col].ty == DataType::UNKNOWN { ty } else { self.cols[*col].ty }));
         }
         let (rel, given) = self.retype(rel, &types, Vec::new())?;

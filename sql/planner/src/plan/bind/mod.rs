@@ -208,6 +208,8 @@ pub struct Binder<'a> {
     pub(super) changed: Option<Arc<RelationDescriptor>>,
     /// The heir that is changed in the place of its parent.
     pub(super) heir: Option<Arc<RelationDescriptor>>,
+    /// Its FROM or USING, where the heirs must see the same rows.
+    pub(super) shared_from: heirs::SharedFrom,
     /// Columns that joins have merged, and what they are made of.
     pub(super) merged: FxHashMap<ColId, crate::plan::expr::Expr>,
     /// Columns that a view computes from those of the table that is written through it.
@@ -258,6 +260,7 @@ impl<'a> Binder<'a> {
             unlisted: FxHashMap::default(),
             changed: None,
             heir: None,
+            shared_from: heirs::SharedFrom::No,
             merged: FxHashMap::default(),
             computed: FxHashMap::default(),
             recording: None,

@@ -19,6 +19,7 @@ use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, RowLock};
 use crate::rights::{PolicyCommand, Privileges};
+use crate::types::{DataType, Datum};
 use meridian_txn::api::{LockStrength, LockWait};
 
 /// A computed column.
@@ -193,10 +194,7 @@ impl Binder<'_> {
         }
         let changed = self.changed.clone();
         let others = self.bind_from(from)?;
-        if let Some(table) = changed {
-            super::heirs::must_be_repeatable(&table, &others)?;
-        }
-        Ok(Some(others))
+        Ok(Some(self.shared_with_heirs(others, changed.as_deref())))
     }
 
     pub(super) fn limited<T>(&mut self, place: &'static str, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
@@ -222,7 +220,7 @@ impl Binder<'_> {
         Ok(Some(pred))
     }
 
-    /// The condition that the target's row has this primary key.
+    /// The condition that the target's row has this primary key. An empty key is that of a deleted row.
     fn at_key(&mut self, cursor: &str, table: Oid, key: &[&str]) -> Result<Expr> {
         let target = self.scope()?.entries.first().and_then(|e| e.table.clone());
         let Some((relation, cols)) = target.filter(|t| t.0.id == table) else {
@@ -230,6 +228,9 @@ impl Binder<'_> {
             let message = format!("cursor \"{cursor}\" is not a simply updatable scan of table \"{name}\"");
             return Err(SqlError::new(SqlState::INVALID_CURSOR_STATE, message));
         };
+        if key.is_empty() {
+            return Ok(Expr::Const { value: Datum::Bool(false), ty: DataType::BOOL });
+        }
         let mut preds = Vec::with_capacity(key.len());
         for (part, text) in relation.table().map_or(&[][..], |t| &t.primary.keys).iter().zip(key) {
             let Some((id, _)) = cols.iter().find(|c| c.1 == part.column) else {

@@ -330,7 +330,10 @@ impl Binder<'_> {
                 for (id, e) in exprs.iter_mut() {
                     if *id == col && e.ty() == DataType::UNKNOWN {
                         let literal = std::mem::replace(e, Self::null(ty));
-                        *e = self.coerce(literal, ty, Span::empty())?;
+                        *e = match self.cols[col].typmod {
+                            ..0 => self.coerce(literal, ty, Span::empty())?,
+                            typmod => self.assign(literal, &self.cols[col].name.clone(), ty, typmod, Span::empty())?,
+                        };
                         self.cols[col].ty = ty;
                     }
                 }

@@ -1,0 +1,67 @@
+//! The snapshot of a query's portal, which PostgreSQL takes at Bind.
+//!
+//! Where Execute follows Bind directly, no client can tell the two moments apart, and the snapshot is taken at Execute as for any other
+//! statement. Otherwise the server calls [`Session::take_portal_snapshot`] after Bind.
+
+use std::pin::pin;
+
+use meridian_txn::api::View;
+
+use super::Session;
+use super::extended::Portal;
+use crate::error::Result;
+use crate::front::Statement;
+use crate::plan::{Command, walk};
+use crate::types::own;
+
+/// What a portal saw at Bind.
+#[derive(Clone, Copy, Debug)]
+pub struct PortalSnapshot {
+    pub(super) view: View,
+    /// The statements that its transaction had answered by then.
+    pub(super) answered: u64,
+}
+
+impl Session {
+    /// Takes the table locks and the snapshot of a portal that has just been bound, if it is a query that changes no rows.
+    pub async fn take_portal_snapshot(&mut self, name: &str) -> Result<()> {
+        let types = self.env.types.clone();
+        own::within(&types, pin!(self.lock_and_take_snapshot(name))).await
+    }
+
+    async fn lock_and_take_snapshot(&mut self, name: &str) -> Result<()> {
+        let Some(Portal { parsed: Some(statement), planned: Some(planned), .. }) = self.portals.get(name) else { return Ok(()) };
+        let is_query = planned.prepared.command == Command::Select && !walk::modifies(&planned.prepared.plan);
+        let statement = statement.clone();
+        let Some(parsed) = &statement.parsed else { return Ok(()) };
+        if !is_query || !matches!(parsed.statement, Statement::Query { as_of: None, .. }) {
+            return Ok(());
+        }
+        self.enter_past(parsed, false).await?;
+        self.look_anew();
+        let planned = loop {
+            let planned = self.planned(&statement).await?;
+            if self.may_run(&planned.prepared).is_err() {
+                // Execute reports it.
+                return Ok(());
+            }
+            if self.begin_locked(&planned).await? {
+                break planned;
+            }
+        };
+        let txn = self.transaction();
+        let snapshot = PortalSnapshot { view: txn.kv.view(), answered: txn.answered };
+        if let Some(portal) = self.portals.get_mut(name) {
+            (portal.planned, portal.snapshot) = (Some(planned), Some(snapshot));
+        }
+        Ok(())
+    }
+
+    /// The snapshot that a portal starts with. It has none if the transaction has altered its tables since Bind, because a rewritten table is
+    /// empty in an older snapshot.
+    pub(super) async fn snapshot_of(&mut self, portal: &mut Portal) -> Result<Option<PortalSnapshot>> {
+        let Some(planned) = &portal.planned else { return Ok(None) };
+        let has_altered = self.transaction().changes.is_some() && !planned.fits(&*self.catalog().await?);
+        Ok(portal.snapshot.take().filter(|_| !has_altered))
+    }
+}
