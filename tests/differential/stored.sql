@@ -244,3 +244,92 @@ alter table st_member drop column owner_id;
 alter table st_member drop column person;
 drop table st_secret, st_member;
 drop role st_reader;
+
+-- A printed IN list has the types in which its items are compared.
+create type st_level as enum ('low', 'high');
+create table st_in (a int check (a in (1, 2.5)), b int2 check (b in (1, 100000)), r real check (r not in (0.1)), f float8, c char(3), v varchar(5),
+  m st_level check (m in ('low', 'high')), j json, d date, tags text[]);
+select pg_get_constraintdef(oid), pg_get_constraintdef(oid, true) from pg_constraint where conrelid = 'st_in'::regclass order by conname;
+create view st_lists as select r in (0.1, 0.2) as a, r in ('0.1', f) as b, v in (c, 'zz') as c, c in ('a', 'b') as d, a not in (1, 2, b, f) as e,
+  v not in ('a', 'b') as f, m in ('low') as g from st_in;
+select pg_get_viewdef('st_lists'), pg_get_viewdef('st_lists', true);
+
+-- So have NULLs and negative numbers.
+create view st_nulls as select j is distinct from null as a, null is not distinct from a as b, tags || null as c, d - d + null as d,
+  -(2147483648) as e, '{abc}'::varchar(2)[] as f, coalesce(null, f, f) as g from st_in;
+select pg_get_viewdef('st_nulls');
+create view st_bits as select bit '101' as b;
+select * from st_bits;
+
+-- A printed view keeps its meaning where the text is not PostgreSQL's.
+create view st_unsure as select a in (1, (select 2.5)) as a from st_in;
+select pg_get_viewdef('st_unsure') like '%2.5)::integer%';
+create view st_row as select row(st_in, 1)::text as r from st_in;
+select pg_get_viewdef('st_row') like '%st_in.*,%';
+create view st_nested_row as select a from (select w, a from (select a from st_in) w) q;
+select pg_get_viewdef('st_nested_row') like '%SELECT q.w%';
+create view st_union as select round(x) as x from (select 1 as x union select 2.5) u;
+select pg_get_viewdef('st_union') like '%double precision%';
+with recursive e (a, b) as (values (1, 2), (2, 1)), r (x) as (select 1 union all select b from (e join r on a = x)) cycle x set seen using path
+  select x, seen from r order by 1, 2;
+
+-- Composite constants follow their type.
+create type st_pair as (a text, b text);
+create type st_nest as (p st_pair, n int);
+create domain st_dom as st_pair default row('d', 'e') check (value is distinct from '(no,no)'::st_pair);
+create table st_const (u st_pair default '(x,y)' check (u <> '(9,9)'::st_pair), w st_pair default row('x', 'y'), d st_dom);
+create view st_consts as select row('1', '2')::st_pair as r, '(1,2)'::st_pair as l, (('1', '2'), 3)::st_nest as n, array[row('1', '2')]::st_pair[] as a,
+  '{"(1,2)"}'::st_pair[] as t;
+create table st_split (x st_pair) partition by list (x);
+create table st_split1 partition of st_split for values in ('(1,2)');
+insert into st_split values ('(1,2)');
+alter type st_pair add attribute z int;
+select * from st_consts;
+insert into st_const default values returning *;
+insert into st_split values ('(1,2,)') returning tableoid::regclass, x;
+alter type st_pair drop attribute a, add attribute y text;
+select * from st_consts;
+insert into st_const default values returning *;
+insert into st_const (u) values ('(9,,)');
+select tableoid::regclass, x from st_split;
+
+-- So do those of a table's row type.
+create table st_shape (a int, b int);
+create view st_shapes as select row(1, 2)::st_shape as r, '(1,2)'::st_shape as l;
+alter table st_shape add column c int;
+alter table st_shape drop column a;
+select * from st_shapes;
+alter table st_shape add column d serial;
+select * from st_shapes;
+
+-- Values that were stored before ADD ATTRIBUTE are equal to newer ones, in keys too.
+create type st_key as (a int, b int);
+create type st_keys as range (subtype = st_key);
+create table st_old (x st_key, r st_keys);
+insert into st_old values ('(1,2)', st_keys('(1,2)', '(3,4)'));
+alter type st_key add attribute c int;
+create table st_keyed (x st_key primary key);
+insert into st_keyed select x from st_old;
+insert into st_keyed values ('(1,2,)');
+alter type st_key drop attribute b;
+select r = st_keys('(1,)', '(3,)') from st_old;
+create table st_rowsplit (a int, b int) partition by list (a);
+create table st_rowsplit1 partition of st_rowsplit for values in (1);
+create table st_holder (r st_rowsplit1 primary key);
+insert into st_holder values ('(1,2)');
+alter table st_rowsplit add column c int;
+insert into st_holder values ('(1,2,)');
+
+-- A conflict target may name the collation of an expression.
+create table st_term (w text);
+create unique index on st_term (lower(w) collate "C");
+insert into st_term values ('a'), ('A') on conflict (lower(w) collate "C") do nothing;
+
+-- A policy keeps the types of the columns that it uses.
+create table st_guarded (id int, free int);
+create table st_guard (id int, free int);
+create policy st_uses on st_guarded using (id > 0 and exists (select from st_guard g where g.id = 1));
+alter table st_guarded alter id type bigint;
+alter table st_guard alter id type bigint;
+alter table st_guarded alter free type bigint;
+alter table st_guard alter free type bigint;

@@ -3,8 +3,12 @@
 //! Descriptors keep expressions as SQL. Clients expect what PostgreSQL's `ruleutils.c` makes of them: operators in parentheses (fewer in the "pretty"
 //! form), untyped literals with the type they took (`'new'::text`), `IN` as `= ANY (ARRAY[…])`, `BETWEEN` as two comparisons, `LIKE` as `~~`. The types
 //! of columns are known, those of functions nearly always. An expression that this module does not know is printed as it is written.
+//!
+//! Dumps restore this text. So it gains a cast only where the types that decide it are certain (`typing`).
 
+mod in_list;
 pub mod scope;
+mod typing;
 
 use std::cell::Cell;
 
@@ -15,10 +19,11 @@ use crate::catalog::extension;
 use crate::catalog::pinned::named::name_relations;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
-use crate::functions::{ResolvedCall, quote_ident, resolve_function};
+use crate::functions::quote_ident;
 use crate::grammar::ast_extensions::FrameEnd;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed};
 use scope::Scope;
+use typing::{is_null, is_untyped, signed_number};
 
 /// A string as `ruleutils.c` prints it: a backslash is an ordinary character, as under `standard_conforming_strings`.
 pub fn string_constant(text: &str) -> String {
@@ -176,7 +181,9 @@ impl Printer<'_> {
             Expr::Nested(inner) => self.print(inner, expected),
             Expr::Identifier(_) | Expr::CompoundIdentifier(_) => {
                 let parts = column_parts(expr).unwrap_or_default();
-                match self.scope.map(|scope| scope.find(parts)) {
+                // A column around a subquery may be out of its sight: then the name means the whole row of a relation.
+                let may_be_row = |scope: &Scope<'_>| matches!(parts, [name] if scope.relation(&name.value).is_some()) && !scope.owns(parts);
+                match self.scope.map(|scope| scope.find(parts).filter(|_| !may_be_row(scope))) {
                     Some(Some((Some(table), column))) => atom(format!("{}.{}", quote_ident(table), quote_ident(&column.shown))),
                     Some(Some((None, column))) => atom(quote_ident(&column.shown)),
                     Some(None) => self.as_written(expr),
@@ -216,9 +223,9 @@ impl Printer<'_> {
             Expr::UnaryOp { op: UnaryOperator::Not, expr } => {
                 Printed { text: format!("NOT {}", self.operand(expr, None, Binding::Not)), binding: Binding::Not }
             }
-            Expr::UnaryOp { op: UnaryOperator::Minus, expr: inner } if matches!(&**inner, Expr::Value(_)) => match &**inner {
-                Expr::Value(v) => negative(&v.value).map_or_else(|| self.as_written(expr), atom),
-                _ => self.as_written(expr),
+            Expr::UnaryOp { op: UnaryOperator::Minus, .. } if signed_number(expr).is_some() => match signed_number(expr) {
+                Some(n) if n.starts_with('-') => atom(format!("'{n}'::{}", format_type(number_type(&n), NO_TYPMOD))),
+                n => atom(literal(&Value::Number(n.unwrap_or_default(), false), None)),
             },
             Expr::UnaryOp { op, expr } => {
                 Printed { text: format!("{op} {}", self.operand(expr, None, Binding::Unary)), binding: Binding::Unary }
@@ -231,6 +238,9 @@ impl Printer<'_> {
             Expr::IsNotFalse(e) => self.is(e, "NOT FALSE"),
             Expr::IsUnknown(e) => self.is(e, "UNKNOWN"),
             Expr::IsNotUnknown(e) => self.is(e, "NOT UNKNOWN"),
+            Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) if is_null(a) || is_null(b) => {
+                self.null_test(if is_null(b) { a } else { b }, matches!(expr, Expr::IsDistinctFrom(..)))
+            }
             Expr::IsDistinctFrom(a, b) => self.compare(a, "IS DISTINCT FROM", b),
             Expr::IsNotDistinctFrom(a, b) => {
                 Printed { text: format!("NOT {}", wrapped(self.compare(a, "IS DISTINCT FROM", b))), binding: Binding::Not }
@@ -259,14 +269,14 @@ impl Printer<'_> {
             Expr::AllOp { left, compare_op, right } => self.compare_array(left, compare_op, "ALL", right),
             Expr::Function(function) => self.function(function),
             Expr::Array(array) => {
-                let element =
-                    array.elem.iter().find_map(|e| self.type_of(e)).or(expected.and_then(DataType::element)).or(Some(DataType::TEXT));
+                let element = match array.elem.iter().all(is_untyped) {
+                    true => expected.and_then(DataType::element).or(Some(DataType::TEXT)),
+                    false => self.common_type(array.elem.iter()),
+                };
                 let items: Vec<String> = array.elem.iter().map(|e| self.argument(e, element)).collect();
                 atom(format!("ARRAY[{}]", items.join(", ")))
             }
-            Expr::Case { operand, conditions, else_result, .. } => {
-                self.case(operand.as_deref(), conditions, else_result.as_deref(), expected)
-            }
+            Expr::Case { operand, conditions, else_result, .. } => self.case(operand.as_deref(), conditions, else_result.as_deref()),
             Expr::Collate { expr, collation } => {
                 let collated =
                     format!("{} COLLATE {}", self.operand(expr, Some(DataType::TEXT), Binding::Unary), collation_name(collation));
@@ -307,6 +317,33 @@ impl Printer<'_> {
 
     fn is(&self, expr: &Expr, what: &str) -> Printed {
         Printed { text: format!("{} IS {what}", self.operand(expr, None, Binding::Is)), binding: Binding::Is }
+    }
+
+    /// `IS [NOT] DISTINCT FROM NULL`, which needs no operator. It differs from `IS [NOT] NULL` for a row.
+    fn null_test(&self, expr: &Expr, is_distinct: bool) -> Printed {
+        let is_scalar = self.type_of(expr).is_some_and(|ty| !ty.base().is_composite() && ty != DataType::RECORD);
+        let what = match (is_scalar, is_distinct) {
+            (true, true) => "NOT NULL",
+            (true, false) => "NULL",
+            (false, true) => "DISTINCT FROM NULL",
+            (false, false) => "NOT DISTINCT FROM NULL",
+        };
+        self.is(expr, what)
+    }
+
+    /// An expression with a cast that its text does not have.
+    fn converted(&self, expr: &Expr, to: &str) -> String {
+        let printed = self.print(expr, None);
+        if self.pretty && printed.binding == Binding::Atom {
+            format!("{}::{to}", printed.text)
+        } else {
+            format!("({})::{to}", printed.text)
+        }
+    }
+
+    /// An argument that gains no type, even if it is a literal.
+    fn unchanged(&self, expr: &Expr) -> String {
+        if is_untyped(expr) { unnest(expr).to_string() } else { self.argument(expr, None) }
     }
 
     fn cast(&self, inner: &Expr, to: &ast::DataType) -> Printed {
@@ -360,7 +397,9 @@ impl Printer<'_> {
             _ => Binding::Other,
         };
         let (a, b) = (self.type_of(left), self.type_of(right));
-        let (left, right) = (self.side(left, a, b, binding), self.side(right, b, a, binding));
+        let call = self.operator(if binding == Binding::Is { "=" } else { op }, left, right);
+        let parameter = |at: usize| call.as_ref().and_then(|call| call.arg_types.get(at).copied());
+        let (left, right) = (self.side(left, b, parameter(0), binding), self.side(right, a, parameter(1), binding));
         Printed { text: format!("{left} {} {right}", operator_name(op, a, b)), binding }
     }
 
@@ -370,45 +409,17 @@ impl Printer<'_> {
         function.map(|function| extension::function_prefix(function.oid)).unwrap_or_default()
     }
 
-    /// One side of an operator: `own` is its type, `other` that of the other side.
-    fn side(&self, expr: &Expr, own: Option<DataType>, other: Option<DataType>, around: Binding) -> String {
-        let bare = unnest(expr);
-        let string = |t: DataType| if matches!(t, DataType::VARCHAR | DataType::NAME | DataType::UNKNOWN) { DataType::TEXT } else { t };
+    /// One side of an operator: `other` is the type of the other side, `parameter` the type that the operator takes here.
+    fn side(&self, expr: &Expr, other: Option<DataType>, parameter: Option<DataType>, around: Binding) -> String {
+        let own = self.type_of(expr);
         // `varchar` has no operators of its own.
-        if own == Some(DataType::VARCHAR) && matches!(bare, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) {
-            let name = self.operand(expr, None, Binding::Atom);
-            let to = if other == Some(DataType::BPCHAR) { "bpchar" } else { "text" };
-            return if self.pretty { format!("{name}::{to}") } else { format!("({name})::{to}") };
+        if let (Some(DataType::VARCHAR), Some(to @ (DataType::TEXT | DataType::BPCHAR)), Some(_)) = (own, parameter, column_parts(expr)) {
+            return self.converted(expr, to.typname());
         }
         if let Some(target) = other.and_then(|o| widened(own, o)) {
-            let printed = self.print(expr, None);
-            let bare = self.pretty && printed.binding == Binding::Atom;
-            return if bare { format!("{}::{target}", printed.text) } else { format!("({})::{target}", printed.text) };
+            return self.converted(expr, target);
         }
-        self.operand(expr, Some(string(other.unwrap_or(DataType::TEXT))), around)
-    }
-
-    fn in_list(&self, expr: &Expr, list: &[Expr], negated: bool) -> Printed {
-        let (op, word) = if negated { ("<>", "ALL") } else { ("=", "ANY") };
-        let own = self.type_of(expr);
-        let element = own.or_else(|| list.iter().find_map(|e| self.type_of(e)));
-        let item = |e: &Expr| match e {
-            // PostgreSQL gives the literals the type of the column, and casts the whole array.
-            Expr::Cast { expr: literal, .. } if own == Some(DataType::VARCHAR) && self.type_of(e) == Some(DataType::TEXT) => {
-                self.argument(if string_of(literal).is_some() { literal } else { e }, own)
-            }
-            _ => self.taken(e, element.filter(|ty| !ty.is_string()), element),
-        };
-        let items: Vec<String> = list.iter().map(item).collect();
-        let array = format!("ARRAY[{}]", items.join(", "));
-        let (left, array) = match own {
-            Some(DataType::VARCHAR) => {
-                let array = if self.pretty { format!("{array}::text[]") } else { format!("({array})::text[]") };
-                (self.side(expr, own, None, Binding::Comparison), array)
-            }
-            _ => (self.operand(expr, None, Binding::Comparison), array),
-        };
-        Printed { text: format!("{left} {op} {word} ({array})"), binding: Binding::Any }
+        self.operand(expr, parameter.filter(|ty| !ty.is_pseudo()).or(other), around)
     }
 
     fn compare_array(&self, left: &Expr, op: &BinaryOperator, word: &str, right: &Expr) -> Printed {
@@ -435,10 +446,18 @@ impl Printer<'_> {
         let plain: Option<Vec<&Expr>> = if star { Some(vec![]) } else { list.args.iter().map(plain_argument).collect() };
         let Some(plain) = plain else { return self.as_written(&Expr::Function(function.clone())) };
         let upper = matches!(name, "coalesce" | "greatest" | "least" | "nullif" | "grouping" | "row").then(|| name.to_uppercase());
-        let common = plain.iter().find_map(|e| self.type_of(e)).filter(|_| upper.is_some() && name != "row");
+        // `ROW(t.*)` would be the columns of `t`, not its row.
+        if name == "row" && plain.iter().any(|e| column_parts(e).is_some() && self.whole_row(e).is_some()) {
+            return self.as_written(&Expr::Function(function.clone()));
+        }
+        let common = if upper.is_some() && name != "row" { self.common_type(plain.iter().copied()) } else { None };
         let taken = if upper.is_some() { None } else { self.resolved(name, &plain) }.map(|call| call.arg_types);
         let argument = |(at, e): (usize, &&Expr)| self.taken(e, taken.as_ref().and_then(|t| t.get(at)).copied(), common);
-        let args: Vec<String> = plain.iter().enumerate().map(argument).collect();
+        // With DISTINCT, the keys of ORDER BY must be the same expressions as the arguments.
+        let is_matched = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct) && !list.clauses.is_empty();
+        let matched = |e: &&Expr| self.unchanged(e);
+        let args: Vec<String> =
+            if is_matched { plain.iter().map(matched).collect() } else { plain.iter().enumerate().map(argument).collect() };
         let called = upper.unwrap_or_else(|| if name.contains(['.', '"']) { name.to_owned() } else { quote_ident(name) });
         let mut text = format!("{}{called}(", self.function_schema(name, &plain));
         text += if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct) { "DISTINCT " } else { "" };
@@ -524,12 +543,6 @@ impl Printer<'_> {
         keys.iter().map(key).collect::<Vec<_>>().join(", ")
     }
 
-    /// Which function a call means.
-    fn resolved(&self, name: &str, args: &[&Expr]) -> Option<ResolvedCall> {
-        let types: Vec<DataType> = args.iter().map(|e| self.type_of(e).unwrap_or(DataType::UNKNOWN)).collect();
-        resolve_function(name, &types, false).ok()
-    }
-
     /// An argument of a function that takes this type: converted by name, where the types differ.
     fn taken(&self, expr: &Expr, parameter: Option<DataType>, common: Option<DataType>) -> String {
         if let Some(row) = self.whole_row(expr) {
@@ -538,10 +551,7 @@ impl Printer<'_> {
         let parameter = parameter.filter(|ty| !ty.is_pseudo());
         match (self.type_of(expr), parameter) {
             (Some(own), Some(to)) if own != to && !own.is_own() && !(own.is_string() && to.is_string() && own != DataType::VARCHAR) => {
-                let printed = self.print(expr, None);
-                let bare = self.pretty && printed.binding == Binding::Atom;
-                let name = format_type(to, NO_TYPMOD);
-                if bare { format!("{}::{name}", printed.text) } else { format!("({})::{name}", printed.text) }
+                self.converted(expr, &format_type(to, NO_TYPMOD))
             }
             _ => self.argument(expr, parameter.or(common)),
         }
@@ -558,10 +568,8 @@ impl Printer<'_> {
         scope.relation(&name.value).map(|relation| format!("{}.*", quote_ident(&relation.shown)))
     }
 
-    fn case(&self, operand: Option<&Expr>, conditions: &[ast::CaseWhen], otherwise: Option<&Expr>, expected: Option<DataType>) -> Printed {
-        let results = conditions.iter().map(|c| &c.result).chain(otherwise);
-        let are_literals = results.clone().all(|e| matches!(unnest(e), Expr::Value(_)));
-        let ty = results.clone().find_map(|e| self.type_of(e)).or(expected).or(are_literals.then_some(DataType::TEXT));
+    fn case(&self, operand: Option<&Expr>, conditions: &[ast::CaseWhen], otherwise: Option<&Expr>) -> Printed {
+        let ty = self.common_type(otherwise.into_iter().chain(conditions.iter().map(|c| &c.result)));
         let tested = operand.and_then(|o| self.type_of(o));
         // In a query its lines stand under the clauses.
         let line = if self.scope.is_some() { "\n        " } else { "\n" };
@@ -577,55 +585,6 @@ impl Printer<'_> {
             None => text += &format!("{line}    ELSE {}", literal(&Value::Null, ty)),
         }
         atom(format!("{text}{line}END"))
-    }
-
-    /// The type of an expression, `None` if it is an untyped literal or not known.
-    pub fn type_of(&self, expr: &Expr) -> Option<DataType> {
-        match unnest(expr) {
-            Expr::Identifier(_) | Expr::CompoundIdentifier(_) => {
-                let parts = column_parts(expr)?;
-                match self.scope {
-                    Some(scope) => scope.find(parts).and_then(|c| c.1.ty),
-                    None => self.columns.iter().find(|c| Some(&c.name) == parts.last().map(|p| &p.value)).map(|c| c.ty),
-                }
-            }
-            Expr::Cast { data_type, .. } => parse_type(data_type),
-            Expr::Collate { expr, .. } => self.type_of(expr),
-            Expr::TypedString(typed) => parse_type(&typed.data_type),
-            Expr::Value(value) => match &value.value {
-                Value::Number(n, _) => Some(number_type(n)),
-                Value::Boolean(_) => Some(DataType::BOOL),
-                _ => None,
-            },
-            Expr::UnaryOp { op: UnaryOperator::Minus | UnaryOperator::Plus, expr } => self.type_of(expr),
-            Expr::BinaryOp { left, op, right } => match op.to_string().as_str() {
-                "+" | "-" | "*" | "/" | "%" => match (self.type_of(left), self.type_of(right)) {
-                    (Some(a), Some(b)) if a == b => Some(a),
-                    (Some(DataType::NUMERIC), _) | (_, Some(DataType::NUMERIC)) => Some(DataType::NUMERIC),
-                    _ => None,
-                },
-                "||" => Some(DataType::TEXT),
-                "AND" | "OR" | "=" | "<>" | "<" | "<=" | ">" | ">=" => Some(DataType::BOOL),
-                symbol => {
-                    let right = self.type_of(right).unwrap_or(DataType::UNKNOWN);
-                    let resolved = crate::functions::resolve_operator(symbol, Some(self.type_of(left)?), right).ok()?;
-                    Some(resolved.call.returns).filter(|ty| !ty.is_pseudo())
-                }
-            },
-            Expr::Function(function) => {
-                let name = function.name.to_string();
-                if let ast::FunctionArguments::List(list) = &function.args
-                    && let Some(args) = list.args.iter().map(plain_argument).collect::<Option<Vec<&Expr>>>()
-                    && let Some(call) = self.resolved(name.strip_prefix("pg_catalog.").unwrap_or(&name), &args)
-                {
-                    return Some(call.returns).filter(|ty| !ty.is_pseudo());
-                }
-                let overloads = crate::functions::functions_named(name.strip_prefix("pg_catalog.").unwrap_or(&name));
-                let first = overloads.first()?.returns;
-                (!first.is_pseudo() && overloads.iter().all(|f| f.returns == first)).then_some(first)
-            }
-            _ => None,
-        }
     }
 }
 
@@ -741,13 +700,6 @@ fn number_type(digits: &str) -> DataType {
     }
 }
 
-fn negative(value: &Value) -> Option<String> {
-    match value {
-        Value::Number(n, _) => Some(format!("'-{n}'::{}", format_type(number_type(n), NO_TYPMOD))),
-        _ => None,
-    }
-}
-
 /// A literal in the type it takes from where it stands.
 fn literal(value: &Value, expected: Option<DataType>) -> String {
     match value {
@@ -773,7 +725,8 @@ fn typed_literal(s: &str, ty: DataType) -> String {
 }
 
 fn parse_type(ty: &ast::DataType) -> Option<DataType> {
-    let text = ty.to_string().to_lowercase();
+    let text = ty.to_string();
+    let text = if text.contains('"') { text } else { text.to_lowercase() };
     // Modifiers stand before the array brackets and time zone words.
     let bare = match (text.find('('), text.find(')')) {
         (Some(open), Some(close)) if open < close => format!("{}{}", text[..open].trim_end(), &text[close + 1..]),
@@ -797,7 +750,10 @@ fn type_name(ty: &ast::DataType) -> String {
             match (text.find('('), text.find(')')) {
                 (Some(open), Some(close)) if open < close => match name.find(' ').filter(|_| name.starts_with("time")) {
                     Some(space) => format!("{}{}{}", &name[..space], &text[open..=close], &name[space..]),
-                    None => format!("{name}{}", text[open..=close].replace(' ', "")),
+                    None => {
+                        let element = name.trim_end_matches("[]");
+                        format!("{element}{}{}", text[open..=close].replace(' ', ""), &name[element.len()..])
+                    }
                 },
                 _ => format_typed(known, NO_TYPMOD),
             }

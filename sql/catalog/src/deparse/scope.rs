@@ -117,6 +117,12 @@ impl Scope<'_> {
         merged.or_else(|| columns.find(|c| c.1.name == column.value)).or_else(|| self.outer?.find(parts))
     }
 
+    /// Whether a name is a column of this query, as opposed to one around it.
+    pub(super) fn owns(&self, parts: &[Ident]) -> bool {
+        let Some((_, found)) = self.find(parts) else { return false };
+        self.merged.iter().chain(self.relations.iter().flat_map(|relation| &relation.columns)).any(|column| std::ptr::eq(column, found))
+    }
+
     /// A relation whose whole row a name means.
     pub fn relation(&self, name: &str) -> Option<&ScopeRelation> {
         self.relations.iter().find(|r| r.name == name).or_else(|| self.outer?.relation(name))

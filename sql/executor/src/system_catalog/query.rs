@@ -20,7 +20,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::deparse::{Objects, Printer, Queries, column_parts, direction};
-use crate::functions::{SessionView, quote_ident};
+use crate::functions::{SessionView, quote_ident, select_common_type};
 use crate::grammar::ast_extensions::{Cycle, ExprNode, MarkValues, Search, SearchOrder};
 use crate::plan::bind::name_of;
 use crate::types::{DataType, Datum, Io, to_text};
@@ -342,7 +342,9 @@ impl QueryPrinter<'_> {
     fn group_by(&self, group_by: &GroupByExpr, names: &[String], items: &[Expr], scope: &Scope<'_>) -> Option<String> {
         let GroupByExpr::Expressions(groups, modifiers) = group_by else { return None };
         let Some(first) = groups.first() else { return Some(String::new()) };
-        if !modifiers.is_empty() {
+        // Grouping sets tell equal result columns apart by their numbers and names, which are not printed.
+        let has_sets = groups.iter().any(|group| matches!(group, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_)));
+        if !modifiers.is_empty() || (has_sets && items.iter().enumerate().any(|(at, item)| items[..at].contains(item))) {
             return None;
         }
         let key = |e: &Expr| {
@@ -420,23 +422,31 @@ impl QueryPrinter<'_> {
     /// The columns of a query.
     pub fn columns(&self, query: &ast::Query, outer: Option<&Scope<'_>>) -> Option<Vec<ScopeColumn>> {
         let around = self.with_queries(query.with.as_ref(), outer)?;
-        let mut body = &*query.body;
-        while let SetExpr::SetOperation { left, .. } = body {
-            body = left;
-        }
+        self.columns_of(&query.body, &around)
+    }
+
+    fn columns_of(&self, body: &SetExpr, around: &Scope<'_>) -> Option<Vec<ScopeColumn>> {
         match body {
+            SetExpr::SetOperation { left, right, .. } => {
+                let mut columns = self.columns_of(left, around)?;
+                // A recursive term has no columns yet. It takes the types of the first term.
+                for (column, other) in columns.iter_mut().zip(self.columns_of(right, around).unwrap_or_default()) {
+                    column.ty = column.ty.zip(other.ty).and_then(|(left, right)| select_common_type(&[left, right], "").ok());
+                }
+                Some(columns)
+            }
             SetExpr::Select(select) => {
-                let scope = self.scope(&select.from, Some(&around))?;
+                let scope = self.scope(&select.from, Some(around))?;
                 let items = self.items(select)?;
                 // Here it does not matter how the expressions print.
                 let types = self.types(&scope, |printer| items.iter().map(|item| printer.type_of(&item.0)).collect());
                 Some(items.into_iter().zip(types).map(|(item, ty)| ScopeColumn::new(item.1, ty)).collect())
             }
             SetExpr::Values(values) => {
-                let types = self.types(&around, |printer| types_of(values, printer));
+                let types = self.types(around, |printer| types_of(values, printer));
                 Some(types.into_iter().enumerate().map(|(at, ty)| ScopeColumn::new(format!("column{}", at + 1), ty)).collect())
             }
-            SetExpr::Query(inner) => self.columns(inner, Some(&around)),
+            SetExpr::Query(inner) => self.columns(inner, Some(around)),
             _ => None,
         }
     }
@@ -500,9 +510,9 @@ fn meant<'e>(expr: &'e Expr, names: &[String], items: &'e [Expr], scope: &Scope<
     })
 }
 
-/// The types of the columns of VALUES, as far as a row tells them.
+/// The types of the columns of VALUES, as far as they are certain.
 fn types_of(values: &ast::Values, printer: &Printer<'_>) -> Vec<Option<DataType>> {
     let width = values.rows.first().map_or(0, |row| row.content.len());
-    let of = |at: usize| values.rows.iter().find_map(|row| printer.type_of(row.content.get(at)?));
+    let of = |at: usize| printer.common_type(values.rows.iter().filter_map(|row| row.content.get(at)));
     (0..width).map(of).collect()
 }

@@ -10,7 +10,7 @@ use crate::catalog::descriptor::{ColumnDescriptor, Oid};
 use crate::catalog::pinned::{self, PinnedRelation, keeps_old_names};
 use crate::deparse::Printer;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
-use crate::functions::{FunctionBody, functions_named, quote_ident};
+use crate::functions::{FunctionBody, functions_named, quote_ident, select_common_type};
 use crate::grammar::ast_extensions::{RowsFrom, Sample};
 use crate::types::DataType;
 
@@ -21,7 +21,7 @@ impl QueryPrinter<'_> {
         for item in from {
             self.add(item, &mut scope)?;
         }
-        // A column that FULL JOIN has merged is shown without a relation.
+        // A column that belongs to neither side of its join is shown without a relation.
         let merged: Vec<String> = scope.merged.iter().map(|column| column.name.clone()).collect();
         reserve(&mut scope.relations, &merged);
         Some(scope)
@@ -34,12 +34,18 @@ impl QueryPrinter<'_> {
             let before = scope.relations.len();
             self.add_factor(&join.relation, scope)?;
             let names = merged(&join.join_operator, &scope.relations[first..before], &scope.relations[before..])?;
-            reserve(&mut scope.relations[first..], &names);
-            if matches!(join.join_operator, JoinOperator::FullOuter(_)) {
-                let ty = |name: &String| scope.relations[first..].iter().flat_map(|r| &r.columns).find(|c| c.name == *name)?.ty;
-                let columns: Vec<ScopeColumn> = names.iter().map(|name| ScopeColumn::new(name.clone(), ty(name))).collect();
-                scope.merged.extend(columns);
+            let (left, right) = scope.relations[first..].split_at(before - first);
+            let type_in = |side: &[ScopeRelation], name: &String| side.iter().flat_map(|r| &r.columns).find(|c| c.name == *name)?.ty;
+            let is_full = matches!(join.join_operator, JoinOperator::FullOuter(_));
+            for name in &names {
+                let types = type_in(left, name).zip(type_in(right, name));
+                // Like those of a full join, a column that is merged from two types belongs to neither side.
+                if is_full || types.is_some_and(|(left, right)| left != right) {
+                    let ty = types.and_then(|(left, right)| select_common_type(&[left, right], "").ok());
+                    scope.merged.push(ScopeColumn::new(name.clone(), ty));
+                }
             }
+            reserve(&mut scope.relations[first..], &names);
         }
         Some(())
     }

@@ -6,7 +6,8 @@ use super::args::{Entry, array, mismatch, one_dimension};
 use super::{FunctionBody, FunctionDef, TypedFn, Volatility};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::own::{Attribute, attributes};
-use crate::types::{Array, DataType, Datum, Record, record_fields};
+use crate::types::range::Bound;
+use crate::types::{Array, DataType, Datum, Multirange, Range, Record, record_fields};
 
 /// `(names text[], fields…)`: the whole row of a relation that has no row type.
 pub static NAMED_ROW: FunctionDef = typed("named_row", DataType::RECORD, |_, types, x| {
@@ -50,8 +51,19 @@ fn conformed(ty: DataType, value: &Datum) -> Datum {
             let elements = array.elements.iter().map(|element| conformed(array.element, element)).collect();
             Datum::Array(Array { element: array.element, dims: array.dims.clone(), elements }.into())
         }
+        (Datum::Range(range), _) => Datum::Range(conformed_range(range).into()),
+        (Datum::Multirange(all), _) => {
+            Datum::Multirange(Multirange { ty: all.ty, ranges: all.ranges.iter().map(conformed_range).collect() }.into())
+        }
         _ => value.clone(),
     }
+}
+
+fn conformed_range(range: &Range) -> Range {
+    let Some(subtype) = range.ty.range_subtype() else { return range.clone() };
+    let bound = |bound: &Bound| Bound::new(bound.value.as_ref().map(|value| conformed(subtype, value)), bound.inclusive);
+    let bounds = range.bounds.as_ref().map(|(lower, upper)| (bound(lower), bound(upper)));
+    Range { ty: range.ty, bounds }
 }
 
 const fn typed(name: &'static str, returns: DataType, body: TypedFn) -> FunctionDef {

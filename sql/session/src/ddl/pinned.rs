@@ -9,7 +9,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::partition::{division, each_part, parts};
 use crate::catalog::pinned::{self, Definition, PinnedRelation, Tree, each_definition, each_factor};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::types::TypeKind;
+use crate::catalog::types::{TypeDescriptor, TypeKind};
 use crate::error::Result;
 
 impl DdlRun<'_> {
@@ -24,26 +24,37 @@ impl DdlRun<'_> {
                 }
             }
         };
-        let catalog = self.catalog().clone();
-        for old in catalog.relations.values().filter(|relation| relation.database == self.database) {
+        let (relations, types) = self.with_definitions(&mut rewrite);
+        relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
+        types.into_iter().for_each(|ty| self.put_type(ty));
+        outcome
+    }
+
+    /// The relations and domains of the database whose definitions `rewrite` changes, with those changes.
+    pub(super) fn with_definitions(
+        &self,
+        rewrite: &mut dyn FnMut(Definition, &mut String),
+    ) -> (Vec<RelationDescriptor>, Vec<TypeDescriptor>) {
+        let (mut relations, mut types) = (Vec::new(), Vec::new());
+        for old in self.catalog().relations.values().filter(|relation| relation.database == self.database) {
             let mut relation = old.as_ref().clone();
-            each_definition(&mut relation, &mut rewrite);
+            each_definition(&mut relation, rewrite);
             if relation != **old {
-                self.changes.put_relation(relation);
+                relations.push(relation);
             }
         }
-        let database = self.database;
-        for old in catalog.types.values().filter(|ty| ty.database == database) {
+        for old in self.catalog().types.values().filter(|ty| ty.database == self.database) {
             let mut ty = old.as_ref().clone();
             if let TypeKind::Domain(domain) = &mut ty.kind {
-                let checks = domain.checks.iter_mut().map(|check| &mut check.expression);
-                checks.chain(&mut domain.default).for_each(|text| rewrite(Definition::Condition, text));
+                let default = Definition::Default(domain.base, domain.typmod);
+                domain.checks.iter_mut().for_each(|check| rewrite(Definition::Condition, &mut check.expression));
+                domain.default.iter_mut().for_each(|text| rewrite(default, text));
             }
             if ty != **old {
-                self.put_type(ty);
+                types.push(ty);
             }
         }
-        outcome
+        (relations, types)
     }
 
     /// After ATTACH or DETACH PARTITION: the columns of `root` and of its partitions have the ids of another table than `before`.

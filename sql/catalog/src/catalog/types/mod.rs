@@ -7,6 +7,7 @@
 //! ```
 //! A type's OID says what kind of type it is (`types::own`), so `pg_type.oid` of a type is not a number of the counter that all objects share, but has one inside.
 
+pub mod constants;
 mod descriptor;
 pub mod references;
 pub mod syntax;

@@ -116,7 +116,7 @@ pub fn relation_constants(text: &str) -> impl Iterator<Item = Oid> {
 }
 
 /// A string literal that prints correctly: sqlparser takes some quotes in a plain literal for escaped already.
-fn string(text: String) -> Value {
+pub(super) fn string(text: String) -> Value {
     if text.contains("''") || text.contains("\\'") { Value::EscapedStringLiteral(text) } else { Value::SingleQuotedString(text) }
 }
 
@@ -191,7 +191,7 @@ impl<'a> Literals<'a> {
             Expr::TypedString(typed) => {
                 let literal = self.literal(&mut typed.value);
                 // `char 'abc'` has no length, unlike `'abc'::char`.
-                if matches!(typed.data_type, ast::DataType::Char(None) | ast::DataType::Character(None)) {
+                if matches!(typed.data_type, ast::DataType::Char(None) | ast::DataType::Character(None) | ast::DataType::Bit(None)) {
                     return literal;
                 }
                 let is_replaced = literal.is_some() || own_type(&typed.data_type).is_some();

@@ -87,10 +87,12 @@ impl Binder<'_> {
                 None => self.fail(ident.span, SqlState::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", ident.value)),
             };
         }
-        let wanted = self.over_proposed(element, proposed)?;
+        let collated = self.over_proposed(element, proposed)?;
+        let wanted = self.over_proposed(without_collation(element), proposed)?;
         for column in table.columns.iter().filter(|column| column.index_expression) {
             let Some(text) = &column.generated else { continue };
-            if same(&self.stored(text, Some(row.clone()))?.0, &wanted) {
+            let key = self.stored(text, Some(row.clone()))?.0;
+            if same(&key, &wanted) || same(&key, &collated) {
                 return Ok(column.id);
             }
         }
@@ -138,9 +140,16 @@ fn no_arbiter() -> SqlError {
 
 /// The column that an element of the target is, whatever its collation.
 fn plain_column(element: &ast::Expr) -> Option<&ast::Ident> {
-    match element {
+    match without_collation(element) {
         ast::Expr::Identifier(ident) => Some(ident),
-        ast::Expr::Collate { expr, .. } | ast::Expr::Nested(expr) => plain_column(expr),
         _ => None,
+    }
+}
+
+/// An index keeps the collation of a key apart from its expression.
+fn without_collation(element: &ast::Expr) -> &ast::Expr {
+    match element {
+        ast::Expr::Collate { expr, .. } | ast::Expr::Nested(expr) => without_collation(expr),
+        other => other,
     }
 }

@@ -231,6 +231,9 @@ fn called(item: &TableFactor, name: &str) -> Option<Ident> {
             [ident] if ident.value == name => Some(alias.as_ref().map_or_else(|| ident.clone(), |a| a.name.clone())),
             _ => None,
         },
+        TableFactor::NestedJoin { table_with_joins: join, alias: None } => {
+            std::iter::once(&join.relation).chain(join.joins.iter().map(|j| &j.relation)).find_map(|item| called(item, name))
+        }
         _ => None,
     }
 }

@@ -350,6 +350,7 @@ impl DdlRun<'_> {
                 self.shown(view)
             )));
         }
+        self.refuse_retype_under_policy(old, name)?;
         let collation = collation.map(|c| self.collation(c, ty)).transpose()?.flatten();
         let RelationKind::Table(table) = &mut new.kind else { return Err(not_a_table(&old.name)) };
         let frozen = table.clone();

@@ -205,12 +205,14 @@ impl DdlRun<'_> {
     async fn alter_one(&mut self, id: Oid, action: &AlterAction) -> Result<()> {
         match action {
             AlterAction::AddColumn { if_not_exists, column } => {
+                let before = self.catalog().clone();
                 self.alter_add_column(id, *if_not_exists, column).await?;
-                self.conform_stored_values(crate::types::DataType(id), false).await
+                self.conform_to_type(before, crate::types::DataType(id)).await
             }
             AlterAction::DropColumn { if_exists, name, cascade } => {
+                let before = self.catalog().clone();
                 self.drop_column(id, name, *if_exists, *cascade).await?;
-                self.conform_stored_values(crate::types::DataType(id), true).await
+                self.conform_to_type(before, crate::types::DataType(id)).await
             }
             AlterAction::AlterColumn { name, change } => {
                 self.alter_column(id, name, change).await?;

@@ -13,7 +13,7 @@ use crate::catalog::pinned::{self, Definition};
 use crate::ddl::DdlRun;
 use crate::ddl::remove::dependents;
 use crate::ddl::rename::{names_column, with_column_renamed};
-use crate::error::Result;
+use crate::error::{Result, SqlError, SqlState};
 use crate::rights::Policy;
 
 /// A policy and its table.
@@ -81,9 +81,9 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    /// Before a column goes: policies that look at it go with CASCADE, or keep it.
-    pub(in crate::ddl) fn drop_column_policies(&mut self, id: Oid, column: &ColumnDescriptor, cascade: bool) -> Result<()> {
-        let relation = self.current(id)?;
+    /// The policies whose conditions use a column of `relation`.
+    fn policies_of_column(&self, relation: &RelationDescriptor, column: &ColumnDescriptor) -> Vec<Found> {
+        let id = relation.id;
         let looks = |r: &RelationDescriptor, policy: &Policy| {
             let called = policy.called.get(&column.id).unwrap_or(&column.name);
             let names = |text: &String| match relation.table() {
@@ -97,7 +97,21 @@ impl DdlRun<'_> {
             };
             conditions(policy).any(|text| (is_own && names(text)) || in_subquery(text))
         };
-        let found = self.policies_where(looks);
+        self.policies_where(looks)
+    }
+
+    /// A policy keeps the type of the columns that it uses.
+    pub(in crate::ddl) fn refuse_retype_under_policy(&self, relation: &RelationDescriptor, name: &str) -> Result<()> {
+        let Some(column) = relation.table().and_then(|table| table.column_named(name)) else { return Ok(()) };
+        let Some(policy) = self.policies_of_column(relation, column).into_iter().next() else { return Ok(()) };
+        let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot alter type of a column used in a policy definition");
+        Err(error.detail(format!("{} depends on column \"{name}\"", self.policy_shown(&policy))))
+    }
+
+    /// Before a column goes: policies that look at it go with CASCADE, or keep it.
+    pub(in crate::ddl) fn drop_column_policies(&mut self, id: Oid, column: &ColumnDescriptor, cascade: bool) -> Result<()> {
+        let relation = self.current(id)?;
+        let found = self.policies_of_column(&relation, column);
         if found.is_empty() {
             return Ok(());
         }

@@ -65,9 +65,9 @@ impl DdlRun<'_> {
                 for action in actions {
                     self.alter_attribute(&mut ty, action)?;
                 }
-                let of = ty.ty;
+                let (of, before) = (ty.ty, self.catalog().clone());
                 self.put_type(ty);
-                return self.conform_stored_values(of, actions.iter().any(|action| matches!(action, AttributeAction::Drop { .. }))).await;
+                return self.conform_to_type(before, of).await;
             }
             of_domain => return self.alter_domain(ty, of_domain).await,
         }

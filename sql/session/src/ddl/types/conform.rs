@@ -1,41 +1,125 @@
-//! Stored values of a composite type that has gained or lost an attribute.
+//! Stored values and constants of a composite type that has gained or lost an attribute.
 //!
-//! An older value can still be read (`types::record`), but its bytes differ from those of an equal newer one. A dropped field would keep
-//! them apart in every comparison, a missing one only in index keys. In those cases the table is rewritten.
+//! An older value can still be read (`types::record`), but its bytes differ from those of an equal newer one, in comparisons and in the keys
+//! that it enters later. So the tables that hold such values are rewritten, and so are the constants in definitions and partition bounds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::catalog::descriptor::{ColumnDescriptor, Oid, RelationDescriptor};
+use crate::catalog::descriptor::*;
+use crate::catalog::partition::parts;
+use crate::catalog::pinned::{self, Definition, Tree};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::types::constants::TypeChange;
+use crate::catalog::types::references;
 use crate::catalog::uses;
-use crate::ddl::DdlRun;
 use crate::ddl::names::quote;
+use crate::ddl::{DdlRun, Job};
 use crate::error::Result;
+use crate::system_catalog::Lookup;
 use crate::types::DataType;
+use crate::types::own::Seen;
 
 impl DdlRun<'_> {
-    /// Rewrites the tables that need it. `has_lost`: an attribute of `ty` was dropped.
-    pub(in crate::ddl) async fn conform_stored_values(&mut self, ty: DataType, has_lost: bool) -> Result<()> {
-        let mut tables: BTreeMap<Oid, Vec<ColumnDescriptor>> = BTreeMap::new();
+    /// Follows a change to the attributes of `ty`. The row types of a table's partitions change with its own.
+    pub(in crate::ddl) async fn conform_to_type(&mut self, before: CatalogSnapshot, ty: DataType) -> Result<()> {
+        let partitioned = self.catalog().relations.get(&ty.0).and_then(|relation| relation.partitioned.as_ref());
+        let partitions = partitioned.map(|partitioned| parts(&partitioned.division)).unwrap_or_default();
+        let changed: Vec<DataType> = partitions.iter().map(|part| DataType(part.relation)).chain([ty]).collect();
+        let mut tables: BTreeMap<Oid, BTreeMap<u32, ColumnDescriptor>> = BTreeMap::new();
         // A table that starts to use the type meanwhile conflicts on the type itself.
-        for (table, column, _) in uses::unnoted(|| self.columns_with(ty)) {
-            let has_rows = table.materialized.as_ref().is_none_or(|query| query.populated);
-            if has_rows && (has_lost || is_key(&table, &column)) {
-                tables.entry(table.id).or_default().push(column);
-            }
+        for (table, column, _) in uses::unnoted(|| changed.iter().flat_map(|ty| self.columns_with(*ty)).collect::<Vec<_>>()) {
+            tables.entry(table.id).or_default().insert(column.id, column);
         }
+        let seen = |catalog: CatalogSnapshot| Seen::of(Arc::new(Lookup::new(Arc::new(catalog), self.database)));
+        let change = TypeChange { before: seen(before), after: seen(self.catalog_after_rewrite(ty.0)) };
+        let mut affected: BTreeSet<DataType> = changed.iter().copied().chain(tables.keys().map(|id| DataType(*id))).collect();
+        uses::unnoted(|| {
+            let types = self.catalog().types.values().map(|other| other.ty);
+            affected.extend(types.filter(|other| changed.iter().any(|ty| self.contains(*other, *ty, 0))));
+        });
+        self.conform_definitions(&change, &affected)?;
         for (id, columns) in tables {
-            let table = self.current(id)?;
-            let conformed = |column: &ColumnDescriptor| format!("pg_catalog.meridian_conform({})", quote(&column.name));
-            let casts: Vec<(&str, String)> = columns.iter().map(|column| (column.name.as_str(), conformed(column))).collect();
-            self.rewrite(&table, table.clone(), &casts).await?;
+            let mut table = self.current(id)?;
+            if let (Some(partitioned), RelationKind::Table(stored)) = (&mut table.partitioned, &table.kind) {
+                conform_bounds(&change, &mut partitioned.division, stored);
+                self.changes.put_relation(table);
+                table = self.current(id)?;
+            }
+            if table.materialized.as_ref().is_none_or(|query| query.populated) {
+                let conformed = |column: &ColumnDescriptor| format!("pg_catalog.meridian_conform({})", quote(&column.name));
+                let casts: Vec<(&str, String)> = columns.values().map(|column| (column.name.as_str(), conformed(column))).collect();
+                self.rewrite(&table, table.clone(), &casts).await?;
+            }
         }
         Ok(())
     }
+
+    /// The catalog with the columns that a table has at the end of the statement. A rewritten table gets new columns from its copy.
+    fn catalog_after_rewrite(&self, id: Oid) -> CatalogSnapshot {
+        let mut catalog = self.catalog().clone();
+        let copy = self.jobs.iter().rev().find_map(|job| match job {
+            Job::Adopt { table, scratch } if *table == id => catalog.relations.get(scratch),
+            _ => None,
+        });
+        if let (Some(copy), Some(table)) = (copy, catalog.relations.get(&id)) {
+            let table = RelationDescriptor { kind: copy.kind.clone(), ..table.as_ref().clone() };
+            catalog.relations.insert(id, Arc::new(table));
+        }
+        catalog
+    }
+
+    /// Rewrites the constants of the `affected` types.
+    fn conform_definitions(&mut self, change: &TypeChange, affected: &BTreeSet<DataType>) -> Result<()> {
+        let mut outcome = Ok(());
+        let mut rewrite = |definition: Definition, text: &mut String| {
+            let assigned = match definition {
+                Definition::Default(ty, _) | Definition::Generated(ty, _) => Some(ty),
+                _ => None,
+            };
+            let assigned = assigned.filter(|ty| affected.contains(&ty.element().unwrap_or(*ty)));
+            if assigned.is_none() && !affected.iter().any(|ty| references::mentions(text, *ty)) {
+                return;
+            }
+            let rewritten = pinned::rewritten(definition, text, |tree| {
+                change.follow_casts(tree);
+                if let (Tree::Expression(value), Some(ty)) = (tree, assigned) {
+                    change.follow_value(value, ty);
+                }
+            });
+            match rewritten {
+                Ok(rewritten) => *text = rewritten,
+                Err(error) => outcome = Err(error),
+            }
+        };
+        let (relations, types) = uses::unnoted(|| self.with_definitions(&mut rewrite));
+        relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
+        types.into_iter().for_each(|ty| self.put_type(ty));
+        outcome
+    }
 }
 
-/// Whether an index may have the column's values in its keys. An index expression may be made of any column.
-fn is_key(relation: &RelationDescriptor, column: &ColumnDescriptor) -> bool {
-    let Some(table) = relation.table() else { return false };
-    let is_meant = |id: u32| id == column.id || table.column(id).is_some_and(|key| key.index_expression && key.ty.is_own());
-    table.all_indexes().flat_map(|index| &index.keys).any(|key| is_meant(key.column))
+fn conform_bounds(change: &TypeChange, division: &mut Division, table: &TableDescriptor) {
+    let key: Vec<Option<DataType>> = division.key.iter().map(|id| table.column(*id).map(|column| column.ty)).collect();
+    let conform = |text: &mut String, at: usize| {
+        if let Some(new) = key.get(at).copied().flatten().filter(|ty| ty.is_own()).and_then(|ty| change.literal(text, ty)) {
+            *text = new;
+        }
+    };
+    for part in &mut division.parts {
+        match &mut part.bound {
+            PartitionBound::List(values) => values.iter_mut().flatten().for_each(|text| conform(text, 0)),
+            PartitionBound::Range { from, to } => {
+                for (at, bound) in from.iter_mut().enumerate().chain(to.iter_mut().enumerate()) {
+                    if let RangeBound::Value(text) = bound {
+                        conform(text, at);
+                    }
+                }
+            }
+            PartitionBound::Default | PartitionBound::Hash { .. } => {}
+        }
+        if let PartRows::Divided(below) = &mut part.rows {
+            conform_bounds(change, below, table);
+        }
+    }
 }
