@@ -197,7 +197,7 @@ fn encode(step: &str) -> Vec<u8> {
         } else {
             let (sql, value) = item.split_once(" \\bind ").unwrap_or((item, ""));
             let values = if sql.contains("$1") { vec![Some(value.as_bytes())] } else { Vec::new() };
-            messages.extend([wire::parse("", sql), wire::bind("", "", 0, &values), wire::message(b'D', b"P\0"), wire::execute("", 0)]);
+            messages.extend([wire::parse("", sql), wire::bind("", "", 0, &values), wire::message(b'D', b"S\0"), wire::execute("", 0)]);
         }
     }
     // A discarded Query has no ReadyForQuery, so counting them cannot find the end of the reply. CloseComplete marks it.

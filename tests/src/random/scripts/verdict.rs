@@ -78,6 +78,10 @@ fn is_of_a_written_row(sqlstate: &str) -> bool {
     sqlstate.starts_with("23") || sqlstate == "21000" || sqlstate == "42501"
 }
 
+fn updates_rows_of_a_cte(step: &str) -> bool {
+    step.starts_with("with ") && step.contains(" returning *) update ") && step.contains(".id in (select id from w")
+}
+
 fn compare(step: &str, theirs: &Part, ours: &Part, known: &Known) -> Verdict {
     let differs = |difference| Verdict::Differs(difference, String::new());
     match (&theirs.end, &ours.end) {
@@ -99,6 +103,10 @@ fn compare(step: &str, theirs: &Part, ours: &Part, known: &Known) -> Verdict {
                 return Verdict::BothFail(error_kind(expected, message));
             }
             differs(Difference::OtherError(expected.clone(), error_kind(sqlstate, our_message)))
+        }
+        // PostgreSQL checks the new row before it finds that a CTE has changed the old one, and that it will not write it.
+        (End::Error { sqlstate, .. }, _) if sqlstate != "21000" && is_of_a_written_row(sqlstate) && updates_rows_of_a_cte(step) => {
+            Verdict::NoReference
         }
         (End::Error { sqlstate, message }, _) => differs(Difference::Accepts(error_kind(sqlstate, message))),
         (_, End::Error { sqlstate, message }) => match known.refusal(sqlstate, message) {
