@@ -102,3 +102,15 @@ select min(v), max(v) from (values ('a'::char(3)), (E'a\t'::char(3))) q (v);
 select min(n), max(n) from (values (1.0), (1.00)) q (n);
 select concat(v, '|') from (values ('a '::bpchar), ('a')) q (v) group by v;
 select 'É' collate "C" ilike any (array['é']), 'Ab' collate "C" not ilike all (array['a%', null]);
+
+-- A policy sees the value that MERGE assigns under the column's collation.
+create role collation_reader;
+grant all on word to collation_reader;
+alter table word enable row level security;
+create policy after_a on word using (true) with check (de > 'a');
+set role collation_reader;
+merge into word w using (values (3)) v (id) on w.id = v.id when matched then update set de = 'C';
+merge into word w using (values (9)) v (id) on w.id = v.id when not matched then insert values (9, 'Ü');
+reset role;
+drop owned by collation_reader;
+drop role collation_reader;

@@ -142,10 +142,6 @@ impl Operator for UpdateOperator {
         let mut values = subquery::project(&exprs, self.assignments_suspend, &batch, cx).await?;
         // A subquery may have run a writing CTE since the rows were locked.
         if let Some(keep) = not_yet_written(writer, width, &batch, cx)? {
-            // As in PostgreSQL, the constraints and policies also apply to a row that is then left as it is.
-            for (source, values) in batch.rows().zip(values.rows()).zip(&keep).filter(|row| !row.1).map(|row| row.0) {
-                check_constraints(&update.table, &update.checks, &mut assigned(&source[..width], ordinals, values), cx)?;
-            }
             batch.retain(&keep);
             values.retain(&keep);
         }

@@ -271,7 +271,10 @@ impl<'a> Binder<'a> {
             let at = relation.table().and_then(|table| table.columns.iter().position(|c| c.id == *column));
             if let Some(place) = at.and_then(|at| row.get_mut(at)) {
                 let id = self.column("new", value.ty(), -1);
-                self.computed.insert(id, value.clone());
+                let collation = relation.table().and_then(|table| table.column(*column)?.collation.as_deref());
+                let has_other = collation.is_some() || self.is_collated() && value.ty().base().is_string();
+                let value = if has_other { self.collated_by(value.clone(), collation.unwrap_or("default")) } else { value.clone() };
+                self.computed.insert(id, value);
                 *place = id;
             }
         }

@@ -101,9 +101,14 @@ impl Binder<'_> {
             self.wanted.explicit_collations = true;
             return Ok(input);
         }
+        Ok(self.collated_by(input, name))
+    }
+
+    /// A text under the collation of this name.
+    pub(super) fn collated_by(&mut self, input: Expr, name: &str) -> Expr {
         self.collated = true;
         let (ty, name) = (input.ty(), Expr::Const { value: Datum::text(name), ty: DataType::TEXT });
-        Ok(Expr::Call { function: FunctionRef(&COLLATED), args: vec![input, name], ty })
+        Expr::Call { function: FunctionRef(&COLLATED), args: vec![input, name], ty }
     }
 
     pub(super) fn interval(&mut self, interval: &ast::Interval, span: Span) -> Result<Expr> {
