@@ -23,8 +23,8 @@ pub(super) struct RowsPass {
     table: Arc<CheckedTable>,
     /// Ordinals of the NOT NULL columns.
     not_null: Vec<usize>,
-    /// Positions of the CHECK constraints to verify, in the table's list.
-    checks: Vec<usize>,
+    /// The CHECK constraints to verify: their positions among the bound ones, and in the table's descriptor.
+    checks: Vec<(usize, usize)>,
     verifies_partition: bool,
 }
 
@@ -32,9 +32,13 @@ impl RowsPass {
     pub fn new(table: &Arc<CheckedTable>) -> Self {
         let columns = table.descriptor().columns.iter().enumerate();
         let not_null = columns.filter(|(_, column)| column.not_null && !column.index_expression).map(|(at, _)| at).collect();
-        let checks = table.descriptor().checks.iter().zip(&table.checks.checks).enumerate();
-        let checks = checks.filter(|(_, (check, (_, bound)))| is_validated(table, check) && !can_change(bound));
-        RowsPass { table: table.clone(), not_null, checks: checks.map(|(at, _)| at).collect(), verifies_partition: true }
+        // The bound constraints are in the order of their names.
+        let mut stored: Vec<_> = table.descriptor().checks.iter().enumerate().collect();
+        stored.sort_by_key(|&(_, check)| &check.name);
+        let checks = stored.into_iter().zip(&table.checks.checks).enumerate();
+        let checks = checks.filter(|(_, ((_, check), (_, bound)))| is_validated(table, check) && !can_change(bound));
+        let checks = checks.map(|(bound, ((at, _), _))| (bound, at)).collect();
+        RowsPass { table: table.clone(), not_null, checks, verifies_partition: true }
     }
 
     /// A pass that only decodes the rows.
@@ -65,8 +69,8 @@ impl Pass for RowsPass {
         for ordinal in self.not_null.iter().filter(|ordinal| row[**ordinal].is_null()) {
             report(Problem::Null { ordinal: *ordinal });
         }
-        for at in &self.checks {
-            let passes = match eval(&self.table.checks.checks[*at].1, row, &mut cx.eval()) {
+        for (bound, at) in &self.checks {
+            let passes = match eval(&self.table.checks.checks[*bound].1, row, &mut cx.eval()) {
                 Ok(value) => !matches!(value, Datum::Bool(false)),
                 // A data exception, such as a division by zero, would have refused the row as well.
                 Err(error) if error.code.as_str().starts_with("22") => false,
