@@ -107,3 +107,18 @@ select 'B'::name < 'a'::text collate "en-x-icu", 'B'::text >= 'a'::name collate 
 select strpos('abc' collate any_case, 'B');
 select array['abc'] = array['ABC'] collate any_case;
 drop collation phone_book, by_number, any_case;
+
+-- Under C, regular expressions know only the letters, digits and cases of ASCII.
+create table ascii_patterns (id int primary key, c text collate "C", p char(6) collate "POSIX");
+insert into ascii_patterns select n, s, s from unnest(array['É', 'é', 'aÉb', 'K', 'k', 'K', 'x١y', 'é é', 'AA', 'aA', 'Éé', '', null]) with ordinality u(s, n);
+select id, c ~* 'é', c ~* '^k$', c ~* '[j-l]', c ~* '^[^k]+$', c ~* '[à-ü]', c !~* 'aéB', p ~* 'É', c ~* '\u00e9' from ascii_patterns order by id;
+select id, c ~ '^\w+$', c ~ '\W', c ~ '\d', c ~ '[^\D]', c ~ '[[:alpha:]]', c ~ '^[[:print:]]+$', c ~* '[[:lower:]]', c ~ '[[:punct:]]' from ascii_patterns order by id;
+select id, c ~ '\mb', c ~ 'a\M', c ~ '\yy', c ~ '\Yé', c ~* '^(.)(?=.)\y', c ~* '^(a)\1$', c ~* '***=éÉ', c ~* any (array['é', 'K']) from ascii_patterns order by id;
+select id, regexp_replace(c, '\W', '_', 'g'), regexp_match(c, '(É|k)', 'i'), regexp_split_to_array(c, '\w'), regexp_count(c, '\S') from ascii_patterns order by id;
+select id, substring(c from '\w+'), substring(c from 2), c similar to '[[:alpha:]]+', substring(c similar '#"[[:alpha:]]#"%' escape '#') from ascii_patterns order by id;
+select id, m from ascii_patterns, regexp_matches(c, '\w', 'g') m order by id, m;
+select id, regexp_matches(c, '\w', 'g') from ascii_patterns order by 1, 2;
+select id from ascii_patterns where c ~* 'É' order by id;
+select 'É' ~* 'é' collate "C", 'É' ~* 'é', 'É' collate "C" ~ '(';
+select 'É' ~* 'é' collate "C", 'É' ~* 'é';
+drop table ascii_patterns;

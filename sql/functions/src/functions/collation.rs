@@ -78,6 +78,17 @@ fn ascii_case(value: &Datum, function: &str) -> Datum {
     Datum::text(changed.collect::<String>())
 }
 
+/// A regular expression, or an array of them, marked as one under the collation `C`. It has no name in SQL.
+pub static ASCII_PATTERN: FunctionDef = function("ascii_pattern", DataType::TEXT, |_, x| Ok(ascii_pattern(&x[0])));
+
+fn ascii_pattern(value: &Datum) -> Datum {
+    if let Datum::Array(patterns) = value {
+        let elements = patterns.elements.iter().map(ascii_pattern).collect();
+        return Datum::Array(crate::types::Array { element: DataType::TEXT, dims: patterns.dims.clone(), elements }.into());
+    }
+    value.as_str().map_or(Datum::Null, |pattern| Datum::text(format!("{}{pattern}", crate::regexp::ASCII_DIRECTOR)))
+}
+
 /// `upper` under a collation of ICU: `ß` becomes `SS`. It has no name in SQL.
 pub static FULL_UPPER: FunctionDef = function("upper", DataType::TEXT, |_, x| Ok(Datum::text(super::args::text(&x[0])?.to_uppercase())));
 

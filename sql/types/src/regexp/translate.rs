@@ -1,5 +1,6 @@
 //! PostgreSQL's advanced regular expressions in the syntax of the engines: word boundaries, escapes inside brackets, option letters, directors (`***=`).
 
+use super::ascii::{self, ASCII_DIRECTOR};
 use crate::error::{Result, SqlError, SqlState};
 
 /// A pattern ready for an engine.
@@ -60,7 +61,7 @@ pub fn bad_pattern(what: &str) -> SqlError {
 
 /// Rewrites an advanced regular expression. Options within the pattern are added to `o`.
 pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
-    let mut pattern = pattern;
+    let (is_ascii, mut pattern) = pattern.strip_prefix(ASCII_DIRECTOR).map_or((false, pattern), |rest| (true, rest));
     if let Some(rest) = pattern.strip_prefix("***") {
         match rest.chars().next() {
             Some('=') => o.literal = true,
@@ -70,7 +71,9 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
         pattern = &rest[1..];
     }
     if o.literal {
-        return Ok(Translated { text: regex::escape(pattern), backtracks: false, length: Length::Any });
+        let tokens = pattern.chars().map(|c| regex::escape(c.encode_utf8(&mut [0; 4])));
+        let text = tokens.map(|token| is_ascii.then(|| ascii::token(&token, o.insensitive)).flatten().unwrap_or(token)).collect();
+        return Ok(Translated { text, backtracks: false, length: Length::Any });
     }
     if let Some(rest) = pattern.strip_prefix("(?")
         && let Some(end) = rest.find(')')
@@ -95,7 +98,7 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
     let short = if pattern.starts_with("^(?:") { pattern.find(SHORT).map_or(0, |at| pattern[..at].chars().count()) } else { 0 };
     while i < chars.len() {
         let next = chars.get(i + 1).copied();
-        let mut now = Before::Atom;
+        let (mut now, token_start) = (Before::Atom, out.len());
         match chars[i] {
             '\\' if matches!(next, Some('1'..='9')) => {
                 if looking.last() == Some(&true) {
@@ -106,8 +109,8 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
                 backtracks = true;
                 i += 1 + group.to_string().len();
             }
-            '\\' => i = escape(&chars, i, &mut out)?,
-            '[' => i = bracket(&chars, i, &mut out, o.stop_at_newline)?,
+            '\\' => i = escape(&chars, i, &mut out, is_ascii)?,
+            '[' => i = bracket(&chars, i, &mut out, o.stop_at_newline, is_ascii)?,
             '(' if chars[i..].starts_with(&['(', '?', '#']) => {
                 i += chars[i..].iter().position(|c| *c == ')').ok_or_else(|| bad_pattern("parentheses () not balanced"))? + 1;
                 now = before;
@@ -167,6 +170,9 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
                 i += 1;
             }
         }
+        if is_ascii && let Some(token) = ascii::token(&out[token_start..], o.insensitive) {
+            out.replace_range(token_start.., &token);
+        }
         unequal |= now == Before::Lazy;
         if now == Before::Quantifier && before != now && i <= short && chars.get(i) != Some(&'?') {
             out.push('?');
@@ -178,7 +184,9 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
         true if Preference(&chars).of(&mut 0) == Some(true) => Length::Shortest,
         true => Length::Longest,
     };
-    if backtracks {
+    if backtracks && is_ascii {
+        out = ascii::with_look_around(out);
+    } else if backtracks {
         // The engine that goes back knows the two kinds of word boundary as look-around.
         out = out.replace("\\b{start}", "\\b(?=\\w)").replace("\\b{end}", "\\b(?<=\\w)");
     }
@@ -308,8 +316,12 @@ impl Preference<'_> {
 }
 
 /// A backslash outside brackets; answers where to go on.
-fn escape(chars: &[char], i: usize, out: &mut String) -> Result<usize> {
+fn escape(chars: &[char], i: usize, out: &mut String, is_ascii: bool) -> Result<usize> {
     let Some(c) = chars.get(i + 1) else { return Err(bad_pattern("invalid escape \\ sequence")) };
+    if is_ascii && let Some(class) = ascii::shorthand(*c) {
+        out.push_str(&class);
+        return Ok(i + 2);
+    }
     match c {
         'm' => out.push_str("\\b{start}"),
         'M' => out.push_str("\\b{end}"),
@@ -352,7 +364,7 @@ fn escape(chars: &[char], i: usize, out: &mut String) -> Result<usize> {
 }
 
 /// A bracket expression; answers where to go on.
-fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool) -> Result<usize> {
+fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool, is_ascii: bool) -> Result<usize> {
     let rest: String = chars[start..].iter().take(7).collect();
     for (special, becomes) in [("[[:<:]]", "\\b{start}"), ("[[:>:]]", "\\b{end}")] {
         if rest == special {
@@ -391,6 +403,7 @@ fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool
                     }
                     // The classes know more than ASCII, as PostgreSQL's do.
                     let class: &str = match name.as_str() {
+                        _ if is_ascii && name != "cntrl" => "",
                         "alnum" => "\\p{Alphabetic}\\p{Nd}",
                         "alpha" => "\\p{Alphabetic}",
                         "cntrl" => "\\p{Cc}",
@@ -413,7 +426,7 @@ fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool
                 }
                 i = close + 2;
             }
-            Some('\\') => i = escape(chars, i, out)?,
+            Some('\\') => i = escape(chars, i, out, is_ascii)?,
             Some('-') => {
                 // A dash between two characters is a range; elsewhere it stands for itself.
                 let range = i > first && chars.get(i + 1).is_some_and(|c| *c != ']');

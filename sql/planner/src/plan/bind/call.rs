@@ -234,7 +234,7 @@ impl Binder<'_> {
             }
         };
         self.asked.calls(call.def.oid);
-        self.has_case |= crate::plan::collation::has_case(call.def.name) || call.def.name == "pg_collation_for";
+        self.has_case |= crate::plan::collation::classifies_letters(call.def.name) || call.def.name == "pg_collation_for";
         let args = self.call_args(&call, args, span)?;
         match kind_of(call.def) {
             Kind::Set => self.set_call(&call, args, span),

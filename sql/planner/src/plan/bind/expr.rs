@@ -255,7 +255,7 @@ impl Binder<'_> {
                 return Err(error);
             }
         };
-        self.has_case |= crate::plan::collation::has_case(resolved.call.def.name);
+        self.has_case |= crate::plan::collation::classifies_letters(resolved.call.def.name);
         let l = self.coerce(l, resolved.call.arg_types[0], left)?;
         let r = self.coerce(r, resolved.call.arg_types[1], right)?;
         Ok(call_expr(resolved.call.def, vec![l, r], resolved.call.returns))

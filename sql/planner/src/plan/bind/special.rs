@@ -334,7 +334,7 @@ impl Binder<'_> {
         if resolved.call.returns != DataType::BOOL {
             return self.fail(span, SqlState::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires operator to yield boolean");
         }
-        self.has_case |= crate::plan::collation::has_case(resolved.call.def.name);
+        self.has_case |= crate::plan::collation::classifies_letters(resolved.call.def.name);
         let l = self.coerce(l, resolved.call.arg_types[0], span)?;
         let array = resolved.call.arg_types[1].array_type().ok_or_else(|| {
             SqlError::new(

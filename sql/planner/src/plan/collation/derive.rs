@@ -57,7 +57,11 @@ impl Collated {
 
     /// Whether only ASCII has letters.
     pub(super) fn is_ascii(&self) -> bool {
-        matches!(self.name.as_deref(), Some("C" | "POSIX" | "ucs_basic")) && !self.keeps_unicode_case
+        self.is_c() && !self.keeps_unicode_case
+    }
+
+    pub(super) fn is_c(&self) -> bool {
+        matches!(self.name.as_deref(), Some("C" | "POSIX" | "ucs_basic"))
     }
 
     pub(super) fn is_nondeterministic(&self) -> bool {

@@ -26,8 +26,9 @@ use super::expr::{Expr, FunctionRef, SubqueryKind};
 use super::logical::*;
 use super::node::{MergeAction, OnConflict, RowChecks, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
+use crate::catalog::pinned;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::collation::{ASCII_CASE, COLLATED, FULL_LOWER, FULL_UPPER, TURKIC, is_turkic};
+use crate::functions::collation::{ASCII_CASE, ASCII_PATTERN, COLLATED, FULL_LOWER, FULL_UPPER, TURKIC, is_turkic};
 use crate::types::{DataType, Datum};
 
 /// `max(anyarray)` and `min(anyarray)`
@@ -102,8 +103,18 @@ fn is_text(ty: DataType) -> bool {
 }
 
 /// Whether a function changes or ignores the case of letters.
-pub(super) fn has_case(function: &str) -> bool {
+fn has_case(function: &str) -> bool {
     matches!(function, "lower" | "upper" | "initcap") || function.ends_with("iclike") || function.ends_with("icnlike")
+}
+
+/// Whether a function's second argument is a regular expression, provided that it is a text.
+fn takes_pattern(function: &str) -> bool {
+    function.contains("regex") || function == "substring"
+}
+
+/// Whether a call's result depends on which characters are letters.
+pub(super) fn classifies_letters(function: &str) -> bool {
+    has_case(function) || takes_pattern(function)
 }
 
 /// A text, or an array of texts, with the case of its ASCII letters changed as `function` does it.
@@ -135,7 +146,11 @@ impl Pass<'_> {
             Rel::OneRow | Rel::Empty { .. } | Rel::CteScan { .. } | Rel::WorkTable { .. } => {}
             Rel::Values { rows, .. } => self.all(rows.iter_mut().flatten())?,
             Rel::Table(t) => self.all(&mut t.filter)?,
-            Rel::System { filter: exprs, .. } | Rel::Function { args: exprs, .. } => self.all(exprs)?,
+            Rel::System { filter, .. } => self.all(filter)?,
+            Rel::Function { function, args, .. } => {
+                self.ascii_pattern_of_call(function, args);
+                self.all(args)?;
+            }
             Rel::Filter { input, preds } => {
                 self.rel(input)?;
                 self.all(preds)?;
@@ -146,6 +161,7 @@ impl Pass<'_> {
             }
             Rel::ProjectSet { input, sets } => {
                 self.rel(input)?;
+                sets.iter_mut().for_each(|set| self.ascii_pattern_of_call(&set.1, &mut set.2));
                 self.all(sets.iter_mut().flat_map(|set| &mut set.2))?;
             }
             Rel::Join { left, right, on, .. } => {
@@ -348,6 +364,7 @@ impl Pass<'_> {
         let of_columns = self.subquery_compares_by(e)?;
         self.keep_dots(e);
         self.ascii_case(e)?;
+        self.ascii_pattern(e);
         self.name_collation(e);
         let mut result = Ok(());
         children_mut(e, &mut |child| {
@@ -450,6 +467,31 @@ impl Pass<'_> {
             *called = like_of(called)?;
         }
         Ok(())
+    }
+
+    /// Marks a regular expression under `C` or `POSIX`.
+    fn ascii_pattern(&self, e: &mut Expr) {
+        match e {
+            Expr::AnyAll { left, array, function, .. } if takes_pattern(function.0.name) => {
+                self.mark_pattern(&self.of(left).or(self.of(array)), array)
+            }
+            Expr::Call { function, args, .. } => self.ascii_pattern_of_call(function, args),
+            _ => {}
+        }
+    }
+
+    fn ascii_pattern_of_call(&self, function: &FunctionRef, args: &mut [Expr]) {
+        if takes_pattern(function.0.name) && args.len() > 1 {
+            self.mark_pattern(&self.of_all(&*args), &mut args[1]);
+        }
+    }
+
+    fn mark_pattern(&self, collated: &Collated, pattern: &mut Expr) {
+        let ty = pattern.ty();
+        // The mark began with pinned definitions. An older node, which may run the pattern in a scan, would refuse it.
+        if collated.is_c() && matches!(ty, DataType::TEXT | DataType::TEXT_ARRAY) && pinned::is_active(self.cx.catalog) {
+            *pattern = Expr::Call { function: FunctionRef(&ASCII_PATTERN), args: vec![pattern.clone()], ty };
+        }
     }
 
     /// What a comparison has to compare keys for.
