@@ -122,3 +122,6 @@ select id from ascii_patterns where c ~* 'É' order by id;
 select 'É' ~* 'é' collate "C", 'É' ~* 'é', 'É' collate "C" ~ '(';
 select 'É' ~* 'é' collate "C", 'É' ~* 'é';
 drop table ascii_patterns;
+
+-- Under ICU, initcap follows Unicode's word boundaries and title case.
+select initcap(s collate "en-x-icu") from unnest(array['ß', 'o''neil mcDONALD', 'a_b c-d e.f 1st', 'ǆ ΟΣ ﬁn', '_x', '']) s;

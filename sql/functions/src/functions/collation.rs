@@ -8,6 +8,7 @@ use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, MaxVa
 use icu_collator::{Collator, CollatorBorrowed};
 use icu_locale_core::Locale;
 use rustc_hash::FxHashMap;
+use unicode_segmentation::UnicodeSegmentation;
 
 use super::{EvalContext, FunctionBody, FunctionDef, Volatility};
 use crate::error::{Result, SqlError, SqlState};
@@ -94,6 +95,25 @@ pub static FULL_UPPER: FunctionDef = function("upper", DataType::TEXT, |_, x| Ok
 
 /// `lower` under a collation of ICU: `Σ` at the end of a word becomes `ς`. It has no name in SQL.
 pub static FULL_LOWER: FunctionDef = function("lower", DataType::TEXT, |_, x| Ok(Datum::text(super::args::text(&x[0])?.to_lowercase())));
+
+/// `initcap` under a collation of ICU: words end at Unicode's word boundaries, so `o'neil` is one word. It has no name in SQL.
+pub static FULL_INITCAP: FunctionDef = function("initcap", DataType::TEXT, |_, x| {
+    Ok(Datum::text(super::args::text(&x[0])?.split_word_bounds().map(title_case).collect::<String>()))
+});
+
+fn title_case(word: &str) -> String {
+    let Some((at, first)) = word.char_indices().find(|(_, c)| c.is_alphanumeric()) else { return word.to_owned() };
+    // Four digraphs have a title case of their own.
+    let digraph = ["Ǆǅǆ", "Ǉǈǉ", "Ǌǋǌ", "Ǳǲǳ"].iter().find(|forms| forms.contains(first)).and_then(|forms| forms.chars().nth(1));
+    let mut upper = first.to_uppercase();
+    let capital: String = match digraph {
+        Some(title) => title.into(),
+        None => upper.next().into_iter().chain(upper.flat_map(char::to_lowercase)).collect(),
+    };
+    // The whole word is lowered, because the form of a sigma depends on the letter before it.
+    let rest: String = word[at..].to_lowercase().chars().skip(first.to_lowercase().len()).collect();
+    format!("{}{capital}{rest}", &word[..at])
+}
 
 /// Whether the language of a locale has a dotted and a dotless i.
 pub fn is_turkic(locale: &str) -> bool {

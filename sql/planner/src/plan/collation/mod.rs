@@ -28,7 +28,7 @@ use super::node::{MergeAction, OnConflict, RowChecks, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::collation::{ASCII_CASE, ASCII_PATTERN, COLLATED, FULL_LOWER, FULL_UPPER, TURKIC, is_turkic};
+use crate::functions::collation::{ASCII_CASE, ASCII_PATTERN, COLLATED, FULL_INITCAP, FULL_LOWER, FULL_UPPER, TURKIC, is_turkic};
 use crate::types::{DataType, Datum};
 
 /// `max(anyarray)` and `min(anyarray)`
@@ -450,11 +450,15 @@ impl Pass<'_> {
         }
         let Expr::Call { function: called, args, .. } = e else { return Ok(()) };
         let name = called.0.name;
-        if let ([text], "lower" | "upper") = (&args[..], name)
+        if let ([text], "lower" | "upper" | "initcap") = (&args[..], name)
             && is_text(text.ty())
             && matches!(self.of(text), Collated { order: Some(_), keeps_unicode_case: false, .. })
         {
-            *called = FunctionRef(if name == "upper" { &FULL_UPPER } else { &FULL_LOWER });
+            *called = FunctionRef(match name {
+                "upper" => &FULL_UPPER,
+                "lower" => &FULL_LOWER,
+                _ => &FULL_INITCAP,
+            });
             return Ok(());
         }
         if !has_case(name) || !args.iter().all(|arg| is_text(arg.ty())) || !self.of_all(&*args).is_ascii() {
