@@ -114,3 +114,12 @@ merge into word w using (values (9)) v (id) on w.id = v.id when not matched then
 reset role;
 drop owned by collation_reader;
 drop role collation_reader;
+
+-- Two constants of an IN list take their common type with the left side, also beside a column of their own type.
+select r in (0.1, 0.2, n), r in (0.1, n), r not in (0.1, 0.2, n) from (values (0.1::real, 5.0)) v(r, n);
+
+-- Casts of constants, as a definition shows them.
+create table constant_casts (a numeric(8,2) default 2.5::numeric(8,2), b numeric default 2::numeric(8,2), c bigint check (c > null::integer));
+select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'constant_casts'::regclass order by adnum;
+select pg_get_constraintdef(oid) from pg_constraint where conrelid = 'constant_casts'::regclass;
+drop table constant_casts;

@@ -359,6 +359,16 @@ impl Printer<'_> {
             let s = if to_name == "regclass" { (self.relation)(&s) } else { s };
             return atom(format!("{}::{to_name}", string_constant(&s)));
         }
+        if let Expr::Value(constant) = unnest(inner) {
+            match &constant.value {
+                Value::Null if parse_type(to).is_some_and(|ty| !ty.is_own()) => return atom(format!("NULL::{to_name}")),
+                // A decimal constant is a `numeric` already, so the cast only adds the modifier.
+                Value::Number(digits, _) if digits.contains('.') && to_name.starts_with("numeric(") => {
+                    return atom(format!("{digits}::{to_name}"));
+                }
+                _ => {}
+            }
+        }
         // Parentheses would keep the constructor from taking its type from the cast.
         if matches!(inner, Expr::Array(array) if array.elem.is_empty()) {
             return atom(format!("ARRAY[]::{to_name}"));

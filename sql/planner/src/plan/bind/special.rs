@@ -283,10 +283,12 @@ impl Binder<'_> {
     fn listed_together(&self, left: &Expr, items: &[(Expr, Span)]) -> Option<(usize, DataType)> {
         let constants: Vec<DataType> = items.iter().filter(|item| !self.has_own_columns(&item.0)).map(|item| item.0.ty()).collect();
         let first = items.first()?.0.ty();
-        let (count, element) = if constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
+        let common = select_common_type(&[&[left.ty()][..], &constants].concat(), "IN").ok();
+        let keeps_types = constants.len() < 2 || common == Some(first);
+        let (count, element) = if keeps_types && constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
             (items.len(), first)
         } else {
-            (constants.len(), select_common_type(&[&[left.ty()][..], &constants].concat(), "IN").ok()?)
+            (constants.len(), common?)
         };
         let left_type = if left.ty() == DataType::UNKNOWN { element } else { left.ty() };
         let compared = resolve_operator("=", Some(left_type), element).ok()?.call.arg_types[1];
