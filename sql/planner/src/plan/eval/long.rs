@@ -67,7 +67,7 @@ pub(super) fn reserve_for_call(function: &FunctionDef, args: &[Datum]) -> Result
     }
     let factor = match function.name {
         name if TOKENIZERS.iter().any(|part| name.contains(part)) => TOKENIZED,
-        _ if function.returns.len() > 0 => 0,
+        _ if function.returns.len().is_positive() => 0,
         _ => COPIED,
     };
     limits::reserve(total.saturating_mul(factor))

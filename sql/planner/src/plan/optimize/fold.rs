@@ -93,10 +93,7 @@ pub fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
                 _ => None,
             },
         },
-        Expr::IsNull { input, negated } => match constant(input) {
-            Some(value) => Some(boolean(Some(matches!(value, Datum::Null) != *negated))),
-            None => None,
-        },
+        Expr::IsNull { input, negated } => constant(input).map(|value| boolean(Some(matches!(value, Datum::Null) != *negated))),
         Expr::IsBool { input, value, negated } => match constant(input) {
             Some(Datum::Null) => Some(boolean(Some(value.is_none() != *negated))),
             Some(Datum::Bool(b)) => Some(boolean(Some((*value == Some(*b)) != *negated))),
