@@ -110,7 +110,7 @@ drop collation phone_book, by_number, any_case;
 
 -- Under C, regular expressions know only the letters, digits and cases of ASCII.
 create table ascii_patterns (id int primary key, c text collate "C", p char(6) collate "POSIX");
-insert into ascii_patterns select n, s, s from unnest(array['É', 'é', 'aÉb', 'K', 'k', 'K', 'x١y', 'é é', 'AA', 'aA', 'Éé', '', null]) with ordinality u(s, n);
+insert into ascii_patterns select n, s, s from unnest(array['É', 'é', 'aÉb', 'K', 'k', U&'\212A', 'x١y', 'é é', 'AA', 'aA', 'Éé', '', null]) with ordinality u(s, n);
 select id, c ~* 'é', c ~* '^k$', c ~* '[j-l]', c ~* '^[^k]+$', c ~* '[à-ü]', c !~* 'aéB', p ~* 'É', c ~* '\u00e9' from ascii_patterns order by id;
 select id, c ~ '^\w+$', c ~ '\W', c ~ '\d', c ~ '[^\D]', c ~ '[[:alpha:]]', c ~ '^[[:print:]]+$', c ~* '[[:lower:]]', c ~ '[[:punct:]]' from ascii_patterns order by id;
 select id, c ~ '\mb', c ~ 'a\M', c ~ '\yy', c ~ '\Yé', c ~* '^(.)(?=.)\y', c ~* '^(a)\1$', c ~* '***=éÉ', c ~* any (array['é', 'K']) from ascii_patterns order by id;

@@ -5,7 +5,7 @@ use regex_syntax::hir::Hir;
 use super::FunctionBody;
 use super::args::{Entry, err, i4, invalid, one_dimension, opt, s, text, txt};
 use crate::error::{Result, SqlError, SqlState};
-use crate::regexp::{ASCII_DIRECTOR, Found, Options, compile, options, parse};
+use crate::regexp::{Found, Options, compile, options, parse};
 use crate::types::other::jsonpath::RegexFlags;
 use crate::types::{DataType, Datum};
 
@@ -185,8 +185,7 @@ pub fn similar_to_regexp(pattern: &str, escape: Option<&str>) -> Result<String> 
                 .hint("Escape string must be empty or one character."));
         }
     };
-    let (director, pattern) = pattern.strip_prefix(ASCII_DIRECTOR).map_or(("", pattern), |rest| (ASCII_DIRECTOR, rest));
-    let mut out = format!("{director}^(?:");
+    let mut out = String::from("^(?:");
     let (mut after_escape, mut in_class, mut quotes) = (false, false, 0);
     for c in pattern.chars() {
         if after_escape {

@@ -236,6 +236,7 @@ impl Binder<'_> {
             match resolve_function(name, &types, variadic) {
                 Ok(call) if matches!(call.def.body, FunctionBody::Set { .. }) => {
                     self.asked.calls(call.def.oid);
+                    self.has_case |= crate::plan::collation::classifies_letters(call.def.name);
                     let args = self.call_args(&call, bound, span)?;
                     let columns = set_columns(&call);
                     let mut cols = Vec::new();

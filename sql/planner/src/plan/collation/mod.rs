@@ -485,7 +485,9 @@ impl Pass<'_> {
     }
 
     fn ascii_pattern_of_call(&self, function: &FunctionRef, args: &mut [Expr]) {
-        if takes_pattern(function.0.name) && args.len() > 1 {
+        // PostgreSQL 15 runs `substring(… SIMILAR … ESCAPE …)` under the default collation.
+        let is_similar = function.0.name == "substring" && args.len() > 2;
+        if takes_pattern(function.0.name) && args.len() > 1 && !is_similar {
             self.mark_pattern(&self.of_all(&*args), &mut args[1]);
         }
     }
