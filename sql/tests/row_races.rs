@@ -483,9 +483,12 @@ fn a_waiter_knows_the_types_of_the_row_that_it_gets() {
             A: begin; select * from t for update
             B: set default_transaction_isolation = '{level}'
             B: update t set s = e[1]::text, c.x = 5 returning s => waits
-            S: alter type e add value 'b'; alter type c add attribute y int
-            A: update t set e = '{{b}}', c = row(2, 2); commit
+            S: alter type e add value 'b'
+            S: alter type c add attribute y int => waits
+            A: update t set e = '{{b}}', c = row(2); commit
             B: ... => b
+            S: ...
+            S: update t set c.y = 2
             S: select s, c from t => b (5,2)"
         ));
     }
