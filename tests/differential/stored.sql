@@ -333,3 +333,18 @@ alter table st_guarded alter id type bigint;
 alter table st_guard alter id type bigint;
 alter table st_guarded alter free type bigint;
 alter table st_guard alter free type bigint;
+
+-- The printed text of a view gives the view's rows.
+create table printed_from (i int, f real, m numeric, dt date, ts timestamp, s text);
+insert into printed_from values (3, 0.5, 2.55, '2024-01-31', '2024-01-31 10:00', 'a,b');
+create view printed_1 as with w as (select replace(s, ',', E'\n') k from printed_from) select k from w;
+create view printed_2 as (select 1 x union all select 1) fetch first 1 row only;
+create view printed_3 as select (i + 1) ^ 2 a, (@ i) - 5 b, (~ i) + 1 c, (ts + interval '1 day') at time zone 'UTC' d from printed_from;
+create view printed_4 as select array[f, m]::float8[] a, array[dt, ts]::text[] b, array[1, 'x']::text[] c, 1.1::float(10) d from printed_from;
+do $$ begin for n in 1..4 loop execute format('create view reprinted_%s as %s', n, pg_get_viewdef(('printed_' || n)::regclass, true)); end loop; end $$;
+table reprinted_1;
+table reprinted_2;
+table reprinted_3;
+table reprinted_4;
+drop view printed_1, printed_2, printed_3, printed_4, reprinted_1, reprinted_2, reprinted_3, reprinted_4;
+drop table printed_from;

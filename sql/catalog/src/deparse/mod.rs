@@ -228,7 +228,8 @@ impl Printer<'_> {
                 n => atom(literal(&Value::Number(n.unwrap_or_default(), false), None)),
             },
             Expr::UnaryOp { op, expr } => {
-                Printed { text: format!("{op} {}", self.operand(expr, None, Binding::Unary)), binding: Binding::Unary }
+                let binding = if matches!(op, UnaryOperator::Plus | UnaryOperator::Minus) { Binding::Unary } else { Binding::Other };
+                Printed { text: format!("{op} {}", self.operand(expr, None, Binding::Unary)), binding }
             }
             Expr::IsNull(e) => self.is(e, "NULL"),
             Expr::IsNotNull(e) => self.is(e, "NOT NULL"),
@@ -284,7 +285,7 @@ impl Printer<'_> {
             }
             Expr::AtTimeZone { timestamp, time_zone } => {
                 let (zone, time) =
-                    (self.operand(time_zone, Some(DataType::TEXT), Binding::Other), self.operand(timestamp, None, Binding::Other));
+                    (self.operand(time_zone, Some(DataType::TEXT), Binding::Unary), self.operand(timestamp, None, Binding::Unary));
                 Printed { text: format!("{time} AT TIME ZONE {zone}"), binding: Binding::Other }
             }
             other => self.as_written(other),
@@ -373,10 +374,26 @@ impl Printer<'_> {
         if matches!(inner, Expr::Array(array) if array.elem.is_empty()) {
             return atom(format!("ARRAY[]::{to_name}"));
         }
+        if let Some(array) = self.array_of(inner, to) {
+            return array;
+        }
         let printed = self.print(inner, None);
         // A bare name would do without in the pretty form.
         let inner = if self.pretty && printed.binding == Binding::Atom { printed.text } else { format!("({})", printed.text) };
         atom(format!("{inner}::{to_name}"))
+    }
+
+    /// `ARRAY[…]::T[]` casts each element by itself, without a common type in between.
+    fn array_of(&self, inner: &Expr, to: &ast::DataType) -> Option<Printed> {
+        let (Expr::Array(array), element, name) = (inner, parse_type(to)?.element()?, type_name(to)) else { return None };
+        let name = name.strip_suffix("[]").filter(|name| !name.contains('('))?;
+        let item = |e: &Expr| match self.type_of(e) {
+            _ if is_untyped(e) => Some(self.argument(e, Some(element))),
+            Some(ty) if ty == element => Some(self.argument(e, Some(element))),
+            Some(ty) if !ty.is_array() => Some(self.converted(e, name)),
+            _ => None,
+        };
+        Some(atom(format!("ARRAY[{}]", array.elem.iter().map(item).collect::<Option<Vec<_>>>()?.join(", "))))
     }
 
     fn binary(&self, left: &Expr, op: &BinaryOperator, right: &Expr) -> Printed {
@@ -409,7 +426,9 @@ impl Printer<'_> {
         let (a, b) = (self.type_of(left), self.type_of(right));
         let call = self.operator(if binding == Binding::Is { "=" } else { op }, left, right);
         let parameter = |at: usize| call.as_ref().and_then(|call| call.arg_types.get(at).copied());
-        let (left, right) = (self.side(left, b, parameter(0), binding), self.side(right, a, parameter(1), binding));
+        // `^` binds more tightly than all other binary operators.
+        let around = if op == "^" { Binding::Unary } else { binding };
+        let (left, right) = (self.side(left, b, parameter(0), around), self.side(right, a, parameter(1), around));
         Printed { text: format!("{left} {} {right}", operator_name(op, a, b)), binding }
     }
 
@@ -747,6 +766,10 @@ fn parse_type(ty: &ast::DataType) -> Option<DataType> {
 
 fn type_name(ty: &ast::DataType) -> String {
     let text = ty.to_string().to_lowercase();
+    // The precision of `float` chooses the type, and is no modifier.
+    if let Some((bits, brackets)) = text.strip_prefix("float(").and_then(|rest| rest.split_once(')')) {
+        return format!("{}{brackets}", if bits.trim().parse::<u32>().is_ok_and(|bits| bits <= 24) { "real" } else { "double precision" });
+    }
     match parse_type(ty) {
         // Without a length these mean a length of 1, unlike `bpchar` and `"bit"`.
         Some(known) if matches!(ty, ast::DataType::Char(None) | ast::DataType::Character(None) | ast::DataType::Bit(None)) => {

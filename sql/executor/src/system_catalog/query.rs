@@ -107,9 +107,19 @@ pub(super) struct QueryPrinter<'a> {
     pub pretty: bool,
 }
 
-/// Moves a query to the right, into one around it.
+/// Indents a query for the one around it. A line break inside quotes belongs to a value or a name, and stays as it is.
 fn moved(query: &str) -> String {
-    query.replace('\n', "\n        ")
+    let (mut out, mut quote) = (String::with_capacity(query.len()), None);
+    for c in query.chars() {
+        out.push(c);
+        match (c, quote) {
+            ('\n', None) => out.push_str("        "),
+            ('\'' | '"', None) => quote = Some(c),
+            _ if quote == Some(c) => quote = None,
+            _ => {}
+        }
+    }
+    out
 }
 
 /// The same within an expression that is no part of a query: nothing is moved.
@@ -156,7 +166,9 @@ impl QueryPrinter<'_> {
                 text += &self.limit(query, &around)?;
                 (Scope { outer: Some(&around), ..Scope::default() }, text)
             }
-            SetExpr::Query(inner) if query.with.is_none() && query.order_by.is_none() && query.limit_clause.is_none() => {
+            SetExpr::Query(inner)
+                if query.with.is_none() && query.order_by.is_none() && query.limit_clause.is_none() && query.fetch.is_none() =>
+            {
                 return self.query(inner, outer, names, visible);
             }
             _ => return None,
