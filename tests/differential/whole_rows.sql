@@ -163,3 +163,11 @@ select json_populate_record(row(1, 2), '{"f2": 5}');
 select * from jsonb_populate_recordset(null::dept, '[{"title": "a title that is too long"}]');
 select * from jsonb_populate_recordset(null::dept, '[1]');
 select * from jsonb_populate_recordset(null::dept, '[{"id": 1, "code": "x"}]');
+
+-- A dropped column plays no part in ANY, ALL and NULLIF.
+create table thinned (a int, b int, c int);
+insert into thinned values (1, 2, 3);
+alter table thinned drop b;
+select t = any (array[t]), t <> all (array[t]), row(1, 3) = any (array[t]), t = any (array[row(1, 3)]), t = any (array[null::thinned]) from thinned t;
+select (nullif(t, '(0,0)'::thinned)).c, nullif(t, t), pg_typeof(nullif(t, t)) from thinned t;
+drop table thinned;

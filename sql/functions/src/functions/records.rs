@@ -17,14 +17,21 @@ pub static NAMED_ROW: FunctionDef = typed("named_row", DataType::RECORD, |_, typ
 /// `(fields…)`: a row without names and types, which is what a gateway of cluster version 7 can decode.
 pub static PLAIN_ROW: FunctionDef = typed("plain_row", DataType::RECORD, |_, _, x| Ok(Datum::Record(x.into())));
 
-/// `(composite)`: the same row without the places of dropped attributes.
-pub static WITHOUT_DROPPED: FunctionDef = typed("record", DataType::RECORD, |_, types, x| {
-    let Datum::Record(row) = &x[0] else { return Ok(Datum::Null) };
-    let fields = record_fields(types[0], row);
+/// `(composite)`: the same row, or array of rows, without the places of dropped attributes.
+pub static WITHOUT_DROPPED: FunctionDef = typed("record", DataType::RECORD, |_, types, x| without_dropped(types[0], &x[0]));
+
+fn without_dropped(ty: DataType, value: &Datum) -> Result<Datum> {
+    if let Datum::Array(rows) = value {
+        let element = ty.base().element().unwrap_or(rows.element);
+        let elements = rows.elements.iter().map(|row| without_dropped(element, row)).collect::<Result<_>>()?;
+        return Ok(Datum::Array(Array { element: DataType::RECORD, dims: rows.dims.clone(), elements }.into()));
+    }
+    let Datum::Record(row) = value else { return Ok(Datum::Null) };
+    let fields = record_fields(ty, row);
     let names = one_dimension(DataType::TEXT, fields.iter().map(|field| Datum::Text(field.0.clone())).collect());
     let values = fields.iter().map(|field| field.2.clone()).collect();
     Ok(Datum::Record(Record::anonymous(values, fields.iter().map(|field| field.1), Some(array(&names)?.clone()))))
-});
+}
 
 /// `row IS NULL`: the row is NULL, or all of its fields are.
 pub static ROW_IS_NULL: FunctionDef = typed("row_is_null", DataType::BOOL, |_, types, x| {

@@ -210,10 +210,11 @@ impl Binder<'_> {
     }
 }
 
-/// A composite value as a `record`, whose fields are compared by position.
-fn without_dropped(value: Expr) -> Expr {
-    if attributes(value.ty()).is_some_and(|attributes| attributes.iter().any(Option::is_none)) {
-        return Expr::Call { function: FunctionRef(&WITHOUT_DROPPED), args: vec![value], ty: DataType::RECORD };
+/// A composite value as a `record`, whose fields are compared by position. An array of them becomes a `record[]`.
+pub(super) fn without_dropped(value: Expr) -> Expr {
+    let (row, ty) = value.ty().base().element().map_or((value.ty(), DataType::RECORD), |element| (element, DataType::RECORD_ARRAY));
+    if attributes(row).is_some_and(|attributes| attributes.iter().any(Option::is_none)) {
+        return Expr::Call { function: FunctionRef(&WITHOUT_DROPPED), args: vec![value], ty };
     }
     value
 }

@@ -344,6 +344,7 @@ impl Binder<'_> {
                 format!("could not find array type for data type {}", resolved.call.arg_types[1].name()),
             )
         })?;
+        let r = if array == DataType::RECORD_ARRAY { super::coerce::without_dropped(r) } else { r };
         let r = if r.ty() == array { r } else { self.coerce(r, array, right.span())? };
         Ok(Expr::AnyAll { left: Box::new(l), array: Box::new(r), function: FunctionRef(resolved.call.def), all })
     }
@@ -497,12 +498,16 @@ impl Binder<'_> {
         let (left, right) = (self.expr(a)?, self.expr(b)?);
         let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
         let mut once = self.once([]);
-        let left = self.coerce(left, resolved.call.arg_types[0], a.span())?;
+        // A composite value is compared as a record, and keeps its type.
+        let compared = resolved.call.arg_types[0];
+        let is_composite = compared == DataType::RECORD && left.ty().base().is_composite();
+        let left = if is_composite { left } else { self.coerce(left, compared, a.span())? };
         let typmod = self.modifiers().of(&left);
         let left = once.share(left);
         let right = self.coerce(right, resolved.call.arg_types[1], b.span())?;
         let ty = left.ty();
-        let test = call_expr(resolved.call.def, vec![left.clone(), right], DataType::BOOL);
+        let tested = if is_composite { super::coerce::without_dropped(left.clone()) } else { left.clone() };
+        let test = call_expr(resolved.call.def, vec![tested, right], DataType::BOOL);
         // The result has the modifier of `a`, which a CASE has only if all of its branches do. No written CASE has an implicit cast of NULL
         // to its own type, so `plan::collation` recognizes NULLIF by it.
         let cast = |value: Expr| Expr::Cast { input: Box::new(value), from: ty, to: ty, typmod, explicit: false };
