@@ -20,3 +20,8 @@ select regexp_replace('a', 'a', 'b', 'z');
 select substring('aabcc' similar 'a*#"%#"c*' escape '#'), substring('xaby' similar 'x#"a_#"%' escape '#');
 select 'a b' ~ '(?x)a [ ] b # the end', 'ab' ~ 'a(?#nothing)b';
 select c, c ~ '[[:graph:]]', c ~ '[[:print:]]', c ~ '[[:punct:]]', c ~ '[^[:cntrl:]]', c ~ '(?=[[:graph:]])[^[:punct:]]' from unnest(array['a', 'ä', '$', '¿', '€', ' ', e'\t', '漢']) c;
+
+-- Digits are those of ASCII; embedded options override the operator's; an escape that names no group is octal.
+select '１' ~ '^\d+$', '٣' ~ '[[:digit:]]', regexp_replace('a１2', '\D', '', 'g'), '１' ~ '[^\d]';
+select 'ABC' ~* '(?c)abc', 'a.c' ~ '(?q)a.c', 'abc' ~ '(?q)a.c', E'a\nb' ~ '(?n)^b', regexp_like(E'a\nb', '(?s)^b', 'n');
+select 'A' ~ '\101', 'A' ~ '[\101]', E'\t' ~ '\11', 'aa' ~ '(a)\1', E'\n' ~ '\012';

@@ -34,7 +34,11 @@ pub struct Options {
 }
 
 pub fn options(flags: &str) -> Result<Options> {
-    let mut o = Options::default();
+    with_flags(Options::default(), flags)
+}
+
+/// Applies option letters in their order.
+fn with_flags(mut o: Options, flags: &str) -> Result<Options> {
     for c in flags.chars() {
         match c {
             'g' => o.global = true,
@@ -70,22 +74,19 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
         }
         pattern = &rest[1..];
     }
-    if o.literal {
-        let tokens = pattern.chars().map(|c| regex::escape(c.encode_utf8(&mut [0; 4])));
-        let text = tokens.map(|token| is_ascii.then(|| ascii::token(&token, o.insensitive)).flatten().unwrap_or(token)).collect();
-        return Ok(Translated { text, backtracks: false, length: Length::Any });
-    }
-    if let Some(rest) = pattern.strip_prefix("(?")
+    if !o.literal
+        && let Some(rest) = pattern.strip_prefix("(?")
         && let Some(end) = rest.find(')')
         && rest[..end].chars().all(|c| c.is_ascii_alphabetic())
         && end > 0
     {
-        let inner = options(&rest[..end]).map_err(|_| bad_pattern("invalid embedded option"))?;
-        o.insensitive |= inner.insensitive;
-        o.expanded |= inner.expanded;
-        o.lines |= inner.lines;
-        o.stop_at_newline |= inner.stop_at_newline;
+        *o = with_flags(*o, &rest[..end]).map_err(|_| bad_pattern("invalid embedded option"))?;
         pattern = &rest[end + 1..];
+    }
+    if o.literal {
+        let tokens = pattern.chars().map(|c| regex::escape(c.encode_utf8(&mut [0; 4])));
+        let text = tokens.map(|token| is_ascii.then(|| ascii::token(&token, o.insensitive)).flatten().unwrap_or(token)).collect();
+        return Ok(Translated { text, backtracks: false, length: Length::Any });
     }
     let chars: Vec<char> = pattern.chars().collect();
     let mut out = String::with_capacity(pattern.len() + 8);
@@ -100,7 +101,7 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
         let next = chars.get(i + 1).copied();
         let (mut now, token_start) = (Before::Atom, out.len());
         match chars[i] {
-            '\\' if matches!(next, Some('1'..='9')) => {
+            '\\' if matches!(next, Some('1'..='9')) && !is_octal(&chars, i) => {
                 if looking.last() == Some(&true) {
                     return Err(bad_pattern("invalid backreference number"));
                 }
@@ -223,6 +224,12 @@ fn back_reference(chars: &[char], i: usize) -> Result<usize> {
     if group <= closed { Ok(group) } else { Err(bad_pattern("invalid backreference number")) }
 }
 
+/// Whether the escape at `i` has several digits that name no group.
+fn is_octal(chars: &[char], i: usize) -> bool {
+    let digits: String = chars[i + 1..].iter().take(3).take_while(|c| c.is_ascii_digit()).collect();
+    digits.len() > 1 && digits.parse::<usize>().is_ok_and(|n| n > groups_before(&chars[..i]))
+}
+
 /// Capturing groups that are closed within a beginning of the pattern.
 fn groups_before(chars: &[char]) -> usize {
     let (mut open, mut closed, mut i) = (Vec::new(), 0, 0);
@@ -329,18 +336,21 @@ fn escape(chars: &[char], i: usize, out: &mut String, is_ascii: bool) -> Result<
         'Y' => out.push_str("\\B"),
         'Z' => out.push_str("\\z"),
         'A' => out.push_str("\\A"),
-        'd' | 'D' | 's' | 'S' | 'w' | 'W' | 'a' | 'f' | 'n' | 'r' | 't' | 'v' => {
+        // The C library knows no other digits.
+        'd' => out.push_str("[0-9]"),
+        'D' => out.push_str("[^0-9]"),
+        's' | 'S' | 'w' | 'W' | 'a' | 'f' | 'n' | 'r' | 't' | 'v' => {
             out.push('\\');
             out.push(*c);
         }
         'b' => out.push_str("\\x08"),
         'B' => out.push_str("\\\\"),
         'e' => out.push_str("\\x1b"),
-        '0' => {
-            let digits: String = chars[i + 2..].iter().take(2).take_while(|d| matches!(d, '0'..='7')).collect();
+        '0'..='7' if *c == '0' || matches!(chars.get(i + 2), Some('0'..='7')) => {
+            let digits: String = chars[i + 1..].iter().take(if *c > '3' { 2 } else { 3 }).take_while(|d| matches!(d, '0'..='7')).collect();
             let code = u32::from_str_radix(&digits, 8).unwrap_or(0);
             out.push_str(&format!("\\x{{{code:x}}}"));
-            return Ok(i + 2 + digits.len());
+            return Ok(i + 1 + digits.len());
         }
         'u' | 'U' | 'x' => {
             let most = match c {
@@ -407,7 +417,6 @@ fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool
                         "alnum" => "\\p{Alphabetic}\\p{Nd}",
                         "alpha" => "\\p{Alphabetic}",
                         "cntrl" => "\\p{Cc}",
-                        "digit" => "\\d",
                         "graph" => "[^\\s\\p{Cc}]",
                         "print" => "\\P{Cc}",
                         "punct" => "[^\\s\\p{Cc}\\p{Alphabetic}\\p{Nd}]",
