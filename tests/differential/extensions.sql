@@ -22,6 +22,8 @@ select digest('abc', 'sha256'), digest('abc', 'md5'), hmac('data', 'key', 'sha1'
 select digest('abc', 'nope');
 select unaccent('Hôtel Straße Łódź Æon');
 select uuid_generate_v5(uuid_ns_dns(), 'example.com'), uuid_generate_v3(uuid_ns_url(), 'http://example.com'), uuid_nil(), substring(uuid_generate_v1()::text from 15 for 1), substring(uuid_generate_v4()::text from 15 for 1);
+select regexp_replace(c, 'a', 'x'), regexp_replace(c, 'a', 'x', 'g'), regexp_replace(c, 'a', 'x', 'c'), regexp_match(c, 'b'), regexp_split_to_array(c, 'b'), translate(c, 'ab', 'xy') from (values ('ABCa'::citext)) v(c);
+select regexp_matches('ABCa'::citext, 'a', 'g'), regexp_split_to_table('ABCa'::citext, 'b');
 drop extension if exists nothing_of_the_kind;
 drop extension hstore, citext;
 select extname from pg_extension where extname <> 'plpgsql' order by 1;

@@ -166,7 +166,7 @@ fn byte_overlay(b: &[u8], new: &[u8], start: i32, length: i32) -> Result<Datum> 
     Ok(Datum::Bytea([&b[..head], new, &b[tail..]].concat().into()))
 }
 
-fn translate(s: &str, from: &str, to: &str) -> Result<Datum> {
+pub(super) fn translate(s: &str, from: &str, to: &str) -> Result<Datum> {
     let to: Vec<char> = to.chars().collect();
     gather(s.chars().filter_map(|c| match from.chars().position(|f| f == c) {
         Some(i) => to.get(i).copied(),

@@ -1,10 +1,12 @@
 //! `citext`: texts that compare, and are searched, without regard to case. All other string functions take them as texts.
 
 use crate::error::Result;
-use crate::functions::args::{Entry, mismatch, s, text_array, txt};
+use crate::functions::args::{Entry, mismatch, one_dimension, s, text_array, txt};
 use crate::functions::compare::{six, three_way};
 use crate::functions::order::order;
-use crate::types::{Datum, Other};
+use crate::functions::{regexp, text_basic};
+use crate::regexp::options;
+use crate::types::{DataType, Datum, Other};
 
 fn text(d: &Datum) -> Result<&str> {
     match d {
@@ -20,6 +22,26 @@ fn like(x: &[Datum]) -> Result<bool> {
 
 fn regex(x: &[Datum]) -> Result<bool> {
     crate::functions::regexp::matches_text(text(&x[0])?, text(&x[1])?, true)
+}
+
+/// The arguments for a regular expression function of `text`. The flags follow the first `required`, and ignore case unless they say `c`.
+fn ignoring_case(x: &[Datum], required: usize) -> Result<Vec<Datum>> {
+    let flags = x.get(required).map(text).transpose()?.unwrap_or_default();
+    let flags = txt(if flags.contains('c') { flags.to_owned() } else { format!("{flags}i") });
+    x.iter().take(required).map(|arg| text(arg).map(txt)).chain([Ok(flags)]).collect()
+}
+
+fn regexp_replace(x: &[Datum]) -> Result<Datum> {
+    let x = ignoring_case(x, 3)?;
+    let flags = options(text(&x[3])?)?;
+    regexp::replace(&x, flags, 1, i32::from(!flags.global))
+}
+
+fn translate(x: &[Datum]) -> Result<Datum> {
+    let (from, to) = (text(&x[1])?, text(&x[2])?);
+    let lower = text_basic::translate(text(&x[0])?, &from.to_lowercase(), to)?;
+    let upper: String = from.chars().filter_map(|c| c.to_uppercase().next()).collect();
+    text_basic::translate(text(&lower)?, &upper, to)
 }
 
 /// Byte places where a text is found in another, in whatever case.
@@ -82,5 +104,15 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
             n => Ok(txt(parts.iter().rev().nth(n.unsigned_abs() as usize - 1).map_or("", String::as_str))),
         }
     }),
+    s("citext_regexp_match", |_, x| regexp::first_match(&ignoring_case(x, 2)?)),
+    regexp::set("citext_regexp_matches", |_, x, emit| regexp::all_matches(&ignoring_case(x, 2)?, emit)),
+    s("citext_regexp_replace", |_, x| regexp_replace(x)),
+    s("citext_regexp_split_to_array", |_, x| {
+        Ok(one_dimension(DataType::TEXT, regexp::pieces(&ignoring_case(x, 2)?, "regexp_split_to_array")?))
+    }),
+    regexp::set("citext_regexp_split_to_table", |_, x, emit| {
+        regexp::pieces(&ignoring_case(x, 2)?, "regexp_split_to_table")?.into_iter().try_for_each(|piece| emit(vec![piece]))
+    }),
+    s("citext_translate", |_, x| translate(x)),
     s("citext_string_to_array", |_, x| Ok(text_array(split(text(&x[0])?, text(&x[1])?)))),
 ];

@@ -95,7 +95,7 @@ fn nth(x: &[Datum], o: Options, start: i32, n: i32) -> Result<Option<Found>> {
 }
 
 /// Replaces the `n`-th match from `start`, or all for `n` = 0.
-fn replace(x: &[Datum], o: Options, start: i32, n: i32) -> Result<Datum> {
+pub(super) fn replace(x: &[Datum], o: Options, start: i32, n: i32) -> Result<Datum> {
     let (subject, re, template) = (text(&x[0])?, compile(text(&x[1])?, o)?, text(&x[2])?);
     let Some(from) = start_offset(subject, start) else { return Ok(x[0].clone()) };
     let (mut out, mut last, mut seen) = (String::new(), 0, 0);
@@ -121,7 +121,7 @@ fn positive(v: i32, name: &str, least: i32) -> Result<i32> {
 }
 
 /// The pieces between matches; an empty match at the very start or end, or right after a match, does not split.
-fn pieces(x: &[Datum], function: &str) -> Result<Vec<Datum>> {
+pub(super) fn pieces(x: &[Datum], function: &str) -> Result<Vec<Datum>> {
     let flags = opt(x, 2).map(text).transpose()?.unwrap_or("");
     let re = compile(text(&x[1])?, not_global(flags, function)?)?;
     let subject = text(&x[0])?;
@@ -235,7 +235,7 @@ pub fn similar_to_regexp(pattern: &str, escape: Option<&str>) -> Result<String> 
     Ok(out)
 }
 
-fn all_matches(x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> Result<()> {
+pub(super) fn all_matches(x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> Result<()> {
     let o = options(opt(x, 2).map(text).transpose()?.unwrap_or(""))?;
     let subject = text(&x[0])?;
     compile(text(&x[1])?, o)?.each(subject, 0, |found| {
@@ -244,7 +244,7 @@ fn all_matches(x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> R
     })
 }
 
-fn first_match(x: &[Datum]) -> Result<Datum> {
+pub(super) fn first_match(x: &[Datum]) -> Result<Datum> {
     let re = compile(text(&x[1])?, not_global(x.get(2).map(text).transpose()?.unwrap_or(""), "regexp_match")?)?;
     let subject = text(&x[0])?;
     Ok(re.find_at(subject, 0)?.map_or(Datum::Null, |found| groups(subject, &found)))
@@ -273,7 +273,7 @@ fn replace_extended(x: &[Datum]) -> Result<Datum> {
     replace(x, o, start, n)
 }
 
-const fn set(
+pub(super) const fn set(
     key: &'static str,
     rows: fn(&mut super::EvalContext<'_>, &[Datum], &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> Result<()>,
 ) -> Entry {
