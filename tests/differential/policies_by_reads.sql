@@ -67,3 +67,19 @@ reset role;
 drop view memo_view;
 drop table memo, other;
 drop role pr_clerk;
+
+-- A new row is checked under the collations of its columns.
+create table collated_memo (id int primary key, c varchar(5) collate "en-x-icu", plain text);
+create role pr_writer;
+grant all on collated_memo to pr_writer;
+alter table collated_memo enable row level security;
+create policy late on collated_memo using (true) with check (c >= 'B' and plain >= 'B');
+set role pr_writer;
+insert into collated_memo values (1, 'ä', 'a');
+insert into collated_memo values (2, 'c', 'a' collate "en-x-icu");
+update collated_memo set c = 'ä';
+insert into collated_memo values (2, 'c', 'a') on conflict (id) do update set c = 'ä';
+table collated_memo;
+reset role;
+drop table collated_memo;
+drop role pr_writer;

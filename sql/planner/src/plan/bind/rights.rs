@@ -224,13 +224,28 @@ impl<'a> Binder<'a> {
         Ok(all)
     }
 
+    /// A new value under the collation of its column, whatever that of its source is.
+    fn in_column_collation(&mut self, relation: &RelationDescriptor, col: ScopeCol) -> ScopeCol {
+        let value = self.column_expr(col.id);
+        let collation = relation.table().and_then(|table| table.column_named(&col.name)?.collation.as_deref());
+        let may_differ = collation.is_some() || self.is_collated() && value.ty().base().is_string();
+        if !may_differ {
+            return col;
+        }
+        let id = self.column("new", value.ty(), -1);
+        let value = self.collated_by(value, collation.unwrap_or("default"));
+        self.computed.insert(id, value);
+        ScopeCol { id, ..col }
+    }
+
     /// Conditions that hold for every row that may be written, and fail for any other.
     fn refusals(&mut self, relation: &RelationDescriptor, row: &[ScopeCol], command: PolicyCommand, shown: bool) -> Result<Vec<Expr>> {
         let mut preds = Vec::new();
         if !self.is_secured(relation)? {
             return Ok(preds);
         }
-        let row = &self.as_written(relation, row)?;
+        let row = self.as_written(relation, row)?;
+        let row = &row.into_iter().map(|col| self.in_column_collation(relation, col)).collect::<Vec<_>>();
         let mut must = |this: &mut Self, command, text: fn(&Policy) -> Option<&String>| -> Result<()> {
             let (permissive, restrictive) = this.policies(relation, command);
             let allowed = this.any_of(relation, &permissive, row, text)?;
@@ -271,10 +286,7 @@ impl<'a> Binder<'a> {
             let at = relation.table().and_then(|table| table.columns.iter().position(|c| c.id == *column));
             if let Some(place) = at.and_then(|at| row.get_mut(at)) {
                 let id = self.column("new", value.ty(), -1);
-                let collation = relation.table().and_then(|table| table.column(*column)?.collation.as_deref());
-                let has_other = collation.is_some() || self.is_collated() && value.ty().base().is_string();
-                let value = if has_other { self.collated_by(value.clone(), collation.unwrap_or("default")) } else { value.clone() };
-                self.computed.insert(id, value);
+                self.computed.insert(id, value.clone());
                 *place = id;
             }
         }
