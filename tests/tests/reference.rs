@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use anyhow::{Context, Result, ensure};
 use meridian_sql::manual::{Claim, entries};
-use meridian_sql::session::settings::SETTINGS;
+use meridian_sql::session::settings::{PRESETS, SETTINGS};
 use meridian_tests::pages::{Page, Walk, code, files, root};
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, http_get, port};
 use regex::Regex;
@@ -148,7 +148,9 @@ fn every_flag_exists() -> Result<()> {
         wrong.extend(flags.filter(|flag| !known.contains(flag.as_str())).map(|flag| format!("{}: {}", page.path, flag.as_str())));
         let settings = page.column("setting").into_iter().flat_map(code);
         wrong.extend(
-            settings.filter(|name| SETTINGS.iter().all(|setting| setting.name != *name)).map(|name| format!("{}: {name}", page.path)),
+            settings
+                .filter(|name| SETTINGS.iter().chain(PRESETS).all(|setting| setting.name != *name))
+                .map(|name| format!("{}: {name}", page.path)),
         );
     }
     ensure!(wrong.is_empty(), "flags and settings that do not exist:\n{}", wrong.join("\n"));
