@@ -510,6 +510,16 @@ pub trait Kv: Send + Sync + fmt::Debug {
     fn closed_nearby(&self) -> Timestamp;
 }
 
+/// The state of a transaction that belongs to its present statement.
+#[derive(Clone, Copy, Debug)]
+pub struct StatementState {
+    /// What plain reads see.
+    pub view: View,
+    pub(crate) glances: bool,
+    pub(crate) insists: bool,
+    pub(crate) unbroken_locks: bool,
+}
+
 /// A transaction at its gateway. Dropping it unfinished rolls it back.
 ///
 /// Reads overlay the transaction's own buffered writes up to the last [`KvTxn::begin_statement`], so that a statement does not see
@@ -535,6 +545,27 @@ pub trait KvTxn: Send {
     fn view(&self) -> View;
     /// Plain reads see what they saw then: a cursor goes on after other statements.
     fn look_from(&mut self, view: View);
+    /// What [`KvTxn::begin_statement`] resets. A statement that runs nested statements saves it.
+    fn statement_state(&self) -> StatementState {
+        StatementState { view: self.view(), glances: false, insists: false, unbroken_locks: false }
+    }
+    /// Continues the statement whose state was saved.
+    fn resume_statement(&mut self, state: StatementState) {
+        self.look_from(state.view);
+    }
+    /// A finished transaction for [`KvTxn::exchange`]. `None`: this implementation cannot be exchanged.
+    fn placeholder(&self) -> Option<Box<dyn KvTxn>> {
+        None
+    }
+    /// Swaps the two transactions, so that a borrower can hand the transaction back to its owner for a while. `false`: they are of different kinds.
+    fn exchange(&mut self, other: &mut dyn KvTxn) -> bool {
+        let _ = other;
+        false
+    }
+    /// For [`KvTxn::exchange`].
+    fn as_any(&mut self) -> Option<&mut dyn std::any::Any> {
+        None
+    }
     /// The transaction will not write or lock, and is held to it: from here on it records no reads, like one that began read-only.
     fn only_reads(&mut self) {}
     /// While `on`, the transaction does not depend on its plain reads: the caller locks what it takes of them and reads it anew, which is all that

@@ -60,8 +60,8 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::api::{
-    Expect, Get, Got, Isolation, Known, KvError, KvTxn, LockCover, LockStrength, LockWait, Locking, Page, Savepoint, Scan, Trips,
-    TxnOptions, TxnStats, View,
+    Expect, Get, Got, Isolation, Known, KvError, KvTxn, LockCover, LockStrength, LockWait, Locking, Page, Savepoint, Scan, StatementState,
+    Trips, TxnOptions, TxnStats, View,
 };
 use crate::attempt;
 use crate::config::Config;
@@ -227,10 +227,16 @@ impl Txn {
     pub fn begin(gateway: Arc<Gateway>, options: TxnOptions) -> Self {
         let now = snapshot(&gateway.clock);
         let attempt = next_attempt(&gateway, now);
-        let read_ts = options.as_of.unwrap_or(now);
+        let open = gateway.protection.open(options.as_of.unwrap_or(now), now);
+        Txn::new(gateway, options, attempt, now, Some(open))
+    }
+
+    /// Without `open` the transaction is finished from the start.
+    fn new(gateway: Arc<Gateway>, options: TxnOptions, attempt: AttemptId, now: Timestamp, open: Option<Open>) -> Self {
         Txn {
-            read_ts,
-            open: Some(gateway.protection.open(read_ts, now)),
+            read_ts: options.as_of.unwrap_or(now),
+            state: if open.is_some() { State::Open } else { State::Done },
+            open,
             started: now,
             attempt,
             restarts: 0,
@@ -262,7 +268,6 @@ impl Txn {
             previous_holders: Timestamp::ZERO,
             commit_floor: Timestamp::ZERO,
             session_locks: None,
-            state: State::Open,
             stats: TxnStats::default(),
             touched: SmallVec::new(),
             options,
@@ -509,6 +514,27 @@ impl KvTxn for Txn {
 
     fn view(&self) -> View {
         View(self.buffer.statement, self.read_ts)
+    }
+
+    fn statement_state(&self) -> StatementState {
+        StatementState { view: self.view(), glances: self.glances, insists: self.insists, unbroken_locks: self.unbroken_locks }
+    }
+
+    fn resume_statement(&mut self, state: StatementState) {
+        self.look_from(state.view);
+        (self.glances, self.insists, self.unbroken_locks) = (state.glances, state.insists, state.unbroken_locks);
+    }
+
+    fn placeholder(&self) -> Option<Box<dyn KvTxn>> {
+        Some(Box::new(Txn::new(self.gateway.clone(), TxnOptions::default(), self.attempt, self.started, None)))
+    }
+
+    fn exchange(&mut self, other: &mut dyn KvTxn) -> bool {
+        other.as_any().and_then(|other| other.downcast_mut::<Txn>()).map(|other| std::mem::swap(self, other)).is_some()
+    }
+
+    fn as_any(&mut self) -> Option<&mut dyn std::any::Any> {
+        Some(self)
     }
 
     fn look_from(&mut self, View(written, at): View) {

@@ -14,6 +14,7 @@ use super::garbage::Garbage;
 use super::locality::Placing;
 use super::objects::Kind;
 use super::partition;
+use super::routine::{Overloads, Routine};
 use super::snapshot::{CatalogSnapshot, Stored, next_version};
 use super::statistics::{changes_key, column_statistics_key, statistics_key};
 use super::store::{CatalogStore, Descriptor, LOG_KEY, VERSION_KEY, descriptor_key, encode, garbage_key, name_key};
@@ -283,6 +284,29 @@ impl CatalogChanges {
     /// Removes a type (what is of it must be gone).
     pub fn drop_type(&mut self, ty: DataType) {
         self.delete(Kind::Type, ty.0);
+    }
+
+    /// Adds or replaces a routine. `new_group`: an unused OID, in case it is the first of its name.
+    pub fn put_routine(&mut self, routine: Routine, new_group: Oid) {
+        uses::object(Kind::Role, routine.owner);
+        if self.snapshot.routine(routine.id).is_some_and(|old| (old.schema, &old.name) != (routine.schema, &routine.name)) {
+            self.drop_routine(routine.id);
+        }
+        let mut overloads = match self.snapshot.routines.named(routine.schema, &routine.name) {
+            Some(overloads) => overloads.as_ref().clone(),
+            None => Overloads { id: new_group, schema: routine.schema, name: routine.name.clone(), routines: vec![] },
+        };
+        overloads.routines.retain(|other| other.id != routine.id);
+        overloads.routines.push(Arc::new(routine));
+        overloads.routines.sort_by_key(|routine| routine.id);
+        self.put(Descriptor::Routines(overloads));
+    }
+
+    /// Removes a routine, if it is there.
+    pub fn drop_routine(&mut self, oid: Oid) {
+        let Some(mut overloads) = self.snapshot.overloads_of(oid).cloned() else { return };
+        overloads.routines.retain(|routine| routine.id != oid);
+        if overloads.routines.is_empty() { self.delete(Kind::Routines, overloads.id) } else { self.put(Descriptor::Routines(overloads)) }
     }
 
     /// Removes a comment, if there is one.

@@ -3,7 +3,7 @@
 //! ```text
 //!   database, schema, role    head ‖ 1 ‖ length ‖ tail
 //!   relation                  head ‖ 1 ‖ length ‖ the relation's tail ‖ column tails by id ‖ index tails by id
-//!   comment, type             head
+//!   comment, type, routines   head
 //! ```
 //! The *head* has the fields that every release reads. `Serialize` and `Deserialize` of a descriptor cover the head only. The *tail* has
 //! the fields that exist since [`Version::NEGOTIATED`], and follows the head as a numbered field ([`meridian_storage::grown`]). A tail with
@@ -285,6 +285,7 @@ impl Descriptor {
     fn since(&self) -> Version {
         match self {
             Descriptor::Comment(_) | Descriptor::Type(_) => Version::NEGOTIATED,
+            Descriptor::Routines(_) => super::routine::SINCE,
             _ => Version::OLDEST,
         }
     }
@@ -319,7 +320,7 @@ impl Descriptor {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)
             }
-            Descriptor::Comment(_) | Descriptor::Type(_) => Ok(()),
+            Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) => Ok(()),
         }
     }
 
@@ -332,7 +333,7 @@ impl Descriptor {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;
             }
-            Descriptor::Comment(_) | Descriptor::Type(_) => {}
+            Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) => {}
         }
         Ok(())
     }

@@ -223,8 +223,7 @@ async fn load(txn: &mut dyn KvTxn) -> Result<CatalogSnapshot> {
 /// A later catalog than `before`, in which only `objects` are others.
 async fn follow(txn: &mut dyn KvTxn, before: &CatalogSnapshot, objects: BTreeSet<Changed>) -> Result<CatalogSnapshot> {
     let mut snapshot = before.clone();
-    let objects: Vec<(Kind, Oid)> =
-        objects.into_iter().filter_map(|(letter, oid)| Some((Kind::DESCRIBED.into_iter().find(|k| k.letter() == letter)?, oid))).collect();
+    let objects: Vec<(Kind, Oid)> = objects.into_iter().filter_map(|(letter, oid)| Some((Kind::of_letter(letter)?, oid))).collect();
     for some in objects.chunks(FOLLOWED_AT_ONCE) {
         let gets = some.iter().map(|(kind, oid)| Get { key: descriptor_key(*kind, *oid), columns: Columns::All, lock: None }).collect();
         let found = txn.get(gets).await?;

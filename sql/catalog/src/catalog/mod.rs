@@ -28,6 +28,7 @@
 //!   locality       where data lives: regions, localities of tables, zones
 //!   collation      orders of texts
 //!   types          types that users make
+//!   routine        functions and procedures of users
 //! ```
 
 pub mod advice;
@@ -54,6 +55,7 @@ pub mod operator_class;
 pub mod partition;
 pub mod pinned;
 pub mod predefined;
+pub mod routine;
 pub mod snapshot;
 pub mod statistics;
 pub mod store;

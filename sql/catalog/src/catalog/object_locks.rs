@@ -57,7 +57,7 @@ impl Lockable {
     pub fn of(object: &[u8]) -> Option<Lockable> {
         let ([PREFIX, class, letter], rest) = object.split_first_chunk::<3>()? else { return None };
         let (oid, name) = rest.split_first_chunk::<4>()?;
-        let (kind, oid) = (Kind::DESCRIBED.into_iter().find(|kind| kind.letter() == *letter)?, Oid::from_be_bytes(*oid));
+        let (kind, oid) = (Kind::of_letter(*letter)?, Oid::from_be_bytes(*oid));
         Some(match class {
             b'o' => Lockable::Object(kind, oid),
             b'd' => Lockable::Definition(kind, oid),
@@ -203,7 +203,8 @@ impl<'a> ChangeLocks<'a> {
     /// Keeps the objects that the step has looked up from being dropped or renamed.
     pub fn used(&mut self, uses: &Uses) {
         for one in uses.iter() {
-            if let Use::Object(kind @ (Kind::Database | Kind::Schema | Kind::Relation | Kind::Role | Kind::Type), oid) = one
+            if let Use::Object(kind @ (Kind::Database | Kind::Schema | Kind::Relation | Kind::Role | Kind::Type | Kind::Routines), oid) =
+                one
                 && !self.changes.has_touched(*kind, *oid)
             {
                 self.object(*kind, *oid, LockMode::AccessShare);
@@ -251,6 +252,10 @@ impl<'a> ChangeLocks<'a> {
                 _ => true,
             },
             Kind::Schema | Kind::Role | Kind::Type => before.names_of(kind, oid) != after.names_of(kind, oid),
+            Kind::Routines => {
+                let is_gone = |id: Oid| after.routines.get(&oid).is_none_or(|overloads| overloads.routines.iter().all(|r| r.id != id));
+                before.routines.get(&oid).is_some_and(|overloads| overloads.routines.iter().any(|routine| is_gone(routine.id)))
+            }
             Kind::Comment | Kind::Statistics => false,
         }
     }

@@ -36,11 +36,18 @@ pub enum Kind {
     Type,
     /// What ANALYZE found out about a table: plans depend on it, transactions do not.
     Statistics,
+    /// The functions and procedures of one name in a schema.
+    Routines,
 }
 
 impl Kind {
-    /// The kinds that have descriptors.
+    /// The kinds that have descriptors at cluster version 7.
     pub const DESCRIBED: [Kind; 6] = [Kind::Database, Kind::Schema, Kind::Relation, Kind::Role, Kind::Comment, Kind::Type];
+
+    /// The kind with descriptors that has this letter.
+    pub fn of_letter(letter: u8) -> Option<Kind> {
+        Kind::DESCRIBED.into_iter().chain([Kind::Routines]).find(|kind| kind.letter() == letter)
+    }
 
     /// The letter that stands for it in keys.
     pub const fn letter(self) -> u8 {
@@ -52,6 +59,7 @@ impl Kind {
             Kind::Comment => b'c',
             Kind::Type => b't',
             Kind::Statistics => b'%',
+            Kind::Routines => b'f',
         }
     }
 }

@@ -16,6 +16,7 @@ use super::descriptor::*;
 use super::distribution::StoredDetail;
 use super::objects::{Kind, Names, Objects, Statistics};
 use super::predefined;
+use super::routine::Overloads;
 use super::store::{descriptor_key, known_version, name_key};
 use super::temporary::Temporary;
 use super::types::TypeDescriptor;
@@ -49,6 +50,10 @@ pub struct CatalogSnapshot {
     pub types: Objects<TypeDescriptor>,
     /// (schema, name) → type.
     pub type_names: Names<TypeDescriptor, DataType>,
+    /// Functions and procedures of users, grouped by schema and name.
+    pub routines: Objects<Overloads>,
+    /// Routine → its group in `routines`.
+    pub routine_groups: OrdMap<Oid, Oid>,
     /// Comments that are descriptors of their own, by the object they are on.
     pub comments: Objects<CommentDescriptor>,
     /// (schema, name) → relation. Indexes are here too, naming their table's OID.
@@ -195,6 +200,7 @@ impl CatalogSnapshot {
             Kind::Database => self.databases.named(within, name).is_none(),
             Kind::Role => self.roles.named(within, name).is_none(),
             Kind::Type => self.type_names.find(within, name).is_none(),
+            Kind::Routines => self.routines.named(within, name).is_none(),
             Kind::Comment | Kind::Statistics => true,
         }
     }
@@ -209,7 +215,8 @@ impl CatalogSnapshot {
         }
         let others = uses.iter().filter(|one| !self.stored.own.contains(*one));
         let known = others.filter_map(|one| match one {
-            Use::Object(Kind::Statistics, _) => None,
+            // Only transactions before cluster version 8 ask, and that version has no routines.
+            Use::Object(Kind::Statistics, _) | Use::NoSuchName(Kind::Routines, ..) => None,
             Use::Object(kind, oid) => Some(Known { key: descriptor_key(*kind, *oid), value: self.fingerprint(one) }),
             Use::NoSuchName(kind, within, name) => Some(Known { key: name_key(*kind, *within, name), value: None }),
         });

@@ -41,6 +41,7 @@ use super::keys::{CATALOG_STORAGE, table_prefix};
 use super::log::ChangeLog;
 use super::objects::{Described, Kind};
 use super::predefined;
+use super::routine::Overloads;
 use super::snapshot::CatalogSnapshot;
 pub use super::statistics::TableStatistics;
 use super::temporary::Home;
@@ -70,6 +71,8 @@ pub enum Descriptor {
     Comment(CommentDescriptor),
     /// A type that a user has made.
     Type(Box<TypeDescriptor>),
+    /// The functions and procedures of one name.
+    Routines(Overloads),
 }
 
 impl Descriptor {
@@ -82,6 +85,7 @@ impl Descriptor {
             Descriptor::Role(d) => (Kind::Role, d.id),
             Descriptor::Comment(d) => (Kind::Comment, d.object),
             Descriptor::Type(d) => (Kind::Type, d.ty.0),
+            Descriptor::Routines(d) => (Kind::Routines, d.id),
         }
     }
 
@@ -97,7 +101,7 @@ impl Descriptor {
             Descriptor::Schema(d) => Some(d.owner),
             Descriptor::Relation(d) => Some(d.owner),
             Descriptor::Type(d) => Some(d.owner),
-            Descriptor::Role(_) | Descriptor::Comment(_) => None,
+            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Routines(_) => None,
         }
     }
 }
@@ -119,7 +123,7 @@ pub(super) fn descriptor_key(kind: Kind, oid: Oid) -> Key {
 pub fn described_there(key: &[u8]) -> Option<(Kind, Oid)> {
     let tail = key.strip_prefix(&table_prefix(CATALOG_STORAGE)[..])?.strip_prefix(b"d")?;
     let (letter, oid) = tail.split_first()?;
-    let kind = Kind::DESCRIBED.into_iter().find(|kind| kind.letter() == *letter)?;
+    let kind = Kind::of_letter(*letter)?;
     Some((kind, u32::from_be_bytes(oid.try_into().ok()?)))
 }
 
@@ -379,6 +383,7 @@ impl CatalogSnapshot {
             Descriptor::Role(d) => drop(self.roles.insert(d.id, Arc::new(d))),
             Descriptor::Comment(d) => drop(self.comments.insert(d.object, Arc::new(d))),
             Descriptor::Type(d) => self.insert_type(*d),
+            Descriptor::Routines(d) => self.insert_overloads(d),
             Descriptor::Relation(d) => {
                 self.remove_relation(d.id);
                 relation_names(&d).for_each(|name| self.by_name.insert((d.schema, name.to_owned()), d.id));
@@ -399,6 +404,7 @@ impl CatalogSnapshot {
             Kind::Comment => Descriptor::Comment(self.comments.get(&oid)?.as_ref().clone()),
             Kind::Type => Descriptor::Type(Box::new(self.types.get(&oid)?.as_ref().clone())),
             Kind::Relation => Descriptor::Relation(Box::new(self.relations.get(&oid)?.as_ref().clone())),
+            Kind::Routines => Descriptor::Routines(self.routines.get(&oid)?.as_ref().clone()),
             Kind::Statistics => return None,
         })
     }
@@ -421,6 +427,7 @@ impl CatalogSnapshot {
             Kind::Comment => drop(self.comments.remove(&oid)),
             Kind::Type => self.remove_type(DataType(oid)),
             Kind::Relation => self.remove_relation(oid),
+            Kind::Routines => self.remove_overloads(oid),
             Kind::Statistics => {
                 self.stored.analyzed.remove(&oid);
                 self.row_counts.remove(oid);
@@ -439,6 +446,7 @@ impl CatalogSnapshot {
             Kind::Database => one(self.databases.get(&oid)),
             Kind::Schema => one(self.schemas.get(&oid)),
             Kind::Role => one(self.roles.get(&oid)),
+            Kind::Routines => one(self.routines.get(&oid)),
             Kind::Relation => {
                 let relation = self.relations.get(&oid);
                 relation.into_iter().flat_map(|r| relation_names(r).map(|name| (r.schema, name.to_owned()))).collect()

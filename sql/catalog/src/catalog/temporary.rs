@@ -99,6 +99,7 @@ impl Temporary {
         match descriptor {
             Descriptor::Relation(relation) => relation.schema == schema.id,
             Descriptor::Type(ty) => ty.schema == schema.id,
+            Descriptor::Routines(overloads) => overloads.schema == schema.id,
             Descriptor::Comment(comment) => match comment.on {
                 Commented::Index(table) | Commented::Constraint(table) => self.has(Kind::Relation, table),
                 Commented::Role => false,

@@ -185,6 +185,9 @@ impl<'c> Rights<'c> {
         if self.is_superuser() {
             return true;
         }
+        if let Some(routine) = self.members.catalog.routine(function) {
+            return !self.held(&routine.grants.items(ObjectKind::Function, routine.owner), Privileges::EXECUTE).is_empty();
+        }
         let database = self.members.catalog.databases.get(&self.members.database);
         let said = database.and_then(|database| database.functions.get(&function));
         said.map_or(!is_check_function(function), |items| !self.held(items, Privileges::EXECUTE).is_empty())

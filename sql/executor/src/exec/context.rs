@@ -23,6 +23,7 @@ use super::memory::MemoryBudget;
 use super::relational::cte::CteBuffer;
 use super::relational::lock_rows::Pace;
 use super::relational::system_scan::Asked;
+use super::routine::{Borrowed, Returned, RoutineCall};
 use super::scan::bound::Bound;
 use super::sequence::Sequences;
 use super::spill::SpillArea;
@@ -58,6 +59,11 @@ pub trait SystemTables: Send + Sync {
 pub trait ExecutorFunctions: Send {
     /// Calls `function`; strictness has been seen to.
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum>;
+
+    /// Runs a user's function. Its statements need the transaction, which the executor has borrowed and hands back in `borrowed`.
+    async fn call_routine(&mut self, _call: RoutineCall<'_>, _borrowed: Borrowed<'_>) -> Result<Returned> {
+        Err(SqlError::unsupported("a call of a user-defined function here"))
+    }
 
     /// The newest catalog, if the statement runs with that of an older snapshot. Privileges are checked against it.
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
@@ -165,6 +171,8 @@ pub struct ExecState {
     pub affected: u64,
     /// Rows in hand for which expressions will be computed after the one at hand: each may want a number of a sequence.
     pub rows_to_come: u64,
+    /// How many calls of users' functions have begun, triggers included.
+    pub routine_calls: u64,
     /// What scans need not read any more, by the address of their node.
     pub bounds: FxHashMap<usize, Bound>,
     /// Figures by the address of the plan node, when asked for (`EXPLAIN ANALYZE`).

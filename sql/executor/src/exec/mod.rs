@@ -12,6 +12,7 @@
 //!   dml            INSERT, UPDATE, DELETE: constraints, indexes, ON CONFLICT
 //!   fk             foreign keys: checks, actions, deferral
 //!   sequence       nextval and friends
+//!   routine        calls of users' functions, which the session runs
 //!   snapshot       snapshots that sessions share
 //!   backfill copy  index building and validation; bulk loading
 //!   check          compares tables with their indexes and constraints
@@ -33,6 +34,7 @@ pub mod fk;
 pub mod memory;
 pub mod program;
 pub mod relational;
+pub mod routine;
 pub mod scan;
 pub mod sequence;
 mod settle;

@@ -101,6 +101,9 @@ impl SubqueryResults {
 
 async fn resolve(pending: Pending, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<(usize, Slot)> {
     match pending {
+        Pending::Call { slot, function, args } if crate::plan::routine::is_routine(function) => {
+            Ok((slot, Slot::Value(Box::pin(super::routine::call(&args, cx)).await?)))
+        }
         Pending::Call { slot, function, args } => Ok((slot, Slot::Value(sequence::call(function, &args, cx).await?))),
         Pending::Subquery { slot, plan, correlated, rows_max, hashed } => {
             let rows = subquery_rows(&plan, correlated, rows_max, hashed, row, cx).await?;

@@ -120,6 +120,46 @@ pub fn resolve_function(name: &str, args: &[DataType], variadic: bool) -> Result
     }
 }
 
+/// The outcome of [`choose_overload`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Overload {
+    /// No signature takes the arguments.
+    None,
+    /// The position of the best one.
+    One(usize),
+    /// Several are equally good.
+    Ambiguous,
+}
+
+/// Chooses among signatures that have one parameter type for each argument.
+pub fn choose_overload(signatures: &[&[DataType]], args: &[DataType]) -> Overload {
+    if let Some(exact) = signatures.iter().position(|params| *params == args) {
+        return Overload::One(exact);
+    }
+    let args: Vec<DataType> = args.iter().map(|ty| ty.stored()).collect();
+    // A row constructor fits any composite type, and a composite value fits `record`.
+    let effective = |(param, arg): (&DataType, &DataType)| match (param.stored(), *arg) {
+        (param, DataType::RECORD) if param.is_composite() => DataType::RECORD,
+        (param, _) => param,
+    };
+    let candidate = |(item, params): (usize, &&[DataType])| Candidate {
+        item,
+        params: params.iter().zip(&args).map(effective).collect(),
+        variadic: false,
+    };
+    let candidates = signatures.iter().enumerate().map(candidate).filter(|c| can_coerce(&args, &c.params)).collect();
+    match select(candidates, &args) {
+        Selection::None => Overload::None,
+        Selection::One(chosen) => Overload::One(chosen.item),
+        Selection::Many => Overload::Ambiguous,
+    }
+}
+
+/// The built-in functions of this name that take `count` arguments: each with its parameter types, and whether VARIADIC was expanded.
+pub fn built_in_signatures(name: &str, count: usize, variadic: bool) -> Vec<(&'static FunctionDef, Vec<DataType>, bool)> {
+    functions_named(name).iter().filter_map(|def| candidate(def, count, variadic)).map(|c| (c.item, c.params, c.variadic)).collect()
+}
+
 /// `int4('12')`, `text(x)`, `date('2024-01-01')`: a call that no function answers exactly but that names a type is that cast, if the
 /// argument is an untyped literal or of a string type (or the type a string type). Ask before [`resolve_function`].
 pub fn cast_by_function_name(name: &str, args: &[DataType]) -> Option<DataType> {

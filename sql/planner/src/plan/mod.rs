@@ -6,6 +6,7 @@
 //!   logical        the bound logical tree: columns by number
 //!   bind/          AST + catalog → logical tree: names, types, coercions, subqueries, aggregates, DML
 //!   asked sequence what a statement asks for, found out while it is bound, and what calls of nextval and its kin ask for
+//!   routine        calls of users' functions in plans
 //!   collation      texts that are not ordered by their bytes
 //!   modifier       lengths and precisions of expressions
 //!   padding        `character` values of different lengths as keys
@@ -30,6 +31,7 @@ pub mod modifier;
 pub mod node;
 pub mod optimize;
 mod padding;
+pub mod routine;
 pub mod same;
 pub mod sequence;
 mod size;

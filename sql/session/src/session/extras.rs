@@ -123,11 +123,11 @@ pub async fn standing(kv: &dyn Kv, sequence: Oid) -> Result<Standing> {
 
 /// A lock on a table or another object as `pg_locks` shows it. A lock on a definition or a name is one on an object: that, or its schema or database.
 fn object_lock(info: meridian_txn::api::ObjectLockInfo) -> Option<Lock> {
-    use objects::Kind::{Comment, Database, Relation, Role, Schema, Statistics, Type};
+    use objects::Kind::{Comment, Database, Relation, Role, Routines, Schema, Statistics, Type};
     let object = match Lockable::of(&info.lock.object)? {
         Lockable::Object(Relation, _) => None,
         Lockable::Object(kind, oid) | Lockable::Definition(kind, oid) => Some((kind, oid)),
-        Lockable::Name(Relation | Type, schema, _) => Some((Schema, schema)),
+        Lockable::Name(Relation | Type | Routines, schema, _) => Some((Schema, schema)),
         Lockable::Name(Schema, database, _) => Some((Database, database)),
         Lockable::Name(kind, ..) => Some((kind, 0)),
         Lockable::Memberships => Some((Role, 0)),
@@ -140,6 +140,7 @@ fn object_lock(info: meridian_txn::api::ObjectLockInfo) -> Option<Lock> {
             Role => "pg_authid",
             Comment => "pg_description",
             Type => "pg_type",
+            Routines => "pg_proc",
         };
         crate::catalog::system::relation_named(table).map_or(0, |table| table.oid)
     };

@@ -215,6 +215,10 @@ pub trait KnowsTypes: Send + Sync {
     fn collation_name(&self, _name: &str) -> Option<String> {
         None
     }
+    /// The name of a user's function as SQL writes it, with its schema unless the name alone finds it.
+    fn routine_name(&self, _routine: u32) -> Option<String> {
+        None
+    }
 }
 
 /// Which catalog a session's statement sees. One a session.

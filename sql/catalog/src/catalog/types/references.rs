@@ -9,6 +9,7 @@
 //! | `day > '1/2/24'` | `day > '2024-01-02'::"@1082"` | `day > '2024-01-02'::date` |
 //! | `nextval('s')` | `nextval('16401'::"@2205")` | `nextval('s'::regclass)` |
 //! | `(home).city` | `(home)."@536887313.2"` | `(home).city` |
+//! | `total(a)` | `"@f134234112"(a)` | `total(a)` |
 //! | `span(1, 2)` | `"@805322770"(1, 2)` | `span(1, 2)` |
 //!
 //! The ordinary binder reads all of these: `"@…"` is a type like any other ([`super::syntax`]), enums read positions as well as labels, and
@@ -24,6 +25,7 @@ use sqlparser::tokenizer::{Location, Span};
 use super::syntax;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned::{each_factor, identifier};
+use crate::catalog::routine;
 use crate::error::Result;
 use crate::functions::SessionView;
 use crate::types::own::{self, KnowsTypes, Label, Seen, Shape, within_now};
@@ -316,12 +318,24 @@ pub fn show_with(tree: &mut impl VisitMut, object_text: &dyn Fn(&Datum, DataType
                 {
                     *name = Ident::new(ty.name());
                 }
+                show_routine(&mut call.name);
             }
             _ => {}
         }
         ControlFlow::<()>::Continue(())
     });
-    each_factor(tree, |factor| defined_types(factor).for_each(|data_type| _ = show_type(data_type)));
+    each_factor(tree, |factor| {
+        defined_types(factor).for_each(|data_type| _ = show_type(data_type));
+        if let TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } = factor {
+            show_routine(name);
+        }
+    });
+}
+
+fn show_routine(name: &mut ObjectName) {
+    if let Some(shown) = routine::pinned(name).and_then(|oid| own::seen()?.routine_name(oid)) {
+        *name = ObjectName::from(vec![Ident::new(shown)]);
+    }
 }
 
 /// The names of the fields that a chain of accesses selects.

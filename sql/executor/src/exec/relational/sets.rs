@@ -27,6 +27,9 @@ async fn call_set(
     cx: &mut ExecContext<'_>,
     emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send),
 ) -> Result<()> {
+    if crate::plan::routine::is_routine(function) {
+        return Box::pin(crate::exec::routine::call_set(args, cx, emit)).await;
+    }
     let null = function.strict && args.iter().any(|a| matches!(a, Datum::Null));
     match function.body {
         FunctionBody::Set { rows, .. } => {
