@@ -10,4 +10,4 @@ pub mod plan;
 use meridian_sql_catalog::{catalog, deparse, rights};
 use meridian_sql_functions::functions;
 use meridian_sql_syntax::{front, grammar};
-use meridian_sql_types::{cancel, error, privileges, types, value};
+use meridian_sql_types::{cancel, error, privileges, regexp, types, value};

@@ -8,11 +8,12 @@ use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, MaxVa
 use icu_collator::{Collator, CollatorBorrowed};
 use icu_locale_core::Locale;
 use rustc_hash::FxHashMap;
-use unicode_segmentation::UnicodeSegmentation;
 
-use super::{EvalContext, FunctionBody, FunctionDef, Volatility};
+use super::args::text;
+use super::{EvalContext, FunctionBody, FunctionDef, Volatility, icu_case};
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{DataType, Datum};
+use crate::regexp::PatternLocale;
+use crate::types::{DataType, Datum, Other};
 
 thread_local! {
     /// What the locales mean that this thread has met.
@@ -20,6 +21,7 @@ thread_local! {
 }
 
 /// `(text, name of a collation)`: the text. It says, until the plan is made, that COLLATE stands there. Nobody can call it by name.
+/// With a third argument the collation is implicit, like that of a column.
 pub static COLLATED: FunctionDef = function("collate", DataType::TEXT, |_, x| Ok(x[0].clone()));
 
 /// `(text, locale, whether different texts may be equal)`: the sort key; of an array of texts, an array of keys. It has no name in SQL.
@@ -32,7 +34,8 @@ pub static SORT_KEY: FunctionDef = function("sort_key", DataType::BYTEA, |_, x| 
 });
 
 fn key_of(value: &Datum, ty: DataType, locale: &str, by_bytes_last: bool) -> Result<Datum> {
-    let Some(text) = value.as_str() else { return Ok(Datum::Null) };
+    let of_citext = citext(value).map(|text| folded(text, PatternLocale::Default));
+    let Some(text) = of_citext.as_deref().or(value.as_str()) else { return Ok(Datum::Null) };
     let text = if ty == DataType::BPCHAR { text.trim_end_matches(' ') } else { text };
     let mut key = sort_key(locale, text)?;
     if by_bytes_last {
@@ -62,57 +65,54 @@ pub static TURKIC: FunctionDef = function("turkic", DataType::TEXT, |_, x| {
 });
 
 /// `(text, name of a function)`: what `lower`, `upper` or `initcap` yields under the collation `C`, where only ASCII has letters. It has no name in SQL.
-pub static ASCII_CASE: FunctionDef = function("ascii_case", DataType::TEXT, |_, x| Ok(ascii_case(&x[0], super::args::text(&x[1])?)));
-
-fn ascii_case(value: &Datum, function: &str) -> Datum {
-    if let Datum::Array(texts) = value {
-        let elements = texts.elements.iter().map(|text| ascii_case(text, function)).collect();
-        return Datum::Array(crate::types::Array { element: DataType::TEXT, dims: texts.dims.clone(), elements }.into());
-    }
-    let Some(text) = value.as_str() else { return Datum::Null };
+pub static ASCII_CASE: FunctionDef = function("ascii_case", DataType::TEXT, |_, x| {
+    let function = text(&x[1])?;
     let mut in_word = false;
-    let changed = text.chars().map(|c| {
+    let changed = text(&x[0])?.chars().map(|c| {
         let capital = function == "upper" || function == "initcap" && !in_word;
         in_word = c.is_ascii_alphanumeric();
         if capital { c.to_ascii_uppercase() } else { c.to_ascii_lowercase() }
     });
-    Datum::text(changed.collect::<String>())
-}
-
-/// A regular expression, or an array of them, marked as one under the collation `C`. It has no name in SQL.
-pub static ASCII_PATTERN: FunctionDef = function("ascii_pattern", DataType::TEXT, |_, x| Ok(ascii_pattern(&x[0])));
-
-fn ascii_pattern(value: &Datum) -> Datum {
-    if let Datum::Array(patterns) = value {
-        let elements = patterns.elements.iter().map(ascii_pattern).collect();
-        return Datum::Array(crate::types::Array { element: DataType::TEXT, dims: patterns.dims.clone(), elements }.into());
-    }
-    value.as_str().map_or(Datum::Null, |pattern| Datum::text(format!("{}{pattern}", crate::regexp::ASCII_DIRECTOR)))
-}
-
-/// `upper` under a collation of ICU: `ß` becomes `SS`. It has no name in SQL.
-pub static FULL_UPPER: FunctionDef = function("upper", DataType::TEXT, |_, x| Ok(Datum::text(super::args::text(&x[0])?.to_uppercase())));
-
-/// `lower` under a collation of ICU: `Σ` at the end of a word becomes `ς`. It has no name in SQL.
-pub static FULL_LOWER: FunctionDef = function("lower", DataType::TEXT, |_, x| Ok(Datum::text(super::args::text(&x[0])?.to_lowercase())));
-
-/// `initcap` under a collation of ICU: words end at Unicode's word boundaries, so `o'neil` is one word. It has no name in SQL.
-pub static FULL_INITCAP: FunctionDef = function("initcap", DataType::TEXT, |_, x| {
-    Ok(Datum::text(super::args::text(&x[0])?.split_word_bounds().map(title_case).collect::<String>()))
+    Ok(Datum::text(changed.collect::<String>()))
 });
 
-fn title_case(word: &str) -> String {
-    let Some((at, first)) = word.char_indices().find(|(_, c)| c.is_alphanumeric()) else { return word.to_owned() };
-    // Four digraphs have a title case of their own.
-    let digraph = ["Ǆǅǆ", "Ǉǈǉ", "Ǌǋǌ", "Ǳǲǳ"].iter().find(|forms| forms.contains(first)).and_then(|forms| forms.chars().nth(1));
-    let mut upper = first.to_uppercase();
-    let capital: String = match digraph {
-        Some(title) => title.into(),
-        None => upper.next().into_iter().chain(upper.flat_map(char::to_lowercase)).collect(),
+/// `(text, name of a function, locale)`: what `lower`, `upper` or `initcap` yields under a collation of ICU. It has no name in SQL.
+pub static ICU_CASE: FunctionDef = function("icu_case", DataType::TEXT, |_, x| {
+    let change = match text(&x[1])? {
+        "upper" => icu_case::upper,
+        "lower" => icu_case::lower,
+        _ => icu_case::initcap,
     };
-    // The whole word is lowered, because the form of a sigma depends on the letter before it.
-    let rest: String = word[at..].to_lowercase().chars().skip(first.to_lowercase().len()).collect();
-    format!("{}{capital}{rest}", &word[..at])
+    Ok(Datum::text(change(text(&x[0])?, text(&x[2])?)))
+});
+
+/// `(pattern, locale)`: the pattern, or an array of patterns, with the mark of a [`PatternLocale`]. It has no name in SQL.
+pub static PATTERN_LOCALE: FunctionDef = function("pattern_locale", DataType::TEXT, |_, x| Ok(marked(&x[0], text(&x[1])?)));
+
+fn marked(value: &Datum, locale: &str) -> Datum {
+    if let Datum::Array(patterns) = value {
+        let elements = patterns.elements.iter().map(|pattern| marked(pattern, locale)).collect();
+        return Datum::Array(crate::types::Array { element: patterns.element, dims: patterns.dims.clone(), elements }.into());
+    }
+    match citext(value) {
+        Some(pattern) => Other::CiText(PatternLocale::mark(locale, pattern).into()).into(),
+        None => value.as_str().map_or(Datum::Null, |pattern| Datum::text(PatternLocale::mark(locale, pattern))),
+    }
+}
+
+fn citext(value: &Datum) -> Option<&str> {
+    let Datum::Other(other) = value else { return None };
+    if let Other::CiText(text) = &**other { Some(text) } else { None }
+}
+
+/// A text in lower case, for a comparison with a pattern of this locale.
+pub(super) fn folded(text: &str, locale: PatternLocale<'_>) -> String {
+    match locale {
+        PatternLocale::Icu(locale) => icu_case::lower(text, locale),
+        // Letter by letter: whether a Σ ends a word must not matter.
+        PatternLocale::Default if !text.is_ascii() => text.chars().flat_map(char::to_lowercase).collect(),
+        _ => text.to_ascii_lowercase(),
+    }
 }
 
 /// Whether the language of a locale has a dotted and a dotless i.

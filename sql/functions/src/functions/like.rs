@@ -1,8 +1,10 @@
 //! `LIKE`, `ILIKE` and their escape rules. `%` any run, `_` one character, backslash quotes (`like_escape` rewrites others to it).
 
 use super::args::{Entry, bytes, err, s, text};
+use super::collation::folded;
 use crate::cancel::Steps;
 use crate::error::{Result, SqlError, SqlState};
+use crate::regexp::PatternLocale;
 use crate::types::Datum;
 
 #[cold]
@@ -70,11 +72,8 @@ pub fn matches(subject: &[u8], pattern: &[u8], utf8: bool) -> Result<bool> {
 
 /// Case-folding match.
 pub(super) fn matches_folded(subject: &str, pattern: &str) -> Result<bool> {
-    // Letter by letter: whether a Σ ends a word must not matter.
-    let small = |text: &str| -> String {
-        if text.is_ascii() { text.to_ascii_lowercase() } else { text.chars().flat_map(char::to_lowercase).collect() }
-    };
-    matches(small(subject).as_bytes(), small(pattern).as_bytes(), true)
+    let (locale, pattern) = PatternLocale::of(pattern);
+    matches(folded(subject, locale).as_bytes(), folded(pattern, locale).as_bytes(), true)
 }
 
 /// The pattern with its escape character replaced by backslash; an empty escape turns quoting off.

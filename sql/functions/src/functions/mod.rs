@@ -20,6 +20,7 @@ mod forms;
 #[cfg(test)]
 mod golden;
 mod hash;
+mod icu_case;
 mod integer;
 mod json;
 pub mod like;

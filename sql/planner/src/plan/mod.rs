@@ -26,6 +26,7 @@ mod collation;
 pub mod eval;
 pub mod explain;
 pub mod expr;
+mod grouping_keys;
 pub mod logical;
 pub mod modifier;
 pub mod node;

@@ -78,6 +78,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::{CatalogChanges, CatalogStore};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CollationStatement, Ddl, ObjectWord, Parsed, RegionStatement, RelationWord};
+use crate::plan::bind::table_expressions::CollationEffect;
 use crate::types::DataType;
 use remove::dependents;
 
@@ -190,6 +191,10 @@ pub trait Analyzer: Sync {
     fn constant(&self, catalog: &CatalogSnapshot, expr: &ast::Expr, ty: DataType, typmod: i32) -> Result<Constant>;
     /// Checks an expression that is to be a key of an index of `table`.
     fn index_expression(&self, catalog: &CatalogSnapshot, table: &RelationDescriptor, expr: &ast::Expr) -> Result<IndexExpression>;
+    /// What collations mean for a stored expression of `table`. An analyzer that knows no collations finds none.
+    fn collation_effect(&self, _catalog: &CatalogSnapshot, _table: &TableDescriptor, _text: &str) -> Result<CollationEffect> {
+        Ok(CollationEffect::default())
+    }
     /// The columns of a query, its text with every name qualified, and the relations it reads.
     fn query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape>;
 }

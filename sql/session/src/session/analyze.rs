@@ -10,7 +10,7 @@ use super::Session;
 use super::api::ResultSink;
 use super::environment::Names;
 use crate::catalog::constraint::constraints;
-use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys;
 use crate::catalog::pinned;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -22,6 +22,7 @@ use crate::front::{BorderChange, IndexName, Parsed, Source};
 use crate::functions::{CatalogLookup, EvalContext, SessionView, Volatility};
 use crate::plan::PlanContext;
 use crate::plan::bind::stored::{self, Purpose};
+use crate::plan::bind::table_expressions::{CollationEffect, bind_computed, bind_condition, bind_predicate, collation_effect};
 use crate::plan::bind::types;
 use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
@@ -87,8 +88,8 @@ impl SessionAnalyzer {
         expr: &ast::Expr,
     ) -> Result<Expr> {
         let lookup = self.lookup(catalog);
-        let columns = relation.table().map(stored::columns_of).unwrap_or_default();
-        stored::bind_ast(&self.context(catalog, &lookup), source, expr, &columns, Purpose::CopyFilter, None)
+        let table = relation.table().ok_or_else(|| SqlError::internal("COPY into no table"))?;
+        bind_condition(&self.context(catalog, &lookup), table, source, expr, Purpose::CopyFilter)
     }
 }
 
@@ -124,6 +125,9 @@ impl Analyzer for SessionAnalyzer {
             _ => Some(("", expected, typmod)),
         };
         let text = stored::stored_text(&self.context(catalog, &lookup), expr, &columns, purpose, expected)?;
+        if let (Purpose::Generated | Purpose::Predicate, Some(table)) = (purpose, table.and_then(|relation| relation.table())) {
+            self.collation_effect(catalog, table, &text)?;
+        }
         // Schema changes look for sequences by the text that they write themselves.
         Ok(text.replace("'::REGCLASS", "'::regclass"))
     }
@@ -138,7 +142,14 @@ impl Analyzer for SessionAnalyzer {
             _ => None,
         };
         let text = stored::stored_text(&self.context(catalog, &lookup), &expr, &columns, Purpose::Key, None)?;
+        if let Some(table) = table.table() {
+            self.collation_effect(catalog, table, &text)?;
+        }
         Ok(IndexExpression { text, ty: bound.ty(), typmod: -1, name: name.unwrap_or_else(|| "expr".into()) })
+    }
+
+    fn collation_effect(&self, catalog: &CatalogSnapshot, table: &TableDescriptor, text: &str) -> Result<CollationEffect> {
+        collation_effect(&self.context(catalog, &self.lookup(catalog)), table, text)
     }
 
     fn constant(&self, catalog: &CatalogSnapshot, expr: &ast::Expr, ty: DataType, typmod: i32) -> Result<Constant> {
@@ -230,24 +241,24 @@ impl TableExpressions for Expressions {
     fn row_checks(&self, relation: &RelationDescriptor) -> Result<Arc<RowChecks>> {
         let cx = self.analyzer.context(&self.catalog, &self.lookup);
         let Some(table) = relation.table() else { return Err(SqlError::internal("row checks of no table")) };
-        let columns = stored::columns_of(table);
         let mut checks = RowChecks::default();
         for (at, column) in table.columns.iter().enumerate() {
-            if let Some(text) = column.generated.as_ref().filter(|_| table.computes(column)) {
+            if column.generated.is_some() && table.computes(column) {
                 let expected = Some((column.name.as_str(), column.ty, column.typmod));
-                checks.generated.push((at, stored::bind_text(&cx, text, &columns, Purpose::Generated, expected)?));
+                checks.generated.push((at, bind_computed(&cx, relation, column, expected)?));
             } else if column.ty.is_own() && column.ty.element().unwrap_or(column.ty).is_domain() {
                 // A column of a domain is computed from itself: the computation checks what the domain demands.
                 checks.generated.push((at, stored::bind_domain(&cx, at, column.ty)?));
             }
         }
         for check in &table.checks {
-            checks.checks.push((check.name.clone(), stored::bind_text(&cx, &check.expression, &columns, Purpose::Check, None)?));
+            let (source, expr) = crate::front::parse_expression(&check.expression)?;
+            checks.checks.push((check.name.clone(), bind_condition(&cx, table, &source, &expr, Purpose::Check)?));
         }
         checks.checks.sort_by(|a, b| a.0.cmp(&b.0));
         for index in &table.indexes {
             if let Some(text) = &index.predicate {
-                checks.predicates.push((index.id, stored::bind_text(&cx, text, &columns, Purpose::Predicate, None)?));
+                checks.predicates.push((index.id, bind_predicate(&cx, table, text)?));
             }
         }
         Ok(Arc::new(checks))

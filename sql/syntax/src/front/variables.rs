@@ -32,6 +32,8 @@ struct Name {
     text: String,
     is: Named,
     before: Sight,
+    /// What COLLATE says in the declaration of a variable.
+    collation: Option<String>,
 }
 
 /// A place among the names: what was declared up to there and is in sight.
@@ -45,8 +47,15 @@ pub struct Names(Vec<Name>);
 impl Names {
     /// One more name behind those in sight.
     pub fn add(&mut self, sight: Sight, text: &str, is: Named) -> Sight {
-        self.0.push(Name { text: text.to_owned(), is, before: sight });
+        self.0.push(Name { text: text.to_owned(), is, before: sight, collation: None });
         Sight(self.0.len())
+    }
+
+    /// Gives the variable that was added last a collation.
+    pub fn collate_last(&mut self, collation: String) {
+        if let Some(name) = self.0.last_mut() {
+            name.collation = Some(collation);
+        }
     }
 
     fn get(&self, sight: Sight) -> Option<&Name> {
@@ -199,6 +208,12 @@ impl Variables {
     /// What the statement uses: the first is its first parameter.
     pub fn used(&self) -> Vec<Use> {
         self.used.lock().clone()
+    }
+
+    /// The collation in the declaration of the variable that a parameter stands for.
+    pub fn collation(&self, parameter: usize) -> Option<&str> {
+        let wanted = Named::Variable(self.used.lock().get(parameter)?.slot, false);
+        self.names.0.iter().find(|name| name.is == wanted)?.collation.as_deref()
     }
 
     fn parameter(&self, wanted: Use) -> usize {

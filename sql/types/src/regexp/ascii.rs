@@ -2,23 +2,9 @@
 //!
 //! The engines' own ASCII mode matches bytes, which would split characters. So the atoms of a translated pattern are rewritten instead.
 
-/// The prefix by which the planner marks a pattern as one under `C`. No valid pattern begins with it.
-pub const ASCII_DIRECTOR: &str = "***C";
-
 /// Word boundaries in the automata's syntax, and as look-around for the backtracking engine. `W` stands for a word character.
 const BOUNDARIES: [(&str, &str); 4] =
     [("\\b{start}", "(?<!W)(?=W)"), ("\\b{end}", "(?<=W)(?!W)"), ("\\b", "(?<!W)(?=W)|(?<=W)(?!W)"), ("\\B", "(?<=W)(?=W)|(?<!W)(?!W)")];
-
-/// The class of `\d`, `\s`, `\w` or their negations.
-pub(super) fn shorthand(letter: char) -> Option<String> {
-    let name = match letter.to_ascii_lowercase() {
-        'd' => "digit",
-        's' => "space",
-        'w' => "word",
-        _ => return None,
-    };
-    Some(format!("[{}[:{name}:]]", if letter.is_ascii_uppercase() { "^" } else { "" }))
-}
 
 /// The replacement of one translated token, if it needs one.
 pub(super) fn token(token: &str, insensitive: bool) -> Option<String> {

@@ -6,6 +6,7 @@
 //!
 //! Compiled patterns are kept per thread, since a pattern is nearly always the same for every row.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
@@ -17,6 +18,7 @@ use regex_automata::{Anchored, Input, MatchKind};
 use regex_syntax::hir::Hir;
 use rustc_hash::FxHashMap;
 
+use super::locale::PatternLocale;
 use super::translate::{Length, Options, bad_pattern, translate};
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
@@ -49,7 +51,20 @@ pub struct Pattern(Engine);
 enum Engine {
     First(meta::Regex),
     Measured(Box<Measured>),
-    Backtracking(Box<fancy_regex::Regex>),
+    Backtracking(Box<Backtracking>),
+}
+
+struct Backtracking {
+    regex: fancy_regex::Regex,
+    /// The pattern ignores only the case of ASCII letters, which the engine cannot do for back-references.
+    folds_ascii: bool,
+}
+
+impl Backtracking {
+    /// The text to search. Its characters have the same offsets.
+    fn subject<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        if self.folds_ascii { Cow::Owned(text.to_ascii_lowercase()) } else { Cow::Borrowed(text) }
+    }
 }
 
 /// Finds a match by its length.
@@ -96,7 +111,7 @@ impl Pattern {
         match &self.0 {
             Engine::First(re) => Ok(re.is_match(text)),
             Engine::Measured(m) => Ok(m.place.is_match(text)),
-            Engine::Backtracking(re) => re.is_match(text).map_err(|e| gave_up(&e)),
+            Engine::Backtracking(b) => b.regex.is_match(&*b.subject(text)).map_err(|e| gave_up(&e)),
         }
     }
     /// The first match from a byte offset on. What stands before is still there for `^` and word boundaries.
@@ -104,8 +119,9 @@ impl Pattern {
         match &self.0 {
             Engine::First(re) => Ok(captures(re, Input::new(text).range(from..))),
             Engine::Measured(m) => Ok(m.captures(text, from)),
-            Engine::Backtracking(re) => {
-                let found = re.captures_from_pos(text, from).map_err(|e| gave_up(&e))?;
+            Engine::Backtracking(b) => {
+                let subject = b.subject(text);
+                let found = b.regex.captures_from_pos(&*subject, from).map_err(|e| gave_up(&e))?;
                 Ok(found.map(|c| Found((0..c.len()).map(|i| c.get(i).map(|m| m.start()..m.end())).collect())))
             }
         }
@@ -165,7 +181,7 @@ pub fn parse(pattern: &str, mut o: Options) -> Result<Option<Hir>> {
 fn build(pattern: &str, mut o: Options) -> Result<Pattern> {
     let translated = translate(pattern, &mut o)?;
     if translated.backtracks {
-        let re = fancy_regex::RegexBuilder::new(&translated.text)
+        let regex = fancy_regex::RegexBuilder::new(&translated.text)
             .case_insensitive(o.insensitive)
             .dot_matches_new_line(!o.stop_at_newline)
             .multi_line(o.lines)
@@ -173,7 +189,8 @@ fn build(pattern: &str, mut o: Options) -> Result<Pattern> {
             .delegate_size_limit(PROGRAM_BYTES)
             .build()
             .map_err(|e| describe(&e.to_string(), false))?;
-        return Ok(Pattern(Engine::Backtracking(Box::new(re))));
+        let folds_ascii = o.insensitive && PatternLocale::of(pattern).0 == PatternLocale::Ascii && translated.text.contains("(?-i:\\");
+        return Ok(Pattern(Engine::Backtracking(Box::new(Backtracking { regex, folds_ascii }))));
     }
     let config = config(o);
     let compile = |text: &str| {

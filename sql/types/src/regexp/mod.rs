@@ -2,8 +2,9 @@
 
 mod ascii;
 mod engine;
+mod locale;
 mod translate;
 
-pub use ascii::ASCII_DIRECTOR;
 pub use engine::{Found, compile, parse};
+pub use locale::PatternLocale;
 pub use translate::{Options, options};

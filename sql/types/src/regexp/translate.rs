@@ -1,6 +1,7 @@
 //! PostgreSQL's advanced regular expressions in the syntax of the engines: word boundaries, escapes inside brackets, option letters, directors (`***=`).
 
-use super::ascii::{self, ASCII_DIRECTOR};
+use super::ascii;
+use super::locale::PatternLocale;
 use crate::error::{Result, SqlError, SqlState};
 
 /// A pattern ready for an engine.
@@ -65,7 +66,8 @@ pub fn bad_pattern(what: &str) -> SqlError {
 
 /// Rewrites an advanced regular expression. Options within the pattern are added to `o`.
 pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
-    let (is_ascii, mut pattern) = pattern.strip_prefix(ASCII_DIRECTOR).map_or((false, pattern), |rest| (true, rest));
+    let (locale, mut pattern) = PatternLocale::of(pattern);
+    let is_ascii = locale == PatternLocale::Ascii;
     if let Some(rest) = pattern.strip_prefix("***") {
         match rest.chars().next() {
             Some('=') => o.literal = true,
@@ -106,12 +108,13 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
                     return Err(bad_pattern("invalid backreference number"));
                 }
                 let group = back_reference(&chars, i)?;
-                out.push_str(&format!("(?:\\{group})"));
+                // Under `C` the engine gets the text with its ASCII letters in lower case, and must not fold the others.
+                out.push_str(&format!("(?{}:\\{group})", if is_ascii { "-i" } else { "" }));
                 backtracks = true;
                 i += 1 + group.to_string().len();
             }
-            '\\' => i = escape(&chars, i, &mut out, is_ascii)?,
-            '[' => i = bracket(&chars, i, &mut out, o.stop_at_newline, is_ascii)?,
+            '\\' => i = escape(&chars, i, &mut out, locale)?,
+            '[' => i = bracket(&chars, i, &mut out, o.stop_at_newline, locale)?,
             '(' if chars[i..].starts_with(&['(', '?', '#']) => {
                 i += chars[i..].iter().position(|c| *c == ')').ok_or_else(|| bad_pattern("parentheses () not balanced"))? + 1;
                 now = before;
@@ -323,9 +326,9 @@ impl Preference<'_> {
 }
 
 /// A backslash outside brackets; answers where to go on.
-fn escape(chars: &[char], i: usize, out: &mut String, is_ascii: bool) -> Result<usize> {
+fn escape(chars: &[char], i: usize, out: &mut String, locale: PatternLocale<'_>) -> Result<usize> {
     let Some(c) = chars.get(i + 1) else { return Err(bad_pattern("invalid escape \\ sequence")) };
-    if is_ascii && let Some(class) = ascii::shorthand(*c) {
+    if let Some(class) = locale.shorthand(*c) {
         out.push_str(&class);
         return Ok(i + 2);
     }
@@ -336,10 +339,7 @@ fn escape(chars: &[char], i: usize, out: &mut String, is_ascii: bool) -> Result<
         'Y' => out.push_str("\\B"),
         'Z' => out.push_str("\\z"),
         'A' => out.push_str("\\A"),
-        // The C library knows no other digits.
-        'd' => out.push_str("[0-9]"),
-        'D' => out.push_str("[^0-9]"),
-        's' | 'S' | 'w' | 'W' | 'a' | 'f' | 'n' | 'r' | 't' | 'v' => {
+        'a' | 'f' | 'n' | 'r' | 't' | 'v' => {
             out.push('\\');
             out.push(*c);
         }
@@ -374,7 +374,7 @@ fn escape(chars: &[char], i: usize, out: &mut String, is_ascii: bool) -> Result<
 }
 
 /// A bracket expression; answers where to go on.
-fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool, is_ascii: bool) -> Result<usize> {
+fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool, locale: PatternLocale<'_>) -> Result<usize> {
     let rest: String = chars[start..].iter().take(7).collect();
     for (special, becomes) in [("[[:<:]]", "\\b{start}"), ("[[:>:]]", "\\b{end}")] {
         if rest == special {
@@ -411,31 +411,16 @@ fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool
                     if !CLASSES.contains(&name.as_str()) {
                         return Err(bad_pattern("invalid character class"));
                     }
-                    // The classes know more than ASCII, as PostgreSQL's do.
-                    let class: &str = match name.as_str() {
-                        _ if is_ascii && name != "cntrl" => "",
-                        "alnum" => "\\p{Alphabetic}\\p{Nd}",
-                        "alpha" => "\\p{Alphabetic}",
-                        "cntrl" => "\\p{Cc}",
-                        "graph" => "[^\\s\\p{Cc}]",
-                        "print" => "\\P{Cc}",
-                        "punct" => "[^\\s\\p{Cc}\\p{Alphabetic}\\p{Nd}]",
-                        "lower" => "\\p{Lowercase}",
-                        "upper" => "\\p{Uppercase}",
-                        "space" => "\\s",
-                        "word" => "\\w",
-                        _ => "",
-                    };
-                    out.push_str(class);
-                    if class.is_empty() {
-                        out.push_str(&format!("[:{name}:]"));
+                    match locale.class(&name) {
+                        Some(members) => out.push_str(members),
+                        None => out.push_str(&format!("[:{name}:]")),
                     }
                 } else {
                     out.push_str(&regex::escape(&name));
                 }
                 i = close + 2;
             }
-            Some('\\') => i = escape(chars, i, out, is_ascii)?,
+            Some('\\') => i = escape(chars, i, out, locale)?,
             Some('-') => {
                 // A dash between two characters is a range; elsewhere it stands for itself.
                 let range = i > first && chars.get(i + 1).is_some_and(|c| *c != ']');

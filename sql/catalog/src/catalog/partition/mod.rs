@@ -235,6 +235,12 @@ pub fn number_name() -> String {
     format!("{MARKER}partition")
 }
 
+/// Whether the expressions of a table's partition keys are computed under their collations. Tables that were partitioned before cluster
+/// version 8 ignore them. The others are marked by the collation `C` on their hidden column.
+pub fn has_collated_keys(table: &TableDescriptor) -> bool {
+    table.column(PARTITION_NUMBER).is_some_and(|number| number.collation.is_some())
+}
+
 /// A partitioned table's descriptor as it is stored: every index begins with the number of the partition, which is computed by the bounds, and what only one partition
 /// has is bound to its number. Those of a table whose rows name their region begin with that region's.
 pub fn lead(relation: &mut RelationDescriptor) {
@@ -248,7 +254,12 @@ pub fn lead(relation: &mut RelationDescriptor) {
         (None, Some(TableLocality::ByRow(by_row))) => &by_row.rows,
         (None, _) => return,
     };
-    let computed = route(table, partitioned, &route::stored_name);
+    let key_name = |column: &ColumnDescriptor| match route::stored_name(column) {
+        // Bounds are sorted by their bytes.
+        name if column.generated.is_some() && column.ty.base().is_string() && has_collated_keys(table) => format!("({name} COLLATE \"C\")"),
+        name => name,
+    };
+    let computed = route(table, partitioned, &key_name);
     for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
         if index.keys.first().is_none_or(|k| k.column != PARTITION_NUMBER) {
             index.keys.insert(0, IndexKey { column: PARTITION_NUMBER, descending: false, nulls_first: false });

@@ -2,10 +2,11 @@
 
 use crate::error::Result;
 use crate::functions::args::{Entry, mismatch, one_dimension, s, text_array, txt};
+use crate::functions::collation::folded;
 use crate::functions::compare::{six, three_way};
 use crate::functions::order::order;
-use crate::functions::{regexp, text_basic};
-use crate::regexp::options;
+use crate::functions::{icu_case, regexp, text_basic};
+use crate::regexp::{PatternLocale, options};
 use crate::types::{DataType, Datum, Other};
 
 fn text(d: &Datum) -> Result<&str> {
@@ -38,22 +39,31 @@ fn regexp_replace(x: &[Datum]) -> Result<Datum> {
 }
 
 fn translate(x: &[Datum]) -> Result<Datum> {
-    let (from, to) = (text(&x[1])?, text(&x[2])?);
-    let lower = text_basic::translate(text(&x[0])?, &from.to_lowercase(), to)?;
-    let upper: String = from.chars().filter_map(|c| c.to_uppercase().next()).collect();
+    let ((locale, from), to) = (PatternLocale::of(text(&x[1])?), text(&x[2])?);
+    let lower = text_basic::translate(text(&x[0])?, &folded(from, locale), to)?;
+    let upper: String = match locale {
+        PatternLocale::Default => from.chars().filter_map(|c| c.to_uppercase().next()).collect(),
+        PatternLocale::Ascii => from.to_ascii_uppercase(),
+        PatternLocale::Icu(locale) => icu_case::upper(from, locale),
+    };
     text_basic::translate(text(&lower)?, &upper, to)
 }
 
 /// Byte places where a text is found in another, in whatever case.
 fn places(subject: &str, wanted: &str) -> Vec<std::ops::Range<usize>> {
-    let wanted = wanted.to_lowercase();
+    let (locale, wanted) = PatternLocale::of(wanted);
+    let push_small = |small: &mut String, c: char| match locale {
+        PatternLocale::Ascii => small.push(c.to_ascii_lowercase()),
+        _ => small.extend(c.to_lowercase()),
+    };
+    let wanted = folded(wanted, if locale == PatternLocale::Ascii { locale } else { PatternLocale::Default });
     let mut out = Vec::new();
     let mut at = 0;
     while !wanted.is_empty() && at < subject.len() {
         // Letters may change their length with their case: so many characters that their small forms are as long.
         let mut small = String::new();
         let end = subject[at..].char_indices().find_map(|(i, c)| {
-            small.extend(c.to_lowercase());
+            push_small(&mut small, c);
             (small.len() >= wanted.len()).then_some(at + i + c.len_utf8())
         });
         match end {

@@ -9,6 +9,8 @@ use crate::cancel::Steps;
 use crate::error::Result;
 use crate::functions::SessionView;
 use crate::functions::extension::trigrams::threshold;
+use crate::functions::icu_case::has_own_lower_case;
+use crate::regexp::PatternLocale;
 use crate::types::Datum;
 
 /// Letters of one trigram.
@@ -54,7 +56,10 @@ pub(super) fn trigrams(text: &str, begins: bool, ends: bool, terms: &mut TermSet
 pub(super) fn asked(question: Question, value: &Datum, session: &SessionView) -> Result<Option<Terms>> {
     let Datum::Text(text) = value else { return Ok(None) };
     Ok(match question {
-        Question::Like => all(ones(of_like(text)?)),
+        Question::Like => match PatternLocale::of(text) {
+            (PatternLocale::Icu(locale), _) if has_own_lower_case(locale) => None,
+            (_, pattern) => all(ones(of_like(pattern)?)),
+        },
         Question::Regex { insensitive } => pattern::asked(text, insensitive)?,
         Question::Similar(likeness) => similar(text, least(likeness, session))?,
         Question::Equals => {

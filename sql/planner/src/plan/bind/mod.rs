@@ -58,6 +58,7 @@ mod search;
 mod select;
 mod special;
 pub mod stored;
+pub mod table_expressions;
 mod table_function;
 mod target;
 pub use crate::catalog::types::syntax as types;
@@ -320,6 +321,7 @@ impl<'a> Binder<'a> {
         self.relations.sort_unstable();
         self.relations.dedup();
         let collated = self.is_collated();
+        self.cacheable &= !self.changes_with_upgrade();
         let asked = self.asked.finish(&self.cols);
         Ok(Finished {
             cols: self.cols,
@@ -335,12 +337,18 @@ impl<'a> Binder<'a> {
         })
     }
 
-    /// Whether texts occur that are not ordered by their bytes.
+    /// Whether a collation may decide an order or a case.
     pub(super) fn is_collated(&self) -> bool {
         let catalog = self.cx.catalog;
         let is_ordered = |id: &Oid| catalog.relations.get(id).is_some_and(|relation| is_ordered_by_icu(catalog, relation));
-        let may_be_ascii = self.has_case && (self.has_column_collations || self.wanted.explicit_collations);
-        self.collated || may_be_ascii || self.relations.iter().any(is_ordered)
+        self.collated || self.has_case || self.relations.iter().any(is_ordered)
+    }
+
+    /// Whether the plan will be another one at cluster version 8, where patterns and stored expressions follow their collations.
+    fn changes_with_upgrade(&self) -> bool {
+        let has_name = || self.cols.iter().any(|col| col.ty.base() == DataType::NAME);
+        !crate::catalog::pinned::is_active(self.cx.catalog)
+            && (self.collated || self.has_case && (self.has_column_collations || has_name()))
     }
 
     pub(super) fn column(&mut self, name: impl Into<String>, ty: DataType, typmod: i32) -> ColId {

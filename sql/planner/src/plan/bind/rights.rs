@@ -228,6 +228,7 @@ impl<'a> Binder<'a> {
     fn in_column_collation(&mut self, relation: &RelationDescriptor, col: ScopeCol) -> ScopeCol {
         let value = self.column_expr(col.id);
         let collation = relation.table().and_then(|table| table.column_named(&col.name)?.collation.as_deref());
+        let collation = collation.or((value.ty().base() == DataType::NAME).then_some("C"));
         let may_differ = collation.is_some() || self.is_collated() && value.ty().base().is_string();
         if !may_differ {
             return col;

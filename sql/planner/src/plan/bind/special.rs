@@ -111,6 +111,18 @@ impl Binder<'_> {
         Expr::Call { function: FunctionRef(&COLLATED), args: vec![input, name], ty }
     }
 
+    /// A variable that is declared with a collation, which counts like that of a column.
+    pub(super) fn declared_with(&mut self, input: Expr, name: &str, span: Span) -> Result<Expr> {
+        if collation::oid(self.cx.catalog, self.cx.database, name).is_none() {
+            return self.fail(span, SqlState::UNDEFINED_OBJECT, format!("collation \"{name}\" for encoding \"UTF8\" does not exist"));
+        }
+        let mut collated = self.collated_by(input, name);
+        if let Expr::Call { args, .. } = &mut collated {
+            args.push(Expr::Const { value: Datum::text("implicit"), ty: DataType::TEXT });
+        }
+        Ok(collated)
+    }
+
     pub(super) fn interval(&mut self, interval: &ast::Interval, span: Span) -> Result<Expr> {
         use DateTimeField as D;
         use ast::IntervalFields as F;
@@ -371,6 +383,7 @@ impl Binder<'_> {
             if resolved.call.returns != DataType::BOOL {
                 return self.fail(span, SqlState::DATATYPE_MISMATCH, format!("operator {name} must return type boolean"));
             }
+            self.has_case |= crate::plan::collation::classifies_letters(resolved.call.def.name);
             coerced.push(self.coerce(l, resolved.call.arg_types[0], span)?);
             functions.push(FunctionRef(resolved.call.def));
             casts.push((*col, resolved.call.arg_types[1]));

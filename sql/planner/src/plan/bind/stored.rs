@@ -8,6 +8,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::recording::Recording;
 use super::scope::{Found, RelEntry, RelKind, Scope, ScopeCol};
+use crate::catalog::collation::Order;
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned::{self, identifier};
 use crate::catalog::types::references;
@@ -15,8 +16,9 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Parsed, Source, Statement};
 use crate::functions::Volatility;
 use crate::plan::PlanContext;
+use crate::plan::collation::stored::resolve_scalar;
 use crate::plan::expr::Expr;
-use crate::plan::logical::{any, has_subquery};
+use crate::plan::logical::{ColInfo, any, has_subquery};
 use crate::types::casts::{CastContext, CastMethod, ElementCast, find_cast};
 use crate::types::{DataType, NO_TYPMOD};
 
@@ -160,12 +162,28 @@ pub fn bind_ast(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<Expr> {
-    let (bound, _) = bind_scalar(cx, source, expr, columns, purpose, expected, None)?;
+    let (mut bound, _) = bind_scalar(cx, source, expr, columns, purpose, expected, None)?;
+    // The others need their table: see `table_expressions`.
+    if purpose.immutability_error().is_none() {
+        resolve_collations(cx, &mut bound, columns, &[])?;
+    }
     Ok(crate::plan::optimize::fold::fold(bound, cx))
 }
 
+/// Applies collations to a bound expression. `declared` has the descriptors of `columns`, if they are a table's.
+/// Answers the order of its value, if that is not by bytes.
+pub(super) fn resolve_collations(
+    cx: &PlanContext<'_>,
+    bound: &mut Expr,
+    columns: &[Named<'_>],
+    declared: &[ColumnDescriptor],
+) -> Result<Option<Order>> {
+    let info = |(_, ty, typmod): &Named<'_>| ColInfo { name: String::new(), ty: *ty, typmod: *typmod, origin: None, not_null: false };
+    resolve_scalar(bound, &mut columns.iter().map(info).collect(), declared, cx)
+}
+
 /// The same before constants are folded. Returns `recording` with what was resolved.
-fn bind_scalar(
+pub(super) fn bind_scalar(
     cx: &PlanContext<'_>,
     source: &Source,
     expr: &ast::Expr,
@@ -177,6 +195,7 @@ fn bind_scalar(
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, source, &mut params);
     binder.recording = recording;
+    binder.options.explicit_collations = true;
     let mut cols = Vec::new();
     for (name, ty, typmod) in columns {
         let id = binder.column(*name, *ty, *typmod);
@@ -262,7 +281,9 @@ pub fn bind_default(cx: &PlanContext<'_>, column: &ColumnDescriptor) -> Result<E
     let source = Source::new("");
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, &source, &mut params);
-    let expr = binder.default_value(column)?;
+    binder.options.explicit_collations = true;
+    let mut expr = binder.default_value(column)?;
+    resolve_collations(cx, &mut expr, &[], &[])?;
     Ok(crate::plan::optimize::fold::fold(expr, cx))
 }
 

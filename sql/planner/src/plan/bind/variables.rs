@@ -65,6 +65,9 @@ impl Binder<'_> {
         let expr = self.meant(meaning);
         if let Expr::Param { index, ty } = &expr {
             variables.note(span.start, *index, *ty);
+            if let Some(collation) = variables.collation(*index) {
+                return self.declared_with(expr, collation, span).map(Some);
+            }
         }
         Ok(Some(expr))
     }

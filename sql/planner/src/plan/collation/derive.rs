@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::{Pass, is_row, is_text};
+use super::{Pass, is_collatable, is_row, scalar_type};
 use crate::catalog::collation::{Order, order};
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::error::{Result, SqlError, SqlState};
@@ -28,8 +28,8 @@ pub(super) struct Collated {
     pub explicit: bool,
     /// A second collation that applies with the same right.
     pub conflict: Option<Arc<str>>,
-    /// The column is in an index expression that changes case. Indexes do that by the rules of Unicode, and queries must agree with them.
-    pub keeps_unicode_case: bool,
+    /// It is `C` because the value comes from a `name`. Any other collation wins over that.
+    pub of_type: bool,
     /// Of a row that holds texts with a collation: each field's type and collation.
     pub fields: Option<Arc<[(DataType, Collated)]>>,
 }
@@ -39,6 +39,8 @@ impl Collated {
     pub(super) fn or(self, other: Collated) -> Collated {
         match (&self.name, &other.name) {
             _ if self.explicit != other.explicit => [other, self].into_iter().find(|one| one.explicit).unwrap_or_default(),
+            (Some(_), Some(_)) if self.of_type => other,
+            (Some(_), Some(_)) if other.of_type => self,
             (Some(a), Some(b)) if a != b && other.is_nondeterministic() => Collated { conflict: self.name, ..other },
             (Some(a), Some(b)) if a != b => Collated { conflict: other.name, ..self },
             (None, _) if self.fields.is_none() => other,
@@ -56,10 +58,6 @@ impl Collated {
     }
 
     /// Whether only ASCII has letters.
-    pub(super) fn is_ascii(&self) -> bool {
-        self.is_c() && !self.keeps_unicode_case
-    }
-
     pub(super) fn is_c(&self) -> bool {
         matches!(self.name.as_deref(), Some("C" | "POSIX" | "ucs_basic"))
     }
@@ -109,6 +107,7 @@ impl<'a> Pass<'a> {
             of_columns: FxHashMap::default(),
             shared: RefCell::default(),
             keyed_subqueries: RefCell::default(),
+            marked_subqueries: RefCell::default(),
             outputs,
             ctes: FxHashMap::default(),
         };
@@ -140,22 +139,22 @@ impl<'a> Pass<'a> {
         let field = |attribute: &Option<crate::types::own::Attribute>| {
             let Some(attribute) = attribute else { return (DataType::TEXT, Collated::default()) };
             let name = columns.iter().find(|column| *column.name == *attribute.name).and_then(|column| column.collation.as_deref());
-            (attribute.ty, name.map_or_else(|| self.of_row_type(attribute.ty), |name| self.named(name, false)))
+            (attribute.ty, self.declared(attribute.ty, name))
         };
         Collated::of_fields(attributes.iter().map(field).collect())
     }
 
     /// The collation of an expression's value.
     pub(super) fn of(&self, e: &Expr) -> Collated {
-        let part = e.ty().stored().element().unwrap_or(e.ty().base());
-        if !is_text(part) && !is_row(part) {
+        let part = scalar_type(e.ty());
+        if !is_collatable(part) && !is_row(part) {
             return Collated::default();
         }
         let of_fields = |fields: &[Expr]| Collated::of_fields(fields.iter().map(|field| (field.ty(), self.of(field))).collect());
         let found = match e {
             Expr::Column { ordinal, .. } => self.of_column(*ordinal),
             Expr::Call { function, args, .. } if *function == FunctionRef(&COLLATED) => match args.get(1) {
-                Some(Expr::Const { value, .. }) => self.named(value.as_str().unwrap_or_default(), true),
+                Some(Expr::Const { value, .. }) => self.named(value.as_str().unwrap_or_default(), args.len() == 2),
                 _ => Collated::default(),
             },
             Expr::Call { function, args, .. } if *function == FunctionRef(&NAMED_ROW) => of_fields(&args[1..]),
@@ -178,8 +177,11 @@ impl<'a> Pass<'a> {
                 self.of(input).fields.and_then(|fields| Some(fields.get(*index)?.1.clone())).unwrap_or_default()
             }
             Expr::Subquery { plan, kind: SubqueryKind::Scalar | SubqueryKind::Array { .. }, .. } => {
-                self.outputs.get(subquery_ref(plan)).and_then(|cols| cols.first()).map(|id| self.of_column(*id)).unwrap_or_default()
+                self.of_first_output(subquery_ref(plan))
             }
+            Expr::Const { ty, .. } | Expr::Param { ty, .. } => self.of_result(*ty, &[]),
+            Expr::Call { args, ty, .. } | Expr::ExecutorCall { args, ty, .. } => self.of_result(*ty, args),
+            Expr::Cast { input, to, .. } => self.of_result(*to, std::slice::from_ref(&**input)),
             _ => {
                 let mut found = Collated::default();
                 children(e, &mut |child| found = std::mem::take(&mut found).or(self.of(child)));
@@ -199,7 +201,12 @@ impl<'a> Pass<'a> {
     /// What holds of a collation for values, or elements, of this type.
     pub(super) fn as_type(&self, found: Collated, ty: DataType) -> Collated {
         match found.fields {
-            _ if is_text(ty) => Collated { fields: None, ..found },
+            // Only the same bytes, in lower case, are equal.
+            _ if ty.stored() == DataType::CITEXT => {
+                let order = found.order.map(|order| Arc::new(Order { locale: order.locale.clone(), deterministic: true }));
+                Collated { fields: None, order, ..found }
+            }
+            _ if is_collatable(ty) => Collated { fields: None, ..found },
             Some(fields) if is_row(ty) => Collated { fields: Some(fields), ..Collated::default() },
             _ => self.of_row_type(ty),
         }
@@ -216,7 +223,7 @@ impl<'a> Pass<'a> {
     /// The column of an aggregate, window or set-returning call stands inside an expression, where COLLATE stays explicit.
     fn note_call(&mut self, id: ColId, collated: Collated) {
         let ty = self.infos[id].ty;
-        let collated = self.as_type(collated, ty.stored().element().unwrap_or(ty.base()));
+        let collated = self.as_type(collated, scalar_type(ty));
         if collated == Collated::default() {
             self.of_columns.remove(&id);
         } else {
@@ -238,10 +245,31 @@ impl<'a> Pass<'a> {
 
     pub(super) fn note_table(&mut self, table: &RelationDescriptor, cols: impl Iterator<Item = (ColId, u32)>) {
         for (id, column) in cols {
-            let name = table.table().and_then(|t| t.column(column)).and_then(|c| c.collation.as_deref());
-            let collated = name.map(|name| Collated { keeps_unicode_case: has_case_index(table, column), ..self.named(name, false) });
-            self.note(id, collated.unwrap_or_default());
+            self.note_declared(id, table.table().and_then(|t| t.column(column)).and_then(|c| c.collation.as_deref()));
         }
+    }
+
+    /// A column that is declared with this collation, or with none.
+    pub(super) fn note_declared(&mut self, id: ColId, name: Option<&str>) {
+        self.note(id, self.declared(self.infos[id].ty, name));
+    }
+
+    fn declared(&self, ty: DataType, name: Option<&str>) -> Collated {
+        match name {
+            Some(name) => self.named(name, false),
+            None if scalar_type(ty) == DataType::NAME => Collated { name: Some("C".into()), of_type: true, ..Collated::default() },
+            None => self.of_row_type(ty),
+        }
+    }
+
+    /// The collation of a value of this type that is computed from `inputs`. Without texts among them it is that of the type.
+    fn of_result(&self, ty: DataType, inputs: &[Expr]) -> Collated {
+        let has_text = inputs.iter().any(|input| is_collatable(scalar_type(input.ty())));
+        if !has_text && scalar_type(ty) == DataType::NAME { self.declared(ty, None) } else { self.of_all(inputs) }
+    }
+
+    pub(super) fn of_first_output(&self, subquery: usize) -> Collated {
+        self.outputs.get(subquery).and_then(|cols| cols.first()).map(|id| self.of_column(*id)).unwrap_or_default()
     }
 
     /// A version of a row of a table: all its columns.
@@ -265,7 +293,8 @@ impl<'a> Pass<'a> {
                     self.note(*id, self.of_all(rows.iter().filter_map(|row| row.get(n))));
                 }
             }
-            Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_all(args))),
+            Rel::System { cols, .. } => cols.iter().for_each(|(id, _)| self.note_declared(*id, None)),
+            Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_result(self.infos[*id].ty, args))),
             Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e))),
             Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note_call(*id, self.of_all(args))),
             Rel::Aggregate(a) => {
@@ -296,11 +325,4 @@ impl<'a> Pass<'a> {
             _ => {}
         }
     }
-}
-
-/// Whether an index expression of the table calls `lower`, `upper` or `initcap` and names this column.
-fn has_case_index(relation: &RelationDescriptor, column: u32) -> bool {
-    let Some((table, column)) = relation.table().and_then(|table| Some((table, table.column(column)?))) else { return false };
-    let mut expressions = table.columns.iter().filter(|c| c.index_expression).filter_map(|c| c.generated.as_deref());
-    expressions.any(|text| text.contains(&column.name) && ["lower(", "upper(", "initcap("].iter().any(|call| text.contains(call)))
 }

@@ -21,6 +21,8 @@ const COMPARISONS: [(Oid, [Oid; 5]); 6] = [
     (1951, [742, 1051, 657, 244, 251]),
     (1952, [743, 1052, 658, 243, 250]),
 ];
+/// `<`, `<=`, `>` and `>=` of `citext`. Its equality ignores collations.
+const CITEXT_ORDERINGS: [Oid; 4] = [61004, 61006, 61008, 61010];
 /// So many of them come first that ask for equality or its contrary.
 const EQUALITIES: usize = 2;
 /// Functions that look for one text within another.
@@ -67,7 +69,8 @@ pub(super) fn search_of(function: &FunctionRef) -> Option<&'static str> {
 
 /// Where a function is among the comparisons of texts.
 pub(super) fn place(function: &FunctionRef) -> Option<usize> {
-    COMPARISONS.iter().position(|(_, of_texts)| of_texts.contains(&function.0.oid))
+    let of_citext = || CITEXT_ORDERINGS.iter().position(|oid| *oid == function.0.oid).map(|at| EQUALITIES + at);
+    COMPARISONS.iter().position(|(_, of_texts)| of_texts.contains(&function.0.oid)).or_else(of_citext)
 }
 
 /// Of a comparison of texts, arrays or rows: whether it asks for equality or its contrary, and not for order.
@@ -100,6 +103,12 @@ pub(super) fn by_key(value: &mut Expr, collated: &Collated) -> Result<()> {
         _ => return refuse("this comparison of rows with texts that a language orders"),
     };
     Ok(())
+}
+
+/// The key of a text, an array of texts or a row.
+pub(super) fn key_of(mut value: Expr, collated: &Collated) -> Result<Expr> {
+    by_key(&mut value, collated)?;
+    Ok(value)
 }
 
 /// The row of the keys of a row's fields.

@@ -4,31 +4,35 @@
 //!   ORDER BY name                    ORDER BY sort_key(name, 'sv')
 //!   name < 'ö' COLLATE "sv-x-icu"    sort_key(name, 'sv') < sort_key('ö', 'sv')
 //!   max(name)                        (max(ARRAY[ROW(sort_key(name, 'sv'), name)]))[1].f2
-//!   upper(name COLLATE "tr-x-icu")   upper(turkic(name, 'upper'))
+//!   upper(name COLLATE "tr-x-icu")   icu_case(name, 'upper', 'tr')
+//!   name ~ '\w' COLLATE "C"          name ~ pattern_locale('\w', 'C')
 //! ```
 //! The binder leaves COLLATE standing as a call ([`COLLATED`]). Here each column learns its collation, from its table or from what it is made of, as PostgreSQL derives it. Under a
-//! deterministic collation only the same bytes are equal: joins, groups, keys and indexes are as ever. Under others equality is that of keys, and what would need more than a
-//! comparison is refused.
+//! deterministic collation only the same bytes are equal: joins, groups, keys and indexes are as ever. Under others equality is that of keys, and searches within texts are
+//! refused.
 
+mod case;
 mod derive;
 mod keys;
+pub(super) mod stored;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
+pub(super) use self::case::classifies_letters;
 use self::derive::{Collated, SET_COLLATION};
-use self::keys::{by_key, function, is_equality, keyed, keys_for, of_keys, search_of, value_of_keyed};
+use self::keys::{by_key, function, is_equality, key_of, keyed, keys_for, of_keys, search_of, value_of_keyed};
 use super::PlanContext;
 use super::bind::{Bound, Finished};
 use super::expr::{Expr, FunctionRef, SubqueryKind};
+use super::grouping_keys::Rewriter;
 use super::logical::*;
-use super::node::{MergeAction, OnConflict, RowChecks, SetOpKind, SortKey};
+use super::node::{MergeAction, OnConflict, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
-use crate::catalog::pinned;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::collation::{ASCII_CASE, ASCII_PATTERN, COLLATED, FULL_INITCAP, FULL_LOWER, FULL_UPPER, TURKIC, is_turkic};
+use crate::functions::collation::COLLATED;
 use crate::types::{DataType, Datum};
 
 /// `max(anyarray)` and `min(anyarray)`
@@ -47,11 +51,10 @@ const ORDERING: [&str; 10] = [
     "text_smaller",
     "width_bucket",
 ];
-/// Functions that compare a text with the elements of an array.
-const ARRAY_SEARCHES: [&str; 4] = ["array_position", "array_positions", "array_remove", "array_replace"];
-/// `textlike` and `textnlike`
-const LIKE: Oid = 850;
-const NOT_LIKE: Oid = 851;
+/// Functions that compare texts with the elements of an array, and yield none of them.
+const ARRAY_SEARCHES: [&str; 5] = ["array_position", "array_positions", "arraycontained", "arraycontains", "arrayoverlap"];
+/// Those that yield elements.
+const ARRAY_EDITS: [&str; 2] = ["array_remove", "array_replace"];
 
 /// Rewrites a bound statement.
 ///
@@ -65,7 +68,10 @@ pub fn resolve(rel: &mut Rel, finished: &mut Finished, cx: &PlanContext<'_>) -> 
         pass.rel(&mut subquery.rel)?;
     }
     for (index, collations) in pass.keyed_subqueries.take() {
-        pass.key_subquery(&mut subqueries[index], &collations)?;
+        pass.map_subquery(&mut subqueries[index], |at, value| key_of(value, &collations[at]))?;
+    }
+    for (index, locale) in pass.marked_subqueries.take() {
+        pass.map_subquery(&mut subqueries[index], |_, pattern| Ok(case::marked(pattern, &locale)))?;
     }
     finished.subqueries = subqueries;
     Ok(())
@@ -79,7 +85,8 @@ pub fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -
             let message = format!("no collation was derived for column \"{column}\" with collatable type {}", pass.infos[*id].ty.name());
             SqlError::new(SqlState::of("42P22"), message).hint(SET_COLLATION)
         })?;
-        Ok(collated.name.map(|name| name.to_string()))
+        let is_of_own_type = collated.of_type && scalar_type(pass.infos[*id].ty) == DataType::NAME;
+        Ok(collated.name.filter(|_| !is_of_own_type).map(|name| name.to_string()))
     };
     bound.output.iter().map(of).collect()
 }
@@ -92,6 +99,8 @@ struct Pass<'a> {
     shared: RefCell<Vec<(usize, Collated)>>,
     /// Subqueries whose columns are compared by their keys.
     keyed_subqueries: RefCell<BTreeMap<usize, Vec<Collated>>>,
+    /// Subqueries that yield patterns, with the locale to mark them with.
+    marked_subqueries: RefCell<BTreeMap<usize, String>>,
     /// Columns of the subqueries of expressions.
     outputs: Vec<Vec<ColId>>,
     /// Columns of common table expressions, and (`true`) of the first part of recursive ones.
@@ -102,31 +111,13 @@ fn is_text(ty: DataType) -> bool {
     matches!(ty.stored(), DataType::TEXT | DataType::VARCHAR | DataType::BPCHAR | DataType::NAME)
 }
 
-/// Whether a function changes or ignores the case of letters.
-fn has_case(function: &str) -> bool {
-    matches!(function, "lower" | "upper" | "initcap") || function.ends_with("iclike") || function.ends_with("icnlike")
+fn is_collatable(ty: DataType) -> bool {
+    is_text(ty) || ty.stored() == DataType::CITEXT
 }
 
-/// Whether a function's second argument is a regular expression, provided that it is a text.
-fn takes_pattern(function: &str) -> bool {
-    function.contains("regex") || function == "substring"
-}
-
-/// Whether a call's result depends on which characters are letters.
-pub(super) fn classifies_letters(function: &str) -> bool {
-    has_case(function) || takes_pattern(function)
-}
-
-/// A text, or an array of texts, with the case of its ASCII letters changed as `function` does it.
-fn in_ascii_case(texts: &Expr, function: &str) -> Expr {
-    let ty = if texts.ty().is_array() { DataType::TEXT_ARRAY } else { DataType::TEXT };
-    let args = vec![texts.clone(), Expr::Const { value: Datum::text(function), ty: DataType::TEXT }];
-    Expr::Call { function: FunctionRef(&ASCII_CASE), args, ty }
-}
-
-/// LIKE for ILIKE, and NOT LIKE for NOT ILIKE.
-fn like_of(ilike: &FunctionRef) -> Result<FunctionRef> {
-    function(if ilike.0.name.ends_with("nlike") { NOT_LIKE } else { LIKE })
+/// The type of a value, or of its elements if it is an array.
+fn scalar_type(ty: DataType) -> DataType {
+    ty.stored().element().unwrap_or(ty.base())
 }
 
 fn is_row(ty: DataType) -> bool {
@@ -142,13 +133,15 @@ impl Pass<'_> {
     /// Rewrites a node and what is below it.
     fn rel(&mut self, rel: &mut Rel) -> Result<()> {
         let mut firsts = vec![];
+        let groups: Vec<Collated> =
+            if let Rel::Aggregate(a) = rel { a.groups.iter().map(|group| self.of(&group.1)).collect() } else { vec![] };
         match rel {
             Rel::OneRow | Rel::Empty { .. } | Rel::CteScan { .. } | Rel::WorkTable { .. } => {}
             Rel::Values { rows, .. } => self.all(rows.iter_mut().flatten())?,
             Rel::Table(t) => self.all(&mut t.filter)?,
             Rel::System { filter, .. } => self.all(filter)?,
             Rel::Function { function, args, .. } => {
-                self.ascii_pattern_of_call(function, args);
+                self.mark_pattern(function, args);
                 self.all(args)?;
             }
             Rel::Filter { input, preds } => {
@@ -161,7 +154,7 @@ impl Pass<'_> {
             }
             Rel::ProjectSet { input, sets } => {
                 self.rel(input)?;
-                sets.iter_mut().for_each(|set| self.ascii_pattern_of_call(&set.1, &mut set.2));
+                sets.iter_mut().for_each(|set| self.mark_pattern(&set.1, &mut set.2));
                 self.all(sets.iter_mut().flat_map(|set| &mut set.2))?;
             }
             Rel::Join { left, right, on, .. } => {
@@ -172,10 +165,7 @@ impl Pass<'_> {
             Rel::Aggregate(a) => firsts = self.aggregate(a)?,
             Rel::Window { input, partition, order, calls } => {
                 self.rel(input)?;
-                for e in partition.iter() {
-                    self.must_be_bytes(self.of(e), "PARTITION BY")?;
-                }
-                self.all(partition)?;
+                self.equality_keys(partition)?;
                 self.keys(order)?;
                 for (id, call) in calls {
                     let collated = self.of_all(&call.args);
@@ -193,23 +183,14 @@ impl Pass<'_> {
                 self.all(limit.iter_mut().chain(offset))?;
                 with_ties.iter_mut().try_for_each(|keys| self.keys(keys))?;
             }
-            Rel::Distinct { input, cols } => {
-                self.rel(input)?;
-                self.columns_must_be_bytes(cols, "DISTINCT")?;
-            }
+            Rel::Distinct { input, .. } => self.rel(input)?,
             Rel::DistinctOn { input, keys } => {
                 self.rel(input)?;
-                for e in keys.iter() {
-                    self.must_be_bytes(self.of(e), "DISTINCT ON")?;
-                }
-                self.all(keys)?;
+                self.equality_keys(keys)?;
             }
-            Rel::SetOp { kind, all, cols, left, right, .. } => {
+            Rel::SetOp { left, right, .. } => {
                 self.rel(left)?;
                 self.rel(right)?;
-                if !(*all && matches!(kind, SetOpKind::Union)) {
-                    self.columns_must_be_bytes(cols, "UNION, INTERSECT or EXCEPT")?;
-                }
             }
             Rel::With { ctes, body } => {
                 ctes.iter_mut().try_for_each(|cte| self.rel(&mut cte.rel))?;
@@ -219,13 +200,13 @@ impl Pass<'_> {
                 self.rel(base)?;
                 self.rel(step)?;
                 if *distinct {
-                    self.columns_must_be_bytes(cols, "UNION")?;
+                    self.columns_must_be_bytes(cols, "recursive UNION")?;
                 }
             }
             Rel::Lock { input, .. } => self.rel(input)?,
             Rel::Insert(i) => {
                 self.rel(&mut i.source)?;
-                self.checks(&mut i.checks)?;
+                self.checks(&i.table, &mut i.checks)?;
                 self.all(i.returning.iter_mut().flatten().map(|r| &mut r.1))?;
                 if let Some(OnConflict { update: Some(update), .. }) = &mut i.conflict {
                     self.all(update.assignments.iter_mut().map(|a| &mut a.1).chain(&mut update.predicate))?;
@@ -233,7 +214,7 @@ impl Pass<'_> {
             }
             Rel::Update(u) => {
                 self.rel(&mut u.source)?;
-                self.checks(&mut u.checks)?;
+                self.checks(&u.table, &mut u.checks)?;
                 self.all(u.assignments.iter_mut().map(|a| &mut a.1))?;
                 self.all(u.returning.iter_mut().flatten().map(|r| &mut r.1))?;
             }
@@ -243,7 +224,7 @@ impl Pass<'_> {
             }
             Rel::Merge(m) => {
                 self.rel(&mut m.source)?;
-                self.checks(&mut m.checks)?;
+                self.checks(&m.table, &mut m.checks)?;
                 for clause in &mut m.clauses {
                     self.all(&mut clause.predicate)?;
                     if let MergeAction::Update(values) | MergeAction::Insert(values) = &mut clause.action {
@@ -252,6 +233,7 @@ impl Pass<'_> {
                 }
             }
         }
+        self.group_by_keys(rel, &groups)?;
         if !firsts.is_empty() {
             let column = |id: ColId| Expr::Column { ordinal: id, ty: self.infos[id].ty };
             let output = |id: ColId| match firsts.iter().find(|(_, keyed)| *keyed == id) {
@@ -265,25 +247,63 @@ impl Pass<'_> {
         Ok(())
     }
 
+    /// Has an operator that removes duplicates compare keys, where different bytes can be equal. `groups`: the collations of an aggregate's groups.
+    fn group_by_keys(&mut self, rel: &mut Rel, groups: &[Collated]) -> Result<()> {
+        let cols: &[ColId] = match rel {
+            Rel::SetOp { kind: SetOpKind::Union, all: true, .. } => &[],
+            Rel::Distinct { cols, .. } | Rel::SetOp { cols, .. } => cols,
+            _ => &[],
+        };
+        if cols.iter().any(|id| self.of_column(*id).is_nondeterministic()) {
+            let mut keys: Vec<Expr> = cols.iter().map(|id| Expr::Column { ordinal: *id, ty: self.infos[*id].ty }).collect();
+            self.equality_keys(&mut keys)?;
+            *rel = Rewriter(self.infos).without_duplicates(std::mem::replace(rel, Rel::OneRow), keys)?;
+        }
+        let keyed: Vec<usize> = (0..groups.len()).filter(|at| groups[*at].is_nondeterministic()).collect();
+        if !keyed.is_empty()
+            && let Rel::Aggregate(aggregate) = std::mem::replace(rel, Rel::OneRow)
+        {
+            *rel = Rewriter(self.infos).aggregate(*aggregate, &keyed, |at, value| match is_text(value.ty()) {
+                true => key_of(value, &groups[at]),
+                false => refuse("GROUP BY with arrays or rows of texts whose collation is nondeterministic"),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Rewrites values that are only tested for equality.
+    fn equality_keys(&self, values: &mut [Expr]) -> Result<()> {
+        for value in values {
+            let collated = self.of(value);
+            self.expr(value)?;
+            if collated.is_nondeterministic() {
+                by_key(value, &collated)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Answers which columns are to be taken from which keyed values.
     fn aggregate(&mut self, a: &mut AggregateRel) -> Result<Vec<(ColId, ColId)>> {
         self.rel(&mut a.input)?;
-        for (_, group) in &mut a.groups {
-            self.must_be_bytes(self.of(group), "GROUP BY")?;
-            self.expr(group)?;
-        }
+        self.all(a.groups.iter_mut().map(|group| &mut group.1))?;
         let mut firsts = vec![];
         for (id, call) in &mut a.calls {
             let collated = self.of_all(&call.args);
-            if call.distinct {
+            let counts_distinct = call.distinct && call.function.0.name == "count";
+            if call.distinct && !counts_distinct {
                 // The values come sorted.
-                if call.order.is_empty() && collated.has_order() && call.function.0.name != "count" {
+                if call.order.is_empty() && collated.has_order() {
                     let args = call.args.iter().take(call.function.0.args.len());
                     call.order = args.map(|arg| SortKey { expr: arg.clone(), descending: false, nulls_first: false }).collect();
                 }
-                self.must_be_bytes(collated.clone(), "DISTINCT")?;
+                self.must_be_bytes(collated.clone(), "DISTINCT in this aggregate")?;
             }
-            self.all(&mut call.args)?;
+            if counts_distinct {
+                self.equality_keys(&mut call.args)?;
+            } else {
+                self.all(&mut call.args)?;
+            }
             self.keys(&mut call.order)?;
             self.all(&mut call.filter)?;
             firsts.extend(self.extreme(id, (&mut call.function, &mut call.args, &mut call.ty), collated)?);
@@ -314,22 +334,16 @@ impl Pass<'_> {
         self.infos.len() - 1
     }
 
-    /// Has a subquery yield the keys of its values, for the comparisons that were rewritten to take them.
-    fn key_subquery(&mut self, subquery: &mut Subquery, collations: &[Collated]) -> Result<()> {
+    /// Has a subquery yield keys or marked patterns, for the comparisons that were rewritten to take them.
+    fn map_subquery(&mut self, subquery: &mut Subquery, map: impl Fn(usize, Expr) -> Result<Expr>) -> Result<()> {
         let mut exprs = Vec::new();
-        for (id, collated) in subquery.cols.iter_mut().zip(collations) {
-            let mut key = Expr::Column { ordinal: *id, ty: self.infos[*id].ty };
-            by_key(&mut key, collated)?;
-            *id = self.new_column(key.ty());
-            exprs.push((*id, key));
+        for (at, id) in subquery.cols.iter_mut().enumerate() {
+            let value = map(at, Expr::Column { ordinal: *id, ty: self.infos[*id].ty })?;
+            *id = self.new_column(value.ty());
+            exprs.push((*id, value));
         }
         subquery.rel = Rel::Project { input: Box::new(std::mem::replace(&mut subquery.rel, Rel::OneRow)), exprs };
         Ok(())
-    }
-
-    /// Only what a constraint asks: conditions of indexes and computed columns mean the order of bytes, which never changes.
-    fn checks(&self, checks: &mut RowChecks) -> Result<()> {
-        self.all(checks.checks.iter_mut().map(|check| &mut check.1))
     }
 
     fn keys(&self, keys: &mut [SortKey]) -> Result<()> {
@@ -362,9 +376,7 @@ impl Pass<'_> {
         }
         let order = self.compares_by(e)?;
         let of_columns = self.subquery_compares_by(e)?;
-        self.keep_dots(e);
-        self.ascii_case(e)?;
-        self.ascii_pattern(e);
+        self.classify_letters(e);
         self.name_collation(e);
         let mut result = Ok(());
         children_mut(e, &mut |child| {
@@ -392,7 +404,8 @@ impl Pass<'_> {
                     *e = value_of_keyed(Expr::MinMax { args, greatest: *greatest, ty: DataType::RECORD_ARRAY }, *ty);
                 }
                 Expr::Call { function, args, .. } => {
-                    args.iter_mut().try_for_each(|arg| by_key(arg, &order))?;
+                    // The third argument of `array_position` is a subscript.
+                    args.iter_mut().take(2).try_for_each(|arg| by_key(arg, &order))?;
                     *function = of_keys(function)?;
                 }
                 Expr::IsDistinct { left, right, .. } => {
@@ -416,18 +429,6 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Has a function that changes or ignores case treat i and ı as the language of its collation does.
-    fn keep_dots(&self, e: &mut Expr) {
-        let Expr::Call { function, args, .. } = e else { return };
-        let name = function.0.name;
-        if has_case(name) && self.of_all(&*args).order.is_some_and(|order| is_turkic(&order.locale)) {
-            for arg in args.iter_mut().filter(|arg| is_text(arg.ty())) {
-                let args = vec![std::mem::replace(arg, Expr::And(vec![])), Expr::Const { value: Datum::text(name), ty: DataType::TEXT }];
-                *arg = Expr::Call { function: FunctionRef(&TURKIC), args, ty: DataType::TEXT };
-            }
-        }
-    }
-
     /// `COLLATION FOR (x)`
     fn name_collation(&self, e: &mut Expr) {
         if let Expr::Call { function, args, .. } = e
@@ -436,67 +437,6 @@ impl Pass<'_> {
         {
             let value = if conflict.is_some() { Datum::Null } else { Datum::text(crate::front::quote_identifier(&name)) };
             *e = Expr::Const { value, ty: DataType::TEXT };
-        }
-    }
-
-    /// Under `C` and `POSIX`, only the letters of ASCII have a case. Under ICU, a letter can become several.
-    fn ascii_case(&self, e: &mut Expr) -> Result<()> {
-        if let Expr::AnyAll { left, array, function: called, .. } = e
-            && has_case(called.0.name)
-            && self.of(left).or(self.of(array)).is_ascii()
-        {
-            [left, array].into_iter().for_each(|texts| **texts = in_ascii_case(texts, "lower"));
-            *called = like_of(called)?;
-        }
-        let Expr::Call { function: called, args, .. } = e else { return Ok(()) };
-        let name = called.0.name;
-        if let ([text], "lower" | "upper" | "initcap") = (&args[..], name)
-            && is_text(text.ty())
-            && matches!(self.of(text), Collated { order: Some(_), keeps_unicode_case: false, .. })
-        {
-            *called = FunctionRef(match name {
-                "upper" => &FULL_UPPER,
-                "lower" => &FULL_LOWER,
-                _ => &FULL_INITCAP,
-            });
-            return Ok(());
-        }
-        if !has_case(name) || !args.iter().all(|arg| is_text(arg.ty())) || !self.of_all(&*args).is_ascii() {
-            return Ok(());
-        }
-        if let [text] = &args[..] {
-            *e = in_ascii_case(text, name);
-        } else {
-            args.iter_mut().for_each(|arg| *arg = in_ascii_case(arg, "lower"));
-            *called = like_of(called)?;
-        }
-        Ok(())
-    }
-
-    /// Marks a regular expression under `C` or `POSIX`.
-    fn ascii_pattern(&self, e: &mut Expr) {
-        match e {
-            Expr::AnyAll { left, array, function, .. } if takes_pattern(function.0.name) => {
-                self.mark_pattern(&self.of(left).or(self.of(array)), array)
-            }
-            Expr::Call { function, args, .. } => self.ascii_pattern_of_call(function, args),
-            _ => {}
-        }
-    }
-
-    fn ascii_pattern_of_call(&self, function: &FunctionRef, args: &mut [Expr]) {
-        // PostgreSQL 15 runs `substring(… SIMILAR … ESCAPE …)` under the default collation.
-        let is_similar = function.0.name == "substring" && args.len() > 2;
-        if takes_pattern(function.0.name) && args.len() > 1 && !is_similar {
-            self.mark_pattern(&self.of_all(&*args), &mut args[1]);
-        }
-    }
-
-    fn mark_pattern(&self, collated: &Collated, pattern: &mut Expr) {
-        let ty = pattern.ty();
-        // The mark began with pinned definitions. An older node, which may run the pattern in a scan, would refuse it.
-        if collated.is_c() && matches!(ty, DataType::TEXT | DataType::TEXT_ARRAY) && pinned::is_active(self.cx.catalog) {
-            *pattern = Expr::Call { function: FunctionRef(&ASCII_PATTERN), args: vec![pattern.clone()], ty };
         }
     }
 
@@ -514,7 +454,10 @@ impl Pass<'_> {
                     if ORDERING.contains(&name) && self.of_all(args).has_order() {
                         return refuse(&format!("{name}() of texts that a language orders"));
                     }
-                    if ARRAY_SEARCHES.contains(&name) || e.ty() == DataType::BOOL && args.iter().any(|arg| arg.ty().is_array()) {
+                    if ARRAY_SEARCHES.contains(&name) {
+                        return Ok(Some(self.of_all(args)).filter(Collated::is_nondeterministic));
+                    }
+                    if ARRAY_EDITS.contains(&name) || e.ty() == DataType::BOOL && args.iter().any(|arg| arg.ty().is_array()) {
                         self.must_be_bytes(self.of_all(args), "a search in an array")?;
                     }
                     return Ok(None);
@@ -545,7 +488,11 @@ impl Pass<'_> {
         let rights = self.outputs.get(subquery_ref(plan)).map_or(&[][..], |cols| &cols[..]);
         let mut collations = Vec::new();
         for ((left, function), right) in lefts.iter().zip(functions).zip(rights) {
-            collations.push(keys_for(function, self.of(left).or(self.of_column(*right)))?.unwrap_or_default());
+            let collated = self.of(left).or(self.of_column(*right));
+            if let Some(pattern) = search_of(function) {
+                self.must_be_bytes(collated.clone(), pattern)?;
+            }
+            collations.push(keys_for(function, collated)?.unwrap_or_default());
         }
         Ok(collations.iter().any(Collated::has_order).then_some(collations))
     }

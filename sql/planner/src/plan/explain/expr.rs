@@ -103,7 +103,7 @@ impl Printer<'_> {
             Datum::Bool(b) => b.to_string(),
             Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) | Datum::Numeric(_) | Datum::Float8(_) => to_text(value, ty, self.session),
             other => {
-                let text = to_text(other, ty, self.session);
+                let text = crate::regexp::PatternLocale::without_marks(&to_text(other, ty, self.session));
                 let short: String = text.chars().take(200).collect();
                 let dots = if short.len() < text.len() { "…" } else { "" };
                 format!("'{}{dots}'::{}", short.replace('\'', "''"), ty.name())

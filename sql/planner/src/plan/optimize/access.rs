@@ -17,7 +17,7 @@ use crate::catalog::descriptor::*;
 use crate::functions::like::like_prefix;
 use crate::functions::registry::ComparisonKind;
 use crate::plan::PlanContext;
-use crate::plan::bind::stored::{Purpose, bind_text, columns_of};
+use crate::plan::bind::table_expressions::{bind_computed, bind_predicate};
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::BATCH_ROWS;
@@ -180,7 +180,7 @@ pub(super) fn implied(
         }
     };
     let Some(text) = declared else { return Some(Vec::new()) };
-    let predicate = bound(request, table, text, Purpose::Predicate)?;
+    let predicate = over_request(request, bind_predicate(request.cx, table, text).ok()?);
     let mut parts = Vec::new();
     conjuncts(predicate, &mut parts);
     parts.iter().map(|p| request.preds.iter().position(|q| same(p, q))).collect()
@@ -200,7 +200,8 @@ impl<'a> Own<'a> {
     pub fn new(request: &'a Request<'a>, table: &'a TableDescriptor) -> Self {
         let columns = request.table.cols.iter().map(|c| c.0).collect();
         let computed = table.columns.iter().filter(|c| c.index_expression);
-        let expressions = computed.filter_map(|c| Some((c.id, bound(request, table, c.generated.as_deref()?, Purpose::Key)?))).collect();
+        let bound = |column| bind_computed(request.cx, &request.table.table, column, None).ok();
+        let expressions = computed.filter_map(|c| Some((c.id, over_request(request, bound(c)?)))).collect();
         Own { request, table, columns, expressions }
     }
 
@@ -223,11 +224,10 @@ impl<'a> Own<'a> {
     }
 }
 
-/// Stored text over the columns of the table as the request has them.
-pub(super) fn bound(request: &Request<'_>, table: &TableDescriptor, text: &str, purpose: Purpose) -> Option<Expr> {
-    let mut expr = bind_text(request.cx, text, &columns_of(table), purpose, None).ok()?;
+/// A stored expression over the columns of the table as the request has them.
+fn over_request(request: &Request<'_>, mut expr: Expr) -> Expr {
     substitute(&mut expr, &|n| request.table.cols.get(n).map(|(col, _)| Expr::Column { ordinal: *col, ty: request.cols[*col].ty }));
-    Some(expr)
+    expr
 }
 
 pub(super) fn sargs(request: &Request<'_>, table: &TableDescriptor) -> Vec<Sarg> {

@@ -378,7 +378,8 @@ impl DdlRun<'_> {
                 format!("default for column \"{name}\" cannot be cast automatically to type {}", crate::types::format_type(ty, -1));
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
-        let widened = using.is_none() && stored_alike(column.ty, column.typmod, ty, typmod);
+        let changes_expressions = column.collation != collation && is_in_expression(&frozen, column.id);
+        let widened = using.is_none() && !changes_expressions && stored_alike(column.ty, column.typmod, ty, typmod);
         (column.ty, column.typmod, column.collation) = (ty, typmod, collation);
         if widened {
             return Ok(None);
@@ -388,6 +389,14 @@ impl DdlRun<'_> {
         // The INSERT of the rewrite casts by assignment, which finds values that are too long.
         Ok(Some(using.map_or_else(|| quote(name), |expr| format!("({expr})"))))
     }
+}
+
+/// Whether an index or a check of the table computes something from a column.
+fn is_in_expression(table: &TableDescriptor, column: u32) -> bool {
+    let keys = table.columns.iter().filter(|c| c.index_expression).filter_map(|c| c.generated.as_deref());
+    let predicates = table.indexes.iter().filter_map(|index| index.predicate.as_deref());
+    let checks = table.checks.iter().map(|check| check.expression.as_str());
+    keys.chain(predicates).chain(checks).any(|text| names_column(text, table, column))
 }
 
 /// `42P16` for a column that decides about the partition.

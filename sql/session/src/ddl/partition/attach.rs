@@ -36,6 +36,8 @@ impl DdlRun<'_> {
         if !self.catalog().forms.allows(COLUMN_ORDER) {
             must_have_same_order(&whole, &child)?;
         }
+        let child_keys = child.table().into_iter().flat_map(|own| &own.columns).filter(|column| column.partition_key);
+        child_keys.filter_map(|key| key.generated.as_deref()).try_for_each(|text| self.must_route_under_collations(&table, text))?;
         let bound = self.bound(&table, parent.id, &child.name, bound)?;
         let part = self.part_of(&mut table, &whole, &child, bound)?;
         let (Some(own), Some(divided)) = (table.table(), division(&table, parent.id)) else {

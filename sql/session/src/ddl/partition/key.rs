@@ -6,7 +6,8 @@ use sqlparser::ast;
 
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
-use crate::catalog::partition::{has_index, number_name};
+use crate::catalog::partition::{has_collated_keys, has_index, number_name};
+use crate::catalog::{collation, pinned};
 use crate::ddl::DdlRun;
 use crate::ddl::column::{expression_column, plain_column};
 use crate::ddl::index::operator_class;
@@ -24,6 +25,8 @@ impl DdlRun<'_> {
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("partitions of no table")) };
         let mut number = plain_column(number_name(), DataType::INT4, NO_TYPMOD);
         (number.id, number.hidden, number.generated) = (PARTITION_NUMBER, true, Some("NULL::integer".into()));
+        // See `has_collated_keys`.
+        number.collation = pinned::is_active(self.catalog()).then(|| "C".into());
         table.columns.insert(0, number);
         let unique = unique_indexes(table);
         relation.partitioned = Some(Partitioned { division, next: 1 });
@@ -52,6 +55,7 @@ impl DdlRun<'_> {
             {
                 division.collations.insert(place, kept);
             }
+            self.key_must_compare_bytes(relation, key.by, id, division.collations.get(&place))?;
             match &element.class {
                 Some(class) => {
                     if let Some(kept) = operator_class(&display(class), ty)? {
@@ -65,12 +69,40 @@ impl DdlRun<'_> {
         Ok(division)
     }
 
+    /// Bounds are compared by their bytes. Refuses a key for which its own collation, or the `named` one, would give other partitions.
+    fn key_must_compare_bytes(&self, relation: &RelationDescriptor, by: PartitionBy, key: u32, named: Option<&String>) -> Result<()> {
+        let Some(table) = relation.table() else { return Ok(()) };
+        let own = match table.column(key).and_then(|column| column.generated.as_deref()) {
+            Some(text) => self.analyzer.collation_effect(self.catalog(), table, text)?.order,
+            None => None,
+        };
+        let named = named.and_then(|name| collation::order(self.catalog(), self.database, name));
+        if own.iter().chain(named.as_deref()).any(|order| by == PartitionBy::Range || !order.deterministic) {
+            return Err(SqlError::unsupported("PARTITION BY over texts that a language orders"));
+        }
+        Ok(())
+    }
+
+    /// Refuses a new key expression that depends on a collation, in a table that routes its rows without collations.
+    pub(super) fn must_route_under_collations(&self, relation: &RelationDescriptor, text: &str) -> Result<()> {
+        let Some(table) = relation.table().filter(|table| table.column(PARTITION_NUMBER).is_some() && !has_collated_keys(table)) else {
+            return Ok(());
+        };
+        let is_new = !table.columns.iter().any(|column| column.partition_key && column.generated.as_deref() == Some(text));
+        if is_new && pinned::is_active(self.catalog()) && self.analyzer.collation_effect(self.catalog(), table, text)?.changes_value {
+            let what = "a partition key that depends on a collation, in a table that was partitioned before cluster version 8";
+            return Err(SqlError::unsupported(what).hint("Copy the rows into a new partitioned table."));
+        }
+        Ok(())
+    }
+
     /// An expression gets a hidden column, which conditions are matched with; rows are stored without it.
     fn key_expression(&self, relation: &mut RelationDescriptor, expr: &ast::Expr) -> Result<u32> {
         let found = self.analyzer.index_expression(self.changes.snapshot(), relation, expr).map_err(|mut error| {
             error.message = error.message.replace("index expression", "partition key expression");
             error
         })?;
+        self.must_route_under_collations(relation, &found.text)?;
         let name = relation.name.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("a partition key of no table")) };
         let used = columns_used(&found.text, &table.columns);

@@ -73,12 +73,9 @@ impl Parser<'_> {
             let message = format!("variable \"{name}\" has pseudo-type {}", ty.name());
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
-        if self.accept(&["collate"]) {
-            // Every order is by bytes.
-            self.name()?;
-            while self.accept_token(&Token::Period) {
-                self.name()?;
-            }
+        let mut collation = if self.accept(&["collate"]) { Some(self.name()?) } else { None };
+        while collation.is_some() && self.accept_token(&Token::Period) {
+            collation = Some(self.name()?);
         }
         let span = self.span();
         let not_null = self.accept(&["not", "null"]);
@@ -94,6 +91,9 @@ impl Parser<'_> {
             return self.fail(SqlState::NULL_VALUE_NOT_ALLOWED, message, span);
         }
         let slot = self.declare(&name, ty, constant, not_null)?;
+        if let Some(collation) = collation {
+            self.names.collate_last(collation);
+        }
         self.first_value(slot, value, place);
         Ok(())
     }
