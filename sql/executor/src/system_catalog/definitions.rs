@@ -38,7 +38,7 @@ pub fn definition(view: &View, what: &str, oid: Oid, column: i32) -> Option<Stri
             }
             _ => None,
         },
-        "pg_get_functiondef" => function_definition(oid),
+        "pg_get_functiondef" => view.routine(oid).map_or_else(|| function_definition(oid), |routine| view.routine_definition(routine)),
         _ => None,
     }
 }

@@ -10,6 +10,8 @@ use super::{Cx, extensions, fixed, view_usage};
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
+use crate::catalog::pinned::{self, Definition};
+use crate::catalog::routine::{self, Routine};
 use crate::catalog::types::{DomainDescriptor, TypeDescriptor, TypeKind, references};
 use crate::types::DataType;
 
@@ -61,6 +63,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         found.add(Object("pg_collation", collation.id, 0), schema(collation.schema), NORMAL);
     }
     cx.view.types().for_each(|ty| found.user_type(ty));
+    cx.view.routines().for_each(|routine| found.routine(routine));
     cx.relations().for_each(|relation| found.relation(relation));
     Some(found.rows)
 }
@@ -116,8 +119,27 @@ impl Dependencies<'_> {
         view.types().filter(|ty| references::mentions(text, ty.ty)).for_each(|ty| self.add(from, of_type(ty.ty), NORMAL));
     }
 
-    /// The relations that a stored definition has as `regclass` constants.
+    /// The routines that a stored definition calls.
+    fn uses_routines_in(&mut self, from: Object, text: &str) {
+        let called: BTreeSet<Oid> = routine::pinned_in(text).collect();
+        called.into_iter().for_each(|oid| self.add(from, Object("pg_proc", oid, 0), NORMAL));
+    }
+
+    fn routine(&mut self, routine: &Routine) {
+        let this = Object("pg_proc", routine.id, 0);
+        self.add(this, schema(routine.schema), NORMAL);
+        routine.types().for_each(|ty| self.uses_type(this, ty));
+        routine.called_routines().into_iter().for_each(|oid| self.add(this, Object("pg_proc", oid, 0), NORMAL));
+        for text in routine.definitions() {
+            self.uses_types_in(this, text);
+            let read = pinned::relations(Definition::Query, text).into_iter().map(|relation| relation.oid);
+            read.chain(references::relation_constants(text)).for_each(|oid| self.add(this, class(oid), NORMAL));
+        }
+    }
+
+    /// The relations that a stored definition has as `regclass` constants, and the routines that it calls.
     fn uses_relations_in(&mut self, from: Object, text: &str) {
+        self.uses_routines_in(from, text);
         let named: BTreeSet<Oid> = references::relation_constants(text).filter(|oid| *oid >= FIRST_USER_OID).collect();
         named.into_iter().for_each(|oid| self.add(from, class(oid), NORMAL));
     }
@@ -154,6 +176,7 @@ impl Dependencies<'_> {
             self.uses_relations_in(constraint(check.oid), &check.expression);
         }
         domain.default.iter().for_each(|text| self.uses_types_in(this, text));
+        domain.default.iter().for_each(|text| self.uses_routines_in(this, text));
         for used in domain_default(self.view, domain).map(|printed| relations_in(self.view, &printed)).unwrap_or_default() {
             self.add(this, class(used), NORMAL);
         }
@@ -217,6 +240,7 @@ impl Dependencies<'_> {
         if descriptor.identity.is_none() && (has_default(descriptor) || descriptor.generated.is_some()) {
             let default = Object("pg_attrdef", default_oid(relation, descriptor.id), 0);
             self.add(default, this, AUTOMATIC);
+            descriptor.default.iter().chain(&descriptor.generated).for_each(|text| self.uses_routines_in(default, text));
             relations_in_default(self.view, descriptor).into_iter().for_each(|used| self.add(default, class(used), NORMAL));
         }
     }
@@ -231,6 +255,8 @@ impl Dependencies<'_> {
             return self.add(this, constraint(oid), INTERNAL);
         }
         key_columns(table, index).into_iter().for_each(|number| self.add(this, column(relation.id, number), AUTOMATIC));
+        let expressions = index.keys.iter().filter_map(|key| table.column(key.column)?.generated.as_ref());
+        expressions.chain(&index.predicate).for_each(|text| self.uses_routines_in(this, text));
     }
 
     fn constraint(&mut self, relation: &RelationDescriptor, table: &TableDescriptor, each: Constraint<'_>) {

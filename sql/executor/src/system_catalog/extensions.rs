@@ -38,6 +38,9 @@ impl View {
 
     /// The schema of a function.
     pub fn schema_of_function(&self, oid: Oid) -> Oid {
+        if let Some(routine) = self.routine(oid) {
+            return routine.schema;
+        }
         match function_by_oid(oid) {
             Some(function) if function.name.starts_with("_pg_") => INFORMATION_SCHEMA_OID,
             _ => self.schema_of_member(extension_of(oid)),

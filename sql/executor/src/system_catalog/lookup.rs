@@ -111,7 +111,7 @@ impl CatalogLookup for Lookup {
             return Some(privileges::ask(&self.for_privileges(), name, args));
         }
         let oid = || args.first().and_then(Datum::as_oid).unwrap_or(0);
-        if let Some(answer) = self.view.ask_partitions(name, oid()) {
+        if let Some(answer) = self.view.ask_routines(name, args).or_else(|| self.view.ask_partitions(name, oid())) {
             return Some(answer);
         }
         let text = |i: usize| args.get(i).and_then(Datum::as_str).unwrap_or_default();
@@ -191,6 +191,7 @@ impl CatalogLookup for Lookup {
                 }
                 _ => Datum::Null,
             }),
+            "pg_get_function_sqlbody" => Ok(Datum::Null),
             "pg_get_function_result" => maybe(definitions::function_result(oid())),
             "pg_get_partkeydef" => maybe(self.view.partition_key(oid())),
             "pg_get_partition_constraintdef" => maybe(self.view.partition_constraint(oid())),
@@ -418,7 +419,10 @@ impl Lookup {
             "pg_authid" => Some(format!("role {}", quote_ident(self.view.role_name(oid)?))),
             "pg_database" => Some(format!("database {}", quote_ident(&self.view.catalog.databases.get(&oid)?.name))),
             "pg_type" => Some(format!("type {}", DataType(oid).info().map(|_| DataType(oid).name())?)),
-            "pg_proc" => Some(format!("function {}", registry_out("regprocedureout", oid)?)),
+            "pg_proc" => {
+                let own = self.view.routine(oid).map(|routine| self.view.routine_signature(routine));
+                Some(format!("function {}", own.or_else(|| registry_out("regprocedureout", oid))?))
+            }
             "pg_operator" => Some(format!("operator {}", registry_out("regoperatorout", oid)?)),
             "pg_attrdef" => {
                 let (r, t) = self.view.tables().find(|(r, t)| t.columns.iter().any(|c| default_oid(r.id, c.id) == oid))?;

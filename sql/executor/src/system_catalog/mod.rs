@@ -52,6 +52,7 @@ mod privileges;
 mod query;
 mod relations;
 mod roles;
+mod routines;
 mod row_types;
 mod shown;
 mod statistics;
@@ -185,6 +186,7 @@ impl SystemCatalog {
             let placed = |row| if table == "pg_proc" { cx.view.placed_function(row) } else { Cow::Borrowed(row) };
             let mut rows: Vec<Row> = rows.iter().map(placed).filter(|row| is_asked(row, asked)).map(Cow::into_owned).collect();
             rows.extend(extension_classes::rows(table, &cx.view));
+            rows.extend(cx.view.routine_rows(table).into_iter().filter(|row| is_asked(row, asked)));
             if table == "pg_proc" {
                 let database = catalog.databases.get(&cx.view.database);
                 for (function, items) in database.iter().flat_map(|database| &database.functions) {

@@ -52,7 +52,8 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         }
         "pg_language" => vec![
             row![12_u32, "internal", ROOT_ROLE_OID, false, false, 0_u32, 0_u32, 0_u32, ()],
-            row![13_570_u32, "plpgsql", ROOT_ROLE_OID, true, true, 0_u32, 0_u32, 0_u32, ()],
+            row![super::routines::SQL_LANGUAGE, "sql", ROOT_ROLE_OID, false, true, 0_u32, 0_u32, 0_u32, ()],
+            row![super::routines::PLPGSQL_LANGUAGE, "plpgsql", ROOT_ROLE_OID, true, true, 0_u32, 0_u32, 0_u32, ()],
         ],
         "pg_collation" => collations(cx),
         "pg_timezone_names" => timezone_names(cx.extras.now_micros()),
@@ -103,6 +104,7 @@ pub(super) fn collations(cx: &Cx<'_>) -> Vec<Row> {
 fn pg_description(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = super::extensions::comments(cx);
     out.extend(super::user_types::comments(cx));
+    out.extend(cx.view.routines().filter_map(|routine| Some(row![routine.id, class("pg_proc"), 0, routine.comment.as_ref()?])));
     let (pg_class, pg_namespace) = (class("pg_class"), class("pg_namespace"));
     for (oid, _, _, comment) in cx.view.schemas() {
         out.extend(comment.map(|text| row![oid, pg_namespace, 0, text]));
@@ -139,6 +141,7 @@ fn pg_shdepend(cx: &Cx<'_>) -> Vec<Row> {
     catalog.schemas.values().for_each(|s| note(s.database, class("pg_namespace"), s.id, s.owner, &s.grants));
     catalog.relations.values().for_each(|r| note(r.database, class("pg_class"), r.id, r.owner, &r.grants));
     catalog.types.values().for_each(|t| note(t.database, class("pg_type"), t.ty.0, t.owner, &t.grants));
+    catalog.all_routines().for_each(|r| note(r.database, class("pg_proc"), r.id, r.owner, &r.grants));
     for d in catalog.databases.values() {
         d.collations.iter().for_each(|c| note(d.id, class("pg_collation"), c.id, c.owner, &Grants::Standard));
         d.extensions.iter().for_each(|e| note(d.id, class("pg_extension"), e.id, e.owner, &Grants::Standard));

@@ -224,6 +224,9 @@ fn items(lookup: &Lookup, rights: &Rights<'_>, function: &str, object: &Datum) -
     let said = |grants: &Grants, owner: Oid| Some((grants.items(kind, owner).into_owned(), owner));
     let built_in = |there: bool| if there { said(&Grants::Standard, ROOT_ROLE_OID) } else { None };
     let procedure = |oid: Oid| {
+        if let Some(routine) = catalog.routine(oid) {
+            return said(&routine.grants, routine.owner);
+        }
         let database = catalog.databases.get(&rights.members.database);
         let items = database.and_then(|database| database.functions.get(&oid)).cloned();
         let exists = fixed::proc_name(oid).is_some() || function_by_oid(oid).is_some();
@@ -259,8 +262,8 @@ fn items(lookup: &Lookup, rights: &Rights<'_>, function: &str, object: &Datum) -
             ty(type_by_name(name).ok_or_else(|| missing(SqlState::UNDEFINED_OBJECT, "type", name))?)
         }
         ("has_type_privilege", Datum::Oid(oid)) => ty(DataType(*oid)),
-        ("has_language_privilege", Datum::Text(name)) if &**name == "internal" => built_in(true),
-        ("has_language_privilege", Datum::Oid(12)) | ("has_tablespace_privilege", Datum::Oid(1663 | 1664)) => built_in(true),
+        ("has_language_privilege", Datum::Text(name)) if matches!(&**name, "internal" | "sql" | "plpgsql") => built_in(true),
+        ("has_language_privilege", Datum::Oid(12 | 14 | 13_570)) | ("has_tablespace_privilege", Datum::Oid(1663 | 1664)) => built_in(true),
         ("has_tablespace_privilege", Datum::Text(name)) if matches!(&**name, "pg_default" | "pg_global") => built_in(true),
         ("has_parameter_privilege", Datum::Text(_)) => built_in(true),
         (function, Datum::Text(name)) => {

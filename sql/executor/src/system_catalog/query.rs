@@ -60,6 +60,26 @@ pub fn as_written(view: &View, text: &str, names: &[String]) -> Option<String> {
     Some(if has_names { format!(" {text}") } else { format!(" SELECT {list} FROM ({text}) AS query ({list})") })
 }
 
+/// A stored query with the present names of objects.
+pub fn with_present_names(view: &View, text: &str) -> Option<String> {
+    let named = pinned::rewritten(Definition::Query, text, |tree| {
+        references::show_with(tree, &|value, ty| view.object_text(value, ty));
+        name_relations(tree, &view.catalog);
+    });
+    named.ok()
+}
+
+/// The expression of a stored `SELECT expression AS name`, with the present names of objects.
+pub fn returned_expression(view: &View, text: &str) -> Option<String> {
+    let crate::front::Statement::Query { ast: tree, .. } = crate::front::parse_one(text).ok()??.statement else { return None };
+    let ast::Statement::Query(query) = &*tree else { return None };
+    let SetExpr::Select(select) = &*query.body else { return None };
+    let (ast::SelectItem::UnnamedExpr(expr) | ast::SelectItem::ExprWithAlias { expr, .. }) = select.projection.first()? else {
+        return None;
+    };
+    Some(with_present_names(view, &format!("SELECT {expr}"))?.strip_prefix("SELECT ")?.to_owned())
+}
+
 /// Gives the result columns of a query these names. Returns `false` if that could change what a clause of the query refers to.
 fn name_columns(query: &mut ast::Query, names: &[String]) -> bool {
     let mut body = &mut *query.body;

@@ -152,6 +152,10 @@ impl KnowsTypes for Lookup {
         Some((self.view.schema_name(schema)?.to_owned(), self.view.is_in_path(schema)))
     }
 
+    fn routine_name(&self, routine: Oid) -> Option<String> {
+        self.view.routine(routine).map(|routine| self.view.routine_call_name(routine))
+    }
+
     fn collation_name(&self, name: &str) -> Option<String> {
         let schema = collation::own(&self.view.catalog, self.view.database, |collation| collation.name == name)?.schema;
         Some(self.view.name_in(schema, name))

@@ -242,7 +242,6 @@ pub(super) const ENTRIES: &[Entry] = &[
     // No publications.
     super::sets::set("pg_get_publication_tables", |_, _, _| Ok(())),
     // No function has a body of standard SQL.
-    s("pg_get_function_sqlbody", |_, _| Ok(Datum::Null)),
 ];
 
 macro_rules! asked {
@@ -263,6 +262,7 @@ pub(super) const ASKED: &[Entry] = asked! {
     "obj_description(oid,name)" "obj_description", "obj_description(oid)" "obj_description", "col_description(oid,int4)" "col_description",
     "shobj_description(oid,name)" "shobj_description",
     "pg_tablespace_location" "pg_tablespace_location", "pg_get_serial_sequence" "pg_get_serial_sequence",
+    "pg_get_function_sqlbody" "pg_get_function_sqlbody",
     "pg_get_function_arguments" "pg_get_function_arguments", "pg_get_function_result" "pg_get_function_result",
     "pg_get_function_identity_arguments" "pg_get_function_identity_arguments", "pg_get_function_arg_default" "pg_get_function_arg_default",
     "pg_get_replica_identity_index" "pg_get_replica_identity_index", "pg_get_partkeydef" "pg_get_partkeydef",

@@ -191,6 +191,11 @@ impl Asking {
         self.functions.insert(function);
     }
 
+    /// The functions of an inlined body are called.
+    pub fn calls_of(&mut self, body: &Asking) {
+        self.functions.extend(&body.functions);
+    }
+
     /// The statement is bound: all that it asks for.
     pub fn finish(mut self, cols: &[ColInfo]) -> Asked {
         self.reads.sort_unstable();
@@ -254,13 +259,21 @@ impl Asked {
             }
         }
         match self.functions.iter().find(|function| !rights.on_function(**function)) {
-            Some(function) => Err(denied("function", function_by_oid(*function).map_or("", |f| f.name))),
+            Some(function) => Err(match rights.members.catalog.routine(*function) {
+                Some(routine) => denied(routine.kind.word(), &routine.name),
+                None => denied("function", function_by_oid(*function).map_or("", |f| f.name)),
+            }),
             None => Ok(()),
         }
     }
 }
 
 impl Asked {
+    /// Whether the statement calls a user's routine.
+    pub fn calls_routines(&self) -> bool {
+        self.functions.last().is_some_and(|oid| *oid >= crate::catalog::routine::FIRST_OID)
+    }
+
     /// Whether the statement calls a function of this name.
     pub fn calls(&self, name: &str) -> bool {
         self.functions.iter().any(|oid| function_by_oid(*oid).is_some_and(|function| function.name == name))

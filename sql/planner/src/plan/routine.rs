@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::expr::{Expr, FunctionRef};
 use crate::catalog::descriptor::Oid;
-use crate::catalog::routine::FIRST_OID;
+use crate::catalog::routine::{FIRST_OID, Parameter, Routine};
 use crate::error::{Result, SqlError};
 use crate::functions::{EvalContext, FunctionBody, FunctionDef, Volatility};
-use crate::types::{DataType, Datum, Record};
+use crate::types::{DataType, Datum, NO_TYPMOD, Record};
 
 const fn definition(number: u32, volatility: Volatility, body: FunctionBody) -> FunctionDef {
     let (oid, name, returns) = (FIRST_OID + number, "user-defined function", DataType::ANY);
@@ -66,6 +66,8 @@ pub struct Callee {
     pub parameters: Vec<DataType>,
     /// The columns of a `record` result, if they are known: name, type, modifier.
     pub columns: Vec<(String, DataType, i32)>,
+    /// The collation of its arguments, which its variables take on; `None` for the default.
+    pub collation: Option<Arc<str>>,
 }
 
 fn record(fields: impl IntoIterator<Item = Datum>) -> Datum {
@@ -73,19 +75,31 @@ fn record(fields: impl IntoIterator<Item = Datum>) -> Datum {
 }
 
 impl Callee {
+    /// A routine whose parameters and result have these types.
+    pub fn new(routine: &Routine, parameters: Vec<DataType>, returns: DataType) -> Callee {
+        let outputs = routine.parameters.iter().zip(&parameters).filter(|(parameter, _)| parameter.mode.is_output());
+        let column = |((parameter, ty), number): ((&Parameter, &DataType), usize)| {
+            (if parameter.name.is_empty() { format!("column{number}") } else { parameter.name.clone() }, *ty, NO_TYPMOD)
+        };
+        let columns = if routine.returns == DataType::RECORD { outputs.zip(1..).map(column).collect() } else { vec![] };
+        Callee { routine: routine.id, name: routine.name.as_str().into(), returns, parameters, columns, collation: None }
+    }
+
     /// The first argument of the call.
     pub fn to_expr(&self) -> Expr {
         let column = |(name, ty, typmod): &(String, DataType, i32)| record([Datum::text(name), Datum::Oid(ty.0), Datum::Int4(*typmod)]);
         let parameters = record(self.parameters.iter().map(|ty| Datum::Oid(ty.0)));
         let columns = record(self.columns.iter().map(column));
-        let value = record([Datum::Oid(self.routine), Datum::Text(self.name.clone()), Datum::Oid(self.returns.0), parameters, columns]);
+        let (name, collation) = (Datum::Text(self.name.clone()), self.collation.clone().map_or(Datum::Null, Datum::Text));
+        let value = record([Datum::Oid(self.routine), name, Datum::Oid(self.returns.0), parameters, columns, collation]);
         Expr::Const { value, ty: DataType::RECORD }
     }
 
     /// Reads the value of that argument.
     pub fn of_value(value: &Datum) -> Option<Callee> {
         let Datum::Record(fields) = value else { return None };
-        let [Datum::Oid(routine), Datum::Text(name), Datum::Oid(returns), Datum::Record(parameters), Datum::Record(columns)] = &fields[..]
+        let [Datum::Oid(routine), Datum::Text(name), Datum::Oid(returns), Datum::Record(parameters), Datum::Record(columns), collation] =
+            &fields[..]
         else {
             return None;
         };
@@ -98,7 +112,14 @@ impl Callee {
         };
         let parameters = parameters.iter().map(|ty| ty.as_oid().map(DataType)).collect::<Option<_>>()?;
         let columns = columns.iter().map(column).collect::<Option<_>>()?;
-        Some(Callee { routine: *routine, name: name.clone(), returns: DataType(*returns), parameters, columns })
+        Some(Callee {
+            routine: *routine,
+            name: name.clone(),
+            returns: DataType(*returns),
+            parameters,
+            columns,
+            collation: collation.as_str().map(Arc::from),
+        })
     }
 
     /// The routine that a call with these arguments calls, if it calls one.

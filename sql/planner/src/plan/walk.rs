@@ -62,7 +62,11 @@ pub fn any(expr: &Expr, test: &mut dyn FnMut(&Expr) -> bool) -> bool {
 
 /// Whether evaluation may stop for a subquery or an executor call.
 pub fn suspends(expr: &Expr) -> bool {
-    any(expr, &mut |e| matches!(e, Expr::Subquery { .. } | Expr::ExecutorCall { .. }))
+    any(expr, &mut |e| match e {
+        Expr::Subquery { .. } | Expr::ExecutorCall { .. } => true,
+        Expr::Domain { checks, .. } => checks.conditions.iter().any(|(_, condition)| suspends(condition)),
+        _ => false,
+    })
 }
 
 /// Whether any of them may.

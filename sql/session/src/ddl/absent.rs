@@ -1,4 +1,4 @@
-//! DROP of what there is none of: functions, triggers, operators and their like, but for those that are built in.
+//! DROP of what is not there: functions, triggers, operators and their like, but for those that are built in.
 
 use sqlparser::ast;
 

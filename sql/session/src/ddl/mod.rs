@@ -27,6 +27,7 @@
 //!   absent       DROP of kinds of objects that there are none of
 //!   comment      comments on parts of tables, and on roles
 //!   types        types and domains
+//!   routine      functions, procedures, aggregates
 //!   object       schemas, databases, comments
 //!   rights       roles, privileges, policies; what every statement asks for
 //!   statistics   extended statistics
@@ -63,6 +64,7 @@ mod reindex;
 mod remove;
 mod rename;
 mod rights;
+mod routine;
 mod sequence;
 mod statistics;
 mod storage;
@@ -138,6 +140,8 @@ pub enum Job {
     ResetSequence { sequence: Oid, last: Option<i64> },
     /// A sequence has other parameters: it stays where it stands, which they must allow. One that was never used stands at the START that it had.
     KeepSequence { sequence: Oid, start: i64 },
+    /// Compile the body of a new routine, which follows `before` characters of the statement.
+    CheckRoutine { routine: Oid, before: Option<u32> },
 }
 
 impl Job {
@@ -145,7 +149,12 @@ impl Job {
     pub fn reads_rows(&self) -> bool {
         !matches!(
             self,
-            Job::Adopt { .. } | Job::BecomePartition { .. } | Job::LeaveTable { .. } | Job::ResetSequence { .. } | Job::KeepSequence { .. }
+            Job::Adopt { .. }
+                | Job::BecomePartition { .. }
+                | Job::LeaveTable { .. }
+                | Job::ResetSequence { .. }
+                | Job::KeepSequence { .. }
+                | Job::CheckRoutine { .. }
         )
     }
 }
@@ -318,6 +327,7 @@ impl DdlRun<'_> {
             Ddl::AlterSchema { name, action } => self.alter_schema(name, action)?,
             Ddl::Comment { object, name, on, comment } => self.comment(object, name, on.as_ref(), comment.clone())?,
             Ddl::Types(statement) => return Box::pin(self.change_type_or_domain(statement)).await,
+            Ddl::Routines(statement) => Box::pin(self.change_routines(statement)).await?,
             Ddl::Statistics(statement) => Box::pin(self.change_statistics(statement)).await?,
             Ddl::Collation(statement) => Box::pin(self.change_collation(statement)).await?,
             Ddl::Regions(statement) => Box::pin(self.change_regions(statement)).await?,
@@ -382,6 +392,7 @@ pub fn command_tag(ddl: &Ddl) -> &'static str {
         Ddl::AlterSchema { .. } => "ALTER SCHEMA",
         Ddl::Comment { .. } => "COMMENT",
         Ddl::Types(statement) => statement.words(),
+        Ddl::Routines(statement) => statement.tag(),
         Ddl::Statistics(statement) => statement.tag(),
         Ddl::Collation(statement) => match **statement {
             CollationStatement::Create { .. } => "CREATE COLLATION",

@@ -168,6 +168,8 @@ impl DdlRun<'_> {
         relations.into_iter().for_each(|r| self.changes.drop_relation(r));
         let types: Vec<_> = self.catalog().types.values().filter(|ty| ty.database == database.id).map(|ty| ty.ty).collect();
         types.into_iter().for_each(|ty| self.changes.drop_type(ty));
+        let routines: Vec<Oid> = self.catalog().all_routines().filter(|r| r.database == database.id).map(|r| r.id).collect();
+        routines.into_iter().for_each(|routine| self.changes.drop_routine(routine));
         schemas.into_iter().for_each(|s| self.changes.drop_schema(s));
         self.changes.drop_database(database.id);
         Ok(())

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use super::conditions::Condition;
+use super::signature::{ResultStep, Signature};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Parsed;
 use crate::front::variables::{Conflict, Field, Names, Sight};
@@ -24,6 +25,8 @@ pub struct Code {
     pub names: Arc<Names>,
     /// What holds for all of it.
     pub options: Options,
+    /// The result, if it is the body of a routine.
+    pub signature: Option<Signature>,
 }
 
 /// What a block's own words, or the settings `plpgsql.…` of its session, say about all of it.
@@ -110,6 +113,8 @@ pub enum Form {
     Statement,
     /// An expression with what it is assigned to.
     Assignment,
+    /// A statement of a routine in SQL.
+    Body,
 }
 
 /// What is assigned to.
@@ -225,6 +230,10 @@ pub enum Step {
     End { commit: bool, chain: bool },
     /// RETURN
     Return,
+    /// Gives the result of a routine, or a part of it.
+    Result(Box<ResultStep>),
+    /// CALL, with the variable that each argument is.
+    Call { sql: SqlId, arguments: Vec<Option<Target>> },
 }
 
 /// `EXCEPTION WHEN … THEN …`; without any a block has nothing to catch.

@@ -1,7 +1,6 @@
 //! What the machine needs from the code that runs it: SQL, the transaction, the client.
 //!
-//! For DO, the session is the host. A function that is called from within a statement has other means (a lent transaction, no client), and so has a host
-//! of its own. The machine does not know the difference.
+//! The session is the host, of DO blocks and of routines.
 
 use std::sync::Arc;
 
@@ -132,6 +131,16 @@ pub trait Host {
     fn forgive(&mut self, error: &SqlError);
     /// COMMIT and ROLLBACK.
     async fn end_transaction(&mut self, commit: bool, chain: bool, around: Around) -> Result<()>;
+    /// Runs the CALL that a piece stands for. Returns each output with the position of its argument, which must be a variable.
+    async fn call(
+        &mut self,
+        _sql: SqlId,
+        _frame: &Frame,
+        _around: Around,
+        _is_variable: &(dyn Fn(usize) -> bool + Sync),
+    ) -> Result<Vec<(usize, Typed)>> {
+        Err(SqlError::unsupported("CALL here"))
+    }
     /// Said again and again: an error if the block is to stop.
     async fn go_on(&mut self) -> Result<()>;
     /// Bytes that variables may hold.

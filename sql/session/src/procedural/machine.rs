@@ -4,6 +4,7 @@
 //! error takes the stack down to the nearest such block, undoes its changes, and goes on at the handler that catches it, or further down.
 
 mod cursors;
+mod results;
 
 use std::sync::Arc;
 
@@ -14,7 +15,9 @@ use super::host::{Host, Outcome, Ran, Rows};
 use super::{diagnostics, values};
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::routine::Returned;
 use crate::types::{DataType, Datum};
+pub use results::Results;
 
 /// Steps between two looks at whether others wait for the thread.
 const STEPS_APART: u32 = 64;
@@ -60,6 +63,7 @@ pub struct Machine {
     pub(super) error: Option<Box<SqlError>>,
     /// It is thrown again as it is.
     pub(super) again: bool,
+    results: Results,
 }
 
 /// Runs a block to its end.
@@ -67,8 +71,23 @@ pub struct Machine {
 /// # Errors
 /// What it raises and does not catch, with its place in the block.
 pub async fn run(code: Arc<Code>, name: &str, host: &mut impl Host) -> Result<()> {
+    run_routine(code, Arc::from(name), vec![], Results::one(Datum::Void), host).await.map(drop)
+}
+
+/// Runs the body of a routine. `arguments`: a value for each variable of its header.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_routine(
+    code: Arc<Code>,
+    name: Arc<str>,
+    arguments: Vec<Typed>,
+    results: Results,
+    host: &mut impl Host,
+) -> Result<Returned> {
     let frame = Frame::new(code.clone(), host.memory_max());
-    let mut machine = Machine { code, name: Arc::from(name), frame, stack: vec![], at: 0, count: 0, error: None, again: false };
+    let mut machine = Machine { code, name, frame, stack: vec![], at: 0, count: 0, error: None, again: false, results };
+    machine.take_arguments(arguments)?;
     machine.frame.set_found(false);
     let mut steps = 0u32;
     loop {
@@ -80,7 +99,7 @@ pub async fn run(code: Arc<Code>, name: &str, host: &mut impl Host) -> Result<()
         };
         match outcome {
             Ok(Flow::On) => {}
-            Ok(Flow::End) => return Ok(()),
+            Ok(Flow::End) => return machine.results.finish(),
             Err(error) => machine.catch(error, host).await?,
         }
     }
@@ -90,7 +109,11 @@ impl Machine {
     /// `PL/pgSQL function f() line 3 at IF`
     pub(super) fn context(&self) -> String {
         let place = self.code.places.get(self.at).copied().unwrap_or_default();
-        format!("PL/pgSQL function {} line {} {}", self.name, place.line, place.doing)
+        match &self.code.signature {
+            Some(signature) if signature.is_sql => format!("SQL function \"{}\" statement {}", self.name, place.line),
+            Some(_) if place.line == 0 => format!("PL/pgSQL function {}", self.name),
+            _ => format!("PL/pgSQL function {} line {} {}", self.name, place.line, place.doing),
+        }
     }
 
     /// Carries out one step.
@@ -188,6 +211,11 @@ impl Machine {
                 let around = self.around();
                 host.end_transaction(*commit, *chain, around).await?;
             }
+            Step::Result(step) => {
+                let signature = code.signature.as_ref().ok_or_else(|| SqlError::internal("a result without a routine"))?;
+                self.give_result(step, signature, host).await?;
+            }
+            Step::Call { sql, arguments } => Box::pin(self.call(*sql, arguments, host)).await?,
             Step::Return => {
                 self.leave(0, host)?;
                 return Ok(Flow::End);
@@ -293,14 +321,18 @@ impl Machine {
         Ok(())
     }
 
-    async fn begin_rows(&mut self, query: &Query, host: &mut impl Host) -> Result<()> {
-        let rows = match query {
-            Query::Static(sql) => host.rows(*sql, &self.frame).await?,
+    async fn rows_of(&mut self, query: &Query, host: &mut impl Host) -> Result<Rows> {
+        match query {
+            Query::Static(sql) => host.rows(*sql, &self.frame).await,
             Query::Dynamic(text, using) => {
                 let (text, using) = self.text_and_values(*text, using, host).await?;
-                host.rows_of_text(&text, &using).await?
+                host.rows_of_text(&text, &using).await
             }
-        };
+        }
+    }
+
+    async fn begin_rows(&mut self, query: &Query, host: &mut impl Host) -> Result<()> {
+        let rows = self.rows_of(query, host).await?;
         self.stack.push(Entry::Rows { rows: Box::new(rows), step: self.at, looped: false });
         Ok(())
     }

@@ -1,8 +1,9 @@
-//! Procedural code: the part of PL/pgSQL that DO blocks are written in.
+//! Procedural code: PL/pgSQL, for DO blocks and routines.
 //!
 //! ```text
 //!   code         what a block becomes: steps that jump
 //!   parse        text → code; the SQL in it is read by the grammar of SQL
+//!   signature    what the body of a routine knows of its declaration; sql_body: a body in SQL as code
 //!   conditions   errors by name
 //!   frame        variables while it runs; values: how they get what they are given
 //!   machine      runs the steps: loops, blocks with handlers, errors
@@ -22,9 +23,11 @@ pub mod frame;
 pub mod host;
 mod machine;
 mod parse;
+pub mod signature;
+pub mod sql_body;
 mod values;
 
 pub use diagnostics::with_context;
 pub use host::Host;
-pub use machine::run;
-pub use parse::{Declared, Failure, Types, compile};
+pub use machine::{Results, run, run_routine};
+pub use parse::{Declared, Failure, Types, compile, compile_routine};

@@ -41,7 +41,7 @@ fn check_domain(frame: &Frame, slot: usize, row: Datum, host: &impl Host) -> Res
 }
 
 /// The fields of a row value: those of its composite type, else its own.
-fn fields_of(row: &Typed) -> Option<(Arc<[Field]>, Vec<Datum>)> {
+pub(super) fn fields_of(row: &Typed) -> Option<(Arc<[Field]>, Vec<Datum>)> {
     let Datum::Record(values) = &row.value else { return None };
     if let Some(attributes) = attributes(row.ty) {
         let mut fields = vec![];

@@ -359,6 +359,7 @@ impl Session {
                 self.env.sequences.forget(sequence);
                 self.transaction().kv.put(keys::sequence_key(sequence), state.encode(), Expect::AsRead)?;
             }
+            Job::CheckRoutine { routine, before } => Box::pin(self.check_routine(routine, before)).await?,
             Job::KeepSequence { sequence, start } => self.keep_sequence(sequence, start).await?,
         }
         Ok(0)

@@ -61,6 +61,8 @@ pub struct Environment {
     pid: i32,
     /// Procedural blocks that run within each other.
     pub blocks: usize,
+    /// Calls of routines.
+    pub routines: super::routine::Routines,
     /// The query string that runs has several statements.
     pub several_statements: bool,
     /// The schema of the session's temporary objects: relations are looked for there first.
@@ -100,6 +102,7 @@ impl Environment {
             database: start.database.clone(),
             pid,
             blocks: 0,
+            routines: Default::default(),
             several_statements: false,
             temporary_schema: None,
             names: Mutex::default(),

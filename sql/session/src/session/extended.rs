@@ -236,7 +236,7 @@ impl Session {
                 Some(inner) => self.planned(inner).await?.parameters.clone(),
                 None => statement.declared.iter().enumerate().map(|(n, t)| t.ok_or_else(|| indeterminate(n))).collect::<Result<_>>()?,
             };
-            return Ok(StatementDescription { parameters, fields: self.fields_without_plan(parsed).await? });
+            return Ok(StatementDescription { parameters, fields: self.fields_without_plan(parsed, &statement.declared).await? });
         }
         self.check_usable()?;
         let planned = self.planned(&statement).await?;
@@ -244,7 +244,7 @@ impl Session {
     }
 
     /// The result columns of a statement that does not run from its own plan.
-    async fn fields_without_plan(&mut self, parsed: &Parsed) -> Result<Option<Arc<[Field]>>> {
+    async fn fields_without_plan(&mut self, parsed: &Parsed, declared: &[Option<DataType>]) -> Result<Option<Arc<[Field]>>> {
         match &parsed.statement {
             front::Statement::Query { .. } => {
                 self.check_usable()?;
@@ -257,6 +257,10 @@ impl Session {
                     Some(inner) if plannable(inner) => Ok(self.planned(&statement).await?.fields.clone()),
                     _ => Ok(None),
                 }
+            }
+            front::Statement::Call(query) => {
+                self.check_usable()?;
+                Ok(super::routine::result_fields(self.plan(query, declared, true).await?.fields.as_ref()))
             }
             _ => Ok(show::fields(self, parsed)),
         }
@@ -313,7 +317,7 @@ impl Session {
                 planned.parameters.clone()
             }
             Some(parsed) => {
-                bound.fields = Box::pin(self.fields_without_plan(parsed)).await?;
+                bound.fields = Box::pin(self.fields_without_plan(parsed, &statement.declared)).await?;
                 match &statement.contained {
                     Some(inner) => self.planned(inner).await?.parameters.clone(),
                     None => vec![],
@@ -389,6 +393,8 @@ impl Session {
         };
         self.begin_activity(parsed.text());
         let outcome = pin!(self.execute_portal(name, &statement, parsed, max_rows, last, sink)).await;
+        let outcome =
+            if self.env.routines.notices.is_empty() { outcome } else { Box::pin(self.send_queued_notices(sink)).await.and(outcome) };
         let outcome = outcome.map_err(|e| self.explain_commit_error(e));
         self.end_activity(outcome.as_ref().err());
         outcome

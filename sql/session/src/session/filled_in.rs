@@ -54,7 +54,8 @@ fn parameter(expr: &ast::Expr, types: &[DataType], values: &[Datum]) -> Option<(
 
 /// The statement with a plan within one of another kind, if it has parameters: they are the whole statement's.
 pub(super) fn contained(parsed: &Parsed) -> Option<&Parsed> {
-    let inner: &Parsed = if let Statement::Explain(_, inner) = &parsed.statement { inner } else { query_within(parsed)? };
+    let inner: &Parsed =
+        if let Statement::Explain(_, inner) | Statement::Call(inner) = &parsed.statement { inner } else { query_within(parsed)? };
     (inner.parameters > 0 && plannable(inner)).then_some(inner)
 }
 
@@ -76,6 +77,7 @@ pub(super) fn with_values(parsed: &Parsed, types: &[DataType], values: &[Datum])
     let inner = filled_in(inner, |expr| parameter(expr, types, values))?;
     let statement = match &parsed.statement {
         Statement::Declare(declare) => Statement::Declare(Declare { query: Box::new(inner), ..declare.clone() }),
+        Statement::Call(_) => Statement::Call(Box::new(inner)),
         Statement::Explain(options, _) => Statement::Explain(*options, Box::new(inner)),
         Statement::Ddl(ddl) => match &**ddl {
             Ddl::CreateTableAs(create) => Statement::Ddl(Ast::new(of_query(create, inner), parsed.depth + 8)),

@@ -11,11 +11,16 @@ use meridian_txn::api::{LockMode, LockWait, ObjectLocks, Queueing, RetryCause};
 
 use super::Session;
 use super::database::Database;
+use super::routine::{Caller, Parts};
+use super::run::Commit;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::object_locks::on_relation;
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
+use crate::exec::routine::Borrowed;
+use crate::exec::{ExecContext, MemoryBudget, SpillArea};
+use crate::types::Datum;
 
 /// The parts of a transaction that the executor's functions change.
 pub(super) struct Lent {
@@ -54,27 +59,109 @@ impl Lent {
     }
 }
 
-/// Moves [`Lent`] to the executor's functions, and back when it is dropped.
-pub(super) struct Lender<'a> {
-    pub session: &'a mut Session,
-}
-
-impl<'a> Lender<'a> {
-    pub fn new(session: &'a mut Session) -> Self {
-        if let Some(txn) = &mut session.txn {
+impl Session {
+    /// Moves [`Lent`] to the executor's functions.
+    pub(super) fn lend_locks(&mut self) {
+        if let Some(txn) = &mut self.txn {
             // A transaction that has changed the catalog must see its own changes.
             let scanned = txn.view.scanned.take().filter(|_| txn.keeps_snapshot() && txn.changes.is_none());
             let lent = Lent { locks: std::mem::take(&mut txn.locks), catalog_at: txn.catalog_at, last: None, scanned };
-            session.env.functions.lent = Some(lent);
+            self.env.functions.lent = Some(lent);
         }
-        Lender { session }
+    }
+
+    /// Moves it back.
+    pub(super) fn take_back_locks(&mut self) {
+        if let (Some(txn), Some(lent)) = (&mut self.txn, self.env.functions.lent.take()) {
+            (txn.locks, txn.view.scanned) = (lent.locks, lent.scanned.filter(|_| txn.changes.is_none()));
+        }
+    }
+}
+
+/// Lends the session to an execution, which may call routines, and takes it back when it is dropped.
+pub(super) struct Lender<'a> {
+    caller: Caller<'a>,
+    catalog: Arc<CatalogSnapshot>,
+    /// Only if the catalog has routines.
+    parts: Option<Box<Parts>>,
+}
+
+impl<'a> Lender<'a> {
+    /// `relations`: those that the execution uses.
+    pub fn new(session: &'a mut Session, catalog: Arc<CatalogSnapshot>, relations: Option<&Arc<[Oid]>>) -> Self {
+        session.lend_locks();
+        let parts = if catalog.has_routines() { Parts::take(session) } else { None };
+        if parts.is_some() {
+            session.env.routines.in_use.push(relations.cloned().unwrap_or_default());
+        }
+        Lender { caller: Caller { session }, catalog, parts }
+    }
+
+    /// What the executor gets for one call.
+    pub fn context(&mut self, params: Arc<[Datum]>, commit: Commit, memory: MemoryBudget, spill: SpillArea) -> Result<ExecContext<'_>> {
+        let Some(parts) = &mut self.parts else { return self.caller.session.lend(self.catalog.clone(), params, commit, memory, spill) };
+        // The references in it are to placeholders.
+        let ExecContext {
+            txn: _,
+            functions: _,
+            sequences: _,
+            deferred: _,
+            key_changes: _,
+            rng: _,
+            kv,
+            params,
+            session,
+            catalog,
+            lookup,
+            system,
+            expressions,
+            cancel,
+            memory,
+            spill,
+            transaction_micros,
+            statement_micros,
+            lock_timeout,
+            autocommit,
+            read_only,
+            pace,
+            state,
+        } = self.caller.session.lend(self.catalog.clone(), params, commit, memory, spill)?;
+        let Borrowed { txn, sequences, deferred, key_changes, rng } = parts.borrowed();
+        Ok(ExecContext {
+            txn,
+            functions: &mut self.caller,
+            sequences,
+            deferred,
+            key_changes,
+            rng,
+            kv,
+            params,
+            session,
+            catalog,
+            lookup,
+            system,
+            expressions,
+            cancel,
+            memory,
+            spill,
+            transaction_micros,
+            statement_micros,
+            lock_timeout,
+            autocommit,
+            read_only,
+            pace,
+            state,
+        })
     }
 }
 
 impl Drop for Lender<'_> {
     fn drop(&mut self) {
-        if let (Some(txn), Some(lent)) = (&mut self.session.txn, self.session.env.functions.lent.take()) {
-            (txn.locks, txn.view.scanned) = (lent.locks, lent.scanned.filter(|_| txn.changes.is_none()));
+        let session = &mut *self.caller.session;
+        if let Some(parts) = &mut self.parts {
+            parts.swap(session);
+            session.env.routines.in_use.pop();
         }
+        session.take_back_locks();
     }
 }

@@ -18,6 +18,7 @@
 //!   ddl analyze    schema changes and the work on rows they need; the binder for them
 //!   clear_database   who is connected to a database that is dropped
 //!   block          DO: procedural blocks
+//!   routine        functions, procedures and triggers of users
 //!   filled_in      queries that are kept as text, with values for parameters and variables
 //!   copy explain show   COPY, EXPLAIN, SHOW and the other statements that make rows themselves
 //!   regions        SHOW REGIONS and its like
@@ -71,6 +72,7 @@ mod plan_cache;
 mod portal_snapshot;
 pub mod redact;
 mod regions;
+mod routine;
 mod run;
 pub mod settings;
 mod show;
@@ -300,6 +302,7 @@ impl Session {
         meridian_clock::polls::working_on(&redact::shown(text, 800));
         SqlCounters::add(&self.db.counters.statements);
         self.cancel.reset();
+        self.env.routines.forget_calls();
         self.start_timeout();
         self.env.statement_micros = self.env.now_micros(&self.db);
         let now = self.env.statement_micros;

@@ -207,15 +207,16 @@ impl Session {
             let is_repeatable = snapshot.is_none_or(|snapshot| snapshot.answered == txn.answered);
             // Only READ COMMITTED goes back to the beginning of a statement. A mark would keep its many new rows from being written while it runs.
             let mark = (!first && txn.isolation == Isolation::ReadCommitted).then(|| txn.kv.savepoint());
-            if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit {
+            if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit && !planned.prepared.asked.calls_routines() {
                 txn.kv.only_reads();
             }
             let locks = self.env.functions.advisory.mark();
             let mut running = self.running(planned, false);
-            (running.uses, running.view) = (None, snapshot.take().map(|snapshot| snapshot.view));
+            (running.uses, running.view) = (None, snapshot.take().map(|snapshot| snapshot.view).or(self.env.routines.frozen));
             if let Some(fields) = fields {
                 sink.begin(fields).await?;
             }
+            let outer_undo = self.env.routines.undo.take();
             let pulled = pin!(self.pull(&mut running, params.clone(), max_rows, commit, sink)).await;
             // The rows of a statement that is complete, and then fails a deferred constraint.
             let mut completed = None;
@@ -229,6 +230,7 @@ impl Session {
                 },
                 other => other,
             };
+            let undo = std::mem::replace(&mut self.env.routines.undo, outer_undo);
             let error = match outcome {
                 Ok((_, false)) => {
                     let txn = self.transaction();
@@ -241,7 +243,14 @@ impl Session {
                     if commit == Commit::WithStatement {
                         SqlCounters::add(&self.db.counters.commits);
                         self.free_advisory_locks().await;
+                        let changes_catalog = self.txn.as_ref().is_some_and(|txn| txn.changes.is_some());
                         self.finish_transaction(true);
+                        if changes_catalog {
+                            Box::pin(self.tell_of_commit()).await;
+                        }
+                        if !self.env.routines.notices.is_empty() {
+                            Box::pin(self.send_queued_notices(sink)).await?;
+                        }
                     } else if let Some(txn) = &mut self.txn {
                         txn.answered += 1;
                         mark.into_iter().for_each(|mark| txn.kv.release(mark));
@@ -262,6 +271,7 @@ impl Session {
                 if let Some(txn) = &mut self.txn {
                     let _ = Box::pin(self.cancel.run(txn.kv.wait_reply())).await;
                 }
+                Box::pin(self.send_queued_notices(sink)).await?;
                 // In the extended protocol that error is the answer to Sync, and Execute has its own.
                 if let Some(rows) = completed.filter(|_| self.in_pipeline) {
                     sink.complete(&tag(planned.prepared.command, rows)).await?;
@@ -270,6 +280,7 @@ impl Session {
             }
             self.db.counters.retried(&error);
             self.take_back(mark)?;
+            undo.into_iter().for_each(|undo| self.undo_calls(*undo));
             self.transaction().key_changes.rollback_to(key_changes);
             Box::pin(self.env.functions.advisory.take_back(&locks)).await?;
             self.look_anew();
@@ -331,6 +342,9 @@ impl Session {
             let batch = pin!(self.next_rows(running, params.clone(), room, commit)).await?;
             if self.is_granted() {
                 Box::pin(self.confirm_before_showing(running.writes, commit)).await?;
+            }
+            if !self.env.routines.notices.is_empty() {
+                Box::pin(self.send_queued_notices(sink)).await?;
             }
             let warnings = self.env.functions.take_warnings();
             if !warnings.is_empty() {
@@ -405,7 +419,7 @@ impl Session {
 
     /// The same for a cursor: it sees what there is now, whenever its rows are asked for.
     pub(super) fn running_from_now(&self, planned: &Planned) -> Running {
-        Running { view: self.txn.as_ref().map(|txn| txn.kv.view()), ..self.running(planned, false) }
+        Running { view: self.env.routines.frozen.or_else(|| self.txn.as_ref().map(|txn| txn.kv.view())), ..self.running(planned, false) }
     }
 
     /// The next batch of an execution of which everything is wanted.
@@ -462,8 +476,8 @@ impl Session {
         // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
         let looked = (running.writes && !leased).then(Recorder::default);
         let batch = {
-            let lender = Lender::new(self);
-            let mut cx = lender.session.lend(catalog, params, commit, memory, spill)?;
+            let mut lender = Lender::new(self, catalog, Some(&running.relations));
+            let mut cx = lender.context(params, commit, memory, spill)?;
             cx.pace.wanted = wanted;
             match &looked {
                 Some(looked) => looked.during(running.execution.next(&mut cx)).await,
@@ -482,7 +496,13 @@ impl Session {
         batch
     }
 
-    /// What the executor is lent for one call.
+    /// The session for work outside of a plan that may call routines.
+    pub(super) async fn lender(&mut self) -> Result<Lender<'_>> {
+        let catalog = self.planned_with().await?;
+        Ok(Lender::new(self, catalog, None))
+    }
+
+    /// What the executor is lent for one call, in which it calls no routine.
     pub(super) async fn exec_context(
         &mut self,
         params: Arc<[Datum]>,
@@ -495,14 +515,14 @@ impl Session {
     }
 
     /// The catalog that the statement was planned against, also for READ COMMITTED, which reads it anew for the next one.
-    async fn planned_with(&mut self) -> Result<Arc<CatalogSnapshot>> {
+    pub(super) async fn planned_with(&mut self) -> Result<Arc<CatalogSnapshot>> {
         match self.txn.as_ref().and_then(|txn| txn.catalog.clone()) {
             Some(catalog) => Ok(catalog),
             None => self.catalog().await,
         }
     }
 
-    fn lend(
+    pub(super) fn lend(
         &mut self,
         catalog: Arc<CatalogSnapshot>,
         params: Arc<[Datum]>,
@@ -544,7 +564,7 @@ impl Session {
     }
 
     /// `set_config` and the like take effect once the executor has let go of the session.
-    fn apply_function_effects(&mut self) -> Result<()> {
+    pub(super) fn apply_function_effects(&mut self) -> Result<()> {
         for (name, value, local) in self.env.functions.take_changes() {
             self.apply_setting(&name, value.as_deref(), local)?;
         }
@@ -557,8 +577,9 @@ impl Session {
             return Ok(());
         }
         let checks = async {
-            let memory = self.memory_budget();
-            let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, self.db.spill.anew()).await?;
+            let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+            let mut lender = self.lender().await?;
+            let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
             let checks: BoxFuture<'_, Result<()>> = Box::pin(exec::fk::run_deferred(only_immediate, &mut cx));
             checks.await
         };
@@ -573,8 +594,11 @@ impl Session {
             Command::Merge => "MERGE",
             Command::Select => "SELECT",
         };
+        let command = if prepared.command == Command::Select { "SELECT FOR UPDATE" } else { command };
+        if !prepared.read_only && self.env.routines.frozen.is_some() {
+            return Err(not_in_stable_function(command));
+        }
         if !prepared.read_only && self.transaction().read_only {
-            let command = if prepared.command == Command::Select { "SELECT FOR UPDATE" } else { command };
             let message = format!("cannot execute {command} in a read-only transaction");
             return Err(SqlError::new(SqlState::READ_ONLY_SQL_TRANSACTION, message));
         }
@@ -625,6 +649,11 @@ impl Session {
             None => error,
         }
     }
+}
+
+/// `0A000`
+pub(super) fn not_in_stable_function(command: &str) -> SqlError {
+    SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{command} is not allowed in a non-volatile function"))
 }
 
 /// Whether a plan has an operator that keeps rows in memory.

@@ -154,6 +154,9 @@ impl Session {
 
     /// `ALTER ROLE … SET` and its like with the value that is stored: checked, and filled in where it is the session's own. `None`: it is another statement.
     pub(super) fn with_value(&self, ddl: &Ddl) -> Result<Option<Ddl>> {
+        if let Ddl::Routines(statement) = ddl {
+            return self.with_routine_settings(statement).map(|statement| Some(Ddl::Routines(Box::new(statement))));
+        }
         let Ddl::Rights(statement) = ddl else { return Ok(None) };
         let RightsStatement::Setting { of, name: Some(name), value: Some(value) } = &**statement else { return Ok(None) };
         let value = match value {
@@ -162,6 +165,28 @@ impl Session {
         };
         let (name, value) = (Some(show_name(name).to_owned()), Some(SettingValue::Text(value)));
         Ok(Some(Ddl::Rights(Box::new(RightsStatement::Setting { of: of.clone(), name, value }))))
+    }
+
+    /// The same for the SET clauses of a routine.
+    fn with_routine_settings(&self, statement: &front::RoutineStatement) -> Result<front::RoutineStatement> {
+        use front::{RoutineAction, RoutineOption, RoutineStatement};
+        let mut statement = statement.clone();
+        let options = match &mut statement {
+            RoutineStatement::Create(create) => &mut create.options[..],
+            RoutineStatement::Alter { action: RoutineAction::Options(options), .. } => &mut options[..],
+            _ => &mut [],
+        };
+        for option in options {
+            *option = match &*option {
+                RoutineOption::Set(name, value) if identity_setting(name).is_none() => {
+                    Settings::checked(name, value)?;
+                    RoutineOption::Set(show_name(name).to_owned(), value.clone())
+                }
+                RoutineOption::SetFromCurrent(name) => RoutineOption::Set(show_name(name).to_owned(), self.shown(name)?),
+                _ => continue,
+            };
+        }
+        Ok(statement)
     }
 
     /// Sees to it that roles are looked up as they are now, if a setting is about one.
@@ -179,6 +204,9 @@ impl Session {
             return Ok(());
         }
         if let Some(name) = identity_setting(name) {
+            if self.env.routines.is_definer {
+                return Err(crate::rights::check::refused(format!("cannot set parameter \"{name}\" within security-definer function")));
+            }
             let catalog = self.known_catalog_of_rights().unwrap_or_else(|| self.db.catalog.latest());
             self.env.settings.set_identity(name, value, local, &catalog, self.database)?;
             self.env.refresh();

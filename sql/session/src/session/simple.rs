@@ -30,6 +30,8 @@ impl Session {
         self.begin_activity(sql);
         let outcome = pin!(self.query_string(sql, sink)).await;
         self.env.several_statements = false;
+        let outcome =
+            if self.env.routines.notices.is_empty() { outcome } else { Box::pin(self.send_queued_notices(sink)).await.and(outcome) };
         let outcome = outcome.map_err(|e| redact::error(self.explain_commit_error(e), sql));
         if outcome.is_err() {
             Box::pin(self.statement_failed()).await;
@@ -131,6 +133,7 @@ impl Session {
             front::Statement::Checkpoint => Box::pin(self.checkpoint(sink)).await,
             front::Statement::Unlisten => sink.complete("UNLISTEN").await,
             front::Statement::Do(block) => Box::pin(self.do_block(block, alone, sink)).await,
+            front::Statement::Call(query) => Box::pin(self.call_statement(query, alone, sink)).await,
             front::Statement::Transaction(_) => Err(SqlError::internal("transaction control was handled above")),
         }?;
         // SET and SHOW look at no data: the transaction may still change its modes, or begin again.
@@ -365,7 +368,7 @@ fn begins_light(statement: &front::Statement) -> bool {
         Query { .. } | Dml(_) | Execute { .. } | Declare(_) | Fetch(_) | Prepare { .. } => true,
         Transaction(_) | Session(_) | Deallocate(_) | Close(_) | Cluster { .. } | Checkpoint | Unlisten => true,
         Ddl(ddl) => is_small(ddl),
-        Copy(_) | Explain(..) | LockTable { .. } | Vacuum { .. } | Analyze { .. } | Do(_) => false,
+        Copy(_) | Explain(..) | LockTable { .. } | Vacuum { .. } | Analyze { .. } | Do(_) | Call(_) => false,
         ShowRanges { .. } | ShowHotRanges | ShowRegions(_) => false,
     }
 }

@@ -323,7 +323,7 @@ impl Session {
 
     /// Whether more statements may follow in this transaction: after BEGIN, in procedural code, and in a query string of several.
     pub(super) fn is_in_block(&self) -> bool {
-        self.env.blocks > 0 || self.env.several_statements || self.txn.as_ref().is_some_and(|t| t.explicit)
+        self.env.blocks > 0 || self.env.routines.depth > 0 || self.env.several_statements || self.txn.as_ref().is_some_and(|t| t.explicit)
     }
 
     /// Gives the open transaction, if there is one, other modes; most only before its first query.

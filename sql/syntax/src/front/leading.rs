@@ -113,11 +113,10 @@ fn dispatch(r: &mut Reader<'_>) -> Result<Statement> {
             Ok(Statement::Unlisten)
         }
         "do" => do_block(r),
+        "call" => call(r),
         "cluster" => cluster(r),
         "security" => security_label(r),
-        "listen" | "notify" | "call" | "import" | "load" => {
-            Err(r.source.at(SqlError::unsupported(word.to_ascii_uppercase()), r.tokens[r.at].span))
-        }
+        "listen" | "notify" | "import" | "load" => Err(r.source.at(SqlError::unsupported(word.to_ascii_uppercase()), r.tokens[r.at].span)),
         _ => r.error(),
     }
 }
@@ -217,8 +216,22 @@ fn do_block(r: &mut Reader<'_>) -> Result<Statement> {
     }
 }
 
+/// `CALL p(…)`, as `SELECT p(…)` with [`CALL_ALIAS`].
+fn call(r: &mut Reader<'_>) -> Result<Statement> {
+    let mut tokens = r.rest().to_vec();
+    r.at += 1;
+    r.object_name()?;
+    r.parenthesised()?;
+    r.end()?;
+    let end = r.tokens[r.at - 1].span.end;
+    tokens[0].token = Token::make_word("select", None);
+    let alias = [Token::make_word("as", None), Token::make_word(CALL_ALIAS, Some('"'))];
+    tokens.extend(alias.map(|token| TokenWithSpan { token, span: Span { start: end, end } }));
+    Ok(Statement::Call(Parsed::inner(r.source, &tokens, statement(r.source, &tokens)?)))
+}
+
 /// The characters before the text of a literal, if it stands between its quotes as it is.
-fn chars_before(source: &Source, literal: &TokenWithSpan, text: &str) -> Option<u32> {
+pub(super) fn chars_before(source: &Source, literal: &TokenWithSpan, text: &str) -> Option<u32> {
     let written = source.slice(literal.span);
     let opening = written.find(text).filter(|at| written.len() == text.len() + 2 * at)?;
     Some(source.position(literal.span.start)? - 1 + written[..opening].chars().count() as u32)

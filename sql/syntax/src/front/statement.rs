@@ -176,7 +176,12 @@ pub enum Statement {
     Unlisten,
     /// `DO [LANGUAGE language] 'code'`
     Do(Box<DoBlock>),
+    /// `CALL p(…)`, as the query that computes the arguments.
+    Call(Box<Parsed>),
 }
+
+/// The alias that tells the query of a [`Statement::Call`] from others. No statement can contain it.
+pub const CALL_ALIAS: &str = "\0call";
 
 /// DO.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -51,7 +51,7 @@ impl Names {
         Sight(self.0.len())
     }
 
-    /// Gives the variable that was added last a collation.
+    /// Gives the variable that was added last a collation. That of a routine's own name applies to all variables that have none.
     pub fn collate_last(&mut self, collation: String) {
         if let Some(name) = self.0.last_mut() {
             name.collation = Some(collation);
@@ -188,6 +188,19 @@ impl Variables {
         Variables { names, sight, kinds, conflict, cursors, used: Mutex::default(), places: Mutex::default() }
     }
 
+    /// The input parameters of a function in SQL, by name and type. A column of the same name takes precedence.
+    pub fn of_parameters<'p>(function: &str, parameters: impl IntoIterator<Item = (&'p str, DataType)>) -> Self {
+        let (mut names, mut kinds) = (Names::default(), vec![]);
+        let mut sight = names.add(Sight::default(), function, Named::Block);
+        for (slot, (name, ty)) in parameters.into_iter().enumerate() {
+            for name in [name, &format!("${}", slot + 1)] {
+                sight = names.add(sight, name, Named::Variable(slot, false));
+            }
+            kinds.push((Arc::from(name), Kind::Value(ty, NO_TYPMOD)));
+        }
+        Variables::new(Arc::new(names), sight, kinds, Conflict::Column, vec![])
+    }
+
     /// The cursor that a variable of this name stands for.
     pub fn cursor(&self, name: &str) -> Option<&str> {
         let (slot, _) = self.names.find(self.sight, &[name])?;
@@ -213,7 +226,11 @@ impl Variables {
     /// The collation in the declaration of the variable that a parameter stands for.
     pub fn collation(&self, parameter: usize) -> Option<&str> {
         let wanted = Named::Variable(self.used.lock().get(parameter)?.slot, false);
-        self.names.0.iter().find(|name| name.is == wanted)?.collation.as_deref()
+        let declared = self.names.0.iter().find(|name| name.is == wanted)?.collation.as_deref();
+        let Named::Variable(slot, _) = wanted else { return None };
+        let is_text = matches!(self.kinds.get(slot), Some((_, Kind::Value(ty, _))) if ty.element().unwrap_or(*ty).base().is_string());
+        // The first name is that of the routine.
+        declared.or(self.names.0.first()?.collation.as_deref().filter(|_| is_text))
     }
 
     fn parameter(&self, wanted: Use) -> usize {

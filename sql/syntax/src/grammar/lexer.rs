@@ -35,14 +35,26 @@ pub fn tokens(source: &Source, notices: &mut Vec<SqlError>) -> Result<Vec<TokenW
     Ok(read(source, notices, false)?.pop().unwrap_or_default())
 }
 
+/// Semicolons between `BEGIN ATOMIC` and its `END` do not end the statement. Counts that `BEGIN` and the open `CASE`s after it.
+fn depth_in_atomic_body(depth: usize, before: &[TokenWithSpan], next: &Token) -> usize {
+    let is = |token: &Token, wanted: &str| matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value == wanted);
+    let (Some(first), Some(last)) = (before.first(), before.last()) else { return 0 };
+    match depth {
+        0 => usize::from(is(next, "atomic") && is(&last.token, "begin") && is(&first.token, "create")),
+        _ if last.token == Token::Period || is(&last.token, "as") => depth,
+        _ => depth + usize::from(is(next, "case")) - usize::from(is(next, "end")),
+    }
+}
+
 fn read(source: &Source, notices: &mut Vec<SqlError>, in_statements: bool) -> Result<Vec<Vec<TokenWithSpan>>> {
     let mut lexer = Lexer::new(source);
     let mut out = Vec::new();
     let mut current: Vec<TokenWithSpan> = Vec::with_capacity((source.text().len() / 4).clamp(4, 4096));
-    let (mut steps, mut count) = (Steps::default(), 0usize);
+    let (mut steps, mut count, mut atomic_depth) = (Steps::default(), 0usize, 0usize);
     while let Some(token) = lexer.next(notices)? {
         steps.one()?;
-        if token.token == Token::SemiColon && in_statements {
+        atomic_depth = depth_in_atomic_body(atomic_depth, &current, &token.token);
+        if token.token == Token::SemiColon && in_statements && atomic_depth == 0 {
             if !current.is_empty() {
                 out.push(std::mem::take(&mut current));
             }

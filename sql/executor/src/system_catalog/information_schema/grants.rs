@@ -155,6 +155,23 @@ fn routine_privileges(cx: &Cx<'_>) -> Vec<Row> {
             out.push(row![g.grantor, g.grantee, database, schema, &specific, database, schema, name, g.privilege, g.grantable]);
         }
     }
+    for routine in cx.view.routines() {
+        let (schema, name) = (cx.view.schema_name(routine.schema), &routine.name);
+        for g in granted(cx, &routine.grants.items(ObjectKind::Function, routine.owner), routine.owner, Privileges::EXECUTE) {
+            out.push(row![
+                g.grantor,
+                g.grantee,
+                database,
+                schema,
+                format!("{name}_{}", routine.id),
+                database,
+                schema,
+                name,
+                g.privilege,
+                g.grantable
+            ]);
+        }
+    }
     out
 }
 

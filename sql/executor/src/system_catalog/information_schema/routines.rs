@@ -2,19 +2,28 @@
 
 use super::domains::udt;
 use super::{cells, data_type, digits, sparse};
+use crate::catalog::routine::{Language, Parameter};
 use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, yes_no};
 use crate::system_catalog::definitions::arguments;
+use crate::system_catalog::routines::mode_letter;
 use crate::system_catalog::types::pg_proc;
 use crate::types::{DataType, Datum};
 
 /// Rows of the views of this topic.
 pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
-        "routines" => Some(pg_proc().iter().map(|p| routine(cx, p)).collect()),
-        "parameters" => Some(pg_proc().iter().flat_map(|p| parameters(cx, p)).collect()),
+        "routines" => Some(pg_proc().iter().chain(&of_users(cx)).map(|p| routine(cx, p)).collect()),
+        "parameters" => Some(pg_proc().iter().chain(&of_users(cx)).flat_map(|p| parameters(cx, p)).collect()),
         _ => None,
     }
+}
+
+/// The rows of the users' routines that the role may call.
+fn of_users(cx: &Cx<'_>) -> Vec<Row> {
+    let mut rows = cx.view.routine_rows("pg_proc");
+    rows.retain(|proc| cx.rights().on_function(identity(proc).0));
+    rows
 }
 
 /// OID and name of a row of `pg_proc`.
@@ -31,6 +40,12 @@ fn routine(cx: &Cx<'_>, proc: &Row) -> Row {
         _ => 0,
     };
     let returns = DataType(proc.get(18).and_then(Datum::as_oid).unwrap_or(0));
+    let own = cx.view.routine(oid);
+    let language = match own.map(|own| own.language) {
+        Some(Language::Sql) => "SQL",
+        Some(Language::PlPgSql) => "PLPGSQL",
+        Some(Language::Internal) | None => "INTERNAL",
+    };
     let strict = proc.get(12).and_then(Datum::as_bool).unwrap_or(false);
     sparse(
         "routines",
@@ -41,22 +56,22 @@ fn routine(cx: &Cx<'_>, proc: &Row) -> Row {
             routine_catalog: database,
             routine_schema: schema,
             routine_name: name,
-            routine_type: (letter(9) == b'f').then_some("FUNCTION"),
-            data_type: data_type(returns),
+            routine_type: [(b'f', "FUNCTION"), (b'p', "PROCEDURE")].into_iter().find(|kind| kind.0 == letter(9)).map(|kind| kind.1),
+            data_type: (letter(9) != b'p').then(|| data_type(returns)),
             type_udt_catalog: database,
             type_udt_schema: udt(cx, returns).0,
             type_udt_name: returns.typname(),
             dtd_identifier: "0",
-            routine_body: "EXTERNAL",
-            routine_definition: proc.get(25).cloned(),
-            external_language: "INTERNAL",
+            routine_body: if language == "SQL" { "SQL" } else { "EXTERNAL" },
+            routine_definition: proc.get(25).filter(|_| own.is_none_or(|own| cx.rights().has(own.owner))).cloned(),
+            external_language: language,
             parameter_style: "GENERAL",
             is_deterministic: yes_no(letter(14) == b'i'),
             sql_data_access: "MODIFIES",
             is_null_call: yes_no(strict),
             schema_level_routine: "YES",
             max_dynamic_result_sets: 0,
-            security_type: "INVOKER",
+            security_type: if own.is_some_and(|own| own.options.security_definer) { "DEFINER" } else { "INVOKER" },
             as_locator: "NO",
             is_udt_dependent: "NO",
         },
@@ -92,5 +107,7 @@ fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
             },
         )
     };
-    arguments(oid).into_iter().enumerate().map(row).collect()
+    let declared = |parameter: &Parameter| (mode_letter(parameter.mode) as u8, parameter.name.clone(), parameter.ty);
+    let all = cx.view.routine(oid).map_or_else(|| arguments(oid), |own| own.parameters.iter().map(declared).collect());
+    all.into_iter().enumerate().map(row).collect()
 }

@@ -61,7 +61,7 @@ const PARAMETERS: &[(&str, &str)] = &[
 pub(super) struct Args<'e> {
     pub exprs: Vec<&'e ast::Expr>,
     /// What each is called by; none for those that count by their place.
-    names: Vec<Option<&'e Ident>>,
+    pub names: Vec<Option<&'e Ident>>,
     /// The last one is VARIADIC.
     pub variadic: bool,
     /// `f(*)`

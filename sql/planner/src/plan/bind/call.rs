@@ -9,8 +9,11 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::arguments::Args;
 use super::expr::call_expr;
+use super::overloads::Candidates;
 use super::scope::{PendingWindow, Scope, SetCall, idents, name_span};
 use super::special::in_pg_catalog;
+use super::whole_row::RecordFields;
+use crate::catalog::routine::{Routine, RoutineKind};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::functions_named;
 use crate::functions::resolve::{ResolvedCall, resolve_function};
@@ -43,6 +46,12 @@ fn kind_of(def: &FunctionDef) -> Kind {
     }
 }
 
+/// Whether a name before parentheses is a keyword of an expression.
+pub(super) fn is_syntax(name: &ast::ObjectName) -> bool {
+    let is_keyword = |word: &str| matches!(word, "coalesce" | "greatest" | "least" | "nullif" | "row" | "grouping");
+    matches!(idents(name)[..], [name] if name.quote_style.is_none() && is_keyword(&name.value))
+}
+
 fn is_ordered_set(aggregate: &str) -> bool {
     matches!(aggregate, "mode" | "percentile_cont" | "percentile_disc")
 }
@@ -68,6 +77,40 @@ pub(super) fn set_columns(call: &ResolvedCall) -> Vec<(&'static str, DataType)> 
 impl Binder<'_> {
     /// A call, as the syntax has it.
     pub(super) fn function(&mut self, f: &ast::Function) -> Result<Expr> {
+        let is_call = matches!(f.args, FunctionArguments::List(_)) && !is_syntax(&f.name);
+        match if is_call { self.candidates(&f.name)? } else { None } {
+            Some(candidates) => self.function_among(&candidates, f),
+            None => self.built_in_function(f),
+        }
+    }
+
+    /// A call by a name that users' routines have.
+    fn function_among(&mut self, candidates: &Candidates, f: &ast::Function) -> Result<Expr> {
+        let span = name_span(&f.name);
+        let name = idents(&f.name).last().map_or("", |name| name.value.as_str());
+        let built_in = functions_named(name).first().filter(|_| candidates.includes_built_in).map(kind_of);
+        if matches!(built_in, Some(Kind::Aggregate | Kind::Window)) {
+            match self.built_in_function(f) {
+                Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => {}
+                outcome => return outcome,
+            }
+        }
+        let args = self.arguments(f, span)?;
+        let is_plain =
+            f.over.is_none() && f.filter.is_none() && f.within_group.is_empty() && !args.distinct && !args.star && args.order.is_empty();
+        let is_aggregate = |routine: &Routine| routine.kind == RoutineKind::Aggregate && routine.parameters.len() == args.exprs.len();
+        if !is_plain || candidates.routines.iter().any(|(_, routine)| is_aggregate(routine)) {
+            return self.user_aggregate(candidates, f, &args, span);
+        }
+        let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+        if let Some(call) = self.routine_call(candidates, &args, &bound, span)? {
+            return self.routine_value(call, span);
+        }
+        let bound = self.in_order(name, bound, &args, span)?;
+        self.call_variadic(name, bound, args.variadic, span)
+    }
+
+    fn built_in_function(&mut self, f: &ast::Function) -> Result<Expr> {
         let parts = idents(&f.name);
         let span = name_span(&f.name);
         let name = match parts[..] {
@@ -81,7 +124,7 @@ impl Binder<'_> {
                         return Ok(range);
                     }
                 }
-                return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}.{}() does not exist", schema.value, name.value));
+                return self.undefined_function(f, &schema.value, span);
             }
             _ => return self.fail(span, SqlState::SYNTAX_ERROR, "improper qualified name"),
         };
@@ -160,7 +203,7 @@ impl Binder<'_> {
         }
     }
 
-    fn arguments<'e>(&self, f: &'e ast::Function, span: Span) -> Result<Args<'e>> {
+    pub(super) fn arguments<'e>(&self, f: &'e ast::Function, span: Span) -> Result<Args<'e>> {
         let mut out = Args::default();
         if let FunctionArguments::List(list) = &f.args {
             out = self.args(&list.args, span)?;
@@ -176,6 +219,18 @@ impl Binder<'_> {
             return self.fail(span, SqlState::TOO_MANY_ARGUMENTS, "cannot pass more than 100 arguments to a function");
         }
         Ok(out)
+    }
+
+    /// The error for a qualified name that no function has.
+    fn undefined_function(&mut self, f: &ast::Function, schema: &str, span: Span) -> Result<Expr> {
+        if schema != "pg_temp" && self.cx.catalog.schema_named(self.cx.database, schema).is_none() {
+            return self.fail(span, SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"));
+        }
+        let args = self.arguments(f, span)?;
+        let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+        let none = Candidates { name: super::scope::shown(&f.name), routines: vec![], includes_built_in: false };
+        self.routine_call(&none, &args, &bound, span)?;
+        Err(SqlError::internal("a function was chosen among none"))
     }
 
     /// CURRENT_DATE and the others that are called without parentheses.
@@ -260,6 +315,22 @@ impl Binder<'_> {
     }
 
     fn set_call(&mut self, call: &ResolvedCall, args: Vec<Expr>, span: Span) -> Result<Expr> {
+        let result = match call.def.body {
+            FunctionBody::Set { columns: [_, _, ..], .. } => (DataType::RECORD, Some(super::whole_row::fields_named(&set_columns(call)))),
+            _ => (call.returns, None),
+        };
+        self.set_column(FunctionRef(call.def), call.def.name, args, result, span)
+    }
+
+    /// The column that a set-returning call in a select list fills with values of a type, or with records of these fields.
+    pub(super) fn set_column(
+        &mut self,
+        function: FunctionRef,
+        name: &str,
+        args: Vec<Expr>,
+        (ty, fields): (DataType, Option<RecordFields>),
+        span: Span,
+    ) -> Result<Expr> {
         let Some(scope) = self.scopes.last() else {
             return self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, "set-returning functions are not allowed here");
         };
@@ -276,19 +347,15 @@ impl Binder<'_> {
         }
         // The same call twice goes through its rows in step: GROUP BY and ORDER BY mean that of the select list.
         let is_same = |set: &&SetCall| {
-            set.1.0.oid == call.def.oid && set.2.len() == args.len() && set.2.iter().zip(&args).all(|(a, b)| same(a, b) && !volatile(a))
+            set.1.0.oid == function.0.oid && set.2.len() == args.len() && set.2.iter().zip(&args).all(|(a, b)| same(a, b) && !volatile(a))
         };
         if let Some(id) = scope.sets.iter().find(is_same).map(|set| set.0) {
             return Ok(self.column_expr(id));
         }
-        let multi = matches!(call.def.body, FunctionBody::Set { columns, .. } if columns.len() > 1);
-        let ty = if multi { DataType::RECORD } else { call.returns };
-        let id = self.column(call.def.name, ty, -1);
-        if multi {
-            self.records.insert(id, super::whole_row::fields_named(&set_columns(call)));
-        }
+        let id = self.column(name, ty, -1);
+        self.records.extend(fields.map(|fields| (id, fields)));
         if let Some(scope) = self.scopes.last_mut() {
-            scope.sets.push((id, FunctionRef(call.def), args, ty));
+            scope.sets.push((id, function, args, ty));
         }
         Ok(self.column_expr(id))
     }

@@ -12,6 +12,7 @@
 //!   expr       expressions
 //!   access     arrays, rows, subscripts, fields; whole_row: the name of a relation as a value
 //!   call       function calls: scalar, aggregate, window, set-returning; arguments: named and variadic ones; hypothetical: ranks
+//!   routine    calls of users' functions; overloads: which one is meant; inline_function: simple ones as expressions
 //!   special    constructs with syntax of their own: EXTRACT, TRIM, IN, ANY, LIKE, rows, …
 //!   own        domains, composite values and their fields, constructors of ranges
 //!   target     columns of a table as assignment targets; checks, defaults, generated columns; part: assignments within a column
@@ -35,12 +36,14 @@ mod from;
 mod group;
 mod heirs;
 mod hypothetical;
+mod inline_function;
 mod insert;
 mod locking;
 mod merge;
 mod modify;
 mod names;
 mod once;
+mod overloads;
 mod own;
 mod part;
 mod partition;
@@ -52,6 +55,7 @@ mod records;
 mod recursion;
 mod rewrite;
 mod rights;
+mod routine;
 mod row_subquery;
 mod scope;
 mod search;
@@ -88,6 +92,7 @@ use crate::types::DataType;
 
 pub use names::name_of;
 pub(super) use once::first_free_slot;
+pub use overloads::variadic_element;
 pub use rights::reader_of;
 pub(crate) use scope::{CteEntry, Scope};
 pub use view_target::{shown_through, shown_through_in};
@@ -160,6 +165,7 @@ pub(super) fn statement(
     let declared = params.clone();
     loop {
         let mut binder = Binder { options, ..Binder::new(cx, &parsed.source, params).with_variables(parsed.variables.clone()) };
+        binder.finds_routines = cx.role.is_some() || options.is_stored;
         let bound = binder.statement(tree)?;
         let (markers, collations) = (binder.wanted.row_markers, binder.wanted.explicit_collations && binder.is_collated());
         if !markers && !collations {
@@ -228,6 +234,12 @@ pub struct Binder<'a> {
     /// A table has a column with a collation of its own, and a function changes or ignores case: the collation may decide how.
     pub(super) has_column_collations: bool,
     pub(super) has_case: bool,
+    /// The text is a user's, in which names can mean users' routines.
+    pub(super) finds_routines: bool,
+    /// The functions whose bodies are being inlined, and how many more calls may be.
+    pub(super) inlining: Vec<Oid>,
+    pub(super) inlinings_left: usize,
+    pub(super) has_inlined: bool,
 }
 
 impl<'a> Binder<'a> {
@@ -271,6 +283,10 @@ impl<'a> Binder<'a> {
             collated: false,
             has_column_collations: false,
             has_case: false,
+            finds_routines: true,
+            inlining: Vec::new(),
+            inlinings_left: inline_function::CALLS_MAX,
+            has_inlined: false,
         }
     }
 
@@ -291,6 +307,9 @@ impl<'a> Binder<'a> {
     fn statement_of_kind(&mut self, statement: &ast::Statement) -> Result<Bound> {
         match statement {
             ast::Statement::Query(query) => {
+                if let Some(call) = routine::called_procedure(query) {
+                    return self.procedure_call(call);
+                }
                 let (rel, output, command) = self.top_query(query)?;
                 let returns_rows = command == Command::Select || !output.is_empty();
                 Ok(Bound { rel, output, command, returns_rows })

@@ -51,6 +51,8 @@ pub(crate) struct Recording {
     expansions: BTreeMap<Location, DataType>,
     /// The type that each call of a range constructor builds.
     constructors: BTreeMap<Location, DataType>,
+    /// The user's routine that each call means.
+    routines: BTreeMap<Location, Oid>,
 }
 
 impl Binder<'_> {
@@ -198,6 +200,12 @@ impl Binder<'_> {
         }
     }
 
+    pub(super) fn record_routine(&mut self, span: Span, routine: Oid) {
+        if let Some(recording) = self.recorder() {
+            recording.routines.insert(span.start, routine);
+        }
+    }
+
     pub(super) fn record_constructor(&mut self, span: Span, ty: DataType) {
         if let Some(recording) = self.recorder() {
             recording.constructors.insert(span.start, ty);
@@ -265,6 +273,7 @@ impl Writer<'_> {
         for factor in std::iter::once(&mut from.relation).chain(from.joins.iter_mut().map(|join| &mut join.relation)) {
             match factor {
                 TableFactor::NestedJoin { table_with_joins, alias } => self.join(table_with_joins, is_aliased || alias.is_some()),
+                TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } => self.pin_routine(name),
                 TableFactor::Table { name, args: None, .. } if self.pins => {
                     if let Some(pinned) = self.pinned_relation(name, is_aliased) {
                         pinned.write(factor);
@@ -377,7 +386,14 @@ impl Writer<'_> {
         (is_read && !matches!(literal.value, ast::Value::Number(..))).then(|| argument.clone())
     }
 
+    fn pin_routine(&self, name: &mut ObjectName) {
+        if let Some(routine) = self.recording.routines.get(&name_span(name).start) {
+            *name = ObjectName::from(vec![crate::catalog::routine::reference(*routine)]);
+        }
+    }
+
     fn call(&self, call: &mut ast::Function) {
+        self.pin_routine(&mut call.name);
         if let Some(ty) = self.recording.constructors.get(&name_span(&call.name).start).filter(|_| self.pins) {
             call.name = ObjectName::from(vec![references::type_reference(*ty)]);
         }

@@ -75,7 +75,8 @@ impl Purpose {
 /// As for any expression; `42P17` for a function that is not immutable where it must be.
 pub fn bind_text(cx: &PlanContext<'_>, text: &str, columns: &[Named<'_>], purpose: Purpose, expected: Option<Named<'_>>) -> Result<Expr> {
     let (source, expr) = crate::front::parse_expression(text)?;
-    bind_ast(cx, &source, &expr, columns, purpose, expected)
+    let (bound, _) = bind_scalar(cx, &source, &expr, columns, purpose, expected, Manner::Stored)?;
+    finished(cx, bound, columns, purpose)
 }
 
 /// Checks an expression as [`bind_ast`] does, and writes it down so that it means the same for good.
@@ -88,8 +89,16 @@ pub fn stored_text(
 ) -> Result<String> {
     let text = rewritten_text(cx, expr, columns, purpose, expected)?;
     if let Some(message) = purpose.immutability_error() {
+        let computed = bind_ast(cx, &Source::new(""), expr, columns, purpose, None)?;
+        if any(&computed, &|e| matches!(e, Expr::ExecutorCall { function, .. } if crate::plan::routine::is_routine(function.0))) {
+            let error = SqlError::unsupported(format!("a function that cannot be inlined in {}", purpose.name()));
+            return Err(error.hint("Only a function in SQL whose body is one expression without subqueries can be used here."));
+        }
         // How the column takes the value does not count. Definitions of earlier releases are not checked, so that their tables stay writable.
-        let own = bind_ast(cx, &Source::new(""), expr, columns, purpose, None)?;
+        let own = match bind_scalar(cx, &Source::new(""), expr, columns, purpose, None, Manner::NotInlined) {
+            Ok((declared, _)) => crate::plan::optimize::fold::fold(declared, cx),
+            Err(_) => computed,
+        };
         if any(&own, &|e| matches!(e, Expr::Cast { from, to, .. } if !is_immutable_cast(*from, *to))) {
             return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
@@ -105,7 +114,7 @@ pub fn rewritten_text(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<String> {
-    let (bound, recording) = bind_scalar(cx, &Source::new(""), expr, columns, purpose, expected, Some(Box::default()))?;
+    let (bound, recording) = bind_scalar(cx, &Source::new(""), expr, columns, purpose, expected, Manner::Recorded)?;
     let recording = recording.unwrap_or_default();
     let write = |pins: bool| {
         let mut stored = expr.clone();
@@ -114,7 +123,7 @@ pub fn rewritten_text(
     };
     checked_form(cx, write, |text| {
         let (source, stored) = crate::front::parse_expression(text)?;
-        Ok(bind_scalar(cx, &source, &stored, columns, purpose, expected, None)?.0.ty() == bound.ty())
+        Ok(bind_scalar(cx, &source, &stored, columns, purpose, expected, Manner::Stored)?.0.ty() == bound.ty())
     })
 }
 
@@ -162,7 +171,12 @@ pub fn bind_ast(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<Expr> {
-    let (mut bound, _) = bind_scalar(cx, source, expr, columns, purpose, expected, None)?;
+    let (bound, _) = bind_scalar(cx, source, expr, columns, purpose, expected, Manner::Written)?;
+    finished(cx, bound, columns, purpose)
+}
+
+/// Applies collations and folds constants.
+fn finished(cx: &PlanContext<'_>, mut bound: Expr, columns: &[Named<'_>], purpose: Purpose) -> Result<Expr> {
     // The others need their table: see `table_expressions`.
     if purpose.immutability_error().is_none() {
         resolve_collations(cx, &mut bound, columns, &[])?;
@@ -182,7 +196,20 @@ pub(super) fn resolve_collations(
     resolve_scalar(bound, &mut columns.iter().map(info).collect(), declared, cx)
 }
 
-/// The same before constants are folded. Returns `recording` with what was resolved.
+/// What the text of a scalar expression is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Manner {
+    /// A user's.
+    Written,
+    /// The same, about to be stored.
+    Recorded,
+    /// The catalog's.
+    Stored,
+    /// A user's or the catalog's, bound only to see what its functions are declared as.
+    NotInlined,
+}
+
+/// The same before constants are folded. Returns what was resolved, if it is recorded.
 pub(super) fn bind_scalar(
     cx: &PlanContext<'_>,
     source: &Source,
@@ -190,12 +217,16 @@ pub(super) fn bind_scalar(
     columns: &[Named<'_>],
     purpose: Purpose,
     expected: Option<Named<'_>>,
-    recording: Option<Box<Recording>>,
+    manner: Manner,
 ) -> Result<(Expr, Option<Box<Recording>>)> {
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, source, &mut params);
-    binder.recording = recording;
     binder.options.explicit_collations = true;
+    binder.recording = (manner == Manner::Recorded).then(Box::default);
+    binder.finds_routines = manner != Manner::Stored;
+    if manner == Manner::NotInlined {
+        binder.inlinings_left = 0;
+    }
     let mut cols = Vec::new();
     for (name, ty, typmod) in columns {
         let id = binder.column(*name, *ty, *typmod);
@@ -243,7 +274,10 @@ pub(super) fn bind_scalar(
             Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => function.0.volatility != Volatility::Immutable,
             _ => false,
         });
-        if changing {
+        if changing && binder.has_inlined {
+            // A function that is declared immutable counts as that, whatever its body calls.
+            bind_scalar(cx, source, expr, columns, purpose, None, Manner::NotInlined)?;
+        } else if changing {
             return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
     }
@@ -315,11 +349,11 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
     let Statement::Query { ast: tree, as_of: None } = &parsed.statement else {
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "views must not contain data-modifying statements in WITH"));
     };
-    if parsed.parameters > 0 {
+    if parsed.parameters > 0 && parsed.variables.is_none() {
         return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
     }
     crate::front::with_stack(parsed.depth, || {
-        let (shape, recording) = bind_query(cx, &parsed.source, tree, recording)?;
+        let (shape, recording) = bind_query(cx, parsed, &parsed.source, tree, recording)?;
         let write = |pins: bool| {
             let mut copy: ast::Statement = (**tree).clone();
             recording.write(&mut copy, cx, pins);
@@ -329,7 +363,7 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
         let text = checked_form(cx, write, |text| {
             let Some(stored) = crate::front::parse_one(text)? else { return Ok(false) };
             let Statement::Query { ast: tree, .. } = &stored.statement else { return Ok(false) };
-            let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, &stored.source, tree, Box::default()))?;
+            let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, parsed, &stored.source, tree, Box::default()))?;
             Ok(again.columns == shape.columns)
         })?;
         Ok(StoredQuery { text, ..shape })
@@ -339,12 +373,14 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
 /// The columns and relations of a query, without its text, and `recording` with what was resolved.
 fn bind_query(
     cx: &PlanContext<'_>,
+    written: &Parsed,
     source: &Source,
     query: &ast::Statement,
     recording: Box<Recording>,
 ) -> Result<(StoredQuery, Box<Recording>)> {
     let mut params = Vec::new();
-    let mut binder = Binder::new(cx, source, &mut params);
+    let mut binder = Binder::new(cx, source, &mut params).with_variables(written.variables.clone());
+    binder.finds_routines = !recording.migrates;
     binder.recording = Some(recording);
     let bound = binder.statement(query)?;
     // Names that occur twice are left to the caller, whose column list may rename them.

@@ -4,7 +4,7 @@
 
 use sqlparser::ast;
 
-use super::stored::{Named, Purpose, bind_scalar, columns_of, resolve_collations};
+use super::stored::{Manner, Named, Purpose, bind_scalar, columns_of, resolve_collations};
 use crate::catalog::collation::Order;
 use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::pinned;
@@ -30,8 +30,9 @@ impl Forms {
         purpose: Purpose,
         expected: Option<Named<'_>>,
     ) -> Result<Self> {
+        let manner = if purpose == Purpose::CopyFilter { Manner::Written } else { Manner::Stored };
         let columns = columns_of(table);
-        let (plain, _) = bind_scalar(cx, source, expr, &columns, purpose, expected, None)?;
+        let (plain, _) = bind_scalar(cx, source, expr, &columns, purpose, expected, manner)?;
         let mut collated = plain.clone();
         let order = resolve_collations(cx, &mut collated, &columns, &table.columns);
         Ok(Forms { plain, collated: order.map(|order| (collated, order)) })

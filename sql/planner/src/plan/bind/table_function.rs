@@ -4,9 +4,10 @@ use sqlparser::ast::{self, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::call::{in_information_schema, is_in_schema, set_columns};
+use super::call::{in_information_schema, is_in_schema, is_syntax, set_columns};
 use super::from::FromItem;
 use super::records::{self, Defined};
+use super::routine::Call;
 use super::scope::{RelEntry, RelKind, ScopeCol, idents, name_span, shown};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
@@ -45,6 +46,13 @@ impl Binder<'_> {
         if let Some(rows_from) = RowsFrom::of(name, args) {
             return self.rows_from(rows_from, ordinality, alias, span);
         }
+        let columns = alias.map_or(&[][..], |a| &a.columns);
+        let defined: Vec<Defined<'_>> = columns.iter().filter_map(|c| Some((&c.name, c.data_type.as_ref()?))).collect();
+        if let Some(call) = self.routine_in_from(name, args, &defined)? {
+            let alias = alias.filter(|a| !a.name.value.is_empty());
+            let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
+            return self.named_item(item, alias);
+        }
         let parts = idents(name);
         let function = match parts[..] {
             [f] if !in_information_schema("information_schema", &f.value) => f.value.clone(),
@@ -63,13 +71,22 @@ impl Binder<'_> {
             }
         }
         let (bound, variadic) = self.bound_args(&function, args, span)?;
-        let columns = alias.map_or(&[][..], |a| &a.columns);
-        let defined: Vec<Defined<'_>> = columns.iter().filter_map(|c| Some((&c.name, c.data_type.as_ref()?))).collect();
         if records::makes_records(&function, &bound) {
             let item = self.record_item(&function, bound, &defined, ordinality, span)?;
             return self.named_item(item, alias.filter(|a| !a.name.value.is_empty()));
         }
         self.function_rel(&function, bound, variadic, ordinality, alias, span)
+    }
+
+    /// The call of a user's function in FROM; `None` if the name means a built-in one.
+    fn routine_in_from(&mut self, name: &ast::ObjectName, args: &[ast::FunctionArg], defined: &[Defined<'_>]) -> Result<Option<Call>> {
+        let span = name_span(name);
+        let Some(candidates) = (if is_syntax(name) { None } else { self.candidates(name)? }) else { return Ok(None) };
+        let args = self.args(args, span)?;
+        let bound: Vec<Expr> = self.in_function_arguments(|b| args.exprs.iter().map(|e| b.expr(e)).collect())?;
+        let Some(mut call) = self.routine_call(&candidates, &args, &bound, span)? else { return Ok(None) };
+        self.define_columns(&mut call, defined, span)?;
+        Ok(Some(call))
     }
 
     /// An expression that stands in FROM like a function: one row of one column.
@@ -126,6 +143,12 @@ impl Binder<'_> {
         let mut calls: Vec<(String, Vec<Expr>)> = Vec::new();
         for RowsFromFunction { call: arg, columns } in node.functions {
             let ast::Expr::Function(f) = arg else { return Err(self.source.near("syntax error", &arg.to_string(), arg.span().start)) };
+            if let ast::FunctionArguments::List(list) = &f.args
+                && self.candidates(&f.name)?.is_some()
+                && self.routine_in_from(&f.name, &list.args, &[])?.is_some()
+            {
+                return self.unsupported(arg.span(), "a user-defined function in ROWS FROM");
+            }
             let name = match idents(&f.name)[..] {
                 [name] => name.value.clone(),
                 [schema, name] if is_in_schema(&schema.value, &name.value) => name.value.clone(),

@@ -94,6 +94,10 @@ impl Binder<'_> {
     pub(super) fn argument(&mut self, name: &str, span: Span) -> Result<Option<Expr>> {
         let Some(variables) = self.variables_here() else { return Ok(None) };
         match variables.meaning(&[name], false)? {
+            Some(meaning @ Meaning::Value(index, ..)) if let Some(collation) = variables.collation(index) => {
+                let value = self.meant(meaning);
+                self.declared_with(value, collation, span).map(Some)
+            }
             Some(meaning) => Ok(Some(self.meant(meaning))),
             None => self.fail(span, SqlState::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),
         }

@@ -16,6 +16,7 @@ use crate::functions::output_columns;
 use crate::functions::records::{NAMED_ROW, ROW_IS_NOT_NULL, ROW_IS_NULL};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::{ColId, Rel};
+use crate::plan::routine::Callee;
 use crate::types::own::attributes;
 use crate::types::{Array, DataType, Datum};
 
@@ -119,6 +120,7 @@ impl Binder<'_> {
         match value {
             Expr::Column { ordinal, .. } => self.records.get(ordinal).cloned(),
             Expr::Row { fields } => Some(fields.iter().enumerate().map(|(n, field)| (format!("f{}", n + 1), known(field.ty()))).collect()),
+            Expr::ExecutorCall { function, args, .. } => super::routine::result_fields(&Callee::of_call(*function, args)?),
             Expr::Call { function, .. } => Some(output_columns(function.0)).filter(|columns| !columns.is_empty()).map(fields_named),
             _ => None,
         }

@@ -33,6 +33,7 @@ use super::node::{MergeAction, OnConflict, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::collation::COLLATED;
+use crate::plan::routine::Callee;
 use crate::types::{DataType, Datum};
 
 /// `max(anyarray)` and `min(anyarray)`
@@ -142,6 +143,7 @@ impl Pass<'_> {
             Rel::System { filter, .. } => self.all(filter)?,
             Rel::Function { function, args, .. } => {
                 self.mark_pattern(function, args);
+                self.pass_to_routine(*function, args);
                 self.all(args)?;
             }
             Rel::Filter { input, preds } => {
@@ -155,6 +157,7 @@ impl Pass<'_> {
             Rel::ProjectSet { input, sets } => {
                 self.rel(input)?;
                 sets.iter_mut().for_each(|set| self.mark_pattern(&set.1, &mut set.2));
+                sets.iter_mut().for_each(|set| self.pass_to_routine(set.1, &mut set.2));
                 self.all(sets.iter_mut().flat_map(|set| &mut set.2))?;
             }
             Rel::Join { left, right, on, .. } => {
@@ -378,6 +381,9 @@ impl Pass<'_> {
         let of_columns = self.subquery_compares_by(e)?;
         self.classify_letters(e);
         self.name_collation(e);
+        if let Expr::ExecutorCall { function, args, .. } = e {
+            self.pass_to_routine(*function, args);
+        }
         let mut result = Ok(());
         children_mut(e, &mut |child| {
             if result.is_ok() {
@@ -427,6 +433,15 @@ impl Pass<'_> {
             *e = text;
         }
         Ok(())
+    }
+
+    /// Tells a user's function the collation of its arguments.
+    fn pass_to_routine(&self, function: FunctionRef, args: &mut [Expr]) {
+        if let Some(callee) = Callee::of_call(function, args)
+            && let Collated { name: collation @ Some(_), conflict: None, .. } = self.of_all(&args[1..])
+        {
+            args[0] = Callee { collation, ..callee }.to_expr();
+        }
     }
 
     /// `COLLATION FOR (x)`

@@ -11,10 +11,23 @@ pub fn checked(input: &Expr, checks: &DomainChecks, row: &[Datum], cx: &mut Eval
     match &value {
         // NULL in the place of a whole array is none of the domain's business.
         Datum::Null if checks.ty.is_array() => {}
-        Datum::Array(array) if checks.ty.is_array() => array.elements.iter().try_for_each(|element| one(element, checks, cx))?,
-        one_value => one(one_value, checks, cx)?,
+        Datum::Array(array) if checks.ty.is_array() => {
+            for (at, element) in array.elements.iter().enumerate() {
+                in_own_slots(input, at, cx, |cx| one(element, checks, cx))?;
+            }
+        }
+        one_value => in_own_slots(input, 0, cx, |cx| one(one_value, checks, cx))?,
     }
     Ok(value)
+}
+
+/// All values of a domain share the expressions of its checks. The calls in them get separate slots for each place and element.
+fn in_own_slots(place: &Expr, element: usize, cx: &mut EvalCx<'_>, check: impl FnOnce(&mut EvalCx<'_>) -> Result<()>) -> Result<()> {
+    let around = cx.slot_salt;
+    cx.slot_salt = (around ^ std::ptr::from_ref(place).addr()).wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(element.reverse_bits());
+    let outcome = check(cx);
+    cx.slot_salt = around;
+    outcome
 }
 
 fn one(value: &Datum, checks: &DomainChecks, cx: &mut EvalCx<'_>) -> Result<()> {

@@ -43,6 +43,8 @@ pub struct EvalCx<'a> {
     /// Slots and values of the enclosing `Expr::Let`s, the nearest last.
     bound: Vec<(usize, Datum)>,
     depth: u32,
+    /// Combined with the address of a call to give its slot.
+    slot_salt: usize,
 }
 
 /// An answer that was computed outside the evaluator.
@@ -79,7 +81,7 @@ pub enum Pending {
 impl<'a> EvalCx<'a> {
     /// Ready to evaluate.
     pub fn new(functions: EvalContext<'a>, params: &'a [Datum], outer: &'a [Arc<[Datum]>]) -> Self {
-        EvalCx { functions, params, outer, slots: Vec::new(), pending: None, resumable: false, bound: Vec::new(), depth: 0 }
+        EvalCx { functions, params, outer, slots: Vec::new(), pending: None, resumable: false, bound: Vec::new(), depth: 0, slot_salt: 0 }
     }
 
     fn slot(&self, id: usize) -> Option<&Slot> {

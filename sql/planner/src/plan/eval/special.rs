@@ -8,6 +8,7 @@ use super::{EvalCx, Pending, Slot, SubRows, eval, invoke};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
 use crate::plan::expr::{Expr, SubqueryKind};
+use crate::plan::routine;
 use crate::types::limits;
 use crate::types::{Array, DataType, Datum, Other};
 use crate::value;
@@ -195,7 +196,7 @@ fn slot_id(expr: &Expr) -> usize {
 
 /// The result that `call` gave for this expression before evaluation was suspended, or else its result now.
 pub fn remembered(expr: &Expr, cx: &mut EvalCx<'_>, call: impl FnOnce(&mut EvalCx<'_>) -> Result<Datum>) -> Result<Datum> {
-    let slot = slot_id(expr);
+    let slot = slot_id(expr) ^ cx.slot_salt;
     if let Some(Slot::Value(value)) = cx.slot(slot) {
         return Ok(value.clone());
     }
@@ -207,13 +208,19 @@ pub fn remembered(expr: &Expr, cx: &mut EvalCx<'_>, call: impl FnOnce(&mut EvalC
 /// A call that the executor makes; its value is in a slot, or asked for.
 pub fn executor_call(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let Expr::ExecutorCall { function, args, .. } = expr else { return Err(SqlError::internal("not an executor call")) };
-    let slot = slot_id(expr);
+    let slot = slot_id(expr) ^ cx.slot_salt;
     if let Some(Slot::Value(value)) = cx.slot(slot) {
         return Ok(value.clone());
     }
     let args = args.iter().map(|a| eval(a, row, cx)).collect::<Result<Vec<_>>>()?;
     if function.0.strict && args.iter().any(|a| matches!(a, Datum::Null)) {
         return Ok(Datum::Null);
+    }
+    if !cx.resumable
+        && let Some(callee) = args.first().filter(|_| routine::is_routine(function.0)).and_then(routine::Callee::of_value)
+    {
+        let error = SqlError::unsupported(format!("a call of function {} here", callee.name));
+        return Err(error.hint("Only a function in SQL whose body is one expression without subqueries can be used here."));
     }
     cx.suspend(Pending::Call { slot, function: function.0, args })
 }

@@ -111,6 +111,16 @@ impl Printer<'_> {
         }
     }
 
+    /// The name of a function, and its call.
+    pub fn call(&self, function: crate::plan::expr::FunctionRef, args: &[Expr], names: &[String]) -> (String, String) {
+        let (name, args) = match crate::plan::routine::Callee::of_call(function, args) {
+            Some(callee) => (callee.name.to_string(), &args[1..]),
+            None => (function.0.name.to_owned(), args),
+        };
+        let call = format!("{name}({})", self.list(args, names));
+        (name, call)
+    }
+
     pub fn expr(&self, e: &Expr, names: &[String]) -> String {
         let s = |x: &Expr| self.expr(x, names);
         match e {
@@ -121,7 +131,7 @@ impl Printer<'_> {
             Expr::Call { function, args, .. } | Expr::ExecutorCall { function, args, .. } => match (symbol(*function), &args[..]) {
                 (Some(op), [a, b]) => format!("({} {op} {})", s(a), s(b)),
                 (Some(op), [a]) => format!("({op} {})", s(a)),
-                _ => format!("{}({})", function.0.name, self.list(args, names)),
+                _ => self.call(*function, args, names).1,
             },
             Expr::Let { slot, value, body } => format!("({} WITH {} = {})", s(body), operand_name(*slot), s(value)),
             Expr::Bound { slot, .. } => operand_name(*slot),

@@ -437,8 +437,9 @@ fn describe_node<'p>(plan: &'p Plan, p: &Printer<'_>) -> Entry<'p> {
             Entry { title: format!("System Scan on {table}"), properties, children: vec![] }
         }
         Node::FunctionScan { function, args, .. } => {
-            properties.push(("Function Call".into(), format!("{}({})", function.0.name, p.list(args, &[]))));
-            Entry { title: format!("Function Scan on {}", function.0.name), properties, children: vec![] }
+            let (name, call) = p.call(*function, args, &[]);
+            properties.push(("Function Call".into(), call));
+            Entry { title: format!("Function Scan on {name}"), properties, children: vec![] }
         }
         Node::Filter { input, predicate } => {
             properties.push(("Filter".into(), p.top(predicate, &names(input))));

@@ -95,7 +95,7 @@ impl DdlRun<'_> {
             },
             Ddl::DropAbsent(_) => Ok(()),
             // These statements check rights where they are carried out.
-            Ddl::AlterDatabase { .. } | Ddl::AlterSchema { .. } => Ok(()),
+            Ddl::AlterDatabase { .. } | Ddl::AlterSchema { .. } | Ddl::Routines(_) => Ok(()),
             Ddl::CreateRole { .. } | Ddl::AlterRole { .. } | Ddl::RenameRole { .. } | Ddl::DropRole { .. } | Ddl::Rights(_) => Ok(()),
             Ddl::SplitAt { .. } => Err(refused("must be superuser to split ranges")),
         }
@@ -106,7 +106,7 @@ impl DdlRun<'_> {
     }
 
     /// Where a new object of this name would go, and whether the role may create there.
-    fn may_create(&self, name: &ast::ObjectName, persistence: Persistence) -> Result<()> {
+    pub(in crate::ddl) fn may_create(&self, name: &ast::ObjectName, persistence: Persistence) -> Result<()> {
         let (schema, _) = self.split_name(name)?;
         if persistence == Persistence::Temporary || schema.as_deref() == Some("pg_temp") {
             let Some(database) = self.catalog().databases.get(&self.database) else { return Ok(()) };

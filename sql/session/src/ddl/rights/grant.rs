@@ -9,11 +9,12 @@ use sqlparser::ast;
 
 use super::super::names::display;
 use crate::catalog::descriptor::*;
+use crate::catalog::routine::{Routine, RoutineKind};
 use crate::catalog::store::Descriptor;
 use crate::catalog::system;
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{GrantTarget, PrivilegeChange};
+use crate::front::statement::{GrantTarget, PrivilegeChange, RoutineWord};
 use crate::functions::{all_functions, functions_named};
 use crate::rights::acl::{self, invalid_grant};
 use crate::rights::check::{self, denied, kind_of};
@@ -131,10 +132,21 @@ impl DdlRun<'_> {
                     if *kind == ObjectKind::Function {
                         let own = all_functions().filter(|_| schema == PG_CATALOG_OID);
                         out.extend(own.map(|f| Object::Function(f.oid)));
+                        out.extend(self.routines_in(schema, |kind| kind != RoutineKind::Procedure));
                         continue;
                     }
                     let inside = self.catalog().relations.values().filter(|r| r.schema == schema && kind_of(r) == *kind);
                     out.extend(inside.map(|r| Object::Relation(r.id)));
+                }
+                Ok(out)
+            }
+            GrantTarget::AllProcedures { with_functions, schemas } => {
+                let mut out = vec![];
+                for name in schemas {
+                    let schema = self.schema_oid(name)?;
+                    self.rights().use_schema(schema)?;
+                    out.extend(all_functions().filter(|_| *with_functions && schema == PG_CATALOG_OID).map(|f| Object::Function(f.oid)));
+                    out.extend(self.routines_in(schema, |kind| *with_functions || kind == RoutineKind::Procedure));
                 }
                 Ok(out)
             }
@@ -206,9 +218,19 @@ impl DdlRun<'_> {
         Ok(Object::Type(own.ty))
     }
 
+    fn routines_in(&self, schema: Oid, is_wanted: impl Fn(RoutineKind) -> bool) -> Vec<Object> {
+        let wanted = self.catalog().all_routines().filter(|routine| routine.schema == schema && is_wanted(routine.kind));
+        wanted.map(|routine| Object::Function(routine.id)).collect()
+    }
+
     fn function_of(&self, name: &ast::ObjectName, args: Option<&[ast::DataType]>) -> Result<Object> {
         let (_, last) = self.split_name(name)?;
-        let Some(args) = args else {
+        let resolved = |ty: &ast::DataType| self.analyzer.data_type(self.catalog(), ty).map(|(ty, _)| ty);
+        let types = args.map(|args| args.iter().map(resolved).collect::<Result<Vec<_>>>()).transpose()?;
+        if let Some(routine) = self.find_routine(RoutineWord::Routine, name, types.as_deref())? {
+            return Ok(Object::Function(routine.id));
+        }
+        let Some(types) = types else {
             return match functions_named(&last) {
                 [one] => Ok(Object::Function(one.oid)),
                 [] => Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, format!("could not find a function named \"{last}\""))),
@@ -216,7 +238,6 @@ impl DdlRun<'_> {
                     .hint("Specify the argument list to select the function unambiguously.")),
             };
         };
-        let types = args.iter().map(|ty| self.analyzer.data_type(self.catalog(), ty).map(|(ty, _)| ty)).collect::<Result<Vec<_>>>()?;
         let found = functions_named(&last).iter().find(|f| f.args == types);
         found.map(|f| Object::Function(f.oid)).ok_or_else(|| {
             let shown: Vec<String> = types.iter().map(|ty| ty.name()).collect();
@@ -381,10 +402,17 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    /// Functions are built in; what is said of them stands with the database.
+    /// What is said of built-in functions stands with the database.
     fn change_function(&mut self, id: Oid, said: &Said<'_>) -> Result<()> {
-        let mut database = self.current_database()?;
         let kind = ObjectKind::Function;
+        if let Some(routine) = self.catalog().routine(id).cloned() {
+            let (before, asked) = (routine.grants.items(kind, routine.owner), said.privileges.unwrap_or(kind.all()));
+            let called = Called { word: "function", name: &routine.name, column: None };
+            let grants = Grants::Listed(self.changed(&before, &[], routine.owner, (kind, asked), said, &called)?);
+            self.replace_routine(Routine { grants, ..routine.as_ref().clone() });
+            return Ok(());
+        }
+        let mut database = self.current_database()?;
         let before = database.functions.get(&id).cloned().unwrap_or_else(|| check::function_items_at_first(id));
         let name = crate::functions::function_by_oid(id).map_or("", |f| f.name);
         let called = Called { word: "function", name, column: None };
@@ -406,7 +434,7 @@ fn allowed_on(target: &GrantTarget) -> (Privileges, &'static str) {
         GrantTarget::AllIn { kind, .. } | GrantTarget::Named(kind, _) => *kind,
         GrantTarget::Types { domain: true, .. } => return (ObjectKind::Type.all(), "domain"),
         GrantTarget::Types { .. } => ObjectKind::Type,
-        GrantTarget::Functions(_) => ObjectKind::Function,
+        GrantTarget::Functions(_) | GrantTarget::AllProcedures { .. } => ObjectKind::Function,
     };
     (kind.all(), word_of(kind))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use sqlparser::ast::{self, Ident, ObjectNamePart};
 
 use crate::catalog::descriptor::*;
+use crate::catalog::routine::FIRST_OID;
 use crate::catalog::store::Descriptor;
 use crate::ddl::DdlRun;
 use crate::error::Result;
@@ -118,6 +119,10 @@ impl DdlRun<'_> {
                 tell(Some(ty.database), ty.ty.0, format!("privileges for type {}", self.shown_type(ty.ty)));
             }
         }
+        for routine in catalog.all_routines().filter(|routine| routine.owner == role || names(&routine.grants, role)) {
+            let whose = if routine.owner == role { "owner of" } else { "privileges for" };
+            tell(Some(routine.database), routine.id - FIRST_OID, format!("{whose} function {}", self.shown_routine(routine)));
+        }
         here.sort_by_key(|(oid, _)| *oid);
         let others = elsewhere.into_iter().filter_map(|(database, count)| {
             let name = &catalog.databases.get(&database)?.name;
@@ -166,6 +171,10 @@ impl DdlRun<'_> {
                 ty.owner = to;
                 self.changes.put(Descriptor::Type(Box::new(ty)));
             }
+            for mut routine in self.routines_where(|routine| routine.owner == role) {
+                (routine.grants, routine.owner) = (routine.grants.with_owner(role, to), to);
+                self.replace_routine(routine);
+            }
             let mut database = self.current_database()?;
             let owners = database.extensions.iter_mut().map(|e| &mut e.owner).chain(database.collations.iter_mut().map(|c| &mut c.owner));
             let owned: Vec<&mut Oid> = owners.filter(|owner| **owner == role).collect();
@@ -197,6 +206,9 @@ impl DdlRun<'_> {
         let here = self.database;
         let owned = |owner: Oid, database: Oid| roles.contains(&owner) && database == here;
         let relations: Vec<Oid> = self.catalog().relations.values().filter(|r| owned(r.owner, r.database)).map(|r| r.id).collect();
+        let routines: Vec<Oid> = self.routines_where(|routine| roles.contains(&routine.owner)).iter().map(|routine| routine.id).collect();
+        self.drop_routines_with(&routines, &relations, cascade)?;
+        let relations: Vec<Oid> = relations.into_iter().filter(|id| self.catalog().relations.contains_key(id)).collect();
         self.drop_relations(&relations, "desired object(s)", cascade, None)?;
         let types: Vec<(bool, Oid, String)> = self
             .catalog()
@@ -259,6 +271,10 @@ impl DdlRun<'_> {
             let mut ty = ty.as_ref().clone();
             strip(&mut ty.grants, role);
             self.changes.put(Descriptor::Type(Box::new(ty)));
+        }
+        for mut routine in self.routines_where(|routine| routine.owner != role && names(&routine.grants, role)) {
+            strip(&mut routine.grants, role);
+            self.replace_routine(routine);
         }
         let named = |r: &RelationDescriptor| {
             let in_columns = columns(r).iter().any(|c| named_in(&c.grants).any(|named| named == role));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::catalog::descriptor::*;
+use crate::catalog::routine::Routine;
 use crate::catalog::types::TypeDescriptor;
 use crate::ddl::DdlRun;
 use crate::error::Result;
@@ -73,6 +74,17 @@ impl DdlRun<'_> {
         }
         ty.grants = ty.grants.with_owner(ty.owner, owner);
         ty.owner = owner;
+        Ok(())
+    }
+
+    pub(in crate::ddl) fn set_routine_owner(&self, routine: &mut Routine, owner: &str) -> Result<()> {
+        let owner = self.role_oid(owner)?;
+        if !self.rights().is_superuser() && routine.owner != owner {
+            self.may_give_to(owner)?;
+            self.rights().of(owner).create_in(routine.schema)?;
+        }
+        routine.grants = routine.grants.with_owner(routine.owner, owner);
+        routine.owner = owner;
         Ok(())
     }
 

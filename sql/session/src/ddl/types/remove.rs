@@ -1,4 +1,4 @@
-//! DROP TYPE and DROP DOMAIN: what depends on a type keeps it, or goes with it.
+//! DROP TYPE and DROP DOMAIN: what depends on a type keeps it, or goes with it. The same holds for what depends on a routine.
 //!
 //! Dependents are told as PostgreSQL tells them: by age, a type's own dependents right behind it.
 
@@ -9,6 +9,7 @@ use sqlparser::ast;
 use super::undefined_type;
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::parts;
+use crate::catalog::routine::{self, Routine};
 use crate::catalog::types::{TypeKind, references};
 use crate::ddl::DdlRun;
 use crate::ddl::column::forget_unused_expressions;
@@ -36,6 +37,7 @@ enum Part {
     Policy(Oid, String),
     /// A constraint of a domain.
     DomainCheck(DataType, Oid),
+    Routine(Oid),
     /// Something that the caller has removed already.
     Removed,
 }
@@ -51,7 +53,7 @@ impl Part {
             | Part::View(id)
             | Part::Key(id, _)
             | Part::Policy(id, _) => Some(*id),
-            Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Removed => None,
+            Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::Removed => None,
         }
     }
 }
@@ -153,6 +155,11 @@ impl DdlRun<'_> {
         }
         let mut behind = self.made_from(&dependent);
         behind.extend(self.views_over(&dependent));
+        match dependent.part {
+            Part::Routine(routine) => behind.extend(self.callers_of(routine)),
+            Part::View(view) => behind.extend(self.routines_over(&dependent.called, DataType(view))),
+            _ => {}
+        }
         behind.sort_by_key(|next| next.order);
         found.push(dependent);
         if let Some(next) = next {
@@ -210,7 +217,49 @@ impl DdlRun<'_> {
 
     /// What depends directly on this very type, in order.
     fn users(&self, ty: DataType) -> Vec<Dependent> {
-        self.users_of(&format!("type {}", self.shown_type(ty)), Some(ty), &|text| references::mentions(text, ty))
+        let on = format!("type {}", self.shown_type(ty));
+        let mut users = self.users_of(&on, Some(ty), &|text| references::mentions(text, ty));
+        users.extend(self.routines_over(&on, ty));
+        users.sort_by_key(|dependent| dependent.order);
+        users
+    }
+
+    fn routine_dependent(&self, routine: &Routine, on: &str) -> Dependent {
+        let called = format!("function {}", self.shown_routine(routine));
+        Dependent { order: (routine.id - routine::FIRST_OID, 0, 0), called, on: on.to_owned(), part: Part::Routine(routine.id) }
+    }
+
+    /// The routines that have a type in their signature. For the type of a relation's rows, also those whose pinned body reads the relation.
+    fn routines_over(&self, on: &str, ty: DataType) -> Vec<Dependent> {
+        let relation = format!("\"@{}\".", ty.0);
+        let uses = |routine: &Routine| routine.types().any(|own| own == ty) || routine.definitions().any(|text| text.contains(&relation));
+        self.routines_where(uses).iter().map(|routine| self.routine_dependent(routine, on)).collect()
+    }
+
+    /// What depends directly on a routine.
+    fn callers_of(&self, id: Oid) -> Vec<Dependent> {
+        let Some(called) = self.catalog().routine(id) else { return vec![] };
+        let on = format!("function {}", self.shown_routine(called));
+        let mut callers = self.users_of(&on, None, &|text| routine::pinned_in(text).any(|pinned| pinned == id));
+        callers.extend(
+            self.routines_where(|other| other.called_routines().contains(&id)).iter().map(|other| self.routine_dependent(other, &on)),
+        );
+        callers.sort_by_key(|dependent| dependent.order);
+        callers
+    }
+
+    /// Drops routines. What depends on them goes too, or keeps them, unless it belongs to a relation in `gone`.
+    pub(in crate::ddl) fn drop_routines_with(&mut self, routines: &[Oid], gone: &[Oid], cascade: bool) -> Result<()> {
+        let is_named = |dependent: &Dependent| matches!(dependent.part, Part::Routine(id) if routines.contains(&id));
+        let mut found = self.with_indirect_users(routines.iter().flat_map(|id| self.callers_of(*id)).collect(), gone);
+        found.retain(|dependent| !is_named(dependent));
+        let what = match routines.first().and_then(|id| self.catalog().routine(*id)).filter(|_| routines.len() == 1) {
+            Some(only) => format!("function {}", self.shown_routine(only)),
+            None => "desired object(s)".into(),
+        };
+        self.drop_dependents(&what, found, cascade)?;
+        routines.iter().for_each(|id| self.changes.drop_routine(*id));
+        Ok(())
     }
 
     /// What has the type `ty`, or a definition that `mentions` the object. Messages call that object `on`.
@@ -282,6 +331,10 @@ impl DdlRun<'_> {
                 RelationKind::Sequence(_) => {}
             }
         }
+        for routine in self.routines_where(|routine| routine.definitions().any(|text| mentions(text))) {
+            let Dependent { order, called, part, .. } = self.routine_dependent(&routine, on);
+            add(order, called, part);
+        }
         for other in self.catalog().types.values() {
             let (number, called) = (other.ty.number(), || format!("type {}", self.shown_type(other.ty)));
             match &other.kind {
@@ -336,6 +389,10 @@ impl DdlRun<'_> {
             Part::Column(table, name) => {
                 self.refuse_region_column(table, &name)?;
                 self.orphans.push((table, name));
+                Ok(())
+            }
+            Part::Routine(id) => {
+                self.changes.drop_routine(id);
                 Ok(())
             }
             Part::Type(ty) => {
@@ -441,6 +498,11 @@ impl DdlRun<'_> {
         let ages: BTreeMap<String, Oid> = types
             .map(|ty| (format!("type {}", self.shown_type(ty.ty)), ty.ty.number()))
             .chain(relations.into_iter().map(|r| (format!("{} {}", kind_word(r), self.shown(r)), r.id)))
+            .chain(
+                self.routines_where(|r| r.schema == schema)
+                    .iter()
+                    .map(|r| (format!("function {}", self.shown_routine(r)), r.id - routine::FIRST_OID)),
+            )
             .collect();
         let (what, told) = (format!("schema {name}"), self.notices.len());
         let dropped = [self.drop_types_in(schema, name, cascade), self.drop_relations(&inside, &what, cascade, Some(name))];
@@ -471,7 +533,11 @@ impl DdlRun<'_> {
     /// The types of a schema that goes: those that others depend on keep it, unless all may go.
     fn drop_types_in(&mut self, schema: Oid, name: &str, cascade: bool) -> Result<()> {
         let inside: Vec<DataType> = self.catalog().types.values().filter(|ty| ty.schema == schema).map(|ty| ty.ty).collect();
-        let mut found = vec![];
+        let routines = self.routines_where(|routine| routine.schema == schema);
+        let mut found: Vec<Dependent> = routines.iter().map(|routine| self.routine_dependent(routine, &format!("schema {name}"))).collect();
+        for caller in routines.iter().flat_map(|routine| self.callers_of(routine.id)) {
+            self.gather_behind(caller, &inside, &[], &mut found);
+        }
         for ty in &inside {
             let (order, called) = ((ty.0, 0, 0), format!("type {}", self.shown_type(*ty)));
             found.push(Dependent { order, called, on: format!("schema {name}"), part: Part::Type(*ty) });

@@ -171,8 +171,10 @@ impl Parser<'_> {
     fn type_of_something(&mut self) -> Result<Option<VariableType>> {
         let mut names = vec![];
         loop {
-            let Some(Token::Word(word)) = self.peek() else { return Ok(None) };
-            names.push(word.value.clone());
+            let Some(Token::Word(sqlparser::tokenizer::Word { value: name, .. }) | Token::Placeholder(name)) = self.peek() else {
+                return Ok(None);
+            };
+            names.push(name.clone());
             self.at += 1;
             if !self.accept_token(&Token::Period) {
                 break;

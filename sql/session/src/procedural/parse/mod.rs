@@ -6,6 +6,7 @@
 //!   declare    DECLARE
 //!   cursor     cursors: declared with a query, OPEN, FETCH, CLOSE, FOR over one
 //!   control    IF, CASE, loops, EXIT, RETURN
+//!   routine    parameters, results, CALL
 //!   tell       RAISE, ASSERT, GET DIAGNOSTICS, EXECUTE
 //! ```
 //! The grammar is PL/pgSQL's, with its words for what is wrong. A step that jumps forward is patched when its goal is known.
@@ -13,6 +14,7 @@
 mod control;
 mod cursor;
 mod declare;
+mod routine;
 mod sql;
 mod tell;
 #[cfg(test)]
@@ -30,6 +32,7 @@ use cursor::Bound;
 
 use super::code::{Code, Handlers, Options, Place, Sql, Step, slot};
 use super::conditions::{Condition, conditions};
+use super::signature::Header;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::variables::{Conflict, Named, Names, Sight};
 use crate::front::{Source, too_deep};
@@ -81,6 +84,29 @@ pub(super) struct Parser<'a> {
 /// # Errors
 /// As PL/pgSQL has them, with positions in `source`.
 pub fn compile(source: &Source, name: &str, types: &dyn Types, options: Options) -> std::result::Result<(Code, Vec<Sql>), Failure> {
+    compile_text(source, name, None, types, options)
+}
+
+/// Compiles the body of a routine.
+///
+/// # Errors
+/// As [`compile`].
+pub fn compile_routine(
+    source: &Source,
+    header: &Header,
+    types: &dyn Types,
+    options: Options,
+) -> std::result::Result<(Code, Vec<Sql>), Failure> {
+    compile_text(source, &header.name, Some(header), types, options)
+}
+
+fn compile_text(
+    source: &Source,
+    name: &str,
+    header: Option<&Header>,
+    types: &dyn Types,
+    options: Options,
+) -> std::result::Result<(Code, Vec<Sql>), Failure> {
     let tokens = lexer::tokens(source, &mut Vec::new()).map_err(|error| Failure { error, line: 1 })?;
     let mut parser = Parser {
         source,
@@ -99,7 +125,7 @@ pub fn compile(source: &Source, name: &str, types: &dyn Types, options: Options)
         nesting: 0,
         place: Place::default(),
     };
-    match parser.whole(name) {
+    match parser.whole(name, header) {
         Ok(()) => Ok((parser.code, parser.sql)),
         Err(error) => Err(Failure { error, line: parser.here("").line }),
     }
@@ -115,10 +141,12 @@ pub struct Failure {
 }
 
 impl Parser<'_> {
-    fn whole(&mut self, name: &str) -> Result<()> {
+    fn whole(&mut self, name: &str, header: Option<&Header>) -> Result<()> {
         self.sight = self.names.add(self.sight, name, Named::Block);
+        header.and_then(|header| header.collation.clone()).into_iter().for_each(|collation| self.names.collate_last(collation));
         let found = self.own_variable("found", DataType::BOOL)?;
         debug_assert_eq!(found, slot::FOUND);
+        header.into_iter().try_for_each(|header| self.parameters(header))?;
         self.options()?;
         let label = self.label()?;
         if !matches!(self.word(), "declare" | "begin") {
@@ -129,6 +157,7 @@ impl Parser<'_> {
         if self.peek().is_some() {
             return self.syntax_error();
         }
+        self.implicit_return();
         self.emit(Step::Return);
         self.code.names = Arc::new(std::mem::take(&mut self.names));
         Ok(())
@@ -296,7 +325,10 @@ impl Parser<'_> {
     }
 
     fn statement(&mut self) -> Result<()> {
-        if matches!(self.peek_at(1), Some(Token::Assignment | Token::Eq | Token::LBracket | Token::Period)) && self.name_at(0).is_some() {
+        if matches!(self.peek_at(1), Some(Token::Assignment | Token::Eq | Token::LBracket | Token::Period))
+            && self.name_at(0).is_some()
+            && self.word() != "return"
+        {
             return self.assignment();
         }
         let label = self.label()?;
@@ -313,7 +345,11 @@ impl Parser<'_> {
             "if" => self.branches(),
             "case" => self.cases(),
             "exit" | "continue" => self.leave(),
-            "return" => self.give_back(),
+            "return" => match self.code.signature.clone() {
+                Some(signature) => self.return_from(&signature),
+                None => self.give_back(),
+            },
+            "call" => self.call(),
             "raise" => self.raise(),
             "assert" => self.assert(),
             "perform" => self.perform(),

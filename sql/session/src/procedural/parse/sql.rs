@@ -140,6 +140,8 @@ impl Parser<'_> {
 
     fn add(&mut self, parsed: std::result::Result<Parsed, SqlError>, text: String, first: Span, form: Form) -> SqlId {
         let before = self.source.position(first.start).map_or(0, |position| position - 1);
+        // `$1` is a variable here, which gets the number of a parameter when the piece is planned.
+        let parsed = parsed.map(|parsed| Parsed { parameters: 0, ..parsed });
         self.sql.push(Sql { parsed, text, before, form, sight: self.sight });
         SqlId(self.sql.len() - 1)
     }

@@ -49,6 +49,7 @@ impl Parser<'_> {
             Some(Token::Word(word)) if word.quote_style.is_some() || RESERVED.binary_search(&word.value.as_str()).is_err() => {
                 Some(&word.value)
             }
+            Some(Token::Placeholder(parameter)) => Some(parameter),
             _ => None,
         }
     }

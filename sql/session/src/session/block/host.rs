@@ -10,6 +10,7 @@ use sqlparser::ast;
 use super::is_conflict;
 use super::place::{in_piece, in_text};
 use super::sink::{Inner, Wanted};
+use crate::ddl::command_tag;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::variables::{Conflict, Field, Kind, Names, Sight, Use, Variables};
 use crate::front::{self, Ast, CopyEnd, Ddl, FetchDirection, Parsed, Statement, Transaction};
@@ -24,10 +25,12 @@ use crate::procedural::frame::{Frame, Typed};
 use crate::procedural::host::{Around, Outcome, Ran, Rows};
 use crate::procedural::{Host, with_context};
 use crate::session::Session;
+use crate::session::api;
 use crate::session::api::ResultSink;
 use crate::session::filled_in::{filled_in, of_query};
 use crate::session::plan_cache::Planned;
-use crate::session::run::{Commit, Ran as Run};
+use crate::session::routine::{Control, ProcedureCall};
+use crate::session::run::{Commit, Ran as Run, not_in_stable_function};
 use crate::session::transaction::{BeginOptions, GUARD};
 use crate::types::casts::{Cast, CastContext, CastMethod, cast_with, find_cast};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, own, to_text};
@@ -38,9 +41,15 @@ const WORK_MEM_TIMES: usize = 4;
 const INVALID_TERMINATION: SqlState = SqlState::of("2D000");
 
 /// A piece of SQL with its plan.
-pub(super) struct Piece {
+pub(in crate::session) struct Piece {
     pub sql: Sql,
     ready: Option<Ready>,
+}
+
+impl Piece {
+    pub fn new(sql: Sql) -> Piece {
+        Piece { sql, ready: None }
+    }
 }
 
 /// A plan, and what it was made with.
@@ -54,7 +63,7 @@ struct Ready {
 }
 
 /// The session while it runs a block.
-pub(super) struct BlockHost<'a> {
+pub(in crate::session) struct BlockHost<'a> {
     pub session: &'a mut Session,
     pub client: &'a mut dyn ResultSink,
     pub pieces: Vec<Piece>,
@@ -64,12 +73,23 @@ pub(super) struct BlockHost<'a> {
     whole: bool,
     /// After a conflict the block begins again instead of handling it.
     pub again: bool,
+    /// The cursors of loops in its callers.
+    pub outer_cursors: Vec<String>,
 }
 
 impl<'a> BlockHost<'a> {
     pub fn new(session: &'a mut Session, client: &'a mut dyn ResultSink, sql: Vec<Sql>, code: &Code, whole: bool, again: bool) -> Self {
-        let pieces = sql.into_iter().map(|sql| Piece { sql, ready: None }).collect();
-        BlockHost { session, client, pieces, names: code.names.clone(), conflict: code.options.conflict, whole, again }
+        let pieces = sql.into_iter().map(Piece::new).collect();
+        BlockHost {
+            session,
+            client,
+            pieces,
+            names: code.names.clone(),
+            conflict: code.options.conflict,
+            whole,
+            again,
+            outer_cursors: vec![],
+        }
     }
 
     /// Plans a piece, if it has no plan that still fits.
@@ -167,8 +187,17 @@ impl<'a> BlockHost<'a> {
 
     /// Runs a statement that has no plan.
     async fn run_other(&mut self, parsed: &Parsed, wanted: Wanted) -> Result<Done> {
+        if self.session.env.routines.frozen.is_some() && !matches!(parsed.statement, Statement::Session(front::Session::Show(_))) {
+            let tag = if let Statement::Ddl(ddl) = &parsed.statement { command_tag(ddl).to_owned() } else { first_word(parsed.text()) };
+            return Err(not_in_stable_function(&tag));
+        }
+        let before = self.session.catalog().await?;
         let mut inner = Inner::new(&mut *self.client, wanted);
         let outcome = Box::pin(self.session.run_statement(parsed, false, &mut inner)).await;
+        self.session.send_queued_notices(&mut inner).await?;
+        if let (Statement::Ddl(ddl), Ok(())) = (&parsed.statement, &outcome) {
+            self.session.check_tables_in_use(&before, command_tag(ddl))?;
+        }
         let explicit = self.session.txn.as_ref().is_some_and(|txn| txn.explicit);
         outcome.map_err(|error| if explicit { error } else { not_from_here(error) })?;
         Ok(Done::of(inner, Ran::Other, None))
@@ -396,23 +425,7 @@ impl Host for BlockHost<'_> {
     }
 
     fn convert(&self, given: Typed, to: DataType, typmod: i32) -> Result<Datum> {
-        let Typed { value, ty, .. } = given;
-        if ty == to && typmod == NO_TYPMOD && !to.is_domain() {
-            return Ok(value);
-        }
-        let (base, base_typmod) = if to.is_domain() { to.base_with(NO_TYPMOD) } else { (to, typmod) };
-        let converted = if value.is_null() {
-            value
-        } else {
-            // As PL/pgSQL has it: what no cast leads to goes by way of text.
-            let by_text = Cast { from: ty, to: base, method: CastMethod::InOut };
-            let cast = find_cast(ty, base, CastContext::Assignment).unwrap_or(by_text);
-            self.session.with_io(|io| cast_with(&cast, value, base_typmod, false, io))?
-        };
-        if to.is_domain() {
-            own::check(to, &converted)?;
-        }
-        Ok(converted)
+        self.session.converted(given, to, typmod)
     }
 
     fn text(&self, given: &Typed) -> String {
@@ -470,7 +483,7 @@ impl Host for BlockHost<'_> {
             let message = "cannot perform transaction commands inside a cursor loop that is not read-only";
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
-        for cursor in &around.cursors {
+        for cursor in around.cursors.iter().chain(&self.outer_cursors) {
             self.session.hold_cursor(cursor).await?;
         }
         let modes = self.session.txn.as_ref().filter(|_| chain).map(|txn| BeginOptions {
@@ -479,7 +492,7 @@ impl Host for BlockHost<'_> {
             deferrable: Some(txn.deferrable),
             as_of: None,
         });
-        self.again = false;
+        (self.again, self.session.env.routines.retries_outside) = (false, false);
         if commit {
             self.session.commit().await?;
         } else {
@@ -489,6 +502,26 @@ impl Host for BlockHost<'_> {
         next.start_micros = self.session.env.now_micros(&self.session.db);
         self.session.txn = Some(next);
         Ok(())
+    }
+
+    async fn call(
+        &mut self,
+        sql: SqlId,
+        frame: &Frame,
+        around: Around,
+        is_variable: &(dyn Fn(usize) -> bool + Sync),
+    ) -> Result<Vec<(usize, Typed)>> {
+        if self.session.env.routines.frozen.is_some() {
+            return Err(not_in_stable_function("CALL"));
+        }
+        let call = ProcedureCall::of(self.run_piece(sql, frame, Wanted::First(1), 0).await?.first.pop())?;
+        call.check_writable(is_variable)?;
+        let cursors = [&around.cursors[..], &self.outer_cursors].concat();
+        let mut control = Control { may_commit: self.whole && !around.guarded && !around.changes, retries: self.again, cursors };
+        let outputs = self.session.run_procedure(&call, &mut control, &mut *self.client).await;
+        self.again = control.retries;
+        let outputs = outputs.map_err(|error| in_piece(error, &self.pieces[sql.0].sql))?;
+        Ok(call.positions.into_iter().flatten().zip(outputs).collect())
     }
 
     async fn go_on(&mut self) -> Result<()> {
@@ -501,8 +534,43 @@ impl Host for BlockHost<'_> {
 }
 
 impl Session {
+    /// The columns and the first row of a query.
+    pub(in crate::session) async fn first_row_of(
+        &mut self,
+        query: &Parsed,
+        client: &mut dyn ResultSink,
+    ) -> Result<(Option<Arc<[api::Field]>>, Option<Vec<Datum>>)> {
+        loop {
+            let planned = self.plan(query, &[], false).await?;
+            if let Some(mut done) = run_planned(self, client, &planned, Arc::from([]), Wanted::First(1), 0).await? {
+                return Ok((planned.fields.clone(), done.first.pop()));
+            }
+        }
+    }
+
+    /// A value as one of another type.
+    pub(in crate::session) fn converted(&self, given: Typed, to: DataType, typmod: i32) -> Result<Datum> {
+        let Typed { value, ty, .. } = given;
+        if ty == to && typmod == NO_TYPMOD && !to.is_domain() {
+            return Ok(value);
+        }
+        let (base, base_typmod) = if to.is_domain() { to.base_with(NO_TYPMOD) } else { (to, typmod) };
+        let converted = if value.is_null() {
+            value
+        } else {
+            // As PL/pgSQL has it: what no cast leads to goes by way of text.
+            let by_text = Cast { from: ty, to: base, method: CastMethod::InOut };
+            let cast = find_cast(ty, base, CastContext::Assignment).unwrap_or(by_text);
+            self.with_io(|io| cast_with(&cast, value, base_typmod, false, io))?
+        };
+        if to.is_domain() {
+            own::check(to, &converted)?;
+        }
+        Ok(converted)
+    }
+
     /// The value of an expression over no row.
-    fn computed(&mut self, expr: &Expr, params: &[Datum]) -> Result<Datum> {
+    pub(in crate::session) fn computed(&mut self, expr: &Expr, params: &[Datum]) -> Result<Datum> {
         let catalog = self.txn.as_ref().and_then(|txn| txn.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
         let lookup = self.lookup(&catalog);
         let env = &mut self.env;
@@ -525,7 +593,7 @@ impl Session {
 }
 
 /// The variables that a statement may name, as they are now.
-pub(super) fn variables_of(names: &Arc<Names>, sight: Sight, conflict: Conflict, frame: &Frame) -> Variables {
+pub(in crate::session) fn variables_of(names: &Arc<Names>, sight: Sight, conflict: Conflict, frame: &Frame) -> Variables {
     let kinds = frame.code.variables.iter().enumerate().map(|(slot, variable)| (variable.name.clone(), frame.kind(slot)));
     Variables::new(names.clone(), sight, kinds.collect(), conflict, frame.cursors())
 }

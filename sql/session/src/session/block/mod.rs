@@ -1,4 +1,4 @@
-//! DO: a session runs a procedural block.
+//! DO and CALL: a session runs procedural code.
 //!
 //! ```text
 //!   types    types that a block names, by the catalog
@@ -21,14 +21,20 @@ use std::sync::Arc;
 use meridian_txn::api::KvError;
 
 use super::Session;
+use super::api::Field;
 use super::api::ResultSink;
 use super::database::SqlCounters;
+use super::routine::Control;
 use super::settings::boolean;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::RowBatch;
 use crate::front::variables::Conflict;
-use crate::front::{DoBlock, Source, too_deep};
+use crate::front::{DoBlock, Parsed, Source, too_deep};
 use crate::procedural::code::{Code, Options, Sql};
 use crate::procedural::{self, Failure, with_context};
+use crate::types::Datum;
+pub(super) use host::{BlockHost, Piece, variables_of};
+pub(super) use types::row_type;
 
 /// What errors call a block.
 const NAME: &str = "inline_code_block";
@@ -40,7 +46,27 @@ const STACK: usize = 16 << 20;
 /// Runs of a block inside the server before a serialization failure is shown.
 const MAX_RETRIES: u32 = 30;
 
+/// What the client has asked for.
+#[derive(Clone, Copy)]
+enum Program<'a> {
+    Block(&'a DoBlock),
+    /// The query of a CALL.
+    Call(&'a Parsed),
+}
+
+/// The columns and values of the output parameters of a procedure.
+type Outputs = Option<(Arc<[Field]>, Vec<Datum>)>;
+
 impl Session {
+    /// Runs a CALL and answers for it.
+    pub(super) async fn call_statement(&mut self, query: &Parsed, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+        if let Some((fields, datums)) = self.run_until_done(Program::Call(query), alone, sink).await? {
+            sink.begin(&fields).await?;
+            self.give(&RowBatch { width: datums.len(), len: 1, datums }, sink).await?;
+        }
+        sink.complete("CALL").await
+    }
+
     /// Runs a block and answers for it. `alone`: nothing else belongs to its implicit transaction.
     pub(super) async fn do_block(&mut self, block: &DoBlock, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
         check_language(block.language.as_deref().unwrap_or("plpgsql"))?;
@@ -48,29 +74,40 @@ impl Session {
             return Err(too_deep());
         }
         self.env.blocks += 1;
-        let outcome = self.compiled_and_run(block, alone, sink).await;
+        let outcome = self.run_until_done(Program::Block(block), alone, sink).await;
         self.env.blocks -= 1;
         outcome?;
         sink.complete("DO").await
     }
 
-    async fn compiled_and_run(&mut self, block: &DoBlock, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+    async fn run_once(&mut self, program: Program<'_>, control: &mut Control, sink: &mut dyn ResultSink) -> Result<Outputs> {
+        // A statement within the block is not the transaction's first: none begins the transaction again by itself.
+        self.transaction().answered += 1;
+        let block = match program {
+            Program::Block(block) => block,
+            Program::Call(query) => return self.call_once(query, control, sink).await,
+        };
+        let (code, sql) = self.compile(block).await?;
+        let mut host = BlockHost::new(self, sink, sql, &code, control.may_commit, control.retries);
+        let outcome = on_enough_stack(procedural::run(Arc::new(code), NAME, &mut host)).await;
+        control.retries = host.again;
+        outcome.map(|()| None)
+    }
+
+    async fn run_until_done(&mut self, program: Program<'_>, alone: bool, sink: &mut dyn ResultSink) -> Result<Outputs> {
         let whole = alone && !self.txn.as_ref().is_some_and(|txn| txn.explicit || txn.answered > 0);
+        let outside = self.env.routines.retries_outside;
         sink.mark();
         for tries in 0.. {
-            let (code, sql) = self.compile(block).await?;
-            let code = Arc::new(code);
-            // A statement within the block is not the transaction's first: none begins the transaction again by itself.
-            self.transaction().answered += 1;
             let savepoints = self.savepoints();
-            let (outcome, again) = {
-                let mut host = host::BlockHost::new(self, sink, sql, &code, whole, whole && tries < MAX_RETRIES);
-                let outcome = on_enough_stack(procedural::run(code, NAME, &mut host)).await;
-                (outcome, host.again)
-            };
+            let mut control = Control { may_commit: whole, retries: outside || (whole && tries < MAX_RETRIES), cursors: vec![] };
+            self.env.routines.retries_outside = control.retries;
+            let outcome = self.run_once(program, &mut control, sink).await;
+            self.env.routines.retries_outside = outside;
+            let again = whole && control.retries;
             let changes_catalog = self.txn.as_ref().is_some_and(|txn| txn.changes.is_some());
             let error = match outcome {
-                Ok(()) if whole && self.txn.is_some() => match self.commit_kv().await {
+                Ok(outputs) if whole && self.txn.is_some() => match self.commit_kv().await {
                     Ok(()) => {
                         SqlCounters::add(&self.db.counters.commits);
                         self.env.functions.advisory.rollback_to(0).await;
@@ -78,11 +115,11 @@ impl Session {
                         if changes_catalog {
                             self.tell_of_commit().await;
                         }
-                        return Ok(());
+                        return Ok(outputs);
                     }
                     Err(error) => error,
                 },
-                Ok(()) => return Ok(()),
+                Ok(outputs) => return Ok(outputs),
                 Err(error) => error,
             };
             self.forget_savepoints(savepoints);
@@ -90,24 +127,31 @@ impl Session {
                 return Err(self.explain_commit_error(error));
             }
             self.db.counters.retried(&error);
+            self.env.routines.notices = Default::default();
             self.begin_again().await;
         }
         Err(SqlError::internal("a block that was run again without end"))
     }
 
     async fn compile(&mut self, block: &DoBlock) -> Result<(Code, Vec<Sql>)> {
+        let types = self.declared_types().await?;
+        procedural::compile(&Source::new(&block.code), NAME, &types, self.block_options()).map_err(|Failure { error, line }| {
+            in_source(error, &block.code, block.before, &format!("compilation of PL/pgSQL function \"{NAME}\" near line {line}"))
+        })
+    }
+
+    /// The types that declarations can name.
+    pub(super) async fn declared_types(&mut self) -> Result<impl procedural::Types + use<>> {
         let catalog = self.catalog().await?;
         // Types of users are found by what the session sees.
         self.lookup(&catalog);
-        let types = types::CatalogTypes { catalog, database: self.database, path: self.env.view.search_path.clone() };
-        let source = Source::new(&block.code);
-        procedural::compile(&source, NAME, &types, self.block_options()).map_err(|failure| of_the_statement(failure, block))
+        Ok(types::CatalogTypes { catalog, database: self.database, path: self.env.view.search_path.clone() })
     }
 }
 
 impl Session {
     /// The settings `plpgsql.…`, which are there when they have been set.
-    fn block_options(&self) -> Options {
+    pub(super) fn block_options(&self) -> Options {
         let said = |name: &str| self.env.settings.get(&format!("plpgsql.{name}")).ok();
         let on = |name: &str| said(name).and_then(|value| boolean(&value));
         Options {
@@ -138,20 +182,19 @@ fn check_language(language: &str) -> Result<()> {
     }
 }
 
-/// An error in the text of a block, told of the statement that the text stands in.
-fn of_the_statement(failure: Failure, block: &DoBlock) -> SqlError {
-    let Failure { mut error, line } = failure;
+/// An error in the text of a body, told of the statement that has `before` characters before that text. One without a position gets `context`.
+pub(super) fn in_source(mut error: SqlError, text: &str, before: Option<u32>, context: &str) -> SqlError {
     let fields = error.more.get_or_insert_default();
-    match (fields.position.take(), block.before) {
+    match (fields.position.take(), before) {
         (Some(position), Some(before)) => fields.position = Some(before + position),
-        (Some(position), None) => fields.inner = Some((position, block.code.clone())),
-        (None, _) => return with_context(error, &format!("compilation of PL/pgSQL function \"{NAME}\" near line {line}")),
+        (Some(position), None) => fields.inner = Some((position, text.to_owned())),
+        (None, _) => return with_context(error, context),
     }
     error
 }
 
 /// Does work that may be far down on the stack already: blocks run blocks.
-async fn on_enough_stack<F: Future>(work: F) -> F::Output {
+pub(super) async fn on_enough_stack<F: Future>(work: F) -> F::Output {
     let mut work = Box::pin(work);
     std::future::poll_fn(move |cx| stacker::maybe_grow(RED_ZONE, STACK, || work.as_mut().poll(cx))).await
 }

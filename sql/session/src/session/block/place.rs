@@ -10,6 +10,9 @@ pub(super) fn in_piece(error: SqlError, sql: &Sql) -> SqlError {
         Form::Expression => "SQL expression",
         Form::Statement => "SQL statement",
         Form::Assignment => "PL/pgSQL assignment",
+        // The machine names the function and the statement's number.
+        Form::Body if error.more.as_ref().is_none_or(|more| more.position.is_none()) => return error,
+        Form::Body => "",
     };
     within(error, what, &sql.text, sql.before)
 }

@@ -70,7 +70,7 @@ impl CatalogTypes {
 }
 
 /// The fields of a composite type.
-fn row_type(ty: DataType) -> Option<VariableType> {
+pub(in crate::session) fn row_type(ty: DataType) -> Option<VariableType> {
     let live = attributes(ty)?;
     let field =
         |attribute: &crate::types::own::Attribute| Field { name: attribute.name.to_string(), ty: attribute.ty, typmod: attribute.typmod };

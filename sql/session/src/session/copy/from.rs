@@ -140,7 +140,8 @@ impl Session {
             let memory = self.memory_budget();
             let spill = self.db.spill.anew();
             let view = self.env.view.clone();
-            let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+            let mut lender = self.lender().await?;
+            let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
             cx.cancel.go_on().await?;
             cx.state.checks = std::mem::take(&mut notes);
             let lookup = cx.lookup.clone();

@@ -51,6 +51,11 @@ impl Identity {
         &self.session
     }
 
+    /// The same session with another `current_user`.
+    pub fn with_role(&self, id: Oid, name: &str) -> Identity {
+        Identity { role: Some(Role { id, name: name.into() }), ..self.clone() }
+    }
+
     /// Whether it ends with the transaction.
     pub fn is_local(&self) -> bool {
         self.after.is_some()

@@ -1,12 +1,11 @@
-//! DROP of kinds of objects that there are none of: functions, triggers, operators, ….
+//! DROP of kinds of objects that there are none of: rules, operators, ….
 //!
 //! Migrations drop what may be there before they make it. So these statements are read, and answered as PostgreSQL answers them where there is no such object.
 
 use sqlparser::ast::{self, Ident, ObjectName, ObjectNamePart};
 use sqlparser::tokenizer::Token;
 
-use super::parts::{cascade, in_element};
-use super::unsupported;
+use super::parts::cascade;
 use crate::error::Result;
 use crate::front::statement::Ddl;
 use crate::front::tokens::Reader;
@@ -44,11 +43,7 @@ const fn kind(words: &'static str, noun: &'static str, form: AbsentForm) -> Abse
 }
 
 /// All of them.
-const KINDS: [AbsentKind; 23] = [
-    kind("function", "function", AbsentForm::Routine),
-    kind("procedure", "procedure", AbsentForm::Routine),
-    kind("routine", "routine", AbsentForm::Routine),
-    kind("aggregate", "aggregate", AbsentForm::Routine),
+const KINDS: &[AbsentKind] = &[
     kind("trigger", "trigger", AbsentForm::OnRelation),
     kind("rule", "rule", AbsentForm::OnRelation),
     kind("operator class", "operator class", AbsentForm::Using),
@@ -101,7 +96,7 @@ pub(super) fn drop_absent(r: &mut Reader<'_>) -> Result<Option<Ddl>> {
     let start = r.at;
     r.at += 1;
     r.accept(&["procedural"]);
-    let found = KINDS.into_iter().find(|kind| r.accept(&kind.words.split(' ').collect::<Vec<_>>()));
+    let found = KINDS.iter().copied().find(|kind| r.accept(&kind.words.split(' ').collect::<Vec<_>>()));
     let Some(kind) = found else {
         r.at = start;
         return Ok(None);
@@ -135,11 +130,6 @@ fn object(r: &mut Reader<'_>, form: AbsentForm) -> Result<AbsentObject> {
         _ => object.name = r.object_name()?,
     }
     match form {
-        AbsentForm::Routine if r.accept_token(&Token::LParen) => {
-            object.star = r.accept_token(&Token::Mul);
-            object.types = Some(if object.star { vec![] } else { arguments(r)? });
-            r.expect_token(&Token::RParen)?;
-        }
         AbsentForm::OnRelation => {
             r.expect(&["on"])?;
             object.relation = Some(r.object_name()?);
@@ -160,33 +150,6 @@ fn operands(r: &mut Reader<'_>) -> Result<Vec<Option<ast::DataType>>> {
     for end in [Token::Comma, Token::RParen] {
         types.push(if r.accept(&["none"]) { None } else { Some(r.data_type()?) });
         r.expect_token(&end)?;
-    }
-    Ok(types)
-}
-
-/// `[mode] [name] type, …` up to the parenthesis.
-fn arguments(r: &mut Reader<'_>) -> Result<Vec<Option<ast::DataType>>> {
-    let mut types = vec![];
-    while r.peek() != Some(&Token::RParen) {
-        if !types.is_empty() {
-            r.expect_token(&Token::Comma)?;
-        }
-        if r.word() == Some("order") {
-            return unsupported(r, "an ordered-set aggregate here");
-        }
-        let _ = r.accept(&["in"]) || r.accept(&["out"]) || r.accept(&["inout"]) || r.accept(&["variadic"]);
-        let start = r.at;
-        let ends = |r: &Reader<'_>| matches!(r.peek(), Some(Token::Comma | Token::RParen));
-        // What is no type as a whole begins with the argument's name.
-        let ty = match in_element(r, |inner| inner.data_type()) {
-            Ok(ty) if ends(r) => ty,
-            _ => {
-                r.at = start;
-                r.name()?;
-                in_element(r, |inner| inner.data_type())?
-            }
-        };
-        types.push(Some(ty));
     }
     Ok(types)
 }

@@ -11,6 +11,7 @@
 //!   view         CREATE VIEW, materialized views
 //!   sequence     sequences and their options
 //!   types        types and domains
+//!   routine      functions, procedures, aggregates
 //!   object       schemas, extensions, DROP, TRUNCATE, COMMENT
 //!   collation    collations
 //!   absent       DROP of kinds of objects that there are none of
@@ -32,6 +33,7 @@ mod partition;
 mod parts;
 mod region;
 mod rights;
+mod routine;
 mod sequence;
 mod server;
 mod statistics;
@@ -54,6 +56,9 @@ pub(super) fn ddl(r: &mut Reader<'_>) -> Result<Statement> {
 }
 
 fn read(r: &mut Reader<'_>) -> Result<Ddl> {
+    if let Some(ddl) = routine::statement(r)? {
+        return Ok(ddl);
+    }
     match (r.word().unwrap_or(""), r.word_at(1).unwrap_or("")) {
         ("create" | "alter" | "drop", "type" | "domain") => types::statement(r).map(|s| Ddl::Types(Box::new(s))),
         ("create" | "alter" | "drop", "statistics") => statistics::statement(r),
@@ -115,23 +120,19 @@ fn create(r: &mut Reader<'_>) -> Result<Ddl> {
 /// What PostgreSQL has and Meridian has not, by the words behind CREATE, ALTER and DROP. The longer ones come first.
 const OBJECTS: &[&str] = &[
     "access method",
-    "aggregate",
     "cast",
     "constraint trigger",
     "conversion",
     "event trigger",
     "foreign data wrapper",
     "foreign table",
-    "function",
     "language",
     "large object",
     "operator class",
     "operator family",
     "operator",
     "procedural language",
-    "procedure",
     "publication",
-    "routine",
     "rule",
     "server",
     "subscription",

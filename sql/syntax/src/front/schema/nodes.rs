@@ -8,6 +8,10 @@ pub use super::advice::{Advice, Identifying, Kept};
 pub use super::collation::{CollationAction, CollationStatement};
 pub use super::region::{LocalityClause, RegionChange, RegionStatement, RegionsShown, ZoneChange, ZoneTarget};
 pub use super::rights::{GrantTarget, PolicyDefinition, PrivilegeChange, RightsStatement, RoleGrant, SettingOf, SettingValue};
+pub use super::routine::{
+    AggregateOption, CreateRoutine, ParameterDefinition, ParameterType, RoutineAction, RoutineBody, RoutineName, RoutineOption,
+    RoutineStatement, RoutineWord,
+};
 pub use super::statistics::{StatisticsAction, StatisticsStatement};
 pub use super::types::{AttributeAction, AttributeDefinition, DomainClause, TypeAction, TypeStatement};
 use crate::front::statement::Parsed;
@@ -27,6 +31,8 @@ pub enum Ddl {
     CreateView(Box<CreateView>),
     /// CREATE SEQUENCE.
     CreateSequence(Box<CreateSequence>),
+    /// Functions, procedures and aggregates.
+    Routines(Box<RoutineStatement>),
     /// CREATE SCHEMA.
     CreateSchema(Box<CreateSchema>),
     /// CREATE EXTENSION.

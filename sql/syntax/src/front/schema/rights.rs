@@ -4,6 +4,7 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Token;
 
 use super::parts::{cascade, name_list, parenthesised_expr};
+use super::routine::{ParameterDefinition, ParameterType, RoutineName};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::settings::{set, setting_name};
 use crate::front::statement::{Ddl, RoleOption, Session, Statement};
@@ -139,6 +140,13 @@ pub enum GrantTarget {
         domain: bool,
         /// Names.
         names: Vec<ast::ObjectName>,
+    },
+    /// `ALL PROCEDURES IN SCHEMA`, or `ALL ROUTINES`.
+    AllProcedures {
+        /// `ROUTINES`
+        with_functions: bool,
+        /// The schemas.
+        schemas: Vec<String>,
     },
     /// Functions: name, and argument types if they are said.
     Functions(Vec<(ast::ObjectName, Option<Vec<ast::DataType>>)>),
@@ -317,12 +325,17 @@ fn rest_of_change(r: &mut Reader<'_>, grant: bool, option: bool, privileges: Vec
 }
 
 fn target(r: &mut Reader<'_>) -> Result<GrantTarget> {
+    for (word, with_functions) in [("procedures", false), ("routines", true)] {
+        if r.accept(&["all", word, "in", "schema"]) {
+            return Ok(GrantTarget::AllProcedures { with_functions, schemas: r.names()? });
+        }
+    }
     if r.accept(&["all"]) {
         let kind = if r.accept(&["tables"]) {
             ObjectKind::Table
         } else if r.accept(&["sequences"]) {
             ObjectKind::Sequence
-        } else if r.accept(&["functions"]) || r.accept(&["procedures"]) || r.accept(&["routines"]) {
+        } else if r.accept(&["functions"]) {
             ObjectKind::Function
         } else {
             return r.error();
@@ -381,25 +394,17 @@ fn target(r: &mut Reader<'_>) -> Result<GrantTarget> {
 /// `f(int, text), g`
 fn functions(r: &mut Reader<'_>) -> Result<GrantTarget> {
     let mut out = vec![];
-    loop {
-        let name = r.object_name()?;
-        let mut args = None;
-        if r.accept_token(&Token::LParen) {
-            let mut types = vec![];
-            while !r.accept_token(&Token::RParen) {
-                if !types.is_empty() {
-                    r.expect_token(&Token::Comma)?;
-                }
-                r.accept(&["variadic"]);
-                types.push(r.data_type()?);
-            }
-            args = Some(types);
-        }
-        out.push((name, args));
-        if !r.accept_token(&Token::Comma) {
-            return Ok(GrantTarget::Functions(out));
-        }
+    for RoutineName { name, parameters } in super::routine::routine_names(r)? {
+        let inputs = |list: Vec<ParameterDefinition>| {
+            let named = |input: ParameterDefinition| match input.ty {
+                ParameterType::Named(ty) => Ok(ty),
+                ParameterType::OfColumn(_) => Err(SqlError::unsupported("%TYPE in GRANT or REVOKE")),
+            };
+            list.into_iter().filter(|parameter| parameter.mode != Some('o')).map(named).collect::<Result<Vec<_>>>()
+        };
+        out.push((name, parameters.map(inputs).transpose()?));
     }
+    Ok(GrantTarget::Functions(out))
 }
 
 /// `ALTER DEFAULT PRIVILEGES [FOR ROLE …] [IN SCHEMA …] GRANT … ON TABLES TO …`

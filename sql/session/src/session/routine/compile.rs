@@ -1,0 +1,249 @@
+//! The bodies of routines as code. A session keeps them, with the plans of their statements, until the catalog changes.
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+
+use super::routine_of;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::routine::{Body, EVENT_TRIGGER, Language, Routine, RoutineKind, TRIGGER};
+use crate::error::{Result, SqlError, SqlState};
+use crate::front::variables::Field;
+use crate::front::{self, Parsed, Source};
+use crate::functions::coerce::is_polymorphic;
+use crate::plan::routine::Callee;
+use crate::procedural::code::{Code, Sql, VariableType};
+use crate::procedural::frame::Frame;
+use crate::procedural::signature::{FIRST_SLOT, Header, Returns, Signature};
+use crate::procedural::{self, sql_body, with_context};
+use crate::session::Session;
+use crate::session::block::{Piece, in_source, row_type, variables_of};
+use crate::types::own::seen;
+use crate::types::{DataType, NO_TYPMOD};
+
+/// Compiled bodies that a session keeps.
+const CACHED_MAX: usize = 1024;
+
+/// The variables of a trigger function after NEW and OLD.
+pub(super) const TRIGGER_VARIABLES: [(&str, DataType); 10] = [
+    ("tg_name", DataType::NAME),
+    ("tg_when", DataType::TEXT),
+    ("tg_level", DataType::TEXT),
+    ("tg_op", DataType::TEXT),
+    ("tg_relname", DataType::NAME),
+    ("tg_table_name", DataType::NAME),
+    ("tg_table_schema", DataType::NAME),
+    ("tg_relid", DataType::OID),
+    ("tg_nargs", DataType::INT4),
+    ("tg_argv", DataType::TEXT_ARRAY),
+];
+
+/// What a body is compiled for.
+#[derive(Clone, Copy)]
+pub(super) enum Instance<'a> {
+    /// A call with these types.
+    Call(&'a Callee),
+    /// The triggers of a relation.
+    Trigger(Oid),
+}
+
+/// A routine, and the types or the relation that it was compiled for.
+type Key = (Oid, Vec<DataType>, Vec<(String, DataType, i32)>, Option<Arc<str>>);
+
+/// A body that is ready to run.
+pub(super) struct Compiled {
+    key: Key,
+    catalog_version: u64,
+    /// What errors call it.
+    pub name: Arc<str>,
+    pub code: Arc<Code>,
+    pub pieces: Vec<Piece>,
+}
+
+/// A running body is not in the cache, so recursion compiles one for each level.
+#[derive(Default)]
+pub(super) struct Cache {
+    bodies: FxHashMap<Key, Vec<Compiled>>,
+    count: usize,
+}
+
+impl Cache {
+    fn take(&mut self, key: &Key, catalog_version: u64) -> Option<Compiled> {
+        let compiled = self.bodies.get_mut(key)?.pop()?;
+        self.count -= 1;
+        (compiled.catalog_version == catalog_version).then_some(compiled)
+    }
+
+    pub fn put(&mut self, compiled: Compiled) {
+        if self.count >= CACHED_MAX || self.bodies.len() >= CACHED_MAX {
+            *self = Cache::default();
+        }
+        self.count += 1;
+        match self.bodies.get_mut(&compiled.key) {
+            Some(bodies) => bodies.push(compiled),
+            None => drop(self.bodies.insert(compiled.key.clone(), vec![compiled])),
+        }
+    }
+}
+
+fn variable_type(ty: DataType) -> VariableType {
+    if ty == DataType::RECORD { VariableType::Record } else { row_type(ty).unwrap_or(VariableType::Value(ty, NO_TYPMOD)) }
+}
+
+fn returns_of(callee: &Callee) -> Returns {
+    let field = |(name, ty, typmod): &(String, DataType, i32)| Field { name: name.clone(), ty: *ty, typmod: *typmod };
+    match variable_type(callee.returns) {
+        VariableType::Value(DataType::VOID, _) => Returns::Void,
+        VariableType::Value(ty, _) => Returns::Value(ty),
+        VariableType::Row(fields, ty) => Returns::Row(fields, ty),
+        VariableType::Record if callee.columns.is_empty() => Returns::Record,
+        VariableType::Record => Returns::Row(callee.columns.iter().map(field).collect(), None),
+    }
+}
+
+fn call_header(routine: &Routine, callee: &Callee) -> Header {
+    let is_sql = routine.language == Language::Sql;
+    let (mut variables, mut outputs, mut number) = (vec![], vec![], 0);
+    for (parameter, ty) in routine.parameters.iter().zip(&callee.parameters) {
+        outputs.extend(parameter.mode.is_output().then_some(FIRST_SLOT + variables.len()));
+        // A body in SQL cannot name an output parameter.
+        let mut names = vec![];
+        if !is_sql || parameter.mode.is_input() {
+            number += 1;
+            names.extend([parameter.name.clone(), format!("${number}")].into_iter().filter(|name| !name.is_empty()));
+        }
+        variables.push((names, variable_type(*ty)));
+    }
+    if !is_sql && outputs.is_empty() && is_polymorphic(routine.returns) {
+        variables.push((vec!["$0".into()], variable_type(callee.returns)));
+    }
+    let is_procedure = routine.kind == RoutineKind::Procedure;
+    let signature = Signature { returns: returns_of(callee), returns_set: routine.returns_set, outputs, is_procedure, is_sql };
+    Header { name: routine.name.clone(), variables, collation: callee.collation.as_deref().map(str::to_owned), signature }
+}
+
+/// `rows`: the type of NEW and OLD.
+fn trigger_header(routine: &Routine, rows: VariableType) -> Header {
+    let fields = if let VariableType::Row(fields, _) = &rows { fields.clone() } else { Arc::from([]) };
+    let others = TRIGGER_VARIABLES.map(|(name, ty)| (name, VariableType::Value(ty, NO_TYPMOD)));
+    let variables =
+        [("new", rows.clone()), ("old", rows)].into_iter().chain(others).map(|(name, ty)| (vec![name.to_owned()], ty)).collect();
+    let signature =
+        Signature { returns: Returns::Trigger(fields), returns_set: false, outputs: vec![], is_procedure: false, is_sql: false };
+    Header { name: routine.name.clone(), variables, collation: None, signature }
+}
+
+fn statements_of(routine: &Routine) -> Result<Vec<Parsed>> {
+    let texts = match &routine.body {
+        Body::Source(text) | Body::Return(text) => std::slice::from_ref(text),
+        Body::Atomic(queries) => queries,
+        Body::Aggregate(_) => &[],
+    };
+    let statements = texts.iter().map(|text| front::parse(text)).collect::<Result<Vec<_>>>()?;
+    Ok(statements.into_iter().flatten().collect())
+}
+
+impl Session {
+    /// Takes the compiled body out of the cache, or compiles it.
+    pub(super) async fn compiled(&mut self, routine: &Routine, instance: Instance<'_>) -> Result<Compiled> {
+        let catalog = self.planned_with().await?;
+        let key = match instance {
+            Instance::Call(callee) => (routine.id, callee.parameters.clone(), callee.columns.clone(), callee.collation.clone()),
+            Instance::Trigger(relation) => (routine.id, vec![DataType(relation)], vec![], None),
+        };
+        if let Some(compiled) = self.env.routines.cache.take(&key, catalog.version) {
+            return Ok(compiled);
+        }
+        self.lookup(&catalog);
+        let header = match instance {
+            Instance::Call(_) if matches!(routine.returns, TRIGGER | EVENT_TRIGGER) => {
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers"));
+            }
+            Instance::Call(callee) => call_header(routine, callee),
+            Instance::Trigger(relation) => trigger_header(routine, variable_type(DataType(relation))),
+        };
+        let (code, sql) = self.compile_body(routine, &header, None).await?;
+        let name = match routine.language {
+            Language::Sql => routine.name.clone(),
+            _ => routine.signature(&seen().and_then(|names| names.routine_name(routine.id)).unwrap_or_else(|| routine.name.clone())),
+        };
+        let pieces = sql.into_iter().map(Piece::new).collect();
+        Ok(Compiled { key, catalog_version: catalog.version, name: name.into(), code: Arc::new(code), pieces })
+    }
+
+    /// `before`: how many characters of the client's statement precede the body.
+    async fn compile_body(&mut self, routine: &Routine, header: &Header, before: Option<u32>) -> Result<(Code, Vec<Sql>)> {
+        let text = if let Body::Source(text) = &routine.body { text.as_str() } else { "" };
+        if routine.language == Language::Sql {
+            let compiled = statements_of(routine).and_then(|statements| sql_body::compile_sql(statements, header));
+            return compiled.map_err(|error| in_source(error, text, before, &format!("SQL function \"{}\"", routine.name)));
+        }
+        let types = self.declared_types().await?;
+        procedural::compile_routine(&Source::new(text), header, &types, self.block_options()).map_err(|failure| {
+            in_source(
+                failure.error,
+                text,
+                before,
+                &format!("compilation of PL/pgSQL function \"{}\" near line {}", routine.name, failure.line),
+            )
+        })
+    }
+
+    /// Checks the body of a new routine, unless `check_function_bodies` is off.
+    pub(in crate::session) async fn check_routine(&mut self, oid: Oid, before: Option<u32>) -> Result<()> {
+        let catalog = self.catalog().await?;
+        let routine = routine_of(&catalog, oid)?;
+        if matches!(routine.body, Body::Source(_)) && self.env.settings.get("check_function_bodies")? == "off" {
+            return Ok(());
+        }
+        let context = self.enter_routine(&routine).await?;
+        let outcome = self.check_body(&routine, before).await;
+        self.leave_routine(context);
+        outcome
+    }
+
+    async fn check_body(&mut self, routine: &Routine, before: Option<u32>) -> Result<()> {
+        let catalog = self.catalog().await?;
+        self.lookup(&catalog);
+        let header = match routine.returns {
+            TRIGGER => trigger_header(routine, VariableType::Record),
+            _ => call_header(
+                routine,
+                &Callee::new(routine, routine.parameters.iter().map(|p| example(p.ty)).collect(), example(routine.returns)),
+            ),
+        };
+        let (code, sql) = self.compile_body(routine, &header, before).await?;
+        if routine.language != Language::Sql || routine.is_polymorphic() {
+            return Ok(());
+        }
+        let (frame, context) = (Frame::new(Arc::new(code), 0), format!("SQL function \"{}\"", routine.name));
+        let mut columns = None;
+        for Sql { parsed, sight, text, .. } in sql {
+            let mut parsed = parsed?;
+            columns = None;
+            if crate::session::extended::plannable(&parsed) {
+                parsed.variables = Some(Arc::new(variables_of(&frame.code.names, sight, frame.code.options.conflict, &frame)));
+                let planned = self.plan(&parsed, &[], false).await.map_err(|error| in_source(error, &text, before, &context))?;
+                let field = |field: &crate::session::api::Field| Field { name: field.name.clone(), ty: field.ty, typmod: field.typmod };
+                columns = planned.fields.as_ref().map(|fields| fields.iter().map(field).collect::<Vec<_>>());
+            }
+        }
+        let Signature { returns, is_procedure, .. } = &header.signature;
+        match columns {
+            _ if matches!(returns, Returns::Void) => Ok(()),
+            Some(columns) => sql_body::check_result(returns, &columns, *is_procedure),
+            None => Err(sql_body::no_final_query(returns)),
+        }
+        .map_err(|error| with_context(error, &context))
+    }
+}
+
+/// A type that stands for a polymorphic one while the syntax of a body is checked.
+fn example(ty: DataType) -> DataType {
+    match ty {
+        DataType::ANYARRAY | DataType::ANYCOMPATIBLEARRAY => DataType::INT4.array_of(),
+        EVENT_TRIGGER => DataType::VOID,
+        _ if is_polymorphic(ty) => DataType::INT4,
+        _ => ty,
+    }
+}

@@ -1,0 +1,72 @@
+//! What is in force during a call: the owner's role, the routine's own settings, and the caller's snapshot.
+
+use meridian_txn::api::View;
+
+use crate::catalog::routine::{Routine, RoutineKind};
+use crate::error::{Result, SqlError};
+use crate::functions::Volatility;
+use crate::session::Session;
+use crate::session::settings::Identity;
+
+/// What was in force before.
+pub(super) struct Outside {
+    frozen: Option<View>,
+    is_definer: bool,
+    identity: Option<Identity>,
+    /// Name, value, and the value that the end of the transaction would have restored.
+    settings: Vec<(String, String, Option<String>)>,
+}
+
+impl Session {
+    pub(super) async fn enter_routine(&mut self, routine: &Routine) -> Result<Outside> {
+        let is_frozen = routine.volatility() != Volatility::Volatile && routine.kind != RoutineKind::Procedure;
+        let view = is_frozen.then(|| self.transaction().kv.view());
+        let routines = &mut self.env.routines;
+        routines.depth += 1;
+        let frozen = std::mem::replace(&mut routines.frozen, view);
+        let mut outside = Outside { frozen, is_definer: routines.is_definer, identity: None, settings: vec![] };
+        if routine.options.security_definer || !routine.options.settings.is_empty() {
+            outside.identity = Some(self.env.settings.identity().clone());
+            if let Err(error) = Box::pin(self.apply_options(routine, &mut outside)).await {
+                self.leave_routine(outside);
+                return Err(error);
+            }
+        }
+        Ok(outside)
+    }
+
+    async fn apply_options(&mut self, routine: &Routine, outside: &mut Outside) -> Result<()> {
+        if routine.options.security_definer {
+            let catalog = self.planned_with().await?;
+            let owner = catalog.role(routine.owner).ok_or_else(|| SqlError::internal("a routine without its owner"))?;
+            self.env.settings.act_as(self.env.settings.identity().with_role(owner.id, &owner.name), &catalog);
+            self.env.routines.is_definer = true;
+            self.env.refresh();
+        }
+        for (name, value) in &routine.options.settings {
+            if !matches!(name.as_str(), "role" | "session_authorization") {
+                let before = self.env.settings.get(name).unwrap_or_default();
+                outside.settings.push((name.clone(), before, self.local_settings.get(name).cloned()));
+            }
+            self.apply_setting(name, Some(value), true)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn leave_routine(&mut self, outside: Outside) {
+        let routines = &mut self.env.routines;
+        (routines.depth, routines.frozen, routines.is_definer) = (routines.depth - 1, outside.frozen, outside.is_definer);
+        let Some(identity) = outside.identity else { return };
+        for (name, before, local) in outside.settings.into_iter().rev() {
+            // A SET without LOCAL in the body has removed the entry, and outlasts the call.
+            if self.local_settings.remove(&name).is_some() {
+                // It was the value before, so it is valid.
+                let _ = self.env.settings.set(&name, &before);
+                self.local_settings.extend(local.map(|value| (name, value)));
+            }
+        }
+        let catalog = self.txn.as_ref().and_then(|txn| txn.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
+        self.env.settings.act_as(identity, &catalog);
+        self.env.refresh();
+    }
+}

@@ -1,0 +1,121 @@
+//! How the executor hands the transaction back to the session for a call.
+//!
+//! An execution borrows parts of the session, and a routine needs all of it. So the parts move out of the session while a batch is computed
+//! ([`Parts`]), and the executor gets the rest of the session as its functions ([`Caller`]). For a call the parts are swapped back in.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use meridian_clock::Rng;
+use meridian_txn::api::KvTxn;
+
+use crate::catalog::descriptor::Oid;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlError};
+use crate::exec::ExecutorFunctions;
+use crate::exec::dml::key_changes::KeyChanges;
+use crate::exec::fk::DeferredChecks;
+use crate::exec::routine::{Borrowed, Returned, RoutineCall};
+use crate::exec::sequence::Sequences;
+use crate::functions::FunctionDef;
+use crate::session::Session;
+use crate::session::block::on_enough_stack;
+use crate::types::Datum;
+
+/// The parts of a session that an execution borrows.
+pub(in crate::session) struct Parts {
+    kv: Box<dyn KvTxn>,
+    sequences: Sequences,
+    deferred: DeferredChecks,
+    key_changes: KeyChanges,
+    rng: Rng,
+}
+
+impl Parts {
+    /// Moves them out, and leaves placeholders. [`Parts::swap`] moves them back.
+    pub fn take(session: &mut Session) -> Option<Box<Parts>> {
+        let (kv, rng) = (session.txn.as_ref()?.kv.placeholder()?, session.env.rng.clone());
+        let mut parts = Box::new(Parts {
+            kv,
+            sequences: Sequences::default(),
+            deferred: DeferredChecks::default(),
+            key_changes: KeyChanges::default(),
+            rng,
+        });
+        parts.swap(session);
+        Some(parts)
+    }
+
+    pub fn swap(&mut self, session: &mut Session) {
+        exchange(session, &mut self.borrowed());
+    }
+
+    pub fn borrowed(&mut self) -> Borrowed<'_> {
+        let Parts { kv, sequences, deferred, key_changes, rng } = self;
+        Borrowed { txn: kv.as_mut(), sequences, deferred, key_changes, rng }
+    }
+}
+
+fn exchange(session: &mut Session, borrowed: &mut Borrowed<'_>) {
+    let Some(txn) = &mut session.txn else { return };
+    // One of the two is the other's placeholder, so they are of one kind.
+    txn.kv.exchange(borrowed.txn);
+    std::mem::swap(&mut txn.deferred, borrowed.deferred);
+    std::mem::swap(&mut txn.key_changes, borrowed.key_changes);
+    std::mem::swap(&mut session.env.sequences, borrowed.sequences);
+    std::mem::swap(&mut session.env.rng, borrowed.rng);
+}
+
+/// The session without its [`Parts`], as the functions of an execution.
+pub(in crate::session) struct Caller<'a> {
+    pub session: &'a mut Session,
+}
+
+/// The whole session, for the duration of a call. The future of a call can be dropped at any point, so `Drop` gives the parts back.
+struct Reentered<'a, 'b> {
+    session: &'a mut Session,
+    borrowed: Borrowed<'b>,
+    newer_catalog: Option<Arc<CatalogSnapshot>>,
+}
+
+impl Drop for Reentered<'_, '_> {
+    fn drop(&mut self) {
+        self.session.env.functions.newer_catalog = self.newer_catalog.take();
+        self.session.lend_locks();
+        exchange(self.session, &mut self.borrowed);
+    }
+}
+
+#[async_trait]
+impl ExecutorFunctions for Caller<'_> {
+    async fn call_routine(&mut self, call: RoutineCall<'_>, mut borrowed: Borrowed<'_>) -> Result<Returned> {
+        if self.session.txn.is_none() {
+            return Err(SqlError::internal("a call without a transaction"));
+        }
+        exchange(self.session, &mut borrowed);
+        self.session.take_back_locks();
+        let newer_catalog = self.session.env.functions.newer_catalog.clone();
+        let whole = Reentered { session: self.session, borrowed, newer_catalog };
+        on_enough_stack(whole.session.run_routine(call)).await
+    }
+
+    async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {
+        self.session.env.functions.call(function, args).await
+    }
+
+    fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
+        self.session.env.functions.newer_catalog()
+    }
+
+    fn catalog_to_scan(&mut self, current: &Arc<CatalogSnapshot>) -> Arc<CatalogSnapshot> {
+        self.session.env.functions.catalog_to_scan(current)
+    }
+
+    fn try_lock_sequence(&mut self, sequence: Oid) -> bool {
+        self.session.env.functions.try_lock_sequence(sequence)
+    }
+
+    async fn lock_sequence(&mut self, sequence: Oid) -> Result<()> {
+        self.session.env.functions.lock_sequence(sequence).await
+    }
+}
