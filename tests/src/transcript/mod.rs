@@ -43,10 +43,11 @@ pub fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("psql")
 }
 
-/// Whether a statement ends with the last line of `text`: at a `;` there, but not within `DO $$ … $$`.
+/// Whether a statement ends with the last line of `text`: at a `;` there, but not within the `$$ … $$` of a block or a routine.
 pub fn is_whole(text: &str) -> bool {
-    let block = text.split_at_checked(5).filter(|(start, _)| start.eq_ignore_ascii_case("do $$"));
-    text.trim_end().ends_with(';') && block.is_none_or(|(_, body)| body.contains("$$"))
+    let starts = ["do $$", "create function", "create procedure", "create or replace function", "create or replace procedure"];
+    let has_body = starts.iter().any(|start| text.get(..start.len()).is_some_and(|first| first.eq_ignore_ascii_case(start)));
+    text.trim_end().ends_with(';') && (!has_body || text.matches("$$").count().is_multiple_of(2))
 }
 
 /// Cuts a script into steps, at the ends of statements ([`is_whole`]); data of `COPY … FROM STDIN` ends at `\.`.
