@@ -95,6 +95,8 @@ fn oversized_statements() -> Result<()> {
         (&format!("SELECT {rows}"), "54000"),
         (&format!("SELECT {rows}::text"), "54000"),
         (&format!("SELECT concat({rows})"), "54000"),
+        (&format!("SELECT {}1{}", "row(".repeat(40), ")::text".repeat(40)), "54000"),
+        (&format!("SELECT length({}1{})", "row(".repeat(22), ")::text".repeat(22)), "4194347"),
         (&format!("SELECT length(to_json({rows})::text)"), "285"),
         (
             "DO $$ DECLARE j jsonb := to_jsonb(repeat('x', 100000)); BEGIN FOR n IN 1..40 LOOP j := jsonb_set('[0]', '{0}', j) || jsonb_build_array(j); END LOOP; END $$",

@@ -48,7 +48,12 @@ fn ctes(client: &mut Raw) -> Result<()> {
     ] {
         expect(client, &cte_chain(length, form), expected).with_context(|| format!("{length} times {form}"))?;
     }
-    Ok(())
+    let backwards = |length: usize| {
+        let ctes: String = (1..=length).rev().map(|n| format!("c{n} AS (SELECT x + 1 AS x FROM c{}), ", n - 1)).collect();
+        format!("WITH RECURSIVE {ctes}c0 AS (SELECT x - 1 AS x FROM t) SELECT x FROM c{length}")
+    };
+    expect(client, &backwards(DEPTH), "40")?;
+    expect(client, &backwards(10_000), TOO_COMPLEX)
 }
 
 /// Each view reads the one before it twice, until the next one is refused.

@@ -12,6 +12,7 @@ use meridian_clock::memory::{GRANULE_BYTES, heap};
 
 use super::array::{MAX_ELEMENTS, too_large};
 use super::json::MAX_DEPTH;
+use super::record::repeated_prefix;
 use super::{Datum, Jsonb, Numeric, Other, Range};
 use crate::error::{Result, SqlError, SqlState};
 
@@ -45,8 +46,9 @@ pub fn too_deep(kind: &str, depth_max: usize) -> SqlError {
         .hint(format!("{kind} values may be nested at most {depth_max} deep."))
 }
 
+/// `54000`: a value would have more than [`VALUE_BYTES_MAX`] bytes.
 #[cold]
-fn too_long() -> SqlError {
+pub fn too_long() -> SqlError {
     SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "requested length too large")
 }
 
@@ -155,7 +157,7 @@ impl TextForm {
     }
 
     fn of_text(text: &str) -> TextForm {
-        TextForm { length: text.len(), escaped: text.matches('"').count() + text.matches('\\').count() }
+        TextForm { length: text.len(), escaped: occurrences(text, '"') + occurrences(text, '\\') }
     }
 
     fn of_number(number: &Numeric) -> TextForm {
@@ -191,6 +193,16 @@ impl TextForm {
     fn plus(self, other: TextForm) -> TextForm {
         TextForm { length: self.length.saturating_add(other.length), escaped: self.escaped.saturating_add(other.escaped) }
     }
+}
+
+/// How often an ASCII character occurs.
+fn occurrences(mut text: &str, character: char) -> usize {
+    let mut count = 0;
+    while let Some(start) = text.find(character) {
+        let run = repeated_prefix(&text.as_bytes()[start..]);
+        (count, text) = (count + run, &text[start + run..]);
+    }
+    count
 }
 
 fn bounds(range: &Range) -> impl Iterator<Item = &Datum> {

@@ -54,17 +54,33 @@ pub(super) fn write(ty: DataType, values: &Record, io: &Io<'_>, out: &mut String
         if quote {
             out.push('"');
         }
-        for c in text.chars() {
-            if matches!(c, '"' | '\\') {
-                out.push(c);
-            }
-            out.push(c);
-        }
+        push_escaped(&text, out);
         if quote {
             out.push('"');
         }
     }
     out.push(')');
+}
+
+/// Appends `text` with its quotes and backslashes doubled.
+fn push_escaped(mut text: &str, out: &mut String) {
+    while let Some(start) = text.bytes().position(|byte| matches!(byte, b'"' | b'\\')) {
+        let end = start + repeated_prefix(&text.as_bytes()[start..]);
+        out.push_str(&text[..end]);
+        out.push_str(&text[start..end]);
+        text = &text[end..];
+    }
+    out.push_str(text);
+}
+
+/// The length of a prefix that repeats the first byte: at least half of the longest one. The text of deeply nested rows consists of runs of
+/// millions of quotes, which this compares in blocks.
+pub(super) fn repeated_prefix(bytes: &[u8]) -> usize {
+    let mut length = 1;
+    while bytes.get(length..2 * length).is_some_and(|next| *next == bytes[..length]) {
+        length *= 2;
+    }
+    length
 }
 
 fn malformed(text: &str, detail: &str) -> SqlError {

@@ -11,7 +11,10 @@ use crate::plan::expr::{Expr, FunctionRef};
 use crate::types::casts::{CastContext, CastMethod, find_cast};
 use crate::types::own::attributes;
 use crate::types::text_io::{Io, parse_text};
-use crate::types::{DataType, Datum, NO_TYPMOD};
+use crate::types::{DataType, Datum, NO_TYPMOD, limits};
+
+/// Most levels of rows in a text. Each level doubles the quotes within it, so n levels take more than 2ⁿ bytes.
+const QUOTED_ROWS_MAX: u32 = limits::VALUE_BYTES_MAX.ilog2();
 
 impl Binder<'_> {
     fn io(&self) -> Io<'_> {
@@ -133,6 +136,9 @@ impl Binder<'_> {
                     };
                     return Ok(Some(Expr::Const { value, ty: to }));
                 }
+                if from == DataType::RECORD && to.is_string() && nests_rows(&expr, QUOTED_ROWS_MAX + 1) {
+                    return Err(limits::too_long());
+                }
                 Ok(Some(Expr::Cast { input: Box::new(expr), from, to, typmod, explicit }))
             }
             None => Ok(None),
@@ -223,4 +229,12 @@ pub(super) fn without_dropped(value: Expr) -> Expr {
 fn with_typmod(expr: Expr, ty: DataType, typmod: i32, explicit: bool) -> Expr {
     let matters = typmod != NO_TYPMOD && (explicit || !matches!(expr, Expr::Const { value: Datum::Null, .. }));
     if matters { Expr::Cast { input: Box::new(expr), from: ty, to: ty, typmod, explicit } } else { expr }
+}
+
+/// Whether an expression has `levels` row constructors within each other, with at most casts to text between them.
+fn nests_rows(mut expr: &Expr, levels: u32) -> bool {
+    while let Expr::Cast { input, to: DataType::TEXT | DataType::VARCHAR, typmod: NO_TYPMOD, .. } = expr {
+        expr = input;
+    }
+    matches!(expr, Expr::Row { fields } if levels == 1 || fields.iter().any(|field| nests_rows(field, levels - 1)))
 }

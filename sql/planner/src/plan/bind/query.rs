@@ -13,6 +13,7 @@ use crate::plan::Command;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{SetOpKind, SortKey};
+use crate::plan::optimize::limits::CteDepths;
 use crate::types::casts::CastContext;
 use crate::types::{DataType, Datum};
 
@@ -435,6 +436,7 @@ impl Binder<'_> {
         } else {
             with.cte_tables.iter().collect()
         };
+        let mut depths = CteDepths::default();
         for cte in tables {
             let name = cte.alias.name.value.clone();
             if !defined.insert(name.clone()) {
@@ -454,6 +456,7 @@ impl Binder<'_> {
             let searched = self.searched(cte, recursive)?;
             let cte = searched.as_ref().unwrap_or(cte);
             let (rel, output) = if recursive { self.recursive(cte, id)? } else { self.query(&cte.query)? };
+            depths.add(id, &rel, &self.subqueries)?;
             let mut names: Vec<String> = output.iter().map(|o| o.1.clone()).collect();
             if cte.alias.columns.len() > names.len() {
                 let message = format!(

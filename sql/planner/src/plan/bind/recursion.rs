@@ -1,6 +1,6 @@
 //! What queries of WITH RECURSIVE may name: others in any order, themselves once, in the recursive term, and nowhere that would need all their rows.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, Expr, Join, JoinOperator, ObjectName, SetExpr, SetOperator, TableFactor, TableWithJoins, Visit, Visitor};
@@ -61,7 +61,7 @@ fn reference(part: &impl Visit, name: &str) -> Option<Span> {
 /// The name of one that is in a circle of several.
 pub(super) fn in_order(tables: &[ast::Cte]) -> Result<Vec<&ast::Cte>, Span> {
     let names = |cte: &ast::Cte| {
-        let mut names = HashSet::new();
+        let mut names = BTreeSet::new();
         let _ = ast::visit_relations(&cte.query, |relation| {
             if let [ast::ObjectNamePart::Identifier(ident)] = &relation.0[..] {
                 names.insert(ident.value.clone());
@@ -71,13 +71,28 @@ pub(super) fn in_order(tables: &[ast::Cte]) -> Result<Vec<&ast::Cte>, Span> {
         names.remove(&cte.alias.name.value);
         names
     };
-    let mut left: Vec<(&ast::Cte, HashSet<String>)> = tables.iter().map(|cte| (cte, names(cte))).collect();
-    let mut out = Vec::with_capacity(left.len());
-    while let Some((first, _)) = left.first() {
-        let free = left.iter().position(|(_, names)| !left.iter().any(|(other, _)| names.contains(&other.alias.name.value)));
-        out.push(left.remove(free.ok_or(first.alias.name.span)?).0);
+    // Of queries with one name, which the binder refuses, the last one stands for all.
+    let places: BTreeMap<&str, usize> = tables.iter().enumerate().map(|(at, cte)| (cte.alias.name.value.as_str(), at)).collect();
+    let (mut waits_for, mut readers) = (vec![0; tables.len()], vec![Vec::new(); tables.len()]);
+    for (reader, cte) in tables.iter().enumerate() {
+        for read in names(cte).iter().filter_map(|name| places.get(name.as_str())) {
+            waits_for[reader] += 1;
+            readers[*read].push(reader);
+        }
     }
-    Ok(out)
+    let mut ready: BTreeSet<usize> = (0..tables.len()).filter(|at| waits_for[*at] == 0).collect();
+    let mut out = Vec::with_capacity(tables.len());
+    while let Some(next) = ready.pop_first() {
+        out.push(&tables[next]);
+        for reader in &readers[next] {
+            waits_for[*reader] -= 1;
+            ready.extend((waits_for[*reader] == 0).then_some(*reader));
+        }
+    }
+    match waits_for.iter().position(|count| *count > 0) {
+        Some(first) => Err(tables[first].alias.name.span),
+        None => Ok(out),
+    }
 }
 
 /// The first place where a recursive query names itself and may not.

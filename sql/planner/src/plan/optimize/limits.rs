@@ -45,10 +45,32 @@ pub(super) fn budget(rel: &Rel, subqueries: &[Subquery]) -> Result<Budget> {
     let mut measure = Measure { subqueries, nodes: 0, of_ctes: FxHashMap::default(), of_subqueries: FxHashMap::default() };
     let depth = measure.tree(rel);
     if measure.of_ctes.values().any(|depth| *depth > CTE_DEPTH_MAX) {
-        let error = SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "WITH queries are nested too deeply");
-        return Err(error.hint("Shorten the chain of WITH queries that read each other."));
+        return Err(chain_too_long());
     }
     Ok(Budget { steps: STEPS_BASE + STEPS_PER_NODE * measure.nodes, depth })
+}
+
+fn chain_too_long() -> SqlError {
+    SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "WITH queries are nested too deeply")
+        .hint("Shorten the chain of WITH queries that read each other.")
+}
+
+/// The depths of the CTEs of one WITH clause. With them the binder stops at the first CTE that [`budget`] would refuse.
+#[derive(Default)]
+pub(in crate::plan) struct CteDepths(FxHashMap<usize, usize>);
+
+impl CteDepths {
+    /// Measures the next CTE.
+    ///
+    /// # Errors
+    /// `54001` if it makes a chain too long.
+    pub fn add(&mut self, id: usize, rel: &Rel, subqueries: &[Subquery]) -> Result<()> {
+        let mut measure = Measure { subqueries, nodes: 0, of_ctes: std::mem::take(&mut self.0), of_subqueries: FxHashMap::default() };
+        let depth = measure.tree(rel);
+        self.0 = measure.of_ctes;
+        self.0.insert(id, depth);
+        if depth > CTE_DEPTH_MAX { Err(chain_too_long()) } else { Ok(()) }
+    }
 }
 
 struct Measure<'a> {

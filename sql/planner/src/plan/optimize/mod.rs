@@ -37,7 +37,7 @@ mod group;
 mod index_union;
 mod inline;
 mod join;
-mod limits;
+pub(super) mod limits;
 mod lower;
 mod modify;
 mod order;
