@@ -143,6 +143,36 @@ fn definitions_of_f8569f15_are_pinned_once_the_upgrade_is_finished() -> Result<(
     ensure_no_findings(&server)
 }
 
+/// Version 7 ignores collations in stored expressions. The upgrade rebuilds its indexes, and leaves its rows in their partitions.
+#[test]
+fn rows_stored_without_collations_are_found_after_the_upgrade() -> Result<()> {
+    let scratch = Scratch::new("collations")?;
+    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(986))?)?;
+    let answers = |statement: &str, expected: &str| same(&sql(port(986), statement)?, expected, statement);
+    let set_up = r#"CREATE TABLE word (c text COLLATE "C"); CREATE INDEX word_lower ON word (lower(c));
+        CREATE TABLE split (c text COLLATE "C") PARTITION BY LIST (lower(c));
+        CREATE TABLE small PARTITION OF split FOR VALUES IN ('é'); CREATE TABLE other PARTITION OF split DEFAULT;
+        INSERT INTO word VALUES ('É'); INSERT INTO split VALUES ('É')"#;
+    answers(set_up, "")?;
+    answers("SELECT c FROM word WHERE lower(c) = 'É'", "É")?;
+
+    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
+    server.terminate()?;
+    ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
+    server.restart()?;
+    server.wait_ready(Duration::from_secs(30))?;
+    let is_rebuilt = |line: &str| line.contains("rebuilding an index") && line.contains("word_lower");
+    wait_until("the rebuild", Duration::from_secs(30), || server.log().lines().any(is_rebuilt))?;
+    let is_whole = || sql(port(986), "SELECT bt_index_check('word_lower')").is_ok_and(|said| said.is_empty());
+    wait_until("the index agrees with its table", Duration::from_secs(30), is_whole)?;
+    answers("SELECT c FROM word WHERE lower(c) = 'É'", "É")?;
+    answers("INSERT INTO split VALUES ('É')", "")?;
+    answers("SELECT tableoid::regclass, count(*) FROM split WHERE lower(c) = 'É' GROUP BY 1", "small|2")?;
+    let divided = sql(port(986), "CREATE TABLE more PARTITION OF split FOR VALUES IN ('x') PARTITION BY LIST (upper(c))")?;
+    ensure!(divided.contains("partitioned before cluster version 8"), "{divided}");
+    Ok(())
+}
+
 /// `stores/f8569f15-races` has damaged this store through SQL alone.
 #[test]
 fn the_damage_that_f8569f15_left_is_found_and_repaired() -> Result<()> {
