@@ -23,6 +23,11 @@ fn unknown(name: &ast::ObjectName) -> SqlError {
     SqlError::new(SqlState::UNDEFINED_OBJECT, format!("collation \"{}\" for encoding \"UTF8\" does not exist", display(name)))
 }
 
+fn nondeterministic_key() -> SqlError {
+    SqlError::unsupported("a key or a foreign key over texts whose collation is nondeterministic")
+        .hint("Use a unique index on an expression like lower(column), or a column of type citext.")
+}
+
 impl DdlRun<'_> {
     /// The name of a collation to remember. `None`: the default.
     pub(super) fn collation(&self, name: &ast::ObjectName, ty: DataType) -> Result<Option<String>> {
@@ -234,6 +239,14 @@ impl DdlRun<'_> {
         Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail))
     }
 
+    /// Refuses a collation that is named for a key of a unique index, if it makes different bytes equal.
+    pub(super) fn key_must_be_deterministic(&self, name: &str) -> Result<()> {
+        match collation::order(self.catalog(), self.database, name) {
+            Some(order) if !order.deterministic => Err(nondeterministic_key()),
+            _ => Ok(()),
+        }
+    }
+
     /// Keys are found by their bytes. Refuses tables that the statement has left with keys of which other bytes are to be equal, or with stretches of another order.
     pub(super) fn collations_must_fit(&self) -> Result<()> {
         for relation in self.changes.changed_relations() {
@@ -246,10 +259,8 @@ impl DdlRun<'_> {
             let mut keys = of_constraints.flat_map(|i| i.declared().iter().map(|key| key.column));
             let mut references = table.foreign_keys.iter().flat_map(|key| key.columns.iter().copied());
             let is_loose = |id: u32| order(id).is_some_and(|order| !order.deterministic);
-            let hint = "Use a unique index on an expression like lower(column), or a column of type citext.";
             if keys.any(is_loose) || references.any(is_loose) {
-                let what = "a key or a foreign key over texts whose collation is nondeterministic";
-                return Err(SqlError::unsupported(what).hint(hint));
+                return Err(nondeterministic_key());
             }
             let Some(partitioned) = &relation.partitioned else { continue };
             if Partitioned::key(partitioned).iter().any(|id| order(*id).is_some()) {
