@@ -8,6 +8,7 @@
 //!   asked sequence what a statement asks for, found out while it is bound, and what calls of nextval and its kin ask for
 //!   routine        calls of users' functions in plans
 //!   collation      texts that are not ordered by their bytes
+//!   grouping_keys  groups and set operations over values that are equal although their bytes differ
 //!   modifier       lengths and precisions of expressions
 //!   padding        `character` values of different lengths as keys
 //!   optimize/      rewrites (constant folding, filter pushdown, decorrelation, column pruning), index selection, join order and method

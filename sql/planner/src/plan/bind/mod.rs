@@ -22,6 +22,7 @@
 //!   arbiters                the target of ON CONFLICT
 //!   rights     what the statement asks for; row security
 //!   variables  what a procedural block around the statement declares
+//!   table_expressions       generated columns, index expressions and predicates outside a statement
 //!   stored     expressions and queries that the catalog stores as text; recording: what is resolved in them; pinned: binds that by id
 //! ```
 //! A [`Binder`] serves one statement. Scopes form a stack, innermost last; a column found in an outer one is just its number.

@@ -4,7 +4,6 @@ use super::derive::Collated;
 use super::{Pass, is_text};
 use crate::catalog::pinned;
 use crate::functions::collation::{ASCII_CASE, ICU_CASE, PATTERN_LOCALE, TURKIC, is_turkic};
-use crate::functions::registry::function_by_oid;
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::subquery_ref;
 use crate::regexp::PatternLocale;
@@ -30,21 +29,15 @@ pub(in crate::plan) fn classifies_letters(function: &str) -> bool {
         || CITEXT_SEARCHES.contains(&function)
 }
 
-/// Functions of users can have the same names.
-fn is_built_in(function: &FunctionRef) -> bool {
-    function_by_oid(function.0.oid).is_some_and(|built_in| FunctionRef(built_in) == *function)
-}
-
 /// Whether a function's second argument is a pattern that takes the mark of its collation.
 fn takes_pattern(function: &FunctionRef) -> bool {
-    let has_name = match (function.0.name, function.0.args) {
+    match (function.0.name, function.0.args) {
         // PostgreSQL 15 runs `substring(… SIMILAR … ESCAPE …)` under the default collation.
         ("substring", args) => args == [DataType::TEXT; 2],
         (name, [subject, _, ..]) if CITEXT_SEARCHES.contains(&name) => *subject == DataType::CITEXT,
         (name, [_, _, ..]) => is_ilike(name) || name.contains("regex"),
         _ => false,
-    };
-    has_name && is_built_in(function)
+    }
 }
 
 fn text(value: &str) -> Expr {
@@ -60,7 +53,7 @@ impl Pass<'_> {
     /// Has a call classify characters as its collation does.
     pub(super) fn classify_letters(&self, e: &mut Expr) {
         match e {
-            Expr::Call { function, args, .. } if changes_case(function.0.name) && is_built_in(function) => self.change_case(function, args),
+            Expr::Call { function, args, .. } if changes_case(function.0.name) => self.change_case(function, args),
             Expr::Call { function, args, .. } => self.mark_pattern(function, args),
             Expr::AnyAll { left, array, function, .. } if takes_pattern(function) => {
                 if let Some(locale) = self.locale_of_pattern(&self.of(left).or(self.of(array))) {
