@@ -304,3 +304,32 @@ alter function twice set schema tools;
 select tools.twice(2), 'tools.twice(bigint)'::regprocedure;
 drop schema tools;
 drop schema tools cascade;
+
+-- Several functions side by side.
+create function pairs(n int, out i int, out square int) returns setof record language sql as 'select i, i * i from generate_series(1, n) i';
+create function loose() returns setof record language sql as $$ values (1, 'a'), (2, 'b') $$;
+create function seven() returns int language plpgsql as 'begin return 7; end';
+select * from rows from (pairs(3), loose() as (k int, v text), seven(), generate_series(1, 2)) with ordinality;
+select * from rows from (loose() as (k int, v text)) t;
+create view side_by_side as select * from rows from (pairs(2), seven());
+select * from side_by_side;
+-- An argument that the body does not reach is not computed.
+create sequence reached;
+create function either(boolean, bigint, bigint) returns bigint language sql as 'select case when $1 then $2 else $3 end';
+select either(i = 1, nextval('reached'), 0) from generate_series(0, 2) i;
+select last_value from reached;
+create function rounded(a int = 1.6) returns int language sql as 'select a';
+select rounded();
+create function widest(r anycompatiblerange, x anycompatible) returns anycompatiblearray language sql as 'select array[lower(r), x]';
+select widest(numrange(1.5, 3), 4);
+select widest(int4range(1, 3), 4.5);
+create table noted (n int);
+create procedure note(n int) language sql as 'insert into noted values (n)';
+create procedure note_twice(n int) language sql as 'call note(n); call note(n + 1)';
+call note_twice(5);
+select * from noted order by 1;
+create function noted_above(least_n int default 5) returns bigint return (select count(*) + seven() from noted where n > least_n);
+select routine_name, table_name, column_name from information_schema.routine_column_usage where routine_name = 'noted_above';
+select routine_name, table_name from information_schema.routine_table_usage where routine_name = 'noted_above';
+select count(*) from information_schema.view_routine_usage where table_name = 'side_by_side';
+select parameter_default from information_schema.parameters where parameter_name = 'least_n';

@@ -119,7 +119,7 @@ impl View {
         }
     }
 
-    fn default_of(&self, parameter: &Parameter) -> Option<String> {
+    pub(super) fn default_of(&self, parameter: &Parameter) -> Option<String> {
         let text = parameter.default.as_ref()?;
         if text == "NULL" && !parameter.ty.is_pseudo() {
             return Some(format!("NULL::{}", crate::types::format_typed(parameter.ty, crate::types::NO_TYPMOD)));

@@ -6,18 +6,28 @@ use super::Lookup;
 use super::view::View;
 use crate::catalog::changes::CatalogChanges;
 use crate::catalog::descriptor::{ConstraintKind, Oid, RelationKind};
+use crate::catalog::routine::Routine;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlState};
 use crate::plan::PlanContext;
-use crate::plan::bind::view_reads::columns_read;
+use crate::plan::bind::view_reads::{columns_read, columns_read_by};
 use crate::value::neutral_session;
 
 fn bind(catalog: &Arc<CatalogSnapshot>, database: Oid, query: &str) -> Result<Vec<(Oid, u32)>> {
+    planning(catalog, database, |cx| columns_read(cx, query))
+}
+
+fn planning<T>(catalog: &Arc<CatalogSnapshot>, database: Oid, plan: impl FnOnce(&PlanContext<'_>) -> T) -> T {
     let lookup = Lookup::new(catalog.clone(), database);
     let system = crate::catalog::system::find;
     let cx =
         PlanContext { catalog, database, session: neutral_session(), lookup: Some(&lookup), now: None, system, role: None, values: &[] };
-    columns_read(&cx, query)
+    plan(&cx)
+}
+
+/// The columns that a body in standard SQL names, each by relation and number.
+pub fn routine_columns(view: &View, routine: &Routine) -> Vec<(Oid, u32)> {
+    planning(&view.catalog, view.database, |cx| columns_read_by(cx, routine)).unwrap_or_default()
 }
 
 /// The columns that a query names, each by relation and number.

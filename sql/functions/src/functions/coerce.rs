@@ -41,6 +41,8 @@ pub fn is_polymorphic(t: DataType) -> bool {
             | DataType::ANYCOMPATIBLE
             | DataType::ANYCOMPATIBLEARRAY
             | ANYCOMPATIBLENONARRAY
+            | DataType::ANYCOMPATIBLERANGE
+            | DataType::ANYCOMPATIBLEMULTIRANGE
     )
 }
 
@@ -71,9 +73,9 @@ impl Ranges {
         if given == DataType::UNKNOWN {
             return Ok(());
         }
-        let of_multirange = declared == DataType::ANYMULTIRANGE;
+        let of_multirange = matches!(declared, DataType::ANYMULTIRANGE | DataType::ANYCOMPATIBLEMULTIRANGE);
         let found = if of_multirange { given.range_of() } else { Some(given).filter(|t| t.is_range()) };
-        let (declared, what) = if of_multirange { ("anymultirange", "multirange") } else { ("anyrange", "range") };
+        let (declared, what) = (type_name(declared), if of_multirange { "multirange" } else { "range" });
         let Some(range) = found else {
             return mismatch(format!("argument declared {declared} is not a {what} type but type {}", type_name(given)));
         };
@@ -94,7 +96,8 @@ impl Ranges {
     }
     /// What `anyrange` or `anymultirange` is.
     fn concrete(&self, declared: DataType) -> Result<DataType> {
-        let range = self.0.filter(|_| declared == DataType::ANYRANGE).or_else(|| self.0?.multirange_of());
+        let range =
+            self.0.filter(|_| matches!(declared, DataType::ANYRANGE | DataType::ANYCOMPATIBLERANGE)).or_else(|| self.0?.multirange_of());
         range.ok_or_else(|| {
             let message = "could not determine polymorphic type because input has type unknown";
             SqlError::new(SqlState::DATATYPE_MISMATCH, message)
@@ -110,7 +113,7 @@ pub fn solve_polymorphic(inputs: &[DataType], targets: &[DataType], result: Data
     let mismatch = |m: String| SqlError::new(SqlState::DATATYPE_MISMATCH, m);
     let mut element: Option<DataType> = None;
     let mut array: Option<DataType> = None;
-    let mut ranges = Ranges::default();
+    let (mut ranges, mut compatible_ranges) = (Ranges::default(), Ranges::default());
     let mut nonarray = false;
     let mut saw_any = false;
     let mut compatible: Vec<DataType> = Vec::new();
@@ -164,6 +167,11 @@ pub fn solve_polymorphic(inputs: &[DataType], targets: &[DataType], result: Data
                 }
                 compatible.push(i);
             }
+            DataType::ANYCOMPATIBLERANGE | DataType::ANYCOMPATIBLEMULTIRANGE => {
+                saw_compatible = true;
+                compatible_ranges.see(i, t)?;
+                compatible.extend(compatible_ranges.found()?.map(|(_, subtype)| subtype));
+            }
             DataType::ANYCOMPATIBLEARRAY => {
                 saw_compatible = true;
                 if i != DataType::UNKNOWN {
@@ -201,6 +209,13 @@ pub fn solve_polymorphic(inputs: &[DataType], targets: &[DataType], result: Data
         return Err(mismatch(format!("type matched to anynonarray is an array type: {}", type_name(element.unwrap_or(DataType::UNKNOWN)))));
     }
     let common = if saw_compatible { Some(select_common_type(&compatible, "function arguments")?) } else { None };
+    if let (Some((range, _)), Some(common)) = (compatible_ranges.found()?.filter(|found| Some(found.1) != common), common) {
+        return Err(mismatch(format!(
+            "anycompatiblerange type {} does not match anycompatible type {}",
+            type_name(range),
+            type_name(common)
+        )));
+    }
     let find_array = |e: DataType| {
         array_of(e)
             .ok_or_else(|| SqlError::new(SqlState::UNDEFINED_OBJECT, format!("could not find array type for data type {}", type_name(e))))
@@ -209,6 +224,7 @@ pub fn solve_polymorphic(inputs: &[DataType], targets: &[DataType], result: Data
         Ok(match (t, element, common) {
             (DataType::ANYELEMENT | DataType::ANYNONARRAY | DataType::ANYENUM, Some(e), _) => e,
             (DataType::ANYRANGE | DataType::ANYMULTIRANGE, _, _) => ranges.concrete(t)?,
+            (DataType::ANYCOMPATIBLERANGE | DataType::ANYCOMPATIBLEMULTIRANGE, _, _) => compatible_ranges.concrete(t)?,
             (DataType::ANYARRAY, Some(e), _) => match own.filter(|o| *o != DataType::UNKNOWN).or(array) {
                 Some(a) => a,
                 None => find_array(e)?,

@@ -37,9 +37,14 @@ pub fn compile_sql(statements: Vec<Parsed>, header: &Header) -> Result<(Code, Ve
     for (at, parsed) in statements.into_iter().enumerate() {
         refuse_transaction_control(&parsed)?;
         let is_result = has_result && at + 1 == count;
-        code.steps.push(if is_result { Step::Result(Box::new(ResultStep::LastStatement(SqlId(at)))) } else { Step::Perform(SqlId(at)) });
-        code.places.push(Place { line: at as u32 + 1, doing: "" });
         let text = parsed.source.text().to_string();
+        let (step, parsed) = match &parsed.statement {
+            _ if is_result => (Step::Result(Box::new(ResultStep::LastStatement(SqlId(at)))), parsed),
+            Statement::Call(query) => (Step::Call { sql: SqlId(at), arguments: vec![] }, (**query).clone()),
+            _ => (Step::Perform(SqlId(at)), parsed),
+        };
+        code.steps.push(step);
+        code.places.push(Place { line: at as u32 + 1, doing: "" });
         sql.push(Sql { parsed: Ok(Parsed { parameters: 0, ..parsed }), text, before: 0, form: Form::Body, sight });
     }
     code.steps.push(Step::Return);

@@ -6,6 +6,7 @@ mod columns;
 mod constraints;
 mod domains;
 mod grants;
+mod routine_usage;
 mod routines;
 
 use super::Cx;
@@ -28,6 +29,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         .or_else(|| domains::rows(cx, table))
         .or_else(|| grants::rows(cx, table))
         .or_else(|| routines::rows(cx, table))
+        .or_else(|| routine_usage::rows(cx, table))
         .or_else(|| objects(cx, table))
 }
 

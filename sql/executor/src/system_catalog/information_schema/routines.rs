@@ -82,6 +82,7 @@ fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
     let database = cx.view.database_name();
     let (oid, name) = identity(proc);
     let schema = cx.view.schema_name(cx.view.schema_of_function(oid));
+    let own = cx.view.routine(oid).filter(|own| cx.rights().has(own.owner));
     let row = |(i, (mode, parameter, ty)): (usize, (u8, String, DataType))| {
         let mode = match mode {
             b'o' | b't' => "OUT",
@@ -104,6 +105,7 @@ fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
                 udt_schema: udt(cx, ty).0,
                 udt_name: ty.typname(),
                 dtd_identifier: digits(i + 1),
+                parameter_default: own.and_then(|own| cx.view.default_of(own.parameters.get(i)?)),
             },
         )
     };

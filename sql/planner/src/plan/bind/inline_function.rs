@@ -16,7 +16,7 @@ use crate::front::variables::Variables;
 use crate::front::{Parsed, Statement, parse, with_stack};
 use crate::functions::Volatility;
 use crate::plan::expr::Expr;
-use crate::plan::logical::{any, children_mut, has_subquery, volatile};
+use crate::plan::logical::{any, children, children_mut, has_subquery, volatile};
 use crate::plan::size;
 use crate::types::casts::CastContext;
 use crate::types::{DataType, NO_TYPMOD};
@@ -50,6 +50,12 @@ fn is_strict_in(expr: &Expr, parameter: usize) -> bool {
     }
 }
 
+fn uses_of(expr: &Expr, parameter: usize) -> usize {
+    let mut uses = usize::from(matches!(expr, Expr::Param { index, .. } if *index == parameter));
+    children(expr, &mut |child| uses += uses_of(child, parameter));
+    uses
+}
+
 fn put_arguments(expr: &mut Expr, args: &[Expr]) {
     match expr {
         Expr::Param { index, .. } => args.get(*index).into_iter().for_each(|arg| *expr = arg.clone()),
@@ -71,7 +77,10 @@ impl Binder<'_> {
         let routine = &call.routine;
         let mut body = self.simple_body(call)?;
         let mut once = Once::among(call.args.iter().chain([&body]));
-        let args: Vec<Expr> = call.args.iter().map(|arg| once.share(arg.clone())).collect();
+        // As in PostgreSQL, an argument that the body of a non-strict function names once runs only if the body reaches it.
+        let is_lazy = |at: usize| !routine.options.strict && uses_of(&body, at) <= 1;
+        let place = |(at, arg): (usize, &Expr)| if is_lazy(at) { arg.clone() } else { once.share(arg.clone()) };
+        let args: Vec<Expr> = call.args.iter().enumerate().map(place).collect();
         let unguarded = args.iter().enumerate().filter(|(at, _)| routine.options.strict && !is_strict_in(&body, *at));
         let nulls: Vec<Expr> = unguarded.map(|(_, arg)| Expr::IsNull { input: Box::new(arg.clone()), negated: false }).collect();
         put_arguments(&mut body, &args);

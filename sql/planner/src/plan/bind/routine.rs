@@ -19,6 +19,7 @@ use crate::plan::Command;
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::{Rel, Subquery, any, volatile};
 use crate::plan::routine::{self, Callee};
+use crate::types::casts::CastContext;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// A resolved call.
@@ -76,7 +77,7 @@ impl Binder<'_> {
         let routine = found.routine;
         for (at, parameter) in routine.parameters.iter().enumerate().filter(|(at, _)| !found.positions.contains(at)) {
             if let Some(default) = &parameter.default {
-                values.push(self.default_argument(default, routine.id)?);
+                values.push(self.default_argument(default, parameter.ty, routine.id)?);
                 declared.push(parameter.ty);
                 positions.push(at);
             }
@@ -99,12 +100,16 @@ impl Binder<'_> {
         Ok(Call { routine, callee, args })
     }
 
-    fn default_argument(&mut self, text: &str, routine: u32) -> Result<Expr> {
+    fn default_argument(&mut self, text: &str, ty: DataType, routine: u32) -> Result<Expr> {
         // A replaced function can call itself in its own default.
         if self.view_depth >= super::MAX_VIEW_DEPTH {
             return Err(crate::front::too_deep().detail(format!("The defaults of the function with OID {routine} are recursive.")));
         }
-        self.stored(text, None).map(|(value, _)| value)
+        let (value, _) = self.stored(text, None)?;
+        if is_polymorphic(ty) {
+            return Ok(value);
+        }
+        Ok(self.try_coerce(value.clone(), ty, NO_TYPMOD, CastContext::Assignment, Span::empty())?.unwrap_or(value))
     }
 
     /// The expression for a call. That of a set-returning function is the column that it fills.

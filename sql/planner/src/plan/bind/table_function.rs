@@ -8,7 +8,7 @@ use super::call::{in_information_schema, is_in_schema, is_syntax, set_columns};
 use super::from::FromItem;
 use super::records::{self, Defined};
 use super::routine::Call;
-use super::scope::{RelEntry, RelKind, ScopeCol, idents, name_span, shown};
+use super::scope::{RelEntry, RelKind, ScopeCol, SetCall, idents, name_span, shown};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
 use crate::functions::{FunctionBody, ORDINALITY};
@@ -32,6 +32,17 @@ fn shown_by(function: &str) -> Option<&'static str> {
         "pg_timezone_names" => "pg_timezone_names",
         _ => return None,
     })
+}
+
+/// One of the functions whose rows stand side by side.
+enum Member {
+    BuiltIn(String, Vec<Expr>),
+    Routine(Call),
+}
+
+/// `unnest` of several arrays is as many functions.
+fn unnested(arrays: Vec<Expr>) -> Vec<Member> {
+    arrays.into_iter().map(|array| Member::BuiltIn("unnest".to_owned(), vec![array])).collect()
 }
 
 impl Binder<'_> {
@@ -140,80 +151,89 @@ impl Binder<'_> {
 
     /// `ROWS FROM (f(…), g(…))`: the functions' columns side by side, the shorter ones padded with NULL.
     fn rows_from(&mut self, node: RowsFrom<'_>, ordinality: bool, alias: Option<&ast::TableAlias>, span: Span) -> Result<FromItem> {
-        let mut calls: Vec<(String, Vec<Expr>)> = Vec::new();
-        for RowsFromFunction { call: arg, columns } in node.functions {
-            let ast::Expr::Function(f) = arg else { return Err(self.source.near("syntax error", &arg.to_string(), arg.span().start)) };
-            if let ast::FunctionArguments::List(list) = &f.args
-                && self.candidates(&f.name)?.is_some()
-                && self.routine_in_from(&f.name, &list.args, &[])?.is_some()
-            {
-                return self.unsupported(arg.span(), "a user-defined function in ROWS FROM");
-            }
-            let name = match idents(&f.name)[..] {
-                [name] => name.value.clone(),
-                [schema, name] if is_in_schema(&schema.value, &name.value) => name.value.clone(),
-                _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(&f.name))),
-            };
-            let list = match &f.args {
-                ast::FunctionArguments::List(list) if list.clauses.is_empty() => &list.args[..],
-                ast::FunctionArguments::None => &[],
-                _ => return self.unsupported(arg.span(), "this call in ROWS FROM"),
-            };
-            let (bound, variadic) = self.bound_args(&name, list, span)?;
-            if variadic || !columns.is_empty() {
-                let what = if variadic { "VARIADIC" } else { "a column definition list" };
-                return self.unsupported(arg.span(), format!("{what} in ROWS FROM"));
-            }
-            // unnest of several arrays is as many functions.
-            if name == "unnest" && bound.len() > 1 {
-                calls.extend(bound.into_iter().map(|array| ("unnest".to_owned(), vec![array])));
-            } else {
-                calls.push((name, bound));
-            }
+        let mut members = Vec::new();
+        for RowsFromFunction { call, columns } in node.functions {
+            let own: Vec<Defined<'_>> = columns.iter().map(|column| (&column.name, &column.data_type)).collect();
+            members.extend(self.members(call, &own, span)?);
         }
-        if calls.len() == 1
-            && let Some((name, bound)) = calls.pop()
-        {
-            return self.function_rel(&name, bound, false, ordinality, alias, span);
+        match <[Member; 1]>::try_from(members) {
+            Ok([Member::BuiltIn(name, bound)]) => self.function_rel(&name, bound, false, ordinality, alias, span),
+            Ok([Member::Routine(call)]) => {
+                let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
+                self.named_item(item, alias)
+            }
+            Err(members) => self.side_by_side(members, ordinality, alias, span),
         }
-        let name = calls.first().map(|call| call.0.clone()).unwrap_or_default();
-        self.side_by_side(calls, &name, ordinality, alias, span)
+    }
+
+    /// What one call in ROWS FROM stands for.
+    fn members(&mut self, call: &ast::Expr, defined: &[Defined<'_>], span: Span) -> Result<Vec<Member>> {
+        let ast::Expr::Function(f) = call else { return Err(self.source.near("syntax error", &call.to_string(), call.span().start)) };
+        let list = match &f.args {
+            ast::FunctionArguments::List(list) if list.clauses.is_empty() => &list.args[..],
+            ast::FunctionArguments::None => &[],
+            _ => return self.unsupported(call.span(), "this call in ROWS FROM"),
+        };
+        if let Some(call) = self.routine_in_from(&f.name, list, defined)? {
+            return Ok(vec![Member::Routine(call)]);
+        }
+        let name = match idents(&f.name)[..] {
+            [name] => name.value.clone(),
+            [schema, name] if is_in_schema(&schema.value, &name.value) => name.value.clone(),
+            _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(&f.name))),
+        };
+        let (bound, variadic) = self.bound_args(&name, list, span)?;
+        if variadic || !defined.is_empty() {
+            let what = if variadic { "VARIADIC" } else { "a column definition list" };
+            return self.unsupported(call.span(), format!("{what} for a built-in function in ROWS FROM"));
+        }
+        Ok(if name == "unnest" && bound.len() > 1 { unnested(bound) } else { vec![Member::BuiltIn(name, bound)] })
+    }
+
+    /// The set that a member fills, and the columns that show it.
+    fn member_set(&mut self, member: Member, span: Span) -> Result<(SetCall, Vec<(String, Expr)>)> {
+        let (set, name) = match member {
+            Member::Routine(call) => {
+                let output = call.routine.outputs().next().map(|output| output.name.clone()).filter(|name| !name.is_empty());
+                let name = output.unwrap_or_else(|| call.routine.name.clone());
+                let (id, ty) = (self.result_column(&name, &call.callee), call.callee.returns);
+                ((id, crate::plan::routine::function(call.routine.volatility(), true), call.into_args(), ty), name)
+            }
+            Member::BuiltIn(function, bound) => {
+                let types: Vec<DataType> = bound.iter().map(Expr::ty).collect();
+                let call = resolve_function(&function, &types, false).map_err(|e| self.at(span, e))?;
+                self.asked.calls(call.def.oid);
+                let (args, fields) = (self.call_args(&call, bound, span)?, set_columns(&call));
+                if fields.len() > 1 {
+                    let id = self.column(function, DataType::RECORD, -1);
+                    let field = |(index, (name, ty)): (usize, (&str, DataType))| {
+                        (name.to_owned(), Expr::Field { input: Box::new(self.column_expr(id)), index, ty })
+                    };
+                    return Ok(((id, FunctionRef(call.def), args, DataType::RECORD), fields.into_iter().enumerate().map(field).collect()));
+                }
+                let name = fields.first().map_or(function, |f| f.0.to_owned());
+                ((self.column(name.clone(), call.returns, -1), FunctionRef(call.def), args, call.returns), name)
+            }
+        };
+        let value = self.column_expr(set.0);
+        Ok((set, self.composite_fields(&value).unwrap_or_else(|| vec![(name, value)])))
     }
 
     /// Several functions as one relation.
-    fn side_by_side(
-        &mut self,
-        calls: Vec<(String, Vec<Expr>)>,
-        name: &str,
-        ordinality: bool,
-        alias: Option<&ast::TableAlias>,
-        span: Span,
-    ) -> Result<FromItem> {
+    fn side_by_side(&mut self, members: Vec<Member>, ordinality: bool, alias: Option<&ast::TableAlias>, span: Span) -> Result<FromItem> {
+        let name = match members.first() {
+            Some(Member::BuiltIn(name, _)) => name.clone(),
+            Some(Member::Routine(call)) => call.routine.name.clone(),
+            None => "unnest".to_owned(),
+        };
         let (mut sets, mut exprs, mut cols) = (Vec::new(), Vec::new(), Vec::new());
-        for (function, bound) in calls {
-            let types: Vec<DataType> = bound.iter().map(Expr::ty).collect();
-            let call = resolve_function(&function, &types, false).map_err(|e| self.at(span, e))?;
-            self.asked.calls(call.def.oid);
-            let args = self.call_args(&call, bound, span)?;
-            let fields = set_columns(&call);
-            if fields.len() <= 1 {
-                let name = fields.first().map_or(function, |f| f.0.to_owned());
-                let id = self.column(name.clone(), call.returns, -1);
-                sets.push((id, FunctionRef(call.def), args, call.returns));
-                let value = self.column_expr(id);
-                for (name, field) in self.composite_fields(&value).unwrap_or_else(|| vec![(name, value)]) {
-                    let id = self.column_for(name.clone(), &field);
-                    exprs.push((id, field));
-                    cols.push(ScopeCol { name, id });
-                }
-                continue;
-            }
-            let record = self.column(function, DataType::RECORD, -1);
-            sets.push((record, FunctionRef(call.def), args, DataType::RECORD));
-            for (index, (name, ty)) in fields.into_iter().enumerate() {
-                let id = self.column(name, ty, -1);
-                exprs.push((id, Expr::Field { input: Box::new(self.column_expr(record)), index, ty }));
-                cols.push(ScopeCol { name: name.to_owned(), id });
+        for member in members {
+            let (set, fields) = self.member_set(member, span)?;
+            sets.push(set);
+            for (name, field) in fields {
+                let id = self.column_for(name.clone(), &field);
+                exprs.push((id, field));
+                cols.push(ScopeCol { name, id });
             }
         }
         if ordinality {
@@ -225,16 +245,7 @@ impl Binder<'_> {
         let rel = Rel::ProjectSet { input: Box::new(Rel::OneRow), sets };
         let rel = Rel::Project { input: Box::new(rel), exprs };
         let kind = RelKind::Function;
-        let mut entry = RelEntry {
-            name: name.to_owned(),
-            schema: None,
-            oid: None,
-            cols,
-            scalar: false,
-            table: None,
-            kind,
-            presence: Default::default(),
-        };
+        let mut entry = RelEntry { name, schema: None, oid: None, cols, scalar: false, table: None, kind, presence: Default::default() };
         if let Some(alias) = alias {
             self.rename(&mut entry, alias)?;
         }
@@ -337,7 +348,6 @@ impl Binder<'_> {
         if bound.len() == 1 {
             return self.function_rel("unnest", bound, false, ordinality, alias, span);
         }
-        let calls = bound.into_iter().map(|array| ("unnest".to_owned(), vec![array])).collect();
-        self.side_by_side(calls, "unnest", ordinality, alias, span)
+        self.side_by_side(unnested(bound), ordinality, alias, span)
     }
 }

@@ -1,8 +1,13 @@
 //! What the query of an existing view reads, for the system catalog.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use super::Binder;
 use crate::catalog::descriptor::Oid;
+use crate::catalog::routine::{Body, Routine};
 use crate::error::{Result, SqlError};
+use crate::front::variables::Variables;
 use crate::front::{self, Statement};
 use crate::plan::PlanContext;
 
@@ -11,12 +16,34 @@ use crate::plan::PlanContext;
 /// # Errors
 /// Those of the query, if it is not valid in the catalog of `cx`.
 pub fn columns_read(cx: &PlanContext<'_>, query: &str) -> Result<Vec<(Oid, u32)>> {
+    read_with(cx, query, None)
+}
+
+/// The same for the body of a routine. A body that is a string names no columns until it runs.
+///
+/// # Errors
+/// Those of its queries.
+pub fn columns_read_by(cx: &PlanContext<'_>, routine: &Routine) -> Result<Vec<(Oid, u32)>> {
+    let queries = match &routine.body {
+        Body::Return(query) => std::slice::from_ref(query),
+        Body::Atomic(queries) => &queries[..],
+        Body::Source(_) | Body::Aggregate(_) => &[],
+    };
+    let mut read = BTreeSet::new();
+    for query in queries {
+        let variables = Variables::of_parameters(&routine.name, routine.inputs().map(|input| (input.name.as_str(), input.ty)));
+        read.extend(read_with(cx, query, Some(Arc::new(variables)))?);
+    }
+    Ok(read.into_iter().collect())
+}
+
+fn read_with(cx: &PlanContext<'_>, query: &str, variables: Option<Arc<Variables>>) -> Result<Vec<(Oid, u32)>> {
     let no_query = || SqlError::internal("a view without a query");
     let parsed = front::parse_one(query)?.ok_or_else(no_query)?;
     let Statement::Query { ast, .. } = &parsed.statement else { return Err(no_query()) };
     front::with_stack(parsed.depth, || {
         let mut params = Vec::new();
-        let mut binder = Binder::new(cx, &parsed.source, &mut params);
+        let mut binder = Binder::new(cx, &parsed.source, &mut params).with_variables(variables);
         binder.statement(ast)?;
         Ok(std::mem::take(&mut binder.asked).finish(&binder.cols).own_reads())
     })

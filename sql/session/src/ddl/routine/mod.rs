@@ -175,10 +175,19 @@ impl DdlRun<'_> {
         }
     }
 
+    /// [`Self::find_routine`] for a name in DROP or ALTER. Once a mode is written, the list is of the input types alone.
+    fn named_routine(&self, word: RoutineWord, named: &RoutineName, types: Option<&[DataType]>) -> Result<Option<Arc<Routine>>> {
+        let has_modes = named.parameters.iter().flatten().any(|parameter| parameter.mode.is_some());
+        match types.filter(|_| has_modes) {
+            Some(types) if !self.visible_routines(&named.name)?.iter().any(|routine| routine.input_types() == types) => Ok(None),
+            _ => self.find_routine(word, &named.name, types),
+        }
+    }
+
     /// A copy of a routine that the role owns.
     fn owned_routine(&mut self, word: RoutineWord, named: &RoutineName) -> Result<Routine> {
         let types = named.parameters.as_deref().map(|parameters| self.input_types(parameters)).transpose()?;
-        let Some(routine) = self.find_routine(word, &named.name, types.as_deref())? else {
+        let Some(routine) = self.named_routine(word, named, types.as_deref())? else {
             let (noun, name) = (if word == RoutineWord::Routine { "function" } else { word.word() }, display(&named.name));
             let built_in = crate::functions::functions_named(&self.split_name(&named.name)?.1);
             if built_in.iter().any(|def| types.as_ref().is_none_or(|types| def.args == types)) {

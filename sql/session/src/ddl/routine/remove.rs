@@ -18,7 +18,7 @@ impl DdlRun<'_> {
     /// The routine that a DROP names; `None` if it may be absent and is.
     fn routine_to_drop(&mut self, word: RoutineWord, if_exists: bool, named: &RoutineName) -> Result<Option<Oid>> {
         let types = named.parameters.as_deref().map(|parameters| self.input_types(parameters)).transpose();
-        let routine = match types.and_then(|types| self.find_routine(word, &named.name, types.as_deref())) {
+        let routine = match types.and_then(|types| self.named_routine(word, named, types.as_deref())) {
             Ok(Some(routine)) => routine,
             Err(error) if !matches!(error.code, SqlState::UNDEFINED_OBJECT | SqlState::INVALID_SCHEMA_NAME) => return Err(error),
             _ => return self.drop_absent(&absent(word, if_exists, named)).map(|()| None),

@@ -39,6 +39,10 @@ impl Machine {
         if let Some(name) = known.as_ref().filter(|name| host.is_open(name)) {
             return Err(SqlError::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{name}\" already in use")));
         }
+        let variable = &self.code.variables[cursor];
+        if known.is_none() && variable.constant {
+            return Err(SqlError::new(SqlState::of("22005"), format!("variable \"{}\" is declared CONSTANT", variable.name)));
+        }
         let name = match query {
             Query::Static(sql) => host.open(known.as_deref(), *sql, &self.frame, scroll).await?,
             Query::Dynamic(text, using) => {

@@ -327,7 +327,7 @@ impl Parser<'_> {
     fn statement(&mut self) -> Result<()> {
         if matches!(self.peek_at(1), Some(Token::Assignment | Token::Eq | Token::LBracket | Token::Period))
             && self.name_at(0).is_some()
-            && self.word() != "return"
+            && (self.word() != "return" || matches!(self.peek_at(1), Some(Token::Assignment | Token::Eq)))
         {
             return self.assignment();
         }
