@@ -86,11 +86,15 @@ pub enum Control {
     IndexEntryOwner,
     /// E1: a new row waits for the uncommitted rows that it would exclude. Off: it is compared with committed rows only.
     ExclusionClaims,
+    /// One statement changes a row at most once. Off: each of its parts changes the row again.
+    SingleChange,
+    /// An index that the upgrade finds to disagree with its table is closed to readers until it is rebuilt. Off: queries keep reading it.
+    InvalidIndexes,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 38] = [
+    pub const ALL: [Control; 40] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -129,6 +133,8 @@ impl Control {
         Control::ConstraintPointReads,
         Control::IndexEntryOwner,
         Control::ExclusionClaims,
+        Control::SingleChange,
+        Control::InvalidIndexes,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

@@ -118,6 +118,8 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::ConstraintPointReads, "foreign_keys", RepeatableRead, &[]),
         sql_case(Control::IndexEntryOwner, "index_builds", Serializable, &[]),
         sql_case(Control::ExclusionClaims, "constraints", ReadCommitted, &[]),
+        sql_case(Control::SingleChange, "writing_ctes", ReadCommitted, &[]),
+        sql_case(Control::InvalidIndexes, "upgrade", ReadCommitted, &[]),
     ]
 }
 

@@ -46,6 +46,14 @@ fn planted_damage_is_found() {
     assert!(report.kinds().contains(&"LostWrite in derived: audit of writes"), "{report}");
 }
 
+/// Every node dies after each step of the migrations, and one index cannot be rebuilt at first.
+#[test]
+fn the_upgrade_resumes_and_retries() {
+    watch_panics();
+    let report = run(Plan::with(1, Overrides { scenarios: Some(vec!["upgrade".into()]), ..sql() }), false);
+    assert!(report.wrong.is_empty(), "{report}");
+}
+
 /// Runs the seeds on two threads, and panics with what was wrong.
 fn all_right(seeds: &[u64]) {
     watch_panics();

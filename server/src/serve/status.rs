@@ -137,6 +137,10 @@ fn transactions(node: &Node) -> Vec<Metric> {
 fn statements(node: &Node) -> Vec<Metric> {
     let mut metrics = vec![];
     metrics.push(Metric::gauge("sql_cached_plans", "Plans in the cache.", node.database.cached_plans() as u64));
+    let help = "Objects that this node failed to migrate after an upgrade, and tries again.";
+    metrics.push(Metric::gauge("sql_migration_failures", help, node.database.migration_failures() as u64));
+    let help = "Indexes that disagree with their tables, and that no query reads until they are rebuilt.";
+    metrics.push(Metric::gauge("sql_invalid_indexes", help, node.database.invalid_indexes() as u64));
     let heavy = meridian_clock::heavy::figures();
     metrics.push(Metric::gauge("sql_heavy_running", "Statements that compute on threads of their own.", heavy.busy as u64));
     metrics.push(Metric::gauge("sql_heavy_waiting", "Statements that would, and find no thread.", heavy.waiting as u64));

@@ -36,6 +36,9 @@ const TAIL_FIELD: u32 = 1;
 /// The number of the field with a partition's own column order, since [`COLUMN_ORDER`].
 const COLUMN_ORDER_FIELD: u32 = 3;
 
+/// The number of the field with the ids of a table's damaged indexes, since [`Version::GATEWAY_LEASES`].
+const DAMAGED_INDEXES_FIELD: u32 = 12;
+
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
 /// Transient fields are in neither head nor tail. A field of the descriptor that is in none of the three lists is a compile error.
 macro_rules! stored_form {
@@ -235,6 +238,7 @@ stored_form! {
         beside: Vec<u32>,
         clustered: bool,
     }
+    transient { damaged }
 }
 
 /// The tails of a relation and of its columns and indexes. Columns and indexes with a default tail are left out.
@@ -318,7 +322,10 @@ impl Descriptor {
             Descriptor::Role(role) => writer.field(since, TAIL_FIELD, &RoleTail::of(role)),
             Descriptor::Relation(relation) => {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
-                writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)
+                writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
+                let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
+                let damaged: Vec<u32> = indexes.filter(|index| index.damaged).map(|index| index.id).collect();
+                writer.field(Version::GATEWAY_LEASES, DAMAGED_INDEXES_FIELD, &damaged)
             }
             Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) => Ok(()),
         }
@@ -332,6 +339,10 @@ impl Descriptor {
             Descriptor::Relation(relation) => {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;
+                let damaged: Vec<u32> = fields.take(DAMAGED_INDEXES_FIELD)?;
+                if let RelationKind::Table(table) = &mut relation.kind {
+                    table.indexes.iter_mut().for_each(|index| index.damaged = damaged.contains(&index.id));
+                }
             }
             Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) => {}
         }

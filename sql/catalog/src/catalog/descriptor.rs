@@ -492,6 +492,8 @@ pub struct IndexDescriptor {
     pub beside: Vec<u32>,
     /// `CLUSTER ON`: only shown.
     pub clustered: bool,
+    /// Its entries disagree with its table. It is write-only until it is rebuilt.
+    pub damaged: bool,
 }
 
 impl Default for IndexDescriptor {
@@ -520,6 +522,7 @@ impl Default for IndexDescriptor {
             zone: None,
             beside: Vec::new(),
             clustered: false,
+            damaged: false,
         }
     }
 }
@@ -690,6 +693,11 @@ impl RelationDescriptor {
 }
 
 impl IndexDescriptor {
+    /// Whether it is closed to readers because of damage, and not because it is still being built.
+    pub fn needs_rebuild(&self) -> bool {
+        self.damaged && self.state != IndexState::Public
+    }
+
     /// Whether the index is only noted: it has no entries, and no query reads it.
     pub fn is_noted(&self) -> bool {
         !self.inverted && self.exclusion.is_none() && matches!(self.method.as_deref(), Some("gin" | "gist" | "spgist"))

@@ -13,16 +13,21 @@ fn key(name: &str) -> Key {
 
 impl CatalogStore {
     /// Whether a node has finished this migration.
-    pub async fn has_migrated(&self, name: &'static str) -> Result<bool> {
-        self.internal(move |txn| Box::pin(async move { Ok(read(txn, key(name)).await?.is_some()) })).await
+    pub async fn has_migrated(&self, name: &str) -> Result<bool> {
+        self.internal(|txn| {
+            let key = key(name);
+            Box::pin(async move { Ok(read(txn, key).await?.is_some()) })
+        })
+        .await
     }
 
     /// Records that it is finished.
-    pub async fn mark_migrated(&self, name: &'static str) -> Result<()> {
-        self.internal(move |txn| {
+    pub async fn mark_migrated(&self, name: &str) -> Result<()> {
+        self.internal(|txn| {
+            let key = key(name);
             Box::pin(async move {
-                read(txn, key(name)).await?;
-                Ok(txn.put(key(name), Bytes::from_static(b"done"), Expect::AsRead)?)
+                read(txn, key.clone()).await?;
+                Ok(txn.put(key, Bytes::from_static(b"done"), Expect::AsRead)?)
             })
         })
         .await

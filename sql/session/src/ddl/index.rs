@@ -194,7 +194,19 @@ impl DdlRun<'_> {
         if let RelationKind::Table(t) = &mut relation.kind
             && let Some(index) = t.indexes.iter_mut().find(|i| i.id == index)
         {
-            index.state = IndexState::Public;
+            (index.state, index.damaged) = (IndexState::Public, false);
+            self.changes.put_relation(relation);
+        }
+    }
+
+    /// Closes an index that disagrees with its table to readers. Writers keep maintaining it.
+    pub fn invalidate_index(&mut self, table: Oid, index: u32) {
+        let Some(relation) = self.catalog().relations.get(&table) else { return };
+        let mut relation = relation.as_ref().clone();
+        if let RelationKind::Table(t) = &mut relation.kind
+            && let Some(index) = t.indexes.iter_mut().find(|i| i.id == index && i.state == IndexState::Public)
+        {
+            (index.state, index.damaged) = (IndexState::WriteOnly, true);
             self.changes.put_relation(relation);
         }
     }

@@ -147,8 +147,17 @@ impl DdlRun<'_> {
         let keys = columns.iter().map(|c| own(c)).collect::<Result<Vec<u32>>>()?;
         let include = included.iter().map(|c| own(c)).collect::<Result<Vec<u32>>>()?;
         let keys = index.keys.iter().zip(keys).map(|(key, column)| IndexKey { column, ..key.clone() }).collect();
-        let copy =
-            IndexDescriptor { id: table.next_index, oid, name, keys, include, constraint, state: IndexState::Public, ..index.clone() };
+        let copy = IndexDescriptor {
+            id: table.next_index,
+            oid,
+            name,
+            keys,
+            include,
+            constraint,
+            state: IndexState::Public,
+            damaged: false,
+            ..index.clone()
+        };
         table.next_index += 1;
         table.indexes.push(copy);
         Ok(oid)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -164,6 +164,8 @@ pub struct Database {
     pub(super) witness: OnceLock<Arc<dyn Witness>>,
     /// Below it lie the files that COPY may use.
     pub(super) copy_dir: OnceLock<PathBuf>,
+    /// Objects that failed in the last pass of the upgrade's migrations.
+    pub(super) migration_failures: AtomicUsize,
     /// When this gateway started, microseconds since 2000-01-01 UTC.
     pub(super) started: i64,
 }
@@ -191,6 +193,7 @@ impl Database {
             door,
             witness: OnceLock::new(),
             copy_dir: OnceLock::new(),
+            migration_failures: AtomicUsize::new(0),
         })
     }
 

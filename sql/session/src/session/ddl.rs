@@ -209,7 +209,9 @@ impl Session {
         // The statement itself reports a table that is missing.
         let Ok(relation) = self.relation(&create.table).await else { return Ok(None) };
         let mut indexes = relation.table().into_iter().flat_map(|table| table.all_indexes());
-        let Some(index) = indexes.find(|index| index.name == *name && index.state == IndexState::WriteOnly) else { return Ok(None) };
+        let Some(index) = indexes.find(|index| index.name == *name && index.state == IndexState::WriteOnly && !index.damaged) else {
+            return Ok(None);
+        };
         Rights::new(&*self.catalog_of_rights().await?, self.database, self.env.role).own(&relation)?;
         Ok(Some((relation.id, index.id)))
     }
@@ -526,16 +528,21 @@ impl Session {
             Step::Remove { table, index } => {
                 self.change_catalog(Change::RemoveUnfilled { table: *table, index: *index }).await.map(|_| None)
             }
+            Step::Invalidate { table, index } => {
+                self.change_catalog(Change::Invalidate { table: *table, index: *index }).await.map(|_| None)
+            }
             Step::Pin(object) => self.change_catalog(Change::Pin(*object, self.env.view.clone())).await.map(|_| None),
         }
     }
 
-    /// Pins the definitions of each object in a transaction of its own.
-    pub(super) async fn pin_definitions(&mut self, objects: &[pin::Object]) -> Result<()> {
-        for object in objects {
-            self.in_own_transaction(&Step::Pin(*object)).await?;
-        }
-        Ok(())
+    /// Pins the definitions of an object, in a transaction of its own.
+    pub(super) async fn pin_definitions(&mut self, object: pin::Object) -> Result<()> {
+        self.in_own_transaction(&Step::Pin(object)).await.map(|_| ())
+    }
+
+    /// Closes an index to readers until it is rebuilt, in a transaction of its own.
+    pub(super) async fn invalidate_index(&mut self, table: Oid, index: u32) -> Result<()> {
+        self.in_own_transaction(&Step::Invalidate { table, index }).await.map(|_| ())
     }
 
     /// Takes a step in a transaction of its own, again while it meets conflicts.
@@ -625,6 +632,7 @@ impl DdlRun<'_> {
                 None => {}
             },
             Change::Publish { table, index } => self.publish_index(table, index),
+            Change::Invalidate { table, index } => self.invalidate_index(table, index),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
             Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
         }
@@ -645,6 +653,8 @@ pub(super) enum Change<'a> {
     LeaveTable { partition: Oid, copy: Oid },
     /// An index has been filled.
     Publish { table: Oid, index: u32 },
+    /// An index disagrees with its table.
+    Invalidate { table: Oid, index: u32 },
     /// Filling an index has failed.
     RemoveUnfilled { table: Oid, index: u32 },
     /// These go without a word, and what depends on them.
@@ -665,6 +675,8 @@ enum Step {
     Publish { table: Oid, index: u32 },
     /// Remove the index.
     Remove { table: Oid, index: u32 },
+    /// Close the index to readers.
+    Invalidate { table: Oid, index: u32 },
     /// Pin the definitions of an object.
     Pin(pin::Object),
 }

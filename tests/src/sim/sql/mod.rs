@@ -9,6 +9,7 @@
 //!   check       compares the history with the claims and with the errors that each level allows
 //!   storage     below SQL: split points, the number of entries in each index, planted damage
 //!   story       a violation with the transactions around it
+//!   upgrade     a run of its own: the migrations to cluster version 8 on nodes that die
 //! ```
 //! A run: the schema is created; clients run scripts and an auditor checks snapshots while the nemesis strikes; everything heals; every
 //! client must commit again; a last audit runs; then the whole history is checked.
@@ -21,6 +22,7 @@ mod scenarios;
 mod script;
 mod storage;
 mod story;
+mod upgrade;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +49,8 @@ pub use storage::split_key;
 const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
 /// Creating the schema, and the last audit, must end within this time.
 const PHASE_LIMIT: Duration = Duration::from_secs(120);
+/// The run of [`upgrade`] must end within this time.
+const UPGRADE_LIMIT: Duration = Duration::from_secs(600);
 /// Attempts at each script of the last audit.
 const AUDIT_ATTEMPTS: usize = 5;
 /// Sessions of each scenario, beside the plan's `clients`.
@@ -54,7 +58,7 @@ const SESSIONS_MIN: usize = 3;
 
 /// The names of all scenarios.
 pub fn scenario_names() -> impl Iterator<Item = &'static str> {
-    scenarios::ALL.iter().map(|(name, _)| *name)
+    scenarios::ALL.iter().chain(&scenarios::ON_REQUEST).map(|(name, _)| *name).chain([upgrade::NAME])
 }
 
 /// What the seed of a run with SQL stands for.
@@ -75,7 +79,11 @@ impl Workload {
         let drawn = scenarios::draw(plan.seed, rng);
         let mut scenarios = Vec::new();
         for asked in plan.overrides.scenarios.clone().unwrap_or(drawn) {
-            let (name, make) = scenarios::ALL.iter().find(|(name, _)| *name == asked).ok_or(format!("there is no scenario {asked}"))?;
+            let (name, make) = scenarios::ALL
+                .iter()
+                .chain(&scenarios::ON_REQUEST)
+                .find(|(name, _)| *name == asked)
+                .ok_or(format!("there is no scenario {asked}"))?;
             scenarios.push((*name, make(setting, &mut Entropy::seeded(plan.seed).fork(name).rng())));
         }
         let mut schema = Vec::new();
@@ -91,6 +99,9 @@ impl Workload {
 /// The phases of a run, on a cluster that is up.
 pub async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     let mut rng = Entropy::seeded(cluster.plan.seed).fork("sql workload").rng();
+    if cluster.plan.overrides.scenarios.as_deref().is_some_and(|names| names == [upgrade::NAME]) {
+        return timeout(UPGRADE_LIMIT, upgrade::run_phases(cluster, &mut rng)).await.map_err(|_| "the upgrade hangs")?;
+    }
     let workload = Workload::of(&cluster.plan, &mut rng)?;
     timeout(PHASE_LIMIT, set_up(cluster, &workload, &mut rng)).await.map_err(|_| "creating the schema hangs")??;
     let mut violations = Vec::new();

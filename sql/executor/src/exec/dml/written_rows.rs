@@ -13,6 +13,7 @@
 //! A cursor or portal with `FOR UPDATE` likewise skips the rows that later statements of its transaction have written ([`written_later`]).
 
 use bytes::Bytes;
+use meridian_clock::controls::{self, Control};
 use meridian_txn::api::{Columns, Get, Got};
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
@@ -35,6 +36,9 @@ pub struct WrittenRows {
 impl WrittenRows {
     /// An empty set for one execution of `plan`.
     pub fn of(plan: &Plan) -> Self {
+        if controls::off(Control::SingleChange) {
+            return WrittenRows::default();
+        }
         let (mut written, mut places) = (SmallVec::<[Oid; 4]>::new(), SmallVec::<[Oid; 4]>::new());
         walk::any_node(plan, &mut |plan| {
             match &plan.node {

@@ -50,7 +50,7 @@ impl DdlRun<'_> {
             let frozen = table.clone();
             for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
                 index.name = format!("{}_{scratch}", index.name);
-                index.state = IndexState::Public;
+                (index.state, index.damaged) = (IndexState::Public, false);
                 // One that was only noted has entries from here on.
                 index.inverted = has_terms(&frozen, index);
             }

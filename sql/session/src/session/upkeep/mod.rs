@@ -2,6 +2,7 @@
 
 pub mod changes;
 pub(super) mod pin;
+mod upgrade;
 mod verify_indexes;
 
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub async fn run(database: Arc<Database>) {
         database.catalog.prefetch(),
         follow_statistics(&database),
         changes::run(&database),
-        pin::run(&database),
+        upgrade::run(&database),
         give_a_range(&**database.kv()),
         sweep(&database)
     );

@@ -1,17 +1,15 @@
 //! The migration that pins the definitions of earlier releases ([`crate::catalog::pinned`]).
 //!
-//! Each node runs it once, as soon as the cluster version allows. It binds every definition as a statement would, and stores the result if
+//! It binds every definition as a statement would, and stores the result if
 //! that differs. Pinning a pinned definition changes nothing, so nodes can run it at the same time, and again after a restart. Each object
 //! is one schema change in a transaction of its own. Until it has run, renames keep the older form right as they did before.
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
-use meridian_txn::api::TxnOptions;
-
-use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID, RelationDescriptor};
-use crate::catalog::pinned::{self, Definition, each_definition};
+use super::upgrade::open_session;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::pinned::{Definition, each_definition};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::{TypeDescriptor, TypeKind};
@@ -21,18 +19,10 @@ use crate::front::{parse_expression, parse_one};
 use crate::functions::SessionView;
 use crate::plan::PlanContext;
 use crate::plan::bind::stored::{self, Named, Purpose};
-use crate::session::api::SessionStart;
-use crate::session::{Database, Session};
+use crate::session::Database;
 use crate::system_catalog::Lookup;
 use crate::types::own::{self, Seen};
 use crate::value::neutral_session;
-
-/// How often a node checks whether the cluster version has risen.
-const VERSION_POLL: Duration = Duration::from_secs(1);
-/// How long a node waits after a failure.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
-/// The process id of the migration's session. Clients have positive ones.
-const MIGRATION_PID: i32 = -1;
 
 /// An object that can have definitions.
 #[derive(Clone, Copy, Debug)]
@@ -41,39 +31,31 @@ pub(in crate::session) enum Object {
     Type(Oid),
 }
 
-/// Waits for the cluster version, and returns when all definitions are pinned.
-pub(super) async fn run(database: &Arc<Database>) {
-    while !database.kv().version().allows(pinned::SINCE) {
-        tokio::time::sleep(VERSION_POLL).await;
+/// Pins what is left in all databases. Returns the number of objects that failed.
+pub(super) async fn pin_all(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>) -> usize {
+    let databases: Vec<(Oid, String)> = catalog.databases.values().map(|database| (database.id, database.name.clone())).collect();
+    let mut failures = 0;
+    for (oid, name) in databases {
+        let (objects, failures_before) = (unpinned(catalog, oid).await, failures);
+        for object in &objects {
+            if let Err(error) = pin_one(database, catalog, oid, *object).await {
+                tracing::warn!(database = name, ?object, %error, "pinning a definition failed, and will be tried again");
+                failures += 1;
+            }
+        }
+        if !objects.is_empty() && failures == failures_before {
+            tracing::info!(database = name, objects = objects.len(), "pinned the definitions of an earlier release");
+        }
     }
-    while let Err(error) = pin_all(database).await {
-        tracing::debug!(%error, "stored definitions are not pinned yet");
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
+    failures
 }
 
-async fn pin_all(database: &Arc<Database>) -> Result<()> {
-    let mut txn = database.kv().begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-    let catalog = database.catalog.snapshot(txn.as_mut()).await;
-    txn.rollback().await;
-    let catalog = catalog?;
-    let user = catalog.role(ROOT_ROLE_OID).map(|root| root.name.clone()).unwrap_or_default();
-    let databases: Vec<(Oid, String)> = catalog.databases.values().map(|database| (database.id, database.name.clone())).collect();
-    for (oid, name) in databases {
-        let objects = unpinned(&catalog, oid).await;
-        if objects.is_empty() {
-            continue;
-        }
-        let parameters = vec![("default_transaction_read_only".into(), "off".into())];
-        let start = SessionStart { user: user.clone(), database: name.clone(), parameters, client: String::new(), facts: vec![] };
-        let mut session = Session::open(database.clone(), start, MIGRATION_PID).await?;
-        let types = session.env.types.clone();
-        let outcome = own::within(&types, pin!(session.pin_definitions(&objects))).await;
-        session.close().await;
-        outcome?;
-        tracing::info!(database = name, objects = objects.len(), "pinned the definitions of an earlier release");
-    }
-    Box::pin(super::verify_indexes::run(database, &catalog, MIGRATION_PID)).await
+async fn pin_one(database: &Arc<Database>, catalog: &CatalogSnapshot, within: Oid, object: Object) -> Result<()> {
+    let mut session = open_session(database, catalog, within).await?;
+    let types = session.env.types.clone();
+    let outcome = own::within(&types, pin!(session.pin_definitions(object))).await;
+    session.close().await;
+    outcome
 }
 
 fn objects_of(catalog: &CatalogSnapshot, database: Oid) -> Vec<Object> {

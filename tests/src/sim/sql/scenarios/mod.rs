@@ -16,6 +16,7 @@ mod migrations;
 mod moved_rows;
 mod privileges;
 mod snapshots;
+mod writing_ctes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,6 +67,9 @@ pub const ALL: [(&str, Constructor); 12] = [
     ("deadlocks", deadlocks::new),
     ("advisory", advisory::new),
 ];
+
+/// Scenarios that run only when they are asked for by name. A new entry of [`ALL`] would give the recorded seeds other scenarios.
+pub const ON_REQUEST: [(&str, Constructor); 1] = [("writing_ctes", writing_ctes::new)];
 
 /// The scenarios of a seed: consecutive seeds take turns, and some get a second one, whose DDL and locks must not disturb the first.
 pub fn draw(seed: u64, rng: &mut Rng) -> Vec<String> {
