@@ -4,6 +4,7 @@
 //! plans` writes the answers anew, a path instead of 1 the files to a directory: the diff is the review. The catalog is the fixture below.
 
 mod fixture;
+mod released_api;
 
 use fixture::{catalog, context, session};
 use meridian_sql::front::{ExplainOptions, parse};

@@ -99,6 +99,10 @@ fn from_any_node() -> Result<()> {
     let (_, outcome) = end(waiting)?;
     ensure!((outcome.code.as_str(), outcome.closed) == ("57P01", true), "{outcome:?}");
 
+    let mut far = Client::connect(port_of(2), "root", "defaultdb")?;
+    let far_pid = ok(&mut far, "SELECT pg_backend_pid()")?.concat();
+    ensure!(ok(&mut here, &format!("SELECT ssl FROM pg_stat_ssl WHERE pid = {far_pid}"))? == ["f"]);
+
     // A node that is stopped holds nobody up.
     cluster.act("pause", 3)?;
     let began = Instant::now();

@@ -122,8 +122,23 @@ fn rules_decide_who_comes_in_and_traces_tell_no_password() -> Result<()> {
     hang_up(server.pid())?;
     wait_until("the new rules", SOON, || node.psql("eve", "eve-geheim", "", "SELECT 1").is_ok_and(|said| said == "1"))?;
 
+    connections_are_shown(&node)?;
     pages(&node, &server)?;
     no_password_is_seen(&node, &server, &dir)
+}
+
+/// `pg_stat_ssl` agrees with what psql says of its own connection.
+fn connections_are_shown(node: &Secured) -> Result<()> {
+    let own = "FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
+    for with in ["", "ssl_max_protocol_version=TLSv1.2"] {
+        let app = |statement: &str| node.psql("eve", "eve-geheim", with, statement);
+        let shown = app(&format!("SELECT format('protocol: %s, cipher: %s,', version, cipher) {own} AND ssl AND client_dn IS NULL"))?;
+        ensure!(shown.starts_with("protocol") && app("\\conninfo")?.contains(&shown), "{shown}");
+    }
+    let query = format!("SELECT client_dn LIKE '%/CN=root%', issuer_dn LIKE '%/CN=%', client_serial > 0, bits IN (128, 256) {own}");
+    let shown = node.psql("boss", "", &node.certificate(), &query)?;
+    ensure!(shown == "t|t|t|t", "{shown}");
+    Ok(())
 }
 
 /// Who sees the pages for administrators.

@@ -31,9 +31,9 @@ pub use crate::allocator::{Action, Candidate, Policy, can_spare};
 pub use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS, classify_load};
 pub use crate::span_config::Wishes;
 
-/// The former name of [`LoadPattern`].
-#[deprecated(note = "renamed to `LoadPattern`")]
-pub type Shape = LoadPattern;
+/// The former name of [`LoadPattern`]. A type alias would not allow `use Shape::*`.
+#[doc(hidden)]
+pub use crate::load_pattern::LoadPattern as Shape;
 
 #[doc(hidden)]
 pub use crate::load_pattern::classify_load as shape;

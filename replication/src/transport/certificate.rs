@@ -17,6 +17,8 @@ use std::net::IpAddr;
 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
+use x509_parser::objects::{oid_registry, oid2abbrev};
+use x509_parser::x509::X509Name;
 
 /// The name of nodes.
 pub const NODE: &str = "meridian:node";
@@ -83,6 +85,35 @@ impl Certificate {
     pub fn may_be_an_older_nodes(&self) -> bool {
         !self.uris.iter().any(|uri| uri.starts_with("meridian:")) && self.serves && !self.hosts.is_empty()
     }
+}
+
+/// The subject, serial number and issuer of a certificate, as `pg_stat_ssl` shows them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identification {
+    /// The distinguished name of its subject, such as `/O=Example/CN=root`.
+    pub subject: String,
+    /// Its serial number, in decimal.
+    pub serial: String,
+    /// The distinguished name of its issuer.
+    pub issuer: String,
+}
+
+impl Identification {
+    /// Reads a certificate in DER; `None` if it is malformed.
+    pub fn read(der: &[u8]) -> Option<Self> {
+        let (_, read) = x509_parser::parse_x509_certificate(der).ok()?;
+        let (subject, issuer) = (distinguished_name(read.subject()), distinguished_name(read.issuer()));
+        Some(Identification { subject, serial: read.serial.to_string(), issuer })
+    }
+}
+
+fn distinguished_name(name: &X509Name<'_>) -> String {
+    let mut text = String::new();
+    for attribute in name.iter_attributes() {
+        let kind = oid2abbrev(attribute.attr_type(), oid_registry()).map_or_else(|_| attribute.attr_type().to_id_string(), str::to_owned);
+        text.extend(["/", &kind, "=", &String::from_utf8_lossy(attribute.as_slice())]);
+    }
+    text
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {

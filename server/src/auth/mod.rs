@@ -222,9 +222,9 @@ fn lines_now<T, Row>(
 #[deprecated(note = "renamed to `LoginPolicy`")]
 pub type Door = LoginPolicy;
 
-/// The former name of [`RequiredAuth`].
-#[deprecated(note = "renamed to `RequiredAuth`")]
-pub type Entrance = RequiredAuth;
+/// The former name of [`RequiredAuth`]. A type alias would not allow `use Entrance::*`.
+#[doc(hidden)]
+pub use RequiredAuth as Entrance;
 
 /// The former name of [`LoginThrottle`].
 #[deprecated(note = "renamed to `LoginThrottle`")]

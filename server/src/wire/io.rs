@@ -112,6 +112,14 @@ impl ClientIo {
         matches!(self.socket, Socket::Tls(_))
     }
 
+    /// The state of TLS, if it is on.
+    pub(super) fn tls(&self) -> Option<&rustls::ServerConnection> {
+        match &self.socket {
+            Socket::Tls(stream) => Some(stream.get_ref().1),
+            Socket::Plain(..) => None,
+        }
+    }
+
     /// The certificates that the client has shown, its own first.
     pub fn client_certificates(&self) -> &[CertificateDer<'static>] {
         match &self.socket {

@@ -265,6 +265,9 @@ impl SqlListener {
             ("ssl", if self.config.keys.is_some() { "on" } else { "off" }.to_owned()),
         ];
         let mut session = place.serve(Session::open(self.database.clone(), start, self.sessions.free_pid())).await?;
+        if let Some(tls) = io.tls().zip(self.config.keys.as_ref()).and_then(|(tls, keys)| super::tls_details::of(tls, &keys.now())) {
+            session.set_tls(tls);
+        }
         let reserved = if session.is_superuser() { 0 } else { *reserved_connections };
         // Only clients that may stay take a seat. Those refused in a storm must not keep an administrator out, not even for a moment.
         if let Some(seat) = Seat::take(taken, max_connections - reserved) {

@@ -28,6 +28,7 @@ pub mod sink;
 pub mod socket;
 pub mod socket_watchdog;
 pub mod startup;
+mod tls_details;
 
 /// The former name of [`socket_watchdog`].
 #[deprecated(note = "renamed to `socket_watchdog`")]

@@ -44,8 +44,6 @@ pub struct Printer<'a> {
     pub queries: Option<&'a dyn Queries>,
     /// Outside of a query: what those within the expression may refer to.
     pub around: Option<&'a Scope<'a>>,
-    /// Names the objects that pinned text refers to by id.
-    pub objects: Option<&'a dyn Objects>,
     /// Something came that this module prints as it is written, which PostgreSQL may not.
     pub unsure: Cell<bool>,
 }
@@ -53,7 +51,11 @@ pub struct Printer<'a> {
 impl<'a> Printer<'a> {
     /// For what is no part of a query.
     pub fn new(columns: &'a [ColumnDescriptor], pretty: bool, relation: &'a dyn Fn(&str) -> String) -> Self {
-        Printer { columns, pretty, relation, scope: None, queries: None, around: None, objects: None, unsure: Cell::new(false) }
+        Printer { columns, pretty, relation, scope: None, queries: None, around: None, unsure: Cell::new(false) }
+    }
+
+    fn objects(&self) -> Option<&'a dyn Objects> {
+        self.queries?.objects()
     }
 }
 
@@ -61,6 +63,11 @@ impl<'a> Printer<'a> {
 pub trait Queries {
     /// The query, in sight of `outer`; `None` if it has something that is not known.
     fn inner(&self, query: &ast::Query, outer: &Scope<'_>) -> Option<String>;
+
+    /// Names the objects that pinned text refers to by id, in queries and in the expression around them.
+    fn objects(&self) -> Option<&dyn Objects> {
+        None
+    }
 }
 
 /// The catalog, as the session sees it for which a definition is printed.
@@ -125,7 +132,7 @@ impl Printer<'_> {
     }
 
     fn show(&self, expr: &mut Expr) {
-        match self.objects {
+        match self.objects() {
             Some(objects) => references::show_with(expr, &|value, ty| objects.object_text(value, ty)),
             None => references::show(expr),
         }
@@ -302,7 +309,7 @@ impl Printer<'_> {
         if let Some(table) = self.around.and_then(|around| around.relations.first()) {
             table.rename_references(&mut tree);
         }
-        if let Some(objects) = self.objects {
+        if let Some(objects) = self.objects() {
             name_relations(&mut tree, objects.catalog());
         }
         tree.to_string()

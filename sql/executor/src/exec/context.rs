@@ -75,6 +75,11 @@ pub trait ExecutorFunctions: Send {
         current.clone()
     }
 
+    /// The log of changed primary keys that open cursors follow, if the session keeps one.
+    fn key_changes(&mut self) -> Option<&mut KeyChanges> {
+        None
+    }
+
     /// Takes the lock on a sequence that `nextval` or `setval` is about to change, if that needs no wait. `false`: call [`Self::lock_sequence`].
     fn try_lock_sequence(&mut self, _sequence: Oid) -> bool {
         true
@@ -118,8 +123,6 @@ pub struct ExecContext<'a> {
     pub sequences: &'a mut Sequences,
     /// Constraint checks put off to commit.
     pub deferred: &'a mut DeferredChecks,
-    /// Changes of primary keys that open cursors follow.
-    pub key_changes: &'a mut KeyChanges,
     /// Randomness.
     pub rng: &'a mut Rng,
     /// Whether to stop.

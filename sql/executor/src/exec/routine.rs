@@ -9,7 +9,6 @@ use meridian_clock::Rng;
 use meridian_txn::api::KvTxn;
 
 use super::context::ExecContext;
-use super::dml::key_changes::KeyChanges;
 use super::fk::DeferredChecks;
 use super::sequence::Sequences;
 use super::spill::RowStore;
@@ -26,8 +25,6 @@ pub struct Borrowed<'a> {
     pub sequences: &'a mut Sequences,
     /// [`ExecContext::deferred`]
     pub deferred: &'a mut DeferredChecks,
-    /// [`ExecContext::key_changes`]
-    pub key_changes: &'a mut KeyChanges,
     /// [`ExecContext::rng`]
     pub rng: &'a mut Rng,
 }
@@ -74,7 +71,7 @@ pub enum Returned {
 
 async fn run(call: RoutineCall<'_>, cx: &mut ExecContext<'_>) -> Result<Returned> {
     cx.state.routine_calls += 1;
-    let borrowed = Borrowed { txn: &mut *cx.txn, sequences: cx.sequences, deferred: cx.deferred, key_changes: cx.key_changes, rng: cx.rng };
+    let borrowed = Borrowed { txn: &mut *cx.txn, sequences: cx.sequences, deferred: cx.deferred, rng: cx.rng };
     cx.functions.call_routine(call, borrowed).await
 }
 

@@ -1,16 +1,21 @@
 //! Sessions and their statements, cursors, locks and settings.
 
+use std::collections::BTreeMap;
+
 use super::Cx;
 use super::cells::{Row, array, row};
-use super::extras::{Activity, SettingInfo, SettingState};
+use super::extras::{Activity, SettingInfo, SettingState, Tls};
 use super::fixed;
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::object_locks::Lockable;
 use crate::catalog::table_locks;
+use crate::error::Result;
 use crate::exec::dml::describe::describe_key;
 use crate::rights::policy::is_secured;
 use crate::rights::{Privileges, predefined};
-use crate::types::{DataType, Datum};
+use crate::types::text_io::{Io, parse_text};
+use crate::types::{DataType, Datum, NO_TYPMOD};
+use crate::value::neutral_session;
 
 /// The type of addresses.
 const INET: DataType = DataType(869);
@@ -63,10 +68,27 @@ pub async fn locks(cx: &Cx<'_>) -> Vec<Row> {
 /// `pg_stat_activity`: the sessions of all nodes that answer. What one does is seen by those who have the privileges of its role or of `pg_read_all_stats`.
 pub async fn sessions(cx: &Cx<'_>) -> Vec<Row> {
     let all = cx.extras.activity(cx.session.backend_pid).await;
-    let (rights, catalog) = (cx.rights(), &cx.view.catalog);
-    let sees_all = rights.has(predefined::READ_ALL_STATS);
-    let seen = |a: &Activity| sees_all || catalog.role_named(&a.user).is_some_and(|role| rights.has(role.id));
-    all.iter().map(|a| session(cx, a, seen(a))).collect()
+    all.iter().map(|a| session(cx, a, is_seen(cx, a))).collect()
+}
+
+fn is_seen(cx: &Cx<'_>, session: &Activity) -> bool {
+    let rights = cx.rights();
+    rights.has(predefined::READ_ALL_STATS) || cx.view.catalog.role_named(&session.user).is_some_and(|role| rights.has(role.id))
+}
+
+/// `pg_stat_ssl`: the client connections whose details the role sees in `pg_stat_activity`.
+pub async fn ssl(cx: &Cx<'_>) -> Result<Vec<Row>> {
+    let sessions = cx.extras.activity(cx.session.backend_pid).await;
+    let encryption: BTreeMap<i32, Option<Tls>> = cx.extras.encryption().await.into_iter().collect();
+    let shown = sessions.iter().filter(|session| session.client_port.is_some() && is_seen(cx, session));
+    shown.filter_map(|session| Some(connection(session.pid, encryption.get(&session.pid)?.as_ref()))).collect()
+}
+
+fn connection(pid: i32, tls: Option<&Tls>) -> Result<Row> {
+    let Some(Tls { version, cipher, bits, client }) = tls else { return Ok(row![pid, false, (), (), (), (), (), ()]) };
+    let Some((subject, serial, issuer)) = client else { return Ok(row![pid, true, version, cipher, *bits, (), (), ()]) };
+    let serial = parse_text(DataType::NUMERIC, NO_TYPMOD, serial, Io::from(neutral_session()))?;
+    Ok(row![pid, true, version, cipher, *bits, subject, serial, issuer])
 }
 
 /// `pg_stat_gssapi`: nobody comes by it.

@@ -8,6 +8,19 @@ use crate::catalog::descriptor::Oid;
 use crate::error::Result;
 use crate::types::DataType;
 
+/// The TLS of a session's connection: a row of `pg_stat_ssl`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Tls {
+    /// Such as `TLSv1.3`.
+    pub version: String,
+    /// The cipher suite, under OpenSSL's name.
+    pub cipher: String,
+    /// The length of the cipher's key.
+    pub bits: i32,
+    /// Subject, decimal serial number and issuer of the client's certificate, if it has shown a valid one.
+    pub client: Option<(String, String, String)>,
+}
+
 /// A row of `pg_stat_activity`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Activity {
@@ -155,6 +168,10 @@ pub trait SystemExtras: Send + Sync {
     fn now_micros(&self) -> i64;
     /// Sessions of all nodes that answer, as the session `asking` asks for them.
     async fn activity(&self, asking: i32) -> Vec<Activity>;
+    /// The sessions of all nodes that answer, by process id, with the TLS of their connections.
+    async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {
+        vec![]
+    }
     /// All settings.
     fn settings(&self) -> Vec<SettingInfo>;
     /// The state of a setting in the session `pid`, where SHOW prints `shown` for it.

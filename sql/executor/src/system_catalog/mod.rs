@@ -30,7 +30,8 @@ mod acl;
 mod activity;
 mod asked;
 mod attributes;
-pub(crate) mod cells;
+pub(crate) mod build_config;
+mod cells;
 mod classes;
 mod constraints;
 mod definitions;
@@ -201,6 +202,8 @@ impl SystemCatalog {
             "pg_sequences" => return classes::pg_sequences(&cx).await,
             "pg_locks" => return Ok(activity::locks(&cx).await),
             "pg_stat_gssapi" => return Ok(activity::gssapi(&cx).await),
+            "pg_stat_ssl" => return activity::ssl(&cx).await,
+            "pg_config" => return Ok(build_config::rows()),
             "pg_stat_activity" => return Ok(activity::sessions(&cx).await),
             "pg_stat_database" => return Ok(statistics::databases(&cx).await),
             "pg_sequence_state" => return classes::sequence_states(&cx).await,

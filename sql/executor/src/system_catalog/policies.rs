@@ -35,12 +35,7 @@ fn printed(cx: &Cx<'_>, relation: &RelationDescriptor, policy: &Policy, text: Op
     let around = Scope { relations: vec![table], ..Scope::default() };
     let queries = Innermost(QueryPrinter { view: &cx.view, pretty: false });
     let print = |printer: &Printer<'_>, text: &String| {
-        let printer = Printer {
-            queries: Some(&queries),
-            around: Some(&around),
-            objects: printer.objects,
-            ..Printer::new(columns, false, printer.relation)
-        };
+        let printer = Printer { queries: Some(&queries), around: Some(&around), ..Printer::new(columns, false, printer.relation) };
         printer.expression(text)
     };
     text.map(|text| cx.view.print(columns, false, |printer| print(printer, text)))

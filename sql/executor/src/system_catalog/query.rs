@@ -149,11 +149,19 @@ impl Queries for Innermost<'_> {
     fn inner(&self, query: &ast::Query, outer: &Scope<'_>) -> Option<String> {
         self.0.query(query, Some(outer), None, false)
     }
+
+    fn objects(&self) -> Option<&dyn crate::deparse::Objects> {
+        Some(self.0.view)
+    }
 }
 
 impl Queries for QueryPrinter<'_> {
     fn inner(&self, query: &ast::Query, outer: &Scope<'_>) -> Option<String> {
         self.query(query, Some(outer), None, false).map(|text| moved(&text))
+    }
+
+    fn objects(&self) -> Option<&dyn crate::deparse::Objects> {
+        Some(self.view)
     }
 }
 

@@ -299,14 +299,14 @@ impl View {
     /// Gives expression text PostgreSQL's shape, over the columns of a table.
     pub fn print<T>(&self, columns: &[ColumnDescriptor], pretty: bool, with: impl FnOnce(&Printer<'_>) -> T) -> T {
         let relation = |name: &str| self.find(name).and_then(|oid| self.shown_name(oid)).unwrap_or_else(|| name.to_owned());
-        with(&Printer { objects: Some(self), ..Printer::new(columns, pretty, &relation) })
+        with(&Printer { queries: Some(&AsWritten(self)), ..Printer::new(columns, pretty, &relation) })
     }
 
     /// The same over the tables of a query, and whether all of it is printed as PostgreSQL would.
     pub fn print_in<T>(&self, scope: &Scope<'_>, pretty: bool, queries: &dyn Queries, with: impl FnOnce(&Printer<'_>) -> T) -> (T, bool) {
         let relation = |name: &str| self.find(name).and_then(|oid| self.shown_name(oid)).unwrap_or_else(|| name.to_owned());
         let (scope, queries) = (Some(scope), Some(queries));
-        let printer = Printer { scope, queries, objects: Some(self), ..Printer::new(&[], pretty, &relation) };
+        let printer = Printer { scope, queries, ..Printer::new(&[], pretty, &relation) };
         let printed = with(&printer);
         (printed, !printer.unsure.get())
     }
@@ -330,5 +330,18 @@ impl View {
         let wanted: std::collections::BTreeSet<u32> = key.referenced_columns.iter().copied().collect();
         let table = self.shown(self.catalog.relations.get(&key.referenced_table)?).table()?;
         table.all_indexes().find(|i| i.unique && i.keys.iter().map(|k| k.column).collect::<std::collections::BTreeSet<_>>() == wanted)
+    }
+}
+
+/// Leaves the queries in an expression as they are written, with the present names of their objects.
+struct AsWritten<'a>(&'a dyn crate::deparse::Objects);
+
+impl Queries for AsWritten<'_> {
+    fn inner(&self, _: &sqlparser::ast::Query, _: &Scope<'_>) -> Option<String> {
+        None
+    }
+
+    fn objects(&self) -> Option<&dyn crate::deparse::Objects> {
+        Some(self.0)
     }
 }

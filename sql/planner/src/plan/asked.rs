@@ -8,8 +8,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
+
+use meridian_txn::api::ObjectLock;
 
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::object_locks::Target;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
 use crate::functions::function_by_oid;
@@ -214,17 +218,22 @@ impl Asking {
                 }
             }
         }
-        Asked { wanted: self.places.into_iter().flat_map(|place| place.wanted).collect(), functions: self.functions, secured: self.secured }
+        let wanted = self.places.into_iter().flat_map(|place| place.wanted).collect();
+        Asked { wanted, functions: self.functions, secured: self.secured, ..Asked::default() }
     }
 }
 
-/// All that a statement asks for.
+/// All that a statement asks for: privileges and table locks.
 #[derive(Clone, Debug, Default)]
 pub struct Asked {
     wanted: Vec<Wanted>,
     functions: BTreeSet<Oid>,
     /// Policies hide rows from it, so nobody is told how many it has passed over.
     pub secured: bool,
+    /// The tables that it writes, and those whose rows it locks.
+    pub lock_targets: Vec<Target>,
+    /// The locks that follow from these targets, once the statement is prepared.
+    pub object_locks: Arc<[ObjectLock]>,
 }
 
 impl Asked {

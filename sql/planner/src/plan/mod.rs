@@ -113,8 +113,6 @@ pub struct Prepared {
     pub read_only: bool,
     /// Locks on whole tables that it takes first, in a cluster below version 8.
     pub table_locks: Arc<[table_locks::Lock]>,
-    /// Locks on the tables that it writes, and on those whose rows it locks.
-    pub object_locks: Arc<[ObjectLock]>,
     /// Relations it depends on, sorted: for privileges and invalidation.
     pub relations: Vec<Oid>,
     /// Whether the plan may be used again, by another execution of the same text under the same settings.
@@ -128,6 +126,11 @@ pub struct Prepared {
 }
 
 impl Prepared {
+    /// Locks on the tables that it writes, and on those whose rows it locks.
+    pub fn object_locks(&self) -> &Arc<[ObjectLock]> {
+        &self.asked.object_locks
+    }
+
     /// `42501` if the role may not run it.
     pub fn allowed(&self) -> Result<()> {
         self.denied.as_ref().map_or(Ok(()), |error| Err((**error).clone()))
@@ -158,11 +161,11 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
         let command = bound.command;
         let returns_rows = bound.returns_rows;
         let relations = finished.relations.clone();
+        finished.asked.object_locks = object_locks::for_statement(cx.catalog, &finished.asked.lock_targets);
         let asked = Arc::new(finished.asked.clone());
         let (cacheable, notices) = (finished.cacheable, finished.notices.clone());
         let read_only = !finished.writes;
         let table_locks = table_locks::needed(cx.catalog, &finished.locked);
-        let object_locks = object_locks::for_statement(cx.catalog, &finished.lock_targets);
         let rights = cx.role.map(|role| Rights::new(cx.catalog, cx.database, role));
         let denied = rights.and_then(|rights| finished.asked.check(&rights).err()).map(Box::new);
         if finished.collated {
@@ -174,19 +177,7 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "the statement's plan is nested too deeply")
                 .hint("Simplify it, for instance by joining fewer subqueries at a time."));
         }
-        Ok(Prepared {
-            plan: Arc::new(plan),
-            command,
-            returns_rows,
-            read_only,
-            table_locks,
-            object_locks,
-            relations,
-            cacheable,
-            notices,
-            denied,
-            asked,
-        })
+        Ok(Prepared { plan: Arc::new(plan), command, returns_rows, read_only, table_locks, relations, cacheable, notices, denied, asked })
     })
 }
 

@@ -206,6 +206,10 @@ pub trait Analyzer: Sync {
     }
     /// The columns of a query, its text with every name qualified, and the relations it reads.
     fn query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape>;
+    /// The collation of each column of a query. A column with `None`, or without an entry, has the default one.
+    fn collations(&self, _catalog: &CatalogSnapshot, _query: &Parsed) -> Result<Vec<Option<String>>> {
+        Ok(Vec::new())
+    }
 }
 
 /// Whether a default can be filled in without touching rows.
@@ -239,8 +243,6 @@ pub struct QueryShape {
     pub text: String,
     /// Relations it reads.
     pub depends_on: Vec<Oid>,
-    /// The collation of each column; `None` for the default.
-    pub collations: Vec<Option<String>>,
 }
 
 /// One DDL statement at work.

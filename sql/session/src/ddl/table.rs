@@ -80,6 +80,7 @@ impl DdlRun<'_> {
         let mut relation = self.empty_table(schema, name).await?;
         self.apply_options(&mut relation, create.persistence, &create.options)?;
         let shape = self.analyzer.query(self.changes.snapshot(), &create.query)?;
+        let collations = self.analyzer.collations(self.changes.snapshot(), &create.query)?;
         if create.columns.len() > shape.columns.len() {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "too many column names were specified"));
         }
@@ -89,7 +90,7 @@ impl DdlRun<'_> {
             // PostgreSQL: an untyped literal becomes text.
             let ty = if *ty == DataType::UNKNOWN { DataType::TEXT } else { *ty };
             self.may_use(ty)?;
-            let collation = shape.collations.get(position).cloned().flatten();
+            let collation = collations.get(position).cloned().flatten();
             push_column(&relation.name, table, ColumnDescriptor { collation, ..plain_column(name.clone(), ty, *typmod) })?;
         }
         if let Some(locality) = &create.options.locality {

@@ -13,6 +13,7 @@ use crate::types::DataType;
 impl DdlRun<'_> {
     pub(super) async fn create_view(&mut self, create: &CreateView) -> Result<()> {
         let shape = self.analyzer.query(self.changes.snapshot(), &create.query)?;
+        let collations = self.analyzer.collations(self.changes.snapshot(), &create.query)?;
         let temporary = |id: &Oid| self.catalog().relations.get(id).is_some_and(|r| self.is_temporary(r));
         let over_temporary = shape.depends_on.iter().any(temporary);
         if over_temporary && !create.temporary {
@@ -31,7 +32,7 @@ impl DdlRun<'_> {
                 return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
             }
             let ty = if ty == DataType::UNKNOWN { DataType::TEXT } else { ty };
-            let collation = shape.collations.get(position).cloned().flatten();
+            let collation = collations.get(position).cloned().flatten();
             columns.push(ColumnDescriptor { collation, ..view_column(position as u32 + 1, name, ty, typmod) });
         }
         let view = ViewDescriptor { columns, query: shape.text, depends_on: shape.depends_on };

@@ -174,8 +174,12 @@ impl Analyzer for SessionAnalyzer {
         // The query may name only what the role that stores it may name.
         let role = catalog.role_named(&self.view.user).map(|role| role.id);
         let shape = stored::store_query(&PlanContext { role, ..self.context(catalog, &lookup) }, query)?;
-        let collations = crate::plan::output_collations(query, &PlanContext { role, ..self.context(catalog, &lookup) })?;
-        Ok(QueryShape { columns: shape.columns, text: shape.text, depends_on: shape.depends_on, collations })
+        Ok(QueryShape { columns: shape.columns, text: shape.text, depends_on: shape.depends_on })
+    }
+
+    fn collations(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<Vec<Option<String>>> {
+        let (lookup, role) = (self.lookup(catalog), catalog.role_named(&self.view.user).map(|role| role.id));
+        crate::plan::output_collations(query, &PlanContext { role, ..self.context(catalog, &lookup) })
     }
 }
 

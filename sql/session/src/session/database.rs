@@ -24,7 +24,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::program::SqlPrograms;
 use crate::exec::spill::{DEFAULT_SPILL_BYTES, SpillArea};
 use crate::system_catalog::SystemCatalog;
-use crate::system_catalog::extras::{Cursor, PreparedStatement};
+use crate::system_catalog::extras::{Cursor, PreparedStatement, Tls};
 use crate::system_catalog::login_rules::LoginRuleSource;
 
 /// Counters of one gateway's SQL layer.
@@ -133,12 +133,18 @@ pub struct SessionEntry {
     pub cursors: BTreeMap<String, Cursor>,
     /// Cancels the present statement.
     pub cancel: CancelToken,
-    /// Its settings, as of their last change.
-    pub(super) settings: Arc<Mutex<Settings>>,
 }
 
 /// Sessions by process id.
 pub type SessionTable = BTreeMap<i32, SessionEntry>;
+
+/// What the system catalog shows of a session beside its [`SessionEntry`].
+#[derive(Debug)]
+pub(super) struct SessionDetails {
+    /// Its settings, as of their last change.
+    pub settings: Arc<Mutex<Settings>>,
+    pub tls: Option<Tls>,
+}
 
 /// SQL on one gateway.
 #[derive(Debug)]

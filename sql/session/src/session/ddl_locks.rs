@@ -129,7 +129,7 @@ impl Session {
             planned.prepared.allowed()?;
             let txn = self.transaction();
             let (locking, all_rows) = (txn.ddl, role.is_none() && txn.ddl.excludes_writers());
-            let mut locks = planned.prepared.object_locks.to_vec();
+            let mut locks = planned.prepared.object_locks().to_vec();
             if let Some(changes) = &txn.changes
                 && (all_rows || (locking.locks_sources && txn.isolation == Isolation::Serializable && changes.is_shared()))
             {

@@ -143,7 +143,7 @@ impl Session {
     async fn planned_and_locked(&mut self, statement: &Statement) -> Result<Arc<Planned>> {
         loop {
             let planned = self.planned(statement).await?;
-            let locks = &planned.prepared.object_locks;
+            let locks = planned.prepared.object_locks();
             if locks.is_empty() || self.may_run(&planned.prepared).is_err() || !self.lock_for_statement(locks).await? {
                 return Ok(planned);
             }

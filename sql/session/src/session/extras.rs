@@ -15,7 +15,9 @@ use crate::catalog::keys::sequence_key;
 use crate::catalog::object_locks::{Lockable, mode_name};
 use crate::catalog::{objects, table_locks};
 use crate::error::{Result, SqlError};
-use crate::system_catalog::extras::{Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SettingState, SystemExtras};
+use crate::system_catalog::extras::{
+    Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SettingState, SystemExtras, Tls,
+};
 use crate::system_catalog::login_rules::LoginRuleSource;
 
 /// The gateway's side of the system catalog.
@@ -38,6 +40,10 @@ impl SystemExtras for Extras {
         self.roster.everywhere(asking).await
     }
 
+    async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {
+        self.roster.encryption().await
+    }
+
     fn settings(&self) -> Vec<SettingInfo> {
         // As in PostgreSQL, SHOW has the session's identity and `pg_settings` does not.
         let listed = settings::listed().iter().filter(|def| !matches!(def.name, "is_superuser" | "role" | "session_authorization"));
@@ -45,7 +51,7 @@ impl SystemExtras for Extras {
     }
 
     fn setting_state(&self, pid: i32, name: &str, shown: &str) -> Option<SettingState> {
-        let settings = self.roster.sessions.lock().get(&pid)?.settings.clone();
+        let settings = self.roster.details.lock().get(&pid)?.settings.clone();
         Some(settings.lock().state(settings::definition(name)?, shown))
     }
 

@@ -153,6 +153,10 @@ impl ExecutorFunctions for SessionFunctions {
         self.newer_catalog.as_ref()
     }
 
+    fn key_changes(&mut self) -> Option<&mut crate::exec::dml::key_changes::KeyChanges> {
+        self.lent.as_mut().map(|lent| &mut lent.key_changes)
+    }
+
     fn catalog_to_scan(&mut self, current: &Arc<CatalogSnapshot>) -> Arc<CatalogSnapshot> {
         self.lent.as_mut().map_or(current, |lent| lent.scanned.get_or_insert_with(|| current.clone())).clone()
     }

@@ -18,6 +18,7 @@ use crate::catalog::object_locks::on_relation;
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
+use crate::exec::dml::key_changes::KeyChanges;
 use crate::exec::routine::Borrowed;
 use crate::exec::{ExecContext, MemoryBudget, SpillArea};
 use crate::types::Datum;
@@ -31,6 +32,8 @@ pub(super) struct Lent {
     last: Option<Oid>,
     /// The catalog that system tables show, once one was read.
     pub scanned: Option<Arc<CatalogSnapshot>>,
+    /// Changes of primary keys that open cursors follow.
+    pub key_changes: KeyChanges,
 }
 
 impl Lent {
@@ -65,7 +68,8 @@ impl Session {
         if let Some(txn) = &mut self.txn {
             // A transaction that has changed the catalog must see its own changes.
             let scanned = txn.view.scanned.take().filter(|_| txn.keeps_snapshot() && txn.changes.is_none());
-            let lent = Lent { locks: std::mem::take(&mut txn.locks), catalog_at: txn.catalog_at, last: None, scanned };
+            let key_changes = std::mem::take(&mut txn.key_changes);
+            let lent = Lent { locks: std::mem::take(&mut txn.locks), catalog_at: txn.catalog_at, last: None, scanned, key_changes };
             self.env.functions.lent = Some(lent);
         }
     }
@@ -73,6 +77,7 @@ impl Session {
     /// Moves it back.
     pub(super) fn take_back_locks(&mut self) {
         if let (Some(txn), Some(lent)) = (&mut self.txn, self.env.functions.lent.take()) {
+            txn.key_changes = lent.key_changes;
             (txn.locks, txn.view.scanned) = (lent.locks, lent.scanned.filter(|_| txn.changes.is_none()));
         }
     }
@@ -106,7 +111,6 @@ impl<'a> Lender<'a> {
             functions: _,
             sequences: _,
             deferred: _,
-            key_changes: _,
             rng: _,
             kv,
             params,
@@ -126,13 +130,12 @@ impl<'a> Lender<'a> {
             pace,
             state,
         } = self.caller.session.lend(self.catalog.clone(), params, commit, memory, spill)?;
-        let Borrowed { txn, sequences, deferred, key_changes, rng } = parts.borrowed();
+        let Borrowed { txn, sequences, deferred, rng } = parts.borrowed();
         Ok(ExecContext {
             txn,
             functions: &mut self.caller,
             sequences,
             deferred,
-            key_changes,
             rng,
             kv,
             params,

@@ -74,7 +74,7 @@ impl Session {
     pub(super) async fn plan_and_lock(&mut self, parsed: &Parsed, declared: &[Option<DataType>]) -> Result<Arc<Planned>> {
         loop {
             let planned = self.plan(parsed, declared, false).await?;
-            if self.may_run(&planned.prepared).is_err() || !self.lock_for_statement(&planned.prepared.object_locks).await? {
+            if self.may_run(&planned.prepared).is_err() || !self.lock_for_statement(planned.prepared.object_locks()).await? {
                 return Ok(planned);
             }
         }
@@ -157,18 +157,18 @@ pub(super) fn add_sequences(prepared: &mut Prepared, catalog: &CatalogSnapshot, 
         return;
     }
     let written = |oid: Oid| object_locks::on_relation(oid, LockMode::RowExclusive);
-    let mut locks: BTreeSet<ObjectLock> = prepared.object_locks.iter().cloned().collect();
+    let mut locks: BTreeSet<ObjectLock> = prepared.object_locks().iter().cloned().collect();
     for one in uses.iter() {
         let Use::Object(Kind::Relation, oid) = one else { continue };
         match catalog.relations.get(oid).map(|relation| &relation.kind) {
             Some(RelationKind::Sequence(_)) => _ = locks.insert(written(*oid)),
-            Some(RelationKind::Table(table)) if inserts && prepared.object_locks.contains(&written(*oid)) => {
+            Some(RelationKind::Table(table)) if inserts && prepared.object_locks().contains(&written(*oid)) => {
                 locks.extend(table.columns.iter().filter_map(|column| column.owned_sequence).map(written));
             }
             _ => {}
         }
     }
-    prepared.object_locks = locks.into_iter().collect();
+    Arc::make_mut(&mut prepared.asked).object_locks = locks.into_iter().collect();
 }
 
 /// Whether a table that is locked for more than reading has another definition in `present`, or its types or regions have.

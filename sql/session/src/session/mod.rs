@@ -168,6 +168,7 @@ impl CancelHandle {
 impl Drop for Session {
     fn drop(&mut self) {
         self.db.sessions.lock().remove(&self.pid);
+        self.db.roster.details.lock().remove(&self.pid);
         if self.deadlock_timeout != DEADLOCK_TIMEOUT {
             self.db.kv.set_deadlock_timeout(SessionId(self.pid), DEADLOCK_TIMEOUT);
         }
@@ -205,9 +206,9 @@ impl Session {
             prepared: BTreeMap::new(),
             cursors: BTreeMap::new(),
             cancel: cancel.clone(),
-            settings: env.functions.settings.clone(),
         };
         db.sessions.lock().insert(pid, entry);
+        db.roster.details.lock().insert(pid, database::SessionDetails { settings: env.functions.settings.clone(), tls: None });
         cancel.attach();
         Ok(Session {
             db,
@@ -283,6 +284,13 @@ impl Session {
                 // It can take none while nobody talks to it.
                 false => std::future::pending::<()>().await,
             }
+        }
+    }
+
+    /// Records that the session's connection is encrypted, for `pg_stat_ssl`.
+    pub fn set_tls(&self, tls: crate::system_catalog::extras::Tls) {
+        if let Some(details) = self.db.roster.details.lock().get_mut(&self.pid) {
+            details.tls = Some(tls);
         }
     }
 

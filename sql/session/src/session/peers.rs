@@ -18,12 +18,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use meridian_storage::Version;
 use meridian_txn::api::Kv;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::database::{SessionEntry, SessionTable};
+use super::database::{SessionDetails, SessionEntry, SessionTable};
 use super::environment::kv_micros;
 use super::redact;
 use crate::cancel::Reason;
@@ -31,7 +32,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::functions::host_and_port;
 use crate::rights::{Members, predefined};
-use crate::system_catalog::extras::Activity;
+use crate::system_catalog::extras::{Activity, Tls};
 
 /// The form of questions and answers that this node speaks.
 const FORM: u8 = 1;
@@ -85,6 +86,8 @@ enum Question {
     Present(i32),
     /// A client's cancel request, which has no answer.
     CancelRequest { pid: i32, secret: Secret },
+    /// The TLS of all sessions. Since cluster version 8.
+    Encryption,
 }
 
 /// What is answered.
@@ -94,6 +97,7 @@ enum Answer {
     Signalled(Signalled),
     Present(bool),
     Heard,
+    Encryption(Vec<(i32, Option<Tls>)>),
 }
 
 fn encode<T: Serialize>(message: &T) -> Option<Bytes> {
@@ -133,13 +137,14 @@ pub struct Roster {
     kv: Arc<dyn Kv>,
     /// Those of this node.
     pub(super) sessions: Arc<Mutex<SessionTable>>,
+    pub(super) details: Mutex<BTreeMap<i32, SessionDetails>>,
     others: OnceLock<Arc<dyn OtherNodes>>,
 }
 
 impl Roster {
     /// No sessions yet, and no other nodes.
     pub fn new(kv: Arc<dyn Kv>) -> Self {
-        Roster { kv, sessions: Arc::default(), others: OnceLock::new() }
+        Roster { kv, sessions: Arc::default(), details: Mutex::default(), others: OnceLock::new() }
     }
 
     /// Tells how other nodes are reached. Once.
@@ -152,6 +157,7 @@ impl Roster {
         encode(&match decode(question)? {
             Question::Sessions => Answer::Sessions(self.here()),
             Question::Signal { pid, signal, role } => Answer::Signalled(self.signal_here(catalog, pid, signal, role)),
+            Question::Encryption => Answer::Encryption(self.encryption_here()),
             Question::Present(pid) => Answer::Present(self.sessions.lock().contains_key(&pid)),
             Question::CancelRequest { pid, secret } => {
                 if let Some(others) = self.others.get() {
@@ -187,6 +193,24 @@ impl Roster {
             let waits: BTreeMap<i32, &str> = keys.chain(objects.iter().filter(|l| !l.granted).map(|l| (l.session.0, "relation"))).collect();
             for session in all.iter_mut().filter(|a| a.is_active() && a.wait.is_none()) {
                 session.wait = waits.get(&session.pid).map(|event| ("Lock".to_owned(), (*event).to_owned()));
+            }
+        }
+        all
+    }
+
+    fn encryption_here(&self) -> Vec<(i32, Option<Tls>)> {
+        self.details.lock().iter().map(|(pid, details)| (*pid, details.tls.clone())).collect()
+    }
+
+    /// The TLS of the sessions of all nodes that answer. Below cluster version 8, of this node only.
+    pub async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {
+        let mut all = self.encryption_here();
+        let others = self.others.get().filter(|_| self.kv.version().allows(Version::GATEWAY_LEASES));
+        if let (Some(others), Some(question)) = (others, encode(&Question::Encryption)) {
+            for answer in others.ask_all(question).await {
+                if let Some(Answer::Encryption(sessions)) = decode(&answer) {
+                    all.extend(sessions);
+                }
             }
         }
         all

@@ -293,7 +293,7 @@ impl Session {
 
     /// Takes the statement's table locks, then its snapshot. `false`: the plan does not fit the catalog of that snapshot.
     pub(super) async fn begin_locked(&mut self, planned: &Planned) -> Result<bool> {
-        self.lock_for_statement(&planned.prepared.object_locks).await?;
+        self.lock_for_statement(planned.prepared.object_locks()).await?;
         let txn = self.transaction();
         txn.kv.begin_statement();
         if txn.leased && !planned.fits(&*self.catalog().await?) {
@@ -410,7 +410,7 @@ impl Session {
             writes: !planned.prepared.read_only,
             relies_on: Some(planned.relies_on.clone()),
             table_locks: planned.prepared.table_locks.clone(),
-            uses: Some(planned.prepared.object_locks.clone()),
+            uses: Some(planned.prepared.object_locks().clone()),
             relations: planned.relations.clone(),
             whole_rows: planned.whole_rows.clone(),
             view: None,
@@ -548,7 +548,6 @@ impl Session {
             expressions,
             sequences,
             deferred: &mut txn.deferred,
-            key_changes: &mut txn.key_changes,
             rng,
             cancel: self.cancel.clone(),
             memory,

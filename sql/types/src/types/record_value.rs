@@ -73,6 +73,26 @@ impl Record {
     }
 }
 
+impl PartialEq for Record {
+    fn eq(&self, other: &Record) -> bool {
+        self.compare(other).is_eq()
+    }
+}
+
+impl Eq for Record {}
+
+impl PartialOrd for Record {
+    fn partial_cmp(&self, other: &Record) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Record {
+    fn cmp(&self, other: &Record) -> Ordering {
+        self.compare(other)
+    }
+}
+
 impl Hash for Record {
     fn hash<H: Hasher>(&self, state: &mut H) {
         // NULLs at the end equal missing fields.
@@ -86,6 +106,30 @@ impl Deref for Record {
 
     fn deref(&self) -> &[Datum] {
         &self.0.values
+    }
+}
+
+impl AsRef<[Datum]> for Record {
+    fn as_ref(&self) -> &[Datum] {
+        self
+    }
+}
+
+impl Default for Record {
+    fn default() -> Record {
+        Vec::new().into()
+    }
+}
+
+impl From<Record> for Arc<[Datum]> {
+    fn from(record: Record) -> Arc<[Datum]> {
+        record[..].into()
+    }
+}
+
+impl From<Box<[Datum]>> for Record {
+    fn from(values: Box<[Datum]>) -> Record {
+        values.into_vec().into()
     }
 }
 

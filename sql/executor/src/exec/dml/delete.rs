@@ -61,7 +61,7 @@ impl Operator for DeleteOperator {
             false => Arc::default(),
         };
         writer.delete_rows(&batch.rows().map(|row| &row[..width]).collect::<Vec<_>>(), &checks, cx).await?;
-        if !table.referenced_by.is_empty() || cx.key_changes.is_watched(delete.table.id) {
+        if !table.referenced_by.is_empty() || cx.functions.key_changes().is_some_and(|log| log.is_watched(delete.table.id)) {
             batch.rows().try_for_each(|row| fk::note_delete(&delete.table, &row[..width], cx))?;
         }
         cx.state.affected += batch.len as u64;

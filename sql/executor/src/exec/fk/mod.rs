@@ -223,7 +223,9 @@ pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Dat
             note_child(relation, table, index, new, cx)?;
         }
     }
-    cx.key_changes.note(relation, old, Some(new));
+    if let Some(log) = cx.functions.key_changes() {
+        log.note(relation, old, Some(new));
+    }
     unique::note(relation, table, Some(old), new, cx);
     regional::note(relation, table, Some(old), new, cx)?;
     note_excluding(relation, table, Some(old), new, cx);
@@ -250,7 +252,9 @@ fn keys_of(table: &TableDescriptor, row: &[Datum]) -> Vec<Datum> {
 /// Notes a deleted row.
 pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
-    cx.key_changes.note(relation, old, None);
+    if let Some(log) = cx.functions.key_changes() {
+        log.note(relation, old, None);
+    }
     if !table.referenced_by.is_empty() {
         cx.state.checks.changes.push(ParentChange { parent: relation.clone(), old: keys_of(table, old), new: None });
     }

@@ -12,7 +12,6 @@ use crate::catalog::descriptor::*;
 use crate::catalog::objects::Objects;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError};
-use crate::exec::dml::key_changes::KeyChanges;
 use crate::exec::fk::DeferredChecks;
 use crate::exec::program::SqlPrograms;
 use crate::exec::sequence::Sequences;
@@ -228,7 +227,6 @@ impl Fixture {
     async fn execute(&self, txn: &mut dyn KvTxn, autocommit: bool, mut execution: Execution) -> Result<(Vec<Vec<Datum>>, u64)> {
         let mut rng: Rng = Entropy::seeded(1).rng();
         let (mut functions, mut sequences, mut deferred) = (Nothing, Sequences::default(), DeferredChecks::default());
-        let mut key_changes = KeyChanges::default();
         txn.begin_statement();
         let mut cx = ExecContext {
             txn,
@@ -242,7 +240,6 @@ impl Fixture {
             expressions: Arc::new(Nothing),
             sequences: &mut sequences,
             deferred: &mut deferred,
-            key_changes: &mut key_changes,
             rng: &mut rng,
             cancel: CancelToken::default(),
             memory: MemoryBudget::new(self.budget),

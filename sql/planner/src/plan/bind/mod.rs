@@ -134,8 +134,6 @@ pub struct Finished {
     pub writes: bool,
     /// How tables are locked by writing them or locking rows.
     pub locked: Vec<Wanted>,
-    /// The same for the locks of cluster version 8, which follow only the foreign keys that the statement needs.
-    pub lock_targets: Vec<object_locks::Target>,
     /// Warnings.
     pub notices: Vec<SqlError>,
     /// What the role must be allowed to do.
@@ -342,7 +340,8 @@ impl<'a> Binder<'a> {
         self.relations.dedup();
         let collated = self.is_collated();
         self.cacheable &= !self.changes_with_upgrade();
-        let asked = self.asked.finish(&self.cols);
+        let mut asked = self.asked.finish(&self.cols);
+        asked.lock_targets = self.lock_targets;
         Ok(Finished {
             cols: self.cols,
             subqueries: self.subqueries,
@@ -350,7 +349,6 @@ impl<'a> Binder<'a> {
             cacheable: self.cacheable,
             writes: self.writes,
             locked: self.locked,
-            lock_targets: self.lock_targets,
             notices: self.notices,
             asked,
             collated,

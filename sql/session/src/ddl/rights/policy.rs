@@ -178,6 +178,8 @@ impl DdlRun<'_> {
         let sql = query_of_policy(self.catalog(), relation, policy, &condition.to_string());
         let parsed = crate::front::parse_one(&sql)?.ok_or_else(|| SqlError::internal("an empty policy"))?;
         let shape = self.analyzer.query(self.catalog(), &parsed)?;
+        // Refuses conflicting collations.
+        self.analyzer.collations(self.catalog(), &parsed)?;
         match shape.columns.first() {
             Some((_, DataType::BOOL | DataType::UNKNOWN, _)) => {}
             Some((_, ty, _)) => {

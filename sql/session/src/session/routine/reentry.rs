@@ -27,7 +27,6 @@ pub(in crate::session) struct Parts {
     kv: Box<dyn KvTxn>,
     sequences: Sequences,
     deferred: DeferredChecks,
-    key_changes: KeyChanges,
     rng: Rng,
 }
 
@@ -35,13 +34,7 @@ impl Parts {
     /// Moves them out, and leaves placeholders. [`Parts::swap`] moves them back.
     pub fn take(session: &mut Session) -> Option<Box<Parts>> {
         let (kv, rng) = (session.txn.as_ref()?.kv.placeholder()?, session.env.rng.clone());
-        let mut parts = Box::new(Parts {
-            kv,
-            sequences: Sequences::default(),
-            deferred: DeferredChecks::default(),
-            key_changes: KeyChanges::default(),
-            rng,
-        });
+        let mut parts = Box::new(Parts { kv, sequences: Sequences::default(), deferred: DeferredChecks::default(), rng });
         parts.swap(session);
         Some(parts)
     }
@@ -51,8 +44,8 @@ impl Parts {
     }
 
     pub fn borrowed(&mut self) -> Borrowed<'_> {
-        let Parts { kv, sequences, deferred, key_changes, rng } = self;
-        Borrowed { txn: kv.as_mut(), sequences, deferred, key_changes, rng }
+        let Parts { kv, sequences, deferred, rng } = self;
+        Borrowed { txn: kv.as_mut(), sequences, deferred, rng }
     }
 }
 
@@ -61,7 +54,6 @@ fn exchange(session: &mut Session, borrowed: &mut Borrowed<'_>) {
     // One of the two is the other's placeholder, so they are of one kind.
     txn.kv.exchange(borrowed.txn);
     std::mem::swap(&mut txn.deferred, borrowed.deferred);
-    std::mem::swap(&mut txn.key_changes, borrowed.key_changes);
     std::mem::swap(&mut session.env.sequences, borrowed.sequences);
     std::mem::swap(&mut session.env.rng, borrowed.rng);
 }
@@ -105,6 +97,10 @@ impl ExecutorFunctions for Caller<'_> {
 
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.session.env.functions.newer_catalog()
+    }
+
+    fn key_changes(&mut self) -> Option<&mut KeyChanges> {
+        self.session.env.functions.key_changes()
     }
 
     fn catalog_to_scan(&mut self, current: &Arc<CatalogSnapshot>) -> Arc<CatalogSnapshot> {
