@@ -271,6 +271,17 @@ pub struct Savepoint(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct View(pub(crate) u64, pub(crate) Timestamp);
 
+/// What other transactions have done to a row since a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowFate {
+    /// It has its key still, and may have been updated.
+    Present,
+    /// It was deleted. Another row may have its key now.
+    Deleted,
+    /// It has moved to another key, or a later row under its key has.
+    Moved,
+}
+
 /// Messages there and back that somebody has waited for one after the other. Those that were on their way together count once, and what the other side does before it
 /// answers (replication, waits for others) is not in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -691,6 +702,16 @@ pub trait KvTxn: Send {
     async fn check_not_moved(&mut self, keys: &[Key]) -> Result<(), KvError> {
         let _ = keys;
         Ok(())
+    }
+    /// Call before a new row is written at `key`. If the transaction has deleted a row there, this records that the two are different rows (R6).
+    fn mark_if_replaced(&mut self, key: &Key) -> Result<(), KvError> {
+        let _ = key;
+        Ok(())
+    }
+    /// READ COMMITTED: what has become of the row that `key` had in `since` (R6). The transaction must have locked the key.
+    async fn row_fate(&mut self, key: &Key, since: View) -> Result<RowFate, KvError> {
+        let _ = (key, since);
+        Err(KvError::Internal("this transaction does not read the history of rows".into()))
     }
     /// The timestamp of the newest version that the transaction has looked at. Locking reads can take it above the snapshot.
     fn newest_seen(&self) -> Timestamp {

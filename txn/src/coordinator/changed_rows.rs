@@ -9,6 +9,11 @@
 //! The statement first releases the keys that rows have left: their writers may move them back.
 //!
 //! **(R4) A locking scan returns only rows that its snapshot has too.** The stretch is read again at the snapshot, and other rows are unlocked.
+//!
+//! A cursor reads at an older snapshot than the statement that changes its row, so it needs a third rule:
+//!
+//! **(R6) The history of a key tells whether it has the same row still.** A delete leaves a tombstone. A transaction that deletes a row and writes
+//! another under its key leaves none, so it deletes a *replacement marker*, which is a key like the move marker.
 
 use std::pin::pin;
 
@@ -20,8 +25,8 @@ use rustc_hash::FxHashSet;
 
 use super::Txn;
 use super::fetch::PAGE_BYTES;
-use crate::api::{Isolation, KvError, RetryCause};
-use crate::request::{Header, PointGet, RangeScan, Request, Response, ScanReply};
+use crate::api::{Isolation, KvError, RetryCause, RowFate};
+use crate::request::{Header, PointGet, PointReply, RangeScan, Request, Response, ScanReply};
 use crate::router::unexpected;
 
 /// The move marker of a row. No row's key is a prefix of another's, so this is the key of no row.
@@ -29,7 +34,48 @@ pub(super) fn move_marker(key: &[u8]) -> Key {
     [key, &[0xFF]].concat().into()
 }
 
+/// The replacement marker of a row.
+pub(super) fn replacement_marker(key: &[u8]) -> Key {
+    [key, &[0xFE]].concat().into()
+}
+
 impl Txn {
+    /// See `KvTxn::row_fate`. Sends nothing unless the key has changed after `since`.
+    pub(super) async fn fate_since(&mut self, key: &Key, since: Timestamp) -> Result<RowFate, KvError> {
+        let newest = self.reads.point(key).and_then(|point| point.version).map(|(written, _)| written);
+        if newest.is_some_and(|written| written <= since) {
+            return Ok(RowFate::Present);
+        }
+        let mut until = newest.unwrap_or(self.read_ts.max(self.seen));
+        for (marker, fate) in [(move_marker(key), RowFate::Moved), (replacement_marker(key), RowFate::Deleted)] {
+            if self.version_at(marker, until).await?.version.is_some_and(|(written, _)| written > since) {
+                return Ok(fate);
+            }
+        }
+        loop {
+            let reply = self.version_at(key.clone(), until).await?;
+            match reply.version.filter(|(written, _)| *written > since) {
+                None => return Ok(RowFate::Present),
+                Some(_) if reply.value.is_none() => return Ok(RowFate::Deleted),
+                Some((written, _)) => until = written.prev(),
+            }
+        }
+    }
+
+    /// The newest version of `key` that is no later than `until`. The read is not recorded.
+    async fn version_at(&mut self, key: Key, until: Timestamp) -> Result<PointReply, KvError> {
+        let (router, header) = (self.gateway.router.clone(), Header { attempt: self.attempt, read_ts: until });
+        self.waited(router.distance_of(&key));
+        let get = |keys: Vec<Key>| Request::Get { gets: keys.into_iter().map(|key| PointGet { key, lock: None }).collect() };
+        let keys = [key];
+        let reply = match self.guarded(pin!(router.ask_all(&keys, &header, &get))).await?.into_iter().next() {
+            Some(Response::Points(replies)) => replies.into_iter().next(),
+            Some(response) => return Err(unexpected(&response)),
+            None => None,
+        };
+        reply.ok_or_else(|| KvError::Internal("a read of one key has no reply".into()))
+    }
+
     /// When the version that was read under the lock of `key` was written, if that was after the snapshot.
     pub(super) fn changed_at(&self, key: &[u8]) -> Option<Timestamp> {
         let (written, _) = self.reads.point(key)?.version?;

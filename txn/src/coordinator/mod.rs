@@ -683,6 +683,19 @@ impl KvTxn for Txn {
         self.settle(outcome)
     }
 
+    fn mark_if_replaced(&mut self, key: &Key) -> Result<(), KvError> {
+        match self.buffer.visible(key, true) {
+            Some(None) => self.buffer_write(changed_rows::replacement_marker(key), None, Expect::AsRead),
+            _ => Ok(()),
+        }
+    }
+
+    async fn row_fate(&mut self, key: &Key, View(_, since): View) -> Result<crate::api::RowFate, KvError> {
+        self.check_open()?;
+        let outcome = self.fate_since(key, since).await;
+        self.settle(outcome)
+    }
+
     fn newest_seen(&self) -> Timestamp {
         self.seen
     }

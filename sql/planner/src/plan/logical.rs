@@ -86,6 +86,9 @@ pub struct CteRel {
     pub materialized: Option<bool>,
 }
 
+/// In the place of a column id: the `tableoid` of a row of an inheritance parent. A lock with this column concerns only the rows of its own table.
+pub const TABLEOID_COLUMN: u32 = u32::MAX;
+
 /// A table locked by FOR UPDATE and its like.
 #[derive(Clone, Debug)]
 pub struct LockRel {

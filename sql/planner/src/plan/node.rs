@@ -403,7 +403,8 @@ pub struct LockTarget {
     pub table: Arc<RelationDescriptor>,
     /// Ordinals of its primary key columns in the input row. All NULL (outer join): nothing to lock.
     pub key: Vec<usize>,
-    /// Ordinals of this table's columns in the input row, with column ids: refreshed from the locked version.
+    /// Ordinals of this table's columns in the input row, with column ids: refreshed from the locked version. See also
+    /// [`TABLEOID_COLUMN`](super::logical::TABLEOID_COLUMN).
     pub columns: Vec<(usize, u32)>,
     /// Re-checked over the refreshed row.
     pub recheck: Option<Expr>,

@@ -141,10 +141,13 @@ impl Session {
             check_locking(declare, lock)?;
         }
         let format = if declare.binary { Format::Binary } else { Format::Text };
-        let (width, key) = (fields.len(), RowKey::new(fields, &mut self.transaction().key_changes));
+        let (width, mut key) = (fields.len(), RowKey::new(fields, &mut self.transaction().key_changes));
         let fields: Arc<[Field]> = fields[..key.visible].iter().map(|f| Field { format, ..f.clone() }).collect();
         if let Some(txn) = &mut self.txn {
             txn.kv.begin_statement();
+            if locks.is_none() {
+                key.reads_in(txn.kv.view());
+            }
         }
         let keeps = (declare.scroll != Some(false) || declare.hold) && locks.is_none();
         let (memory, spill) = (self.memory_budget(), self.db.spill.anew());

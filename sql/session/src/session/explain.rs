@@ -44,8 +44,19 @@ impl Session {
         }
         self.enter_past(inner, !options.analyze).await?;
         let (planning, trips) = (Instant::now(), self.trips());
-        let planned = if options.analyze { self.plan_and_lock(inner, &[]).await? } else { self.plan(inner, &[], false).await? };
+        let planned = if options.analyze { self.plan_to_analyze(inner, &[]).await? } else { self.plan(inner, &[], false).await? };
         self.explain_planned(options, &planned, Arc::from([]), planning.elapsed(), trips, sink).await
+    }
+
+    /// Plans a statement, and takes the locks that it takes before it runs.
+    async fn plan_to_analyze(&mut self, parsed: &Parsed, declared: &[Option<DataType>]) -> Result<Arc<Planned>> {
+        let planned = self.plan_and_lock(parsed, declared).await?;
+        match &planned.unlocked_row {
+            Some(row) if self.may_run(&planned.prepared).is_ok() && !self.lock_current_row(row).await? => {
+                self.plan_and_lock(parsed, declared).await
+            }
+            _ => Ok(planned),
+        }
     }
 
     /// EXPLAIN EXECUTE: programs that check queries before they run ask for the plan of what they have prepared.
@@ -57,7 +68,7 @@ impl Session {
         self.enter_past(parsed, !options.analyze).await?;
         let (planning, trips) = (Instant::now(), self.trips());
         if options.analyze {
-            self.plan_and_lock(parsed, &statement.declared).await?;
+            self.plan_to_analyze(parsed, &statement.declared).await?;
         }
         let planned = self.planned(&statement).await?;
         let values: Arc<[Datum]> = Arc::from(self.arguments(name, &planned, args).await?);

@@ -74,6 +74,8 @@ pub struct Planned {
     pub whole_rows: Arc<[Oid]>,
     /// Plans for particular values of the parameters.
     pub custom_plans: CustomPlans,
+    /// The row of its `WHERE CURRENT OF`, if other transactions may have deleted that.
+    pub(super) unlocked_row: Option<Box<super::current_row::UnlockedRow>>,
     /// What was looked at in the catalog.
     basis: Basis,
     /// The last catalog that was found to be no different there.
@@ -100,6 +102,7 @@ impl Planned {
             relies_on: catalog.known(uses),
             relations: uses.iter().filter_map(|one| if let Use::Object(Kind::Relation, oid) = one { Some(*oid) } else { None }).collect(),
             custom_plans: CustomPlans::default(),
+            unlocked_row: None,
             basis: catalog.basis(uses),
             fits: AtomicU64::new(catalog.version),
         }

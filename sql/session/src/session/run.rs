@@ -101,10 +101,8 @@ impl Session {
 
     async fn plan_in_snapshot(&mut self, parsed: &Parsed, declared: &[Option<DataType>], cache: bool) -> Result<Arc<Planned>> {
         let catalog = self.catalog().await?;
-        if let Some(placed) = self.at_current_row(parsed)? {
-            let mut planned = self.plan_anew(&catalog, &placed, declared, Some(self.env.role), &[]).await?;
-            planned.prepared.cacheable = false;
-            return Ok(Arc::new(planned));
+        if let Some(cursor) = super::current_row::cursor_of(parsed) {
+            return Box::pin(self.plan_at_current_row(&catalog, parsed, declared, cursor)).await.map(Arc::new);
         }
         let mut key = PlanKey::new(parsed.text(), declared, &self.env.plan_environment);
         if cache && let Some(planned) = self.db.plans.get(&mut key, &catalog) {
@@ -199,6 +197,11 @@ impl Session {
                 Box::pin(self.lock_sequence_parameters(planned, &params)).await?;
             }
             if !pin!(self.begin_locked(planned)).await? {
+                return Ok(Ran::Outdated);
+            }
+            if let Some(row) = &planned.unlocked_row
+                && !Box::pin(self.lock_current_row(row)).await?
+            {
                 return Ok(Ran::Outdated);
             }
             let txn = self.transaction();

@@ -217,6 +217,9 @@ impl State {
                 if entry.unique && !seen.insert(entry.key.clone()) {
                     return Err(self.writer.violation(&entry, &row, cx));
                 }
+                if entry.layout == 0 {
+                    cx.txn.mark_if_replaced(&entry.key)?;
+                }
                 let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
                 if let Err(error) = cx.txn.write(entry.key.clone(), Some(entry.value.clone()), expect) {
                     return Err(match error {

@@ -2,12 +2,17 @@
 //!
 //! A cursor knows its row by the key that the row had when the cursor was opened. Since then the transaction may have changed that key, or
 //! deleted the row, and given the key to another row. The log of those changes leads from the cursor's key to the row's present one.
+//! What other transactions have done to the row is in the history of its key ([`lock_fetched_row`]).
 
 use std::sync::{Arc, Weak};
 
+use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking, RowFate, View};
 use rustc_hash::FxHashMap;
 
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::error::Result;
+use crate::exec::context::{ExecContext, table_of};
+use crate::exec::scan::layout::IndexLayout;
 use crate::types::Datum;
 
 /// The values of a primary key.
@@ -92,4 +97,24 @@ impl KeyChanges {
             }
         }
     }
+}
+
+/// Locks the row that had the primary key `values` in `snapshot`, and answers what other transactions have done to it since. Only a row that is
+/// present stays locked.
+pub async fn lock_fetched_row(
+    relation: &RelationDescriptor,
+    values: &[Datum],
+    snapshot: View,
+    cx: &mut ExecContext<'_>,
+) -> Result<RowFate> {
+    let table = table_of(relation)?;
+    let key = IndexLayout::new(table, &table.primary)?.key_of_values(values)?;
+    let was_locked = cx.txn.lock_strength(&key).is_some();
+    let lock = Locking { strength: LockStrength::NoKeyUpdate, wait: cx.lock_wait(LockWait::Block(None)) };
+    cx.get(vec![Get { key: key.clone(), columns: Columns::All, lock: Some(lock) }]).await?;
+    let fate = cx.cancel.run(cx.txn.row_fate(&key, snapshot)).await??;
+    if fate != RowFate::Present && !was_locked {
+        cx.txn.unlock(&[key]).await;
+    }
+    Ok(fate)
 }

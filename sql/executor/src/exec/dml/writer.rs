@@ -287,6 +287,9 @@ impl TableWriter {
             }
         }
         for entry in entries {
+            if entry.layout == 0 {
+                cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
+            }
             becomes(known, &entry.key, Some(&entry.value));
             cx.put(entry.key, entry.value, Expect::AsRead)?;
         }
@@ -335,6 +338,9 @@ impl TableWriter {
             // The primary row is written even if nothing in it changed: an UPDATE writes what it locked.
             if same && entry.layout != 0 {
                 continue;
+            }
+            if entry.layout == 0 && before.get(&entry.key).is_none() {
+                cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
             }
             becomes(known, &entry.key, Some(&entry.value));
             cx.put(entry.key, entry.value, Expect::AsRead)?;

@@ -32,6 +32,7 @@ use crate::exec::dml::describe::describe_key;
 use crate::exec::dml::written_rows::{may_be_written_later, written_later};
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::exec::{Operator, value, walk};
+use crate::plan::logical::TABLEOID_COLUMN;
 use crate::plan::node::{LockTarget, Node, Plan, ScanLocks};
 use crate::types::Datum;
 
@@ -168,6 +169,31 @@ fn scan_locks(below: ScanLocks, targets: &[LockTarget], cx: &ExecContext<'_>) ->
     }
 }
 
+/// Where a row of an inheritance parent has its `tableoid`. `None`: the target is not one of a parent's tables.
+fn tableoid_ordinal(target: &LockTarget) -> Option<usize> {
+    target.columns.first().filter(|(_, id)| *id == TABLEOID_COLUMN).map(|(ordinal, _)| *ordinal)
+}
+
+fn is_row_of(target: &LockTarget, row: &[Datum]) -> bool {
+    tableoid_ordinal(target).is_none_or(|at| matches!(row[at], Datum::Oid(table) if table == target.table.id))
+}
+
+/// The columns that are refreshed.
+fn stored_columns(target: &LockTarget) -> impl Iterator<Item = &(usize, u32)> {
+    target.columns.iter().filter(|(_, id)| *id != TABLEOID_COLUMN)
+}
+
+/// Whether the input reads the tables of one inheritance parent and no others.
+fn reads_one_parent(input: &Plan, targets: &[LockTarget]) -> bool {
+    let is_plain = |plan: &Plan| {
+        matches!(
+            plan.node,
+            Node::Scan(_) | Node::Empty | Node::Append { .. } | Node::Project { .. } | Node::Filter { .. } | Node::Sort { .. }
+        )
+    };
+    targets.iter().all(|target| tableoid_ordinal(target).is_some()) && !walk::any_node(input, &mut |plan| !is_plain(plan))
+}
+
 /// A target's table, ready to find and read its rows.
 struct Rows<'p> {
     target: &'p LockTarget,
@@ -180,15 +206,15 @@ impl<'p> Rows<'p> {
     fn new(target: &'p LockTarget, cx: &ExecContext<'_>) -> Result<Self> {
         let table = table_of(&target.table)?;
         let primary = IndexLayout::new(table, &table.primary)?;
-        let ids: Vec<u32> = target.columns.iter().map(|(_, id)| *id).collect();
+        let ids: Vec<u32> = stored_columns(target).map(|(_, id)| *id).collect();
         let reader = primary.reader(table, &ids)?;
         Ok(Rows { target, primary, reader, lock: Locking { strength: target.lock.strength, wait: cx.lock_wait(target.lock.wait) } })
     }
 
-    /// The key of the row; `None` on the padded side of an outer join, which has no row.
+    /// The key of the row; `None` on the padded side of an outer join, which has no row, and for a row of another table.
     fn key(&self, row: &[Datum]) -> Result<Option<Key>> {
         let values: Vec<Datum> = self.target.key.iter().map(|at| row[*at].clone()).collect();
-        if values.iter().any(|v| matches!(v, Datum::Null)) {
+        if values.iter().any(|v| matches!(v, Datum::Null)) || !is_row_of(self.target, row) {
             return Ok(None);
         }
         self.primary.key_of_values(&values).map(Some)
@@ -199,7 +225,7 @@ impl<'p> Rows<'p> {
         fresh.clear();
         self.reader.read(key, found, fresh)?;
         let first_time = self.target.decisive.is_empty() || locked.insert(key.clone());
-        for ((ordinal, id), datum) in self.target.columns.iter().zip(fresh.drain(..)) {
+        for ((ordinal, id), datum) in stored_columns(self.target).zip(fresh.drain(..)) {
             let old = std::mem::replace(&mut row[*ordinal], datum);
             let same = || value::identical_rows(std::slice::from_ref(&old), std::slice::from_ref(&row[*ordinal]));
             if first_time && self.target.decisive.contains(ordinal) && !same() {
@@ -261,6 +287,7 @@ async fn lock(
     locked: &mut FxHashSet<Key>,
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
+    let targets: Vec<&LockTarget> = targets.iter().filter(|t| batch.rows().any(|row| is_row_of(t, row))).collect();
     let rows = targets.iter().map(|t| Rows::new(t, cx)).collect::<Result<Vec<_>>>()?;
     let mut keep = vec![true; batch.len];
     // What one target skips, the next need not lock.
@@ -269,9 +296,9 @@ async fn lock(
     for together in rows.chunks(if skips { 1 } else { rows.len().max(1) }) {
         changed.extend(lock_targets(together, batch, &mut keep, locked, cx).await?);
     }
-    for recheck in targets.iter().filter_map(|t| t.recheck.as_ref()) {
+    for (target, recheck) in targets.iter().filter_map(|t| Some((t, t.recheck.as_ref()?))) {
         let suspends = walk::suspends(recheck);
-        for (at, keep) in keep.iter_mut().enumerate().filter(|(_, keep)| **keep) {
+        for (at, keep) in keep.iter_mut().enumerate().filter(|(at, keep)| **keep && is_row_of(target, batch.row(*at))) {
             *keep = passes(recheck, suspends, batch.row(at), cx).await?;
         }
     }
@@ -324,7 +351,8 @@ impl Operator for LockRows {
             None => *self.below.insert(scan_locks(*below, targets, cx)),
         };
         // A worker that takes one free row from a queue does not depend on the rows that it skips, but on what subqueries in its conditions read.
-        let glances = alone && !below && targets.iter().all(|t| t.lock.wait == LockWait::SkipLocked) && !asks(input);
+        let skips = !below && targets.iter().all(|t| t.lock.wait == LockWait::SkipLocked);
+        let glances = skips && (alone || reads_one_parent(input, targets)) && !asks(input);
         loop {
             if self.next == self.read.len {
                 // A scan reads a little ahead; a sort reads everything anyway.

@@ -369,14 +369,17 @@ impl Binder<'_> {
                             .hint("Use the REFRESH MATERIALIZED VIEW command."));
                     }
                     let first = self.cols.len();
-                    let (rel, entry) = if only || relation.heirs.is_empty() {
-                        self.table(&relation, &schema)
+                    let called = alias.map_or(&relation.name, |alias| &alias.name.value);
+                    let (rel, entry, members) = if only || relation.heirs.is_empty() {
+                        let (rel, entry) = self.table(&relation, &schema);
+                        (rel, entry, Vec::new())
                     } else {
-                        self.rows_of_all(&relation, &schema, alias.map_or(&relation.name, |alias| &alias.name.value))
+                        self.rows_of_all(&relation, &schema, called)
                     };
                     self.reads(relation.id, first);
                     let commands = self.commands_in_from(&relation, alias);
                     let rel = self.visible_rows(rel, &relation, &entry.cols, commands)?;
+                    let rel = self.with_member_locks(rel, &members, called);
                     self.aliased(rel, entry, alias)
                 }
                 RelationKind::View(_) if relation.partition.is_some() => {

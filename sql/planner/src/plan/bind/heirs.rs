@@ -8,9 +8,8 @@
 use std::sync::Arc;
 
 use super::Binder;
-use super::locking::LockingClause;
 use super::query::Output;
-use super::scope::{RelEntry, ScopeCol};
+use super::scope::{RelEntry, RowSource, ScopeCol};
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError};
 use crate::plan::expr::Expr;
@@ -22,6 +21,26 @@ use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// Rows, and their columns.
 type Rows = (Rel, Vec<ColId>);
+
+/// An inheritance parent or one of its heirs, as a branch of their union.
+struct Member {
+    table: Option<RowSource>,
+    /// Its columns that the parent has.
+    named: Vec<ColId>,
+    /// The other columns of its primary key, each with its position among the union's key columns. The tables share those.
+    keys: Vec<(usize, ColId)>,
+}
+
+impl Member {
+    /// The table, with the columns of the union in the place of its own.
+    fn in_union(self, union: &[ColId]) -> Option<RowSource> {
+        let (table, own) = self.table?;
+        let keys = self.keys.iter().map(|(at, id)| (self.named.len() + at, *id));
+        let placed = self.named.iter().copied().enumerate().chain(keys);
+        let cols = placed.filter_map(|(at, id)| Some((*union.get(at)?, own.iter().find(|col| col.0 == id)?.1)));
+        Some((table, std::iter::once((*union.last()?, TABLEOID_COLUMN)).chain(cols).collect()))
+    }
+}
 
 /// How UPDATE or DELETE of a table with heirs gets the rows of its FROM or USING.
 #[derive(Default)]
@@ -72,37 +91,60 @@ impl Binder<'_> {
         }
     }
 
-    /// The rows of a table and of its heirs. `called`: its name in FROM.
-    pub(super) fn rows_of_all(&mut self, table: &Arc<RelationDescriptor>, schema: &str, called: &str) -> (Rel, RelEntry) {
-        let locks = self.locks_into(called);
+    /// The rows of a table and of its heirs, and where each of these tables has its columns. Those are listed only if the query locks the rows or
+    /// belongs to a cursor. `called`: the table's name in FROM.
+    pub(super) fn rows_of_all(&mut self, table: &Arc<RelationDescriptor>, schema: &str, called: &str) -> (Rel, RelEntry, Vec<RowSource>) {
+        let is_keyed = !self.locks_into(called).is_empty() || self.top().cursor_members.is_some();
         let (rel, first) = self.table(table, schema);
         let names: Vec<String> = first.cols.iter().map(|column| column.name.clone()).collect();
-        let mut all = self.rows_of_one(rel, &first, &names, &locks);
+        let mut key_types = Vec::new();
+        let parent = self.member(&first, &names, is_keyed.then_some(&mut key_types));
+        let mut heirs = Vec::new();
         for heir in self.heirs(table) {
             let (rel, entry) = self.table(&heir, schema);
-            let rows = self.rows_of_one(rel, &entry, &names, &locks);
+            heirs.push((rel, self.member(&entry, &names, is_keyed.then_some(&mut key_types))));
+        }
+        let mut all = self.rows_of_one(rel, &parent, &key_types);
+        let mut members = vec![parent];
+        for (rel, member) in heirs {
+            let rows = self.rows_of_one(rel, &member, &key_types);
             all = self.both(all, rows);
+            members.push(member);
         }
         let (rel, ids) = all;
-        if let [first, .., oid] = ids[..] {
-            self.oids_of_heirs.insert(first, oid);
+        if let (false, [first, .., oid]) = (names.is_empty(), &ids[..]) {
+            self.oids_of_heirs.insert(*first, *oid);
+        }
+        let sources: Vec<RowSource> = members.into_iter().filter(|_| is_keyed).filter_map(|member| member.in_union(&ids)).collect();
+        if let Some(members) = &mut self.top().cursor_members {
+            members.clone_from(&sources);
         }
         let cols = names.into_iter().zip(ids).map(|(name, id)| ScopeCol { name, id }).collect();
-        (rel, RelEntry { cols, table: None, ..first })
+        (rel, RelEntry { cols, table: None, ..first }, sources)
     }
 
-    /// The named columns of one table, and its OID behind them.
-    fn rows_of_one(&mut self, rel: Rel, entry: &RelEntry, names: &[String], locks: &[LockingClause]) -> Rows {
-        let rel = match &entry.table {
-            Some((table, cols)) if !locks.is_empty() => {
-                let target = |c: &LockingClause| LockRel { table: table.clone(), cols: cols.clone(), lock: c.lock, pushed: true };
-                Rel::Lock { input: Box::new(rel), targets: locks.iter().map(target).collect() }
-            }
-            _ => rel,
-        };
-        let own = names.iter().filter_map(|name| entry.cols.iter().find(|column| column.name == *name));
-        let mut exprs: Vec<(ColId, Expr)> = own.map(|column| (column.id, self.column_expr(column.id))).collect();
-        let oid = Expr::Const { value: Datum::Oid(entry.oid.unwrap_or(0)), ty: DataType::OID };
+    /// Finds the named columns of one table. With `key_types`, each other column of its primary key gets a position of its type there.
+    fn member(&self, entry: &RelEntry, names: &[String], key_types: Option<&mut Vec<DataType>>) -> Member {
+        let named = names.iter().filter_map(|name| entry.cols.iter().find(|column| column.name == *name));
+        let mut member = Member { table: entry.table.clone(), named: named.map(|column| column.id).collect(), keys: Vec::new() };
+        let (Some(source), Some(types)) = (&entry.table, key_types) else { return member };
+        for id in super::cursor_key::primary_key(source).filter(|id| !member.named.contains(id)) {
+            let ty = self.cols[id].ty;
+            let free = (0..types.len()).find(|at| types[*at] == ty && member.keys.iter().all(|key| key.0 != *at));
+            member.keys.push((free.unwrap_or(types.len()), id));
+            types.extend(free.is_none().then_some(ty));
+        }
+        member
+    }
+
+    /// The named columns of one table, a key column or NULL for each of `key_types`, and its OID.
+    fn rows_of_one(&mut self, rel: Rel, member: &Member, key_types: &[DataType]) -> Rows {
+        let mut exprs: Vec<(ColId, Expr)> = member.named.iter().map(|id| (*id, self.column_expr(*id))).collect();
+        for (at, ty) in key_types.iter().enumerate() {
+            let value = member.keys.iter().find(|key| key.0 == at).map_or(Self::null(*ty), |key| self.column_expr(key.1));
+            exprs.push((self.column("?key?", *ty, NO_TYPMOD), value));
+        }
+        let oid = Expr::Const { value: Datum::Oid(member.table.as_ref().map_or(0, |(table, _)| table.id)), ty: DataType::OID };
         exprs.push((self.column("tableoid", DataType::OID, NO_TYPMOD), oid));
         let ids = exprs.iter().map(|expr| expr.0).collect();
         (Rel::Project { input: Box::new(rel), exprs }, ids)

@@ -3,13 +3,14 @@
 //! A locking clause concerns the tables in FROM and, as in PostgreSQL, the tables of the views and subqueries there. So the clause is pushed into views
 //! and subqueries before they are bound ([`Binder::pushed_locks`]). A subquery that only projects and filters becomes part of the query around it. Its
 //! locks come back up with it ([`Binder::lift_locks`]), and are taken on the rows that come out at the top. A subquery that sorts or limits locks the
-//! rows that come out of itself. A clause outside a CTE does not lock the CTE's tables.
+//! rows that come out of itself. A clause outside a CTE does not lock the CTE's tables. An inheritance parent is like such a subquery, with a
+//! lock for each of its tables.
 
 use meridian_txn::api::{LockStrength, LockWait};
 use sqlparser::ast::{self, Ident};
 
 use super::Binder;
-use super::scope::{RelEntry, RelKind};
+use super::scope::{RelEntry, RelKind, RowSource};
 use crate::catalog::object_locks;
 use crate::catalog::table_locks::{Mode, Wanted};
 use crate::error::{Result, SqlError, SqlState};
@@ -81,7 +82,7 @@ fn merged(a: RowLock, b: RowLock) -> RowLock {
 }
 
 fn add(targets: &mut Vec<LockRel>, new: LockRel) {
-    match targets.iter_mut().find(|t| t.cols.first().map(|c| c.0) == new.cols.first().map(|c| c.0)) {
+    match targets.iter_mut().find(|t| t.table.id == new.table.id && t.cols.first() == new.cols.first()) {
         Some(existing) => existing.lock = merged(existing.lock, new.lock),
         None => targets.push(new),
     }
@@ -146,14 +147,30 @@ impl Binder<'_> {
                     }
                     add(&mut targets, LockRel { table: table.clone(), cols: cols.clone(), lock: clause.lock, pushed });
                 } else if let Some(first) = entry.cols.first().filter(|column| self.oids_of_heirs.contains_key(&column.id)) {
-                    // The rows of heirs are locked where they are read.
+                    // The locks of an inheritance parent come from `lift_locks`.
                     self.asked.also(first.id, Privileges::UPDATE);
                 }
             }
         }
+        self.lock_tables(&targets);
+        Ok(targets)
+    }
+
+    fn lock_tables(&mut self, targets: &[LockRel]) {
         self.locked.extend(targets.iter().map(|target| Wanted::new(target.table.id, Mode::RowShare)));
         self.lock_targets.extend(targets.iter().map(|target| object_locks::Target::alone(target.table.id, Mode::RowShare)));
-        Ok(targets)
+    }
+
+    /// The rows of an inheritance parent with the locks that the query asks for. `called`: its name in FROM.
+    pub(super) fn with_member_locks(&mut self, rel: Rel, members: &[RowSource], called: &str) -> Rel {
+        let Some(lock) = self.locks_into(called).into_iter().map(|clause| clause.lock).reduce(merged) else { return rel };
+        let target = |(table, cols): &RowSource| LockRel { table: table.clone(), cols: cols.clone(), lock, pushed: true };
+        let targets: Vec<LockRel> = members.iter().map(target).collect();
+        if targets.is_empty() {
+            return rel;
+        }
+        self.lock_tables(&targets);
+        Rel::Lock { input: Box::new(rel), targets }
     }
 
     /// Takes the locks out of subqueries that only pick and filter, to be taken around them; what is needed to find the rows comes out of them too.

@@ -8,7 +8,7 @@
 //!   query      WITH, set operations, VALUES, ORDER BY, LIMIT, locking; search: SEARCH and CYCLE
 //!   select     one SELECT: windows, DISTINCT, the select list; output names are in `names`
 //!   group      GROUP BY, grouping sets
-//!   locking    FOR UPDATE and its kin
+//!   locking    FOR UPDATE and its kin; cursor_key: the keys of a cursor's rows
 //!   expr       expressions
 //!   access     arrays, rows, subscripts, fields; whole_row: the name of a relation as a value
 //!   call       function calls: scalar, aggregate, window, set-returning; arguments: named and variadic ones; hypothetical: ranks
@@ -32,6 +32,7 @@ mod arbiters;
 mod arguments;
 mod call;
 mod coerce;
+pub mod cursor_key;
 mod expr;
 mod from;
 mod group;

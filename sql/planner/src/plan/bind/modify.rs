@@ -49,7 +49,7 @@ impl Binder<'_> {
         let named = written.as_updated(&table);
         let mut assignments = self.limited("UPDATE", |b| b.assignments(written.named(), &named, &update.assignments, &target))?;
         self.asked.written(written.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
-        let condition = self.modify_where(update.selection.as_ref())?;
+        let condition = self.modify_where(update.selection.as_ref(), &written, &target)?;
         // The new row, under the target's names, for checks and RETURNING.
         let entry = self.scopes.last().and_then(|s| s.entries.first().cloned()).ok_or_else(|| SqlError::internal("no target"))?;
         let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name);
@@ -96,7 +96,7 @@ impl Binder<'_> {
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         let using = self.others(delete.using.as_deref().unwrap_or(&[]))?;
-        let condition = self.modify_where(delete.selection.as_ref())?;
+        let condition = self.modify_where(delete.selection.as_ref(), &written, &target)?;
         let (returning, output) = self.modify_returning(delete.returning.as_deref(), None)?;
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Delete, shown)?;
@@ -206,11 +206,11 @@ impl Binder<'_> {
         bind(self)
     }
 
-    fn modify_where(&mut self, selection: Option<&ast::Expr>) -> Result<Option<Expr>> {
+    fn modify_where(&mut self, selection: Option<&ast::Expr>, written: &Target, target: &[ColId]) -> Result<Option<Expr>> {
         let Some(e) = selection else { return Ok(None) };
         match ExprNode::of(e) {
             Some(ExprNode::CurrentOf { cursor }) => return self.unsupported(cursor.span, "WHERE CURRENT OF here"),
-            Some(ExprNode::CurrentRow { cursor, table, key }) => return self.at_key(cursor, table, &key).map(Some),
+            Some(ExprNode::CurrentRow { table, key, .. }) => return self.at_key(written, target, table, &key).map(Some),
             _ => {}
         }
         let pred = self.limited("WHERE", |b| {
@@ -220,20 +220,17 @@ impl Binder<'_> {
         Ok(Some(pred))
     }
 
-    /// The condition that the target's row has this primary key. An empty key is that of a deleted row.
-    fn at_key(&mut self, cursor: &str, table: Oid, key: &[&str]) -> Result<Expr> {
-        let target = self.scope()?.entries.first().and_then(|e| e.table.clone());
-        let Some((relation, cols)) = target.filter(|t| t.0.id == table) else {
-            let name = self.scope()?.entries.first().map(|e| e.name.clone()).unwrap_or_default();
-            let message = format!("cursor \"{cursor}\" is not a simply updatable scan of table \"{name}\"");
-            return Err(SqlError::new(SqlState::INVALID_CURSOR_STATE, message));
-        };
-        if key.is_empty() {
-            return Ok(Expr::Const { value: Datum::Bool(false), ty: DataType::BOOL });
+    /// The condition that the target's row is the row of `table` with this primary key. An empty key is that of a deleted row.
+    fn at_key(&mut self, written: &Target, target: &[ColId], table: Oid, key: &[&str]) -> Result<Expr> {
+        if written.is_view() && written.named().table().is_none() {
+            return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "WHERE CURRENT OF on a view is not implemented"));
         }
+        let Some(table) = written.relation.table().filter(|_| written.relation.id == table && !key.is_empty()) else {
+            return Ok(Expr::Const { value: Datum::Bool(false), ty: DataType::BOOL });
+        };
         let mut preds = Vec::with_capacity(key.len());
-        for (part, text) in relation.table().map_or(&[][..], |t| &t.primary.keys).iter().zip(key) {
-            let Some((id, _)) = cols.iter().find(|c| c.1 == part.column) else {
+        for (part, text) in table.primary.keys.iter().zip(key) {
+            let Some(id) = table.columns.iter().position(|column| column.id == part.column).and_then(|at| target.get(at)) else {
                 return Err(SqlError::internal("a key without its column"));
             };
             let value = self.literal(text, self.cols[*id].ty, -1, Span::empty())?;

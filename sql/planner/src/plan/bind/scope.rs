@@ -35,6 +35,9 @@ impl ScopeCol {
 /// A column's number and its id in the table.
 pub(crate) type TableCol = (ColId, u32);
 
+/// A table, and the columns that have the values of its rows.
+pub(crate) type RowSource = (Arc<RelationDescriptor>, Vec<TableCol>);
+
 /// A relation in FROM.
 #[derive(Clone, Debug)]
 pub(crate) struct RelEntry {
@@ -48,7 +51,7 @@ pub(crate) struct RelEntry {
     /// A function with one scalar column: the alias alone is that column.
     pub scalar: bool,
     /// The table it is, with all its columns: what FOR UPDATE and functional dependencies need.
-    pub table: Option<(Arc<RelationDescriptor>, Vec<TableCol>)>,
+    pub table: Option<RowSource>,
     pub kind: RelKind,
     pub presence: Presence,
 }
@@ -109,6 +112,8 @@ pub(crate) struct Scope {
     pub has_grouping_sets: bool,
     /// Direct arguments of ordered-set aggregates: they may use only what the query groups by.
     pub direct_arguments: Vec<Expr>,
+    /// The query of a cursor, which also returns the keys of its rows: the tables of the inheritance parent in its FROM.
+    pub cursor_members: Option<Vec<RowSource>>,
 }
 
 impl Scope {

@@ -19,7 +19,7 @@ use super::row_subquery::bare;
 use super::scope::{Scope, SetCall};
 use super::{Binder, MAX_COLUMNS};
 use crate::error::{Result, SqlError, SqlState};
-use crate::grammar::ast_extensions::{ExprNode, ROW_KEY_COLUMN};
+use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::*;
@@ -111,6 +111,7 @@ impl Binder<'_> {
     }
 
     fn select_inner(&mut self, s: &ast::Select, mut tail: Tail<'_>, resolve: bool) -> Result<(Rel, Output)> {
+        self.scope()?.cursor_members = s.projection.last().filter(|item| is_row_key(item)).map(|_| Vec::new());
         let around = std::mem::replace(&mut self.from_locks, tail.locks.clone());
         let from = self.bind_from(&s.from);
         self.from_locks = around;
@@ -190,6 +191,9 @@ impl Binder<'_> {
                 return clause.not_allowed_with(what);
             }
         }
+        if tail.locks.is_empty() && !grouped {
+            items.extend(self.unlocked_cursor_keys());
+        }
         let mut sets = sets;
         if grouped {
             let grouping = grouping.unwrap_or_default();
@@ -250,6 +254,10 @@ impl Binder<'_> {
     fn locked_output(&mut self, mut rel: Rel, mut select: SelectOutput, tail: Tail<'_>) -> Result<(Rel, Output)> {
         let mut targets = self.lock_targets(&tail.locks)?;
         rel = self.lift_locks(rel, &mut targets);
+        if self.scope()?.cursor_members.is_some() {
+            let sources: Vec<_> = targets.iter().map(|target| (target.table.clone(), target.cols.clone())).collect();
+            select.items.extend(self.cursor_keys(&sources));
+        }
         for order in &mut select.order {
             match &mut order.key {
                 Key::Item(at) => self.compute_if_volatile(&mut rel, &mut select.items[*at].expr),
@@ -418,7 +426,7 @@ impl Binder<'_> {
         let mut items = Vec::new();
         for item in projection {
             match item {
-                SelectItem::UnnamedExpr(e) if matches!(ExprNode::of(e), Some(ExprNode::RowKey)) => items.extend(self.row_key()?),
+                _ if is_row_key(item) => {}
                 SelectItem::UnnamedExpr(e) => {
                     let expr = self.expr(e)?;
                     let name = self.column_name(e);
@@ -471,18 +479,6 @@ impl Binder<'_> {
             }
         }
         Ok(items)
-    }
-
-    /// The primary key of the one table in FROM, for cursors that are changed through.
-    fn row_key(&mut self) -> Result<Vec<Item>> {
-        let table = match &self.scope()?.entries[..] {
-            [entry] => entry.table.clone(),
-            _ => None,
-        };
-        let Some((relation, cols)) = table else { return Ok(Vec::new()) };
-        let keys = relation.table().map_or(&[][..], |t| &t.primary.keys).iter();
-        let ids = keys.filter_map(|k| cols.iter().find(|c| c.1 == k.column)).map(|c| c.0);
-        Ok(ids.map(|id| Item { expr: self.column_expr(id), name: ROW_KEY_COLUMN.to_owned() }).collect())
     }
 
     /// RETURNING: a select list over the scope on top.
@@ -550,6 +546,11 @@ impl Binder<'_> {
             .collect();
         self.output_position(e, &names, clause)
     }
+}
+
+/// Whether an item asks for the keys of a cursor's rows.
+fn is_row_key(item: &SelectItem) -> bool {
+    matches!(item, SelectItem::UnnamedExpr(e) if matches!(ExprNode::of(e), Some(ExprNode::RowKey)))
 }
 
 pub(super) fn filter(rel: Rel, pred: Expr) -> Rel {

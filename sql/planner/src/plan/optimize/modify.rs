@@ -9,6 +9,7 @@ use super::access::OrderCol;
 use super::cost;
 use super::lower::{Lowerer, Phys};
 use super::properties::order;
+use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -83,6 +84,7 @@ impl Lowerer<'_> {
         let mut inner = need.clone();
         for target in targets {
             let table = target.table.table().ok_or_else(|| SqlError::internal("a lock on no table"))?;
+            inner.extend(target.cols.iter().filter(|c| c.1 == TABLEOID_COLUMN).map(|c| c.0));
             for key in &table.primary.keys {
                 inner.extend(target.cols.iter().filter(|c| c.1 == key.column).map(|c| c.0));
             }
@@ -92,6 +94,8 @@ impl Lowerer<'_> {
         let there: ColSet = input.outputs().into_iter().collect();
         // A condition of a subquery that does not give its columns away was decided there.
         seen.again.retain(|p| columns(p, &self.subqueries).is_subset(&there));
+        seen.of_members.retain(|(table, p)| targets.iter().any(|t| t.table.id == *table) && columns(p, &self.subqueries).is_subset(&there));
+        seen.of_members.iter().for_each(|(_, p)| columns_of(p, &self.subqueries, &mut inner));
         seen.decisive.retain(|c| there.contains(c));
         seen.again.iter().for_each(|p| columns_of(p, &self.subqueries, &mut inner));
         inner.extend(seen.decisive.iter().copied().filter(|c| targets.iter().any(|t| t.cols.iter().any(|own| own.0 == *c))));
@@ -108,7 +112,9 @@ impl Lowerer<'_> {
         }
         let fetched: Vec<(usize, u32)> = target.cols.iter().filter_map(|c| place(c.0).map(|at| (at, c.1))).collect();
         let own: ColSet = target.cols.iter().map(|c| c.0).collect();
-        let mine: Vec<Expr> = seen.again.iter().filter(|p| !columns(p, &self.subqueries).is_disjoint(&own)).cloned().collect();
+        let of_member = seen.of_members.iter().filter(|(table, _)| *table == target.table.id).map(|(_, p)| p);
+        let mine: Vec<Expr> =
+            seen.again.iter().chain(of_member).filter(|p| !columns(p, &self.subqueries).is_disjoint(&own)).cloned().collect();
         let recheck = self.predicate(&mine, layout)?;
         let decisive = seen.decisive.iter().filter(|c| own.contains(c)).filter_map(|c| place(*c)).collect();
         Ok(LockTarget { table: target.table.clone(), key, columns: fetched, recheck, decisive, lock: target.lock })
@@ -284,6 +290,8 @@ fn locks_exactly(scan: &Scan) -> bool {
 struct Conditions {
     /// Can be looked at again over the row alone.
     again: Vec<Expr>,
+    /// The same for the rows of one table in a union, in terms of the union's columns.
+    of_members: Vec<(Oid, Expr)>,
     /// Columns that have decided in another way.
     decisive: ColSet,
 }
@@ -322,9 +330,41 @@ impl Conditions {
                 self.collect(input, subqueries);
             }
             Rel::Sort { input, .. } | Rel::Limit { input, limit: None, offset: None, with_ties: None } => self.collect(input, subqueries),
+            Rel::SetOp { kind: SetOpKind::Union, all: true, cols, left, left_cols, right, right_cols } => {
+                self.collect_branch(left, left_cols, cols, subqueries);
+                self.collect_branch(right, right_cols, cols, subqueries);
+            }
             _ => {}
         }
     }
+
+    /// The conditions that were moved into a branch of an inheritance parent's union. `own` are the branch's columns.
+    fn collect_branch(&mut self, branch: &Rel, own: &[ColId], union: &[ColId], subqueries: &[Subquery]) {
+        let mut inner = Conditions::default();
+        inner.collect(branch, subqueries);
+        if let Some(table) = only_table(branch) {
+            inner.of_members.extend(inner.again.into_iter().map(|p| (table, p)));
+        }
+        inner.of_members.iter_mut().for_each(|(_, p)| renumber(p, own, union));
+        self.of_members.append(&mut inner.of_members);
+    }
+}
+
+/// The table that a tree only filters and projects.
+fn only_table(rel: &Rel) -> Option<Oid> {
+    match rel {
+        Rel::Table(t) => Some(t.table.id),
+        Rel::Filter { input, .. } | Rel::Project { input, .. } => only_table(input),
+        _ => None,
+    }
+}
+
+/// Replaces each column of `from` by the one at its position in `to`.
+fn renumber(e: &mut Expr, from: &[ColId], to: &[ColId]) {
+    if let Expr::Column { ordinal, .. } = e {
+        *ordinal = from.iter().position(|c| c == ordinal).map_or(*ordinal, |at| to[at]);
+    }
+    children_mut(e, &mut |child| renumber(child, from, to));
 }
 
 /// Refuses locks on rows that an outer join may have made up, as it stands after the conditions above have been heard.
