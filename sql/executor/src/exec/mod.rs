@@ -268,8 +268,14 @@ impl Execution {
 
 /// The state for a node and its inputs.
 pub fn open_node(plan: &Plan, analyze: bool) -> Box<dyn Operator> {
+    open_operator(plan, analyze, false)
+}
+
+/// `single_rows`: each batch must have one row at most.
+fn open_operator(plan: &Plan, analyze: bool, single_rows: bool) -> Box<dyn Operator> {
     use relational::*;
-    let open = |plan: &Plan| open_node(plan, analyze);
+    let passes_single_rows = single_rows && row_by_row::passes_rows(plan) || row_by_row::must_interleave(plan);
+    let open = |plan: &Plan| open_operator(plan, analyze, passes_single_rows);
     let whole = |plan: &Plan| lock_rows::Paced::input(plan, lock_rows::Takes::All, open(plan));
     let singly = |plan: &Plan| lock_rows::Paced::input(plan, lock_rows::Takes::Singly, open(plan));
     let operator: Box<dyn Operator> = match &plan.node {
@@ -313,6 +319,7 @@ pub fn open_node(plan: &Plan, analyze: bool) -> Box<dyn Operator> {
         Node::Delete(delete) => Box::new(dml::delete::DeleteOperator::new(open(&delete.source), delete)),
         Node::Merge(merge) => Box::new(dml::merge::MergeOperator::new(open(&merge.source))),
     };
+    let operator = if single_rows && !passes_single_rows { Box::new(row_by_row::RowByRow::new(operator)) } else { operator };
     let operator = if plan.guarantees.is_some() { Box::new(guarantees::Checked::new(operator)) } else { operator };
     if analyze { Box::new(basic::Instrumented::new(operator)) } else { operator }
 }

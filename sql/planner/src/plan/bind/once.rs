@@ -4,9 +4,10 @@
 //! Any other is computed once in an [`Expr::Let`], and the places refer to it. So nested forms grow linearly.
 
 use super::Binder;
+use super::scope::PendingWindow;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
-use crate::plan::logical::{Rel, children, children_mut, volatile};
+use crate::plan::logical::{Rel, children, children_mut, same, volatile};
 use crate::plan::size;
 
 /// Operands of up to this many nodes are copied.
@@ -84,6 +85,33 @@ impl Binder<'_> {
         let kept = rel.outputs().into_iter().map(|col| (col, Expr::Column { ordinal: col, ty: self.cols[col].ty }));
         let exprs = kept.chain([(id, value)]).collect();
         *rel = Rel::Project { input: Box::new(std::mem::replace(rel, Rel::OneRow)), exprs };
+    }
+
+    /// Computes the volatile keys of windows as columns of `rel`. As in PostgreSQL, every equal expression in a window or in `users` has that value.
+    pub(super) fn compute_volatile_keys<'e>(&mut self, rel: &mut Rel, windows: &'e mut [PendingWindow], mut users: Vec<&'e mut Expr>) {
+        let mut computed: Vec<(Expr, Expr)> = Vec::new();
+        for window in windows {
+            for key in window.partition.iter_mut().chain(window.order.iter_mut().map(|key| &mut key.expr)).filter(|key| volatile(key)) {
+                if let Some((_, column)) = computed.iter().find(|(value, _)| same(value, key)) {
+                    *key = column.clone();
+                    continue;
+                }
+                let value = key.clone();
+                self.compute_if_volatile(rel, key);
+                computed.push((value, key.clone()));
+            }
+            users.extend(window.call.args.iter_mut().chain(&mut window.call.filter));
+        }
+        if !computed.is_empty() {
+            users.into_iter().for_each(|user| replace_computed(user, &computed));
+        }
+    }
+}
+
+fn replace_computed(e: &mut Expr, computed: &[(Expr, Expr)]) {
+    match computed.iter().find(|(value, _)| same(value, e)) {
+        Some((_, column)) => *e = column.clone(),
+        None => children_mut(e, &mut |child| replace_computed(child, computed)),
     }
 }
 

@@ -208,12 +208,12 @@ impl Binder<'_> {
         let below;
         (below, sets) = self.sets_used_by(keys, sets);
         rel = self.with_sets(rel, below);
+        let keys = order.iter_mut().map(|order| &mut order.key).chain(&mut on).filter_map(Key::own_expr);
+        let users = items.iter_mut().map(|item| &mut item.expr).chain(keys).collect();
+        self.compute_volatile_keys(&mut rel, &mut windows, users);
         for group in group_windows(windows) {
             let calls = group.iter().map(|w| (w.col, w.call.clone())).collect();
-            let Some(mut first) = group.into_iter().next() else { continue };
-            for key in first.partition.iter_mut().chain(first.order.iter_mut().map(|key| &mut key.expr)) {
-                self.compute_if_volatile(&mut rel, key);
-            }
+            let Some(first) = group.into_iter().next() else { continue };
             rel = Rel::Window { input: Box::new(rel), partition: first.partition, order: first.order, calls };
         }
         let select = SelectOutput { items, sets, order, distinct: distinct && on.is_empty(), on };

@@ -79,6 +79,7 @@ impl<'a> Estimates<'a> {
                 Some((table, u32::try_from(column).ok()?))
             }
             Expr::Cast { input, .. } => self.origin(input),
+            Expr::Call { function, args, .. } if super::join::is_key_conversion(*function) => self.origin(args.first()?),
             _ => None,
         }
     }

@@ -20,11 +20,12 @@ use super::semi::is_inner;
 use super::values::{is_quiet, table_of};
 use crate::error::Result;
 use crate::functions::registry::ComparisonKind;
-use crate::plan::expr::Expr;
+use crate::functions::{EvalContext, FunctionBody, FunctionDef, TypedFn, Volatility};
+use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::plan::node::*;
-use crate::types::DataType;
-use crate::types::casts::{CastContext, find_cast};
+use crate::types::casts::{CastContext, apply_cast, find_cast};
+use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// Left rows up to which running the right side once for each of them is thought about.
 const FEW: f64 = 100.0;
@@ -333,6 +334,27 @@ impl Lowerer<'_> {
     }
 }
 
+static TIMESTAMP_KEY: FunctionDef =
+    key_function("timestamp", DataType::TIMESTAMP, |cx, types, x| Ok(in_range(cx, &x[0], types[0], DataType::TIMESTAMP)));
+static TIMESTAMPTZ_KEY: FunctionDef =
+    key_function("timestamptz", DataType::TIMESTAMPTZ, |cx, types, x| Ok(in_range(cx, &x[0], types[0], DataType::TIMESTAMPTZ)));
+
+/// Whether a function is a cast of a join's key.
+pub(super) fn is_key_conversion(function: FunctionRef) -> bool {
+    [&TIMESTAMP_KEY, &TIMESTAMPTZ_KEY].map(FunctionRef).contains(&function)
+}
+
+const fn key_function(name: &'static str, returns: DataType, body: TypedFn) -> FunctionDef {
+    let (volatility, body) = (Volatility::Stable, FunctionBody::Typed(body));
+    FunctionDef { oid: 0, name, args: &[DataType::ANY], variadic: false, optional: 0, returns, strict: true, volatility, body }
+}
+
+/// A date or timestamp as a key of another type. Outside that type's range it equals no value, so the key is NULL.
+fn in_range(cx: &mut EvalContext<'_>, value: &Datum, from: DataType, to: DataType) -> Datum {
+    let cast = find_cast(from, to, CastContext::Implicit);
+    cast.and_then(|cast| apply_cast(&cast, value.clone(), NO_TYPMOD, false, cx).ok()).unwrap_or(Datum::Null)
+}
+
 /// Both sides as one type, so that equal values hash alike.
 fn same_type(left: Expr, right: Expr) -> Option<(Expr, Expr)> {
     let (l, r) = (left.ty(), right.ty());
@@ -353,6 +375,13 @@ fn same_type(left: Expr, right: Expr) -> Option<(Expr, Expr)> {
         return Some((left, cast(right, r, l)));
     }
     // Zones make the conversion between the timestamp types depend on settings; it is still one value for the whole statement.
+    let cast = |e: Expr, from, to| match (from, to) {
+        (DataType::DATE | DataType::TIMESTAMP, DataType::TIMESTAMP | DataType::TIMESTAMPTZ) => {
+            let function = if to == DataType::TIMESTAMP { &TIMESTAMP_KEY } else { &TIMESTAMPTZ_KEY };
+            Expr::Call { function: FunctionRef(function), args: vec![e], ty: to }
+        }
+        _ => cast(e, from, to),
+    };
     if find_cast(l, r, CastContext::Implicit).is_some() {
         return Some((cast(left, l, r), right));
     }

@@ -4,6 +4,7 @@
 //!   fold        constants
 //!   inline      CTEs put where they are read
 //!   pushdown    semi joins from subqueries, conditions moved down
+//!   deferred    columns of subqueries that can fail, moved above joins
 //!   barrier     conditions that may be looked at before those of row security
 //!   access      which index of a table, and which stretch of it
 //!   values      subqueries whose value a scan asks for
@@ -29,6 +30,7 @@ mod access;
 mod barrier;
 mod classes;
 mod cost;
+mod deferred;
 mod each;
 mod early;
 mod estimate;

@@ -14,6 +14,7 @@ use crate::plan::node::{JoinKind, SetOpKind};
 use crate::types::{DataType, Datum};
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::deferred::has_deferrable;
 use super::fold::fold_in_place;
 use super::limits::{CONDITION_COPIES_MAX, COPIES_MAX};
 use super::properties::{at_most_one_row, rejects_nulls};
@@ -60,7 +61,7 @@ impl Rewriter<'_> {
         self.columns(e).is_disjoint(cols)
     }
 
-    fn filter(&self, rel: Rel, preds: Vec<Expr>) -> Rel {
+    pub(super) fn filter(&self, rel: Rel, preds: Vec<Expr>) -> Rel {
         if preds.is_empty() {
             return rel;
         }
@@ -141,6 +142,7 @@ impl Rewriter<'_> {
                     }
                 }
                 a.input = self.push(a.input, down);
+                self.compute_in_aggregates(&mut a);
                 self.filter(Rel::Aggregate(a), up)
             }
             Rel::Distinct { input, cols } => {
@@ -287,6 +289,7 @@ impl Rewriter<'_> {
         } else {
             self.push(Rel::Filter { input: Box::new(input), preds: down }, Vec::new())
         };
+        let input = if has_deferrable(&input) { self.merge_projects(input, &mut exprs) } else { input };
         self.filter(Rel::Project { input: Box::new(input), exprs }, up)
     }
 
@@ -369,9 +372,9 @@ impl Rewriter<'_> {
             }
         }
         let wrap = |rel: Rel, preds: Vec<Expr>| if preds.is_empty() { rel } else { Rel::Filter { input: Box::new(rel), preds } };
-        let left = Box::new(self.push(wrap(left, to_left), Vec::new()));
-        let right = Box::new(self.push(wrap(right, to_right), Vec::new()));
-        self.filter(Rel::Join { left, right, kind, on: here }, above)
+        let left = self.push(wrap(left, to_left), Vec::new());
+        let right = self.push(wrap(right, to_right), Vec::new());
+        self.join_then_compute(left, right, kind, here, above)
     }
 
     /// Whether a condition above a left join holds for rows without a partner only: `o.id IS NULL`, where no order is without an id.

@@ -280,7 +280,7 @@ const TOTAL: [&str; 12] =
 const ARITHMETIC: [&str; 3] = ["numeric_add", "numeric_mul", "numeric_sub"];
 
 /// Whether an expression gives a value for any row.
-fn cannot_fail(e: &Expr) -> bool {
+pub(super) fn cannot_fail(e: &Expr) -> bool {
     if super::barrier::may_pass(e) {
         return true;
     }
