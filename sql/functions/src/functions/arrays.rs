@@ -111,10 +111,11 @@ fn bucket(value: &Datum, thresholds: &Array) -> Result<Datum> {
 pub(super) const COMPARISON: &[Entry] = six! {
     "array_eq" "array_ne" "array_lt" "array_le" "array_gt" "array_ge": |x| order(&x[0], &x[1])?;
     "record_eq" "record_ne" "record_lt" "record_le" "record_gt" "record_ge": |x| super::records::record_order(&x[0], &x[1])?;
-    "oidvectoreq" "oidvectorne" "oidvectorlt" "oidvectorle" "oidvectorgt" "oidvectorge": |x| order(&x[0], &x[1])?;
+    "oidvectoreq" "oidvectorne" "oidvectorlt" "oidvectorle" "oidvectorgt" "oidvectorge": |x| super::order::vector_order(&x[0], &x[1]);
 };
 
 pub(super) const ENTRIES: &[Entry] = &[
+    s("btoidvectorcmp", |_, x| Ok(Datum::Int4(super::order::vector_order(&x[0], &x[1]) as i32))),
     t("array_append", |_, ty, x| extend(ty, &x[0], &x[1], 0, false)),
     t("array_prepend", |_, ty, x| extend(ty, &x[1], &x[0], 1, true)),
     s("array_cat", |_, x| concatenate(&x[0], &x[1])),

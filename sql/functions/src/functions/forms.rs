@@ -31,7 +31,7 @@ macro_rules! three_ways {
 
 pub(super) const THREE_WAYS: &[Entry] = three_ways! {
     "btarraycmp" "btboolcmp" "btcharcmp" "btint24cmp" "btint28cmp" "btint42cmp" "btint48cmp" "btint82cmp" "btint84cmp" "btnamecmp" "btnametextcmp"
-    "btoidcmp" "btoidvectorcmp" "btrecordcmp" "bttext_pattern_cmp" "bttextnamecmp" "byteacmp" "date_cmp" "jsonb_cmp" "time_cmp" "timestamp_cmp"
+    "btoidcmp" "btrecordcmp" "bttext_pattern_cmp" "bttextnamecmp" "byteacmp" "date_cmp" "jsonb_cmp" "time_cmp" "timestamp_cmp"
     "timetz_cmp" "uuid_cmp"
 };
 

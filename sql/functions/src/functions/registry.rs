@@ -209,7 +209,8 @@ impl Registry {
                 commutator: named(commutator),
                 negator: named(negator),
                 can_hash: hash == "h",
-                comparison: ComparisonKind::of(name),
+                // An index orders `oidvector` by its elements, and the operators by its length first.
+                comparison: ComparisonKind::of(name).filter(|_| DataType(left) != DataType::OIDVECTOR || matches!(name, "=" | "<>")),
             });
         }
         operators.sort_by(|a, b| a.name.cmp(b.name).then(a.oid.cmp(&b.oid)));

@@ -234,6 +234,8 @@ pub struct Asked {
     pub lock_targets: Vec<Target>,
     /// The locks that follow from these targets, once the statement is prepared.
     pub object_locks: Arc<[ObjectLock]>,
+    /// Output columns whose rows have a modifier that the statement as it is written does not show: position and modifier.
+    pub folded_modifiers: Vec<(usize, i32)>,
 }
 
 impl Asked {

@@ -27,6 +27,7 @@ mod collation;
 pub mod eval;
 pub mod explain;
 pub mod expr;
+mod folded_modifier;
 mod grouping_keys;
 pub mod logical;
 pub mod modifier;
@@ -162,6 +163,7 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
         let returns_rows = bound.returns_rows;
         let relations = finished.relations.clone();
         finished.asked.object_locks = object_locks::for_statement(cx.catalog, &finished.asked.lock_targets);
+        finished.asked.folded_modifiers = folded_modifier::of_output(&bound, &finished, cx);
         let asked = Arc::new(finished.asked.clone());
         let (cacheable, notices) = (finished.cacheable, finished.notices.clone());
         let read_only = !finished.writes;
@@ -178,6 +180,18 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
                 .hint("Simplify it, for instance by joining fewer subqueries at a time."));
         }
         Ok(Prepared { plan: Arc::new(plan), command, returns_rows, read_only, table_locks, relations, cacheable, notices, denied, asked })
+    })
+}
+
+/// [`asked::Asked::folded_modifiers`] of a query, without planning it.
+///
+/// # Errors
+/// As for the query.
+pub fn folded_modifiers(parsed: &Parsed, cx: &PlanContext<'_>) -> Result<Vec<(usize, i32)>> {
+    let Statement::Query { ast, .. } = &parsed.statement else { return Ok(Vec::new()) };
+    crate::front::with_stack(parsed.depth, || {
+        let (bound, finished) = bind::statement(parsed, ast, cx, &mut Vec::new(), bind::Options { is_stored: true, ..Default::default() })?;
+        Ok(folded_modifier::of_output(&bound, &finished, cx))
     })
 }
 

@@ -47,7 +47,9 @@ impl Modifiers<'_> {
 
     /// The modifier that all of these have.
     pub fn common<'e>(self, exprs: impl IntoIterator<Item = &'e Expr>) -> i32 {
-        let mut modifiers = exprs.into_iter().map(|e| self.of(e));
+        // A domain's value that was converted to the base type has none.
+        let is_converted = |e: &Expr| matches!(e, Expr::Column { ordinal, ty } if self.cols.get(*ordinal).is_some_and(|col| col.ty != *ty));
+        let mut modifiers = exprs.into_iter().map(|e| if is_converted(e) { NO_TYPMOD } else { self.of(e) });
         match modifiers.next() {
             Some(first) if first != NO_TYPMOD && modifiers.all(|other| other == first) => first,
             _ => NO_TYPMOD,

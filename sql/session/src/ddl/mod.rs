@@ -210,6 +210,10 @@ pub trait Analyzer: Sync {
     fn collations(&self, _catalog: &CatalogSnapshot, _query: &Parsed) -> Result<Vec<Option<String>>> {
         Ok(Vec::new())
     }
+    /// The same for a table that is filled with the query's rows, whose columns may have more modifiers than a view's.
+    fn executed_query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape> {
+        self.query(catalog, query)
+    }
 }
 
 /// Whether a default can be filled in without touching rows.

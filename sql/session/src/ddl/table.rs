@@ -79,7 +79,10 @@ impl DdlRun<'_> {
         self.row_type_must_be_free(schema, &name)?;
         let mut relation = self.empty_table(schema, name).await?;
         self.apply_options(&mut relation, create.persistence, &create.options)?;
-        let shape = self.analyzer.query(self.changes.snapshot(), &create.query)?;
+        let shape = match create.with_data {
+            true => self.analyzer.executed_query(self.changes.snapshot(), &create.query)?,
+            false => self.analyzer.query(self.changes.snapshot(), &create.query)?,
+        };
         let collations = self.analyzer.collations(self.changes.snapshot(), &create.query)?;
         if create.columns.len() > shape.columns.len() {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "too many column names were specified"));

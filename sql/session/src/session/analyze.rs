@@ -181,6 +181,15 @@ impl Analyzer for SessionAnalyzer {
         let (lookup, role) = (self.lookup(catalog), catalog.role_named(&self.view.user).map(|role| role.id));
         crate::plan::output_collations(query, &PlanContext { role, ..self.context(catalog, &lookup) })
     }
+
+    fn executed_query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape> {
+        let mut shape = self.query(catalog, query)?;
+        let lookup = self.lookup(catalog);
+        for (at, typmod) in crate::plan::folded_modifiers(query, &self.context(catalog, &lookup))? {
+            shape.columns[at].2 = typmod;
+        }
+        Ok(shape)
+    }
 }
 
 /// `nextval('s')` means the same sequence for good, whatever the search path will be then.

@@ -9,6 +9,7 @@ use meridian_clock::heavy;
 use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
 use super::filled_in::{contained, with_values};
 use super::plan_cache::Planned;
+use super::prepared_literals::CompositeLiterals;
 use super::run::{Commit, Ran, Running, indeterminate, tag};
 use super::{Session, enter_for_bytes, redact, show};
 use crate::error::{Result, SqlError, SqlState};
@@ -35,11 +36,13 @@ pub struct Statement {
     planned: parking_lot::Mutex<Option<Arc<Planned>>>,
     /// What a statement without a plan contains whose parameters are its own: the query of DECLARE, for instance.
     contained: Option<Box<Statement>>,
+    /// Its composite literals, as they were read when it was prepared.
+    literals: CompositeLiterals,
 }
 
 impl Statement {
     fn new(parsed: Option<Parsed>, declared: Vec<Option<DataType>>) -> Self {
-        Statement { parsed, declared, planned: parking_lot::Mutex::new(None), contained: None }
+        Statement { parsed, declared, planned: parking_lot::Mutex::new(None), contained: None, literals: CompositeLiterals::default() }
     }
 }
 
@@ -125,6 +128,7 @@ impl Session {
             }
             if plannable(parsed) {
                 let planned = self.planned_and_locked(&statement).await?;
+                statement.literals = self.composite_literals(parsed, &planned.parameters).await?;
                 // The client was told of these types: they stay, whatever becomes of the columns.
                 let declared = |at: usize| statement.declared.get(at).copied().flatten();
                 let types = planned.parameters.iter().enumerate();
@@ -164,7 +168,15 @@ impl Session {
         {
             return Ok(planned.clone());
         }
-        let planned = Box::pin(self.plan(parsed, &statement.declared, true)).await?;
+        let planned = match self.with_present_literals(parsed, &statement.literals, &catalog) {
+            None => Box::pin(self.plan(parsed, &statement.declared, true)).await?,
+            Some(rewritten) => {
+                let mut planned = Box::pin(self.plan_anew(&catalog, &rewritten, &statement.declared, Some(self.env.role), &[])).await?;
+                // The caches know a plan by the statement's text.
+                planned.prepared.cacheable = false;
+                Arc::new(planned)
+            }
+        };
         // The client was told the columns when it prepared the statement.
         if let Some(last) = last
             && !same_columns(last.fields.as_deref(), planned.fields.as_deref())
@@ -240,7 +252,8 @@ impl Session {
         }
         self.check_usable()?;
         let planned = self.planned(&statement).await?;
-        Ok(StatementDescription { parameters: planned.parameters.clone(), fields: planned.fields.clone() })
+        let fields = planned.fields.as_ref().map(|_| super::run::written_fields(&planned.prepared).into());
+        Ok(StatementDescription { parameters: planned.parameters.clone(), fields })
     }
 
     /// The result columns of a statement that does not run from its own plan.

@@ -70,6 +70,7 @@ pub mod login;
 pub mod peers;
 mod plan_cache;
 mod portal_snapshot;
+mod prepared_literals;
 pub mod redact;
 mod regions;
 mod routine;

@@ -697,6 +697,13 @@ pub(super) fn indeterminate(parameter: usize) -> SqlError {
 
 /// Result columns in text format.
 pub(super) fn fields_of(prepared: &Prepared) -> Arc<[Field]> {
+    let mut fields = written_fields(prepared);
+    prepared.asked.folded_modifiers.iter().for_each(|(at, typmod)| fields[*at].typmod = *typmod);
+    fields.into()
+}
+
+/// The same as Describe of a statement shows them.
+pub(super) fn written_fields(prepared: &Prepared) -> Vec<Field> {
     let field = |c: &plan::node::OutputColumn| Field {
         name: c.name.clone(),
         table: c.origin.map_or(0, |o| o.0),

@@ -147,10 +147,11 @@ impl Datum {
     }
 }
 
-/// As [`Datum::compare`], but knowing the type: `bpchar` ignores trailing blanks.
+/// As [`Datum::compare`], but knowing the type: `bpchar` ignores trailing blanks, and the shorter `oidvector` comes first.
 pub fn compare_typed(ty: DataType, a: &Datum, b: &Datum) -> Ordering {
     match (ty, a, b) {
         (DataType::BPCHAR, Datum::Text(a), Datum::Text(b)) => a.trim_end_matches(' ').as_bytes().cmp(b.trim_end_matches(' ').as_bytes()),
+        (DataType::OIDVECTOR, Datum::Array(x), Datum::Array(y)) => x.elements.len().cmp(&y.elements.len()).then_with(|| a.compare(b)),
         _ => a.compare(b),
     }
 }
@@ -169,13 +170,9 @@ fn compare_all(a: &[Datum], b: &[Datum]) -> Ordering {
 }
 
 fn compare_arrays(a: &Array, b: &Array) -> Ordering {
-    let elements = if a.element.base() == DataType::BPCHAR {
-        a.elements
-            .iter()
-            .zip(&b.elements)
-            .map(|(x, y)| compare_typed(DataType::BPCHAR, x, y))
-            .find(|o| o.is_ne())
-            .unwrap_or(Ordering::Equal)
+    let element = a.element.base();
+    let elements = if matches!(element, DataType::BPCHAR | DataType::OIDVECTOR) {
+        a.elements.iter().zip(&b.elements).map(|(x, y)| compare_typed(element, x, y)).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
     } else {
         compare_all(&a.elements, &b.elements)
     };

@@ -10,6 +10,7 @@
 //! ```
 //! * A relation is named by OID, with the ids of the columns that the query uses and the names that it uses for them ([`PinnedRelation`]).
 //!   The binder shows the query no other column. So every name in the text resolves as it did at creation, by the ordinary rules.
+//! * A function that returns a composite type has its columns by attribute number ([`function`]).
 //! * Types, literals and fields of composite values are pinned by [`super::types::references`].
 //! * The expressions of a table name its columns by name. They are in the same descriptor, and a rename rewrites them.
 //!
@@ -17,6 +18,7 @@
 //! Nodes of cluster version 7 cannot read pinned text, so it is written only if [`is_active`].
 
 mod definitions;
+pub mod function;
 pub mod named;
 
 use std::ops::ControlFlow;

@@ -325,6 +325,7 @@ pub fn show_with(tree: &mut impl VisitMut, object_text: &dyn Fn(&Datum, DataType
         ControlFlow::<()>::Continue(())
     });
     each_factor(tree, |factor| {
+        crate::catalog::pinned::function::show(factor);
         defined_types(factor).for_each(|data_type| _ = show_type(data_type));
         if let TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } = factor {
             show_routine(name);

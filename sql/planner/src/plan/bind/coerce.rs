@@ -64,6 +64,9 @@ impl Binder<'_> {
                 let stored = self.try_coerce(expr, to.stored(), typmod, context, span)?;
                 return stored.map(|value| self.checked(value, to)).transpose();
             }
+            if to.is_composite() {
+                self.record_conversion(&expr, to, context);
+            }
             if to.is_composite()
                 && let Expr::Row { fields } = expr
             {

@@ -26,7 +26,7 @@ impl Binder<'_> {
             stacker::maybe_grow(1 << 20, 8 << 20, || self.expr_inner(e))
         };
         self.expr_depth -= 1;
-        result
+        result.inspect(|bound| self.record_row(e, bound))
     }
 
     fn expr_inner(&mut self, e: &ast::Expr) -> Result<Expr> {
@@ -401,6 +401,9 @@ impl Binder<'_> {
         if let Some(x) = otherwise {
             results.push(self.expr(x)?);
             spans.push(x.span());
+        } else {
+            results.push(Self::null(DataType::UNKNOWN));
+            spans.push(Span::empty());
         }
         for when in conditions {
             if let (Some(scope), None) = (self.scopes.last_mut(), &subject) {
@@ -418,7 +421,7 @@ impl Binder<'_> {
             spans.push(when.result.span());
         }
         let (mut results, ty) = self.unify(results, "CASE", &spans)?;
-        let otherwise = if otherwise.is_some() { Some(Box::new(results.remove(0))) } else { None };
+        let otherwise = Some(Box::new(results.remove(0))).filter(|_| otherwise.is_some());
         let case = Expr::Case { branches: whens.into_iter().zip(results).collect(), otherwise, ty };
         Ok(once.around(case))
     }

@@ -12,7 +12,7 @@ use super::rights::{has_option, reader_of};
 use super::scope::{CteEntry, Found, RelEntry, RelKind, Scope, ScopeCol, idents, name_span, shown};
 use super::{Binder, MAX_VIEW_DEPTH, partition};
 use crate::catalog::descriptor::*;
-use crate::catalog::pinned::PinnedRelation;
+use crate::catalog::pinned::{PinnedRelation, function};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::sample;
 use crate::grammar::ast_extensions::Sample;
@@ -253,6 +253,13 @@ impl Binder<'_> {
     }
 
     fn factor(&mut self, factor: &TableFactor) -> Result<FromItem> {
+        if let Some(columns) = function::columns_of(factor) {
+            return self.pinned_function(factor, &columns);
+        }
+        self.plain_factor(factor).inspect(|item| self.record_function(factor, item))
+    }
+
+    pub(super) fn plain_factor(&mut self, factor: &TableFactor) -> Result<FromItem> {
         match factor {
             TableFactor::Table { name, alias, args: None, sample, inheritance, .. } => {
                 let only = matches!(inheritance, Some(ast::TableInheritance::Only { .. }));

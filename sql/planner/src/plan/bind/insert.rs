@@ -234,8 +234,7 @@ impl Binder<'_> {
                 steps => self.part_type(column, steps, query.span())?,
             };
             if self.cols[*col].ty == DataType::UNKNOWN && ty == DataType::INTERVAL {
-                // The fields of an interval column decide what a bare number means.
-                self.cols[*col].typmod = column.typmod;
+                self.cols[*col].typmod = self.literal_modifier(column, &targets.steps[at], query.span())?;
             }
             types.push((*col, if self.cols[*col].ty == DataType::UNKNOWN { ty } else { self.cols[*col].ty }));
         }

@@ -23,7 +23,7 @@
 //!   rights     what the statement asks for; row security
 //!   variables  what a procedural block around the statement declares
 //!   table_expressions       generated columns, index expressions and predicates outside a statement
-//!   stored     expressions and queries that the catalog stores as text; recording: what is resolved in them; pinned: binds that by id
+//!   stored     expressions and queries that the catalog stores as text; recording, recorded_rows: what is resolved in them; pinned: binds that by id
 //! ```
 //! A [`Binder`] serves one statement. Scopes form a stack, innermost last; a column found in an outer one is just its number.
 
@@ -52,6 +52,7 @@ mod partition;
 mod pinned;
 mod populate;
 mod query;
+mod recorded_rows;
 mod recording;
 mod records;
 mod recursion;
@@ -203,6 +204,8 @@ pub struct Binder<'a> {
     pub(super) pushed_locks: Vec<locking::LockingClause>,
     /// Fields of columns that hold anonymous records.
     pub(super) records: FxHashMap<ColId, whole_row::RecordFields>,
+    /// Columns of functions in FROM that are attributes of a composite type: the type, and the attribute's number from 1.
+    pub(super) attribute_columns: FxHashMap<ColId, (DataType, u32)>,
     /// What this binding does beyond the usual.
     pub(super) options: Options,
     /// What it has turned out to need.
@@ -267,6 +270,7 @@ impl<'a> Binder<'a> {
             from_locks: Vec::new(),
             pushed_locks: Vec::new(),
             records: FxHashMap::default(),
+            attribute_columns: FxHashMap::default(),
             options: Options::default(),
             wanted: Options::default(),
             oids_of_heirs: FxHashMap::default(),

@@ -111,6 +111,8 @@ impl Binder<'_> {
             _ => return Ok(None),
         }
         let value = self.composite_value(fields.into_iter().map(|field| field.1).collect(), to, context, span)?;
+        // As in PostgreSQL, a subquery's row is converted column by column, also where an outer join has found none.
+        let missing = missing.filter(|missing| row.ty() != DataType::RECORD || !self.is_presence_test(missing));
         Ok(Some(unless_missing(missing, value)))
     }
 
@@ -182,6 +184,7 @@ impl Binder<'_> {
         let Some(subtype) = ty.range_subtype().filter(|_| matches!(args.len(), 2 | 3)) else { return Ok(None) };
         let mut all = vec![Expr::Const { value: Datum::Oid(ty.0), ty: DataType::OID }];
         for (arg, wanted) in args.iter().zip([subtype, subtype, DataType::TEXT]) {
+            self.record_argument(arg, wanted);
             all.push(self.coerce(arg.clone(), wanted, span)?);
         }
         Ok(Some(Expr::Call { function: constructor(RANGE_OF_TYPE)?, args: all, ty }))

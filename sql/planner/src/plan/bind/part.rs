@@ -77,6 +77,16 @@ impl Binder<'_> {
         if ty.is_domain() || ty.element().is_some_and(|element| element.is_domain()) { self.checked(whole, ty) } else { Ok(whole) }
     }
 
+    /// The modifier with which a literal for the place that the steps lead to is read: the fields of an interval decide what a bare number means.
+    pub(super) fn literal_modifier(&self, column: &ColumnDescriptor, steps: &[Step<'_>], span: Span) -> Result<i32> {
+        if let Some((before, field, behind)) = at_field(steps) {
+            let holder = ColumnDescriptor { ty: self.part_type(column, before, span)?, ..column.clone() };
+            return self.literal_modifier(&self.target_field(&holder, field)?.1, behind, span);
+        }
+        let is_interval = self.part_type(column, steps, span)? == DataType::INTERVAL;
+        Ok(if is_interval { column.ty.base_with(column.typmod).1 } else { NO_TYPMOD })
+    }
+
     /// The type of what the steps lead to.
     pub(super) fn part_type(&self, column: &ColumnDescriptor, steps: &[Step<'_>], span: Span) -> Result<DataType> {
         if steps.is_empty() {
@@ -106,7 +116,10 @@ impl Binder<'_> {
             return self.fail(value.span(), SqlState::FEATURE_NOT_SUPPORTED, format!("cannot set {what} to DEFAULT"));
         }
         let ty = self.part_type(column, steps, value.span())?;
-        let bound = self.expr(value)?;
+        let mut bound = self.expr(value)?;
+        if bound.ty() == DataType::UNKNOWN && ty == DataType::INTERVAL {
+            bound = self.assign(bound, &column.name, ty, self.literal_modifier(column, steps, value.span())?, value.span())?;
+        }
         self.assign_to_part(bound, column, ty, value.span())
     }
 

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
-use sqlparser::ast::{self, Ident};
+use sqlparser::ast::{self, Ident, Spanned};
 
 use super::Binder;
 use super::from::FromItem;
 use super::scope::{Found, ScopeCol, name_span};
 use crate::catalog::descriptor::{MARKER, Oid};
+use crate::catalog::pinned::function::{self, FunctionColumn};
 use crate::catalog::pinned::{self, PinnedRelation};
 use crate::catalog::types::references;
 use crate::error::{Result, SqlError, SqlState};
@@ -71,6 +72,31 @@ impl Binder<'_> {
                 None => {
                     let message = format!("column {}.{} does not exist", pinned.name, column.name);
                     return self.fail(name_span(name), SqlState::UNDEFINED_COLUMN, message);
+                }
+            }
+        }
+        Ok(item)
+    }
+
+    /// A function in FROM with pinned columns. Names find those only, but its whole row has all present attributes.
+    pub(super) fn pinned_function(&mut self, factor: &ast::TableFactor, pinned: &[FunctionColumn]) -> Result<FromItem> {
+        let mut plain = factor.clone();
+        function::alias_of(&mut plain).into_iter().flatten().for_each(|alias| alias.columns.clear());
+        let mut item = self.plain_factor(&plain)?;
+        let Some(entry) = item.entries.first_mut() else { return Err(SqlError::internal("a function without a name in FROM")) };
+        entry.cols.iter_mut().for_each(|col| col.name.insert(0, MARKER));
+        item.star.clear();
+        for column in pinned {
+            let is_it = |col: &&mut ScopeCol| !col.is_known() && self.attribute_columns.get(&col.id) == column.attribute.as_ref();
+            match entry.cols.iter_mut().find(is_it) {
+                Some(col) => {
+                    col.name.clone_from(&column.name);
+                    item.star.push(col.clone());
+                }
+                None if !column.used => item.star.push(self.dropped_column()),
+                None => {
+                    let message = format!("column {}.{} does not exist", entry.name, column.name);
+                    return self.fail(factor.span(), SqlState::UNDEFINED_COLUMN, message);
                 }
             }
         }

@@ -62,6 +62,17 @@ impl Binder<'_> {
         Ok(Some((Rel::Project { input: Box::new(rel), exprs }, cols)))
     }
 
+    /// A column for a field of a function's result.
+    pub(super) fn field_column(&mut self, name: &str, field: &Expr) -> ColId {
+        let id = self.column_for(name, field);
+        if let Expr::Field { input, index, .. } = field
+            && input.ty().base().is_composite()
+        {
+            self.attribute_columns.insert(id, (input.ty().base(), *index as u32 + 1));
+        }
+        id
+    }
+
     /// A relation with the fields of its first column in that one's place; false: it has none, and all is as it was.
     pub(super) fn with_fields(&mut self, rel: Rel, cols: Vec<ScopeCol>) -> (Rel, Vec<ScopeCol>, bool) {
         let first = cols.first().map(|first| self.column_expr(first.id));
@@ -69,7 +80,7 @@ impl Binder<'_> {
         let Some(fields) = fields else { return (rel, cols, false) };
         let (mut exprs, mut out) = (Vec::new(), Vec::new());
         for (name, field) in fields {
-            let id = self.column_for(name.clone(), &field);
+            let id = self.field_column(&name, &field);
             exprs.push((id, field));
             out.push(ScopeCol { name, id });
         }

@@ -12,6 +12,7 @@ use sqlparser::tokenizer::{Location, Span};
 
 use super::Binder;
 use super::names::name_of;
+use super::recorded_rows::{Conversion, RecordedRows};
 use super::scope::{Found, RelEntry, ScopeCol, idents, name_span};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned::named::constraint_of;
@@ -24,7 +25,14 @@ use crate::types::own::attributes;
 use crate::types::{DataType, Datum};
 
 /// A column reference: the relation, if the name needs one, and the column.
-type Reference = (Option<String>, String);
+pub(super) type Reference = (Option<String>, String);
+
+pub(super) fn column_reference((relation, column): &Reference) -> ast::Expr {
+    match relation {
+        Some(relation) => ast::Expr::CompoundIdentifier(vec![identifier(relation), identifier(column)]),
+        None => ast::Expr::Identifier(identifier(column)),
+    }
+}
 
 /// What the binder has resolved.
 #[derive(Default)]
@@ -33,7 +41,8 @@ pub(crate) struct Recording {
     pub migrates: bool,
     /// String literals by the address of their text, which every copy of the bound constant shares. Holding the text keeps the address unique.
     strings: FxHashMap<usize, (Location, Arc<str>)>,
-    literals: Vec<TypedLiteral>,
+    pub(super) literals: Vec<TypedLiteral>,
+    pub(super) rows: RecordedRows,
     /// Where relations are named, as opposed to queries of WITH. `None`: a relation of the system.
     pub named_at: BTreeMap<Location, Option<Oid>>,
     /// A relation with all its columns, and the numbers that each of them got. Syntax can be bound more than once.
@@ -56,7 +65,7 @@ pub(crate) struct Recording {
 }
 
 impl Binder<'_> {
-    fn recorder(&mut self) -> Option<&mut Recording> {
+    pub(super) fn recorder(&mut self) -> Option<&mut Recording> {
         self.recording.as_deref_mut().filter(|_| self.view_depth == 0)
     }
 
@@ -146,7 +155,7 @@ impl Binder<'_> {
     }
 
     /// A reference that resolves to this column from the innermost scope.
-    fn reference_to(&self, col: &ScopeCol) -> Option<Reference> {
+    pub(super) fn reference_to(&self, col: &ScopeCol) -> Option<Reference> {
         let is_only = |cols: &[ScopeCol]| cols.iter().filter(|c| c.name == col.name).map(|c| c.id).eq([col.id]);
         let mut entries = self.scopes.iter().rev().flat_map(|scope| &scope.entries);
         let Some(owner) = entries.find(|entry| entry.cols.iter().any(|c| c.id == col.id && c.name == col.name)) else {
@@ -221,7 +230,7 @@ impl Recording {
 
     /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the form that cluster version 7 reads.
     pub(super) fn write(&self, tree: &mut impl VisitMut, cx: &PlanContext<'_>, pins: bool) {
-        let _ = tree.visit(&mut Writer { recording: self, pins });
+        let _ = tree.visit(&mut Writer { recording: self, pins, conversions: Vec::new() });
         references::store_as(tree, &self.literals, cx.session, pins);
     }
 }
@@ -229,6 +238,8 @@ impl Recording {
 struct Writer<'a> {
     recording: &'a Recording,
     pins: bool,
+    /// For each expression that is being visited. It is looked up before its parts are replaced, and written after them.
+    conversions: Vec<Option<Conversion>>,
 }
 
 impl ast::VisitorMut for Writer<'_> {
@@ -241,6 +252,7 @@ impl ast::VisitorMut for Writer<'_> {
     }
 
     fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<()> {
+        self.conversions.push(self.recording.rows.conversion(expr).filter(|_| self.pins));
         match expr {
             ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) => self.qualify(expr),
             ast::Expr::Tuple(items) => *items = std::mem::take(items).into_iter().flat_map(|item| self.row_items(item)).collect(),
@@ -254,6 +266,13 @@ impl ast::VisitorMut for Writer<'_> {
                 }
             }
             _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<()> {
+        if let Some(conversion) = self.conversions.pop().flatten() {
+            conversion.write(expr);
         }
         ControlFlow::Continue(())
     }
@@ -271,6 +290,9 @@ impl Writer<'_> {
             };
         }
         for factor in std::iter::once(&mut from.relation).chain(from.joins.iter_mut().map(|join| &mut join.relation)) {
+            if self.pins {
+                self.recording.rows.pin_function(factor, &self.recording.used);
+            }
             match factor {
                 TableFactor::NestedJoin { table_with_joins, alias } => self.join(table_with_joins, is_aliased || alias.is_some()),
                 TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } => self.pin_routine(name),
@@ -338,11 +360,7 @@ impl Writer<'_> {
     }
 
     fn columns_of(&self, star: Span) -> Option<Vec<ast::Expr>> {
-        let column = |(relation, column): &Reference| match relation {
-            Some(relation) => ast::Expr::CompoundIdentifier(vec![identifier(relation), identifier(column)]),
-            None => ast::Expr::Identifier(identifier(column)),
-        };
-        Some(self.recording.stars.get(&star.start)?.iter().map(column).collect())
+        Some(self.recording.stars.get(&star.start)?.iter().map(column_reference).collect())
     }
 
     /// A selection of each attribute of the composite value that `chain` selects from `root`, with the attribute's name.

@@ -60,6 +60,7 @@ impl Binder<'_> {
     pub(super) fn routine_call(&mut self, candidates: &Candidates, args: &Args<'_>, bound: &[Expr], span: Span) -> Result<Option<Call>> {
         let given = Given { types: bound.iter().map(Expr::ty).collect(), names: &args.names, variadic: args.variadic };
         let Some(found) = self.choose(candidates, &given, "function", span)? else { return Ok(None) };
+        bound.iter().zip(found.types()).for_each(|(argument, ty)| self.record_argument(argument, ty));
         let error = match found.routine.kind {
             RoutineKind::Function => return self.resolved(found, bound.to_vec(), span).map(Some),
             RoutineKind::Aggregate => SqlError::new(SqlState::GROUPING_ERROR, "aggregate functions are not allowed here"),

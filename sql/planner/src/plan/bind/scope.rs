@@ -121,6 +121,16 @@ impl Scope {
     pub fn owns(&self, id: ColId) -> bool {
         self.entries.iter().flat_map(|entry| &entry.cols).chain(&self.star).any(|col| col.id == id)
     }
+
+    /// The operands of the call that a column stands for.
+    fn operands(&self, id: ColId) -> Vec<&Expr> {
+        let aggregates = self.aggregates.iter().filter(|(col, _)| *col == id);
+        let aggregates =
+            aggregates.flat_map(|(_, call)| call.args.iter().chain(call.order.iter().map(|key| &key.expr)).chain(&call.filter));
+        let windows = self.windows.iter().filter(|window| window.col == id).flat_map(|w| w.call.args.iter().chain(&w.call.filter));
+        let groupings = self.grouping.iter().filter(|(col, _)| *col == id).flat_map(|(_, args)| args);
+        aggregates.chain(windows).chain(groupings).chain(self.sets.iter().filter(|set| set.0 == id).flat_map(|set| &set.2)).collect()
+    }
 }
 
 /// A CTE in sight.
@@ -392,10 +402,11 @@ impl Binder<'_> {
         Ok(None)
     }
 
-    /// Whether an expression uses a column of the query in which it stands.
+    /// Whether an expression uses a column of the query in which it stands, also in the arguments of an aggregate, window or set-returning call.
     pub(super) fn has_own_columns(&self, e: &Expr) -> bool {
-        let is_own = |id: &ColId| self.scopes.last().is_some_and(|scope| scope.owns(*id));
-        !matches!(e, Expr::Const { .. } | Expr::Param { .. }) && columns(e, &self.subqueries).iter().any(is_own)
+        let Some(scope) = self.scopes.last().filter(|_| !matches!(e, Expr::Const { .. } | Expr::Param { .. })) else { return false };
+        let is_own = |id: &ColId| scope.owns(*id) || scope.operands(*id).into_iter().any(|operand| self.has_own_columns(operand));
+        columns(e, &self.subqueries).iter().any(is_own)
     }
 
     /// Shared operands for a construct of the query on top.

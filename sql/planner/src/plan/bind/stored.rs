@@ -370,6 +370,17 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
     })
 }
 
+/// The literals of a query or DML statement, as it reads them. There are none if it cannot be bound.
+pub fn literals(cx: &PlanContext<'_>, parsed: &Parsed, parameters: &[DataType]) -> Vec<references::TypedLiteral> {
+    let (Statement::Query { ast: tree, .. } | Statement::Dml(tree)) = &parsed.statement else { return Vec::new() };
+    crate::front::with_stack(parsed.depth, || {
+        let mut params = parameters.iter().copied().map(Some).collect();
+        let mut binder = Binder::new(cx, &parsed.source, &mut params);
+        binder.recording = Some(Box::default());
+        binder.statement(tree).ok().and(binder.recording.take()).map(|recording| recording.literals).unwrap_or_default()
+    })
+}
+
 /// The columns and relations of a query, without its text, and `recording` with what was resolved.
 fn bind_query(
     cx: &PlanContext<'_>,

@@ -216,7 +216,7 @@ impl Binder<'_> {
             }
         };
         let value = self.column_expr(set.0);
-        Ok((set, self.composite_fields(&value).unwrap_or_else(|| vec![(name, value)])))
+        Ok((set, self.fields_of(value.clone(), Span::empty()).unwrap_or_else(|_| vec![(name, value)])))
     }
 
     /// Several functions as one relation.
@@ -231,7 +231,7 @@ impl Binder<'_> {
             let (set, fields) = self.member_set(member, span)?;
             sets.push(set);
             for (name, field) in fields {
-                let id = self.column_for(name.clone(), &field);
+                let id = self.field_column(&name, &field);
                 exprs.push((id, field));
                 cols.push(ScopeCol { name, id });
             }

@@ -2,6 +2,7 @@
 //!
 //! The row of a table or view is a value of its row type. That of any other relation is a `record` with the names of its columns. Neither is a
 //! row constructor: they are compared as one value, in which NULL equals NULL. Where an outer join finds no row, the value is NULL.
+//! The row of a join is made of its columns, so it is a row of NULLs there.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use sqlparser::ast;
 use super::Binder;
 use super::from::FromItem;
 use super::own::composite;
-use super::scope::{RelEntry, idents};
+use super::scope::{RelEntry, RelKind, idents};
 use crate::error::Result;
 use crate::functions::output_columns;
 use crate::functions::records::{NAMED_ROW, ROW_IS_NOT_NULL, ROW_IS_NULL};
@@ -45,7 +46,7 @@ pub(super) struct RowParts {
 impl Binder<'_> {
     /// The row of a relation in FROM. `columns`: the values of its columns.
     pub(super) fn whole_row(&mut self, entry: &RelEntry, columns: Vec<Expr>) -> Expr {
-        let row_type = entry.oid.map(DataType).and_then(|ty| Some((ty, attributes(ty)?)));
+        let row_type = entry.oid.map(DataType).or_else(|| self.returned_type(entry)).and_then(|ty| Some((ty, attributes(ty)?)));
         let row = match row_type.filter(|(_, attributes)| attributes.iter().flatten().count() == columns.len()) {
             Some((ty, attributes)) => {
                 let mut columns = columns.into_iter();
@@ -65,10 +66,25 @@ impl Binder<'_> {
         unless_missing(missing, row)
     }
 
+    /// The composite type that a function in FROM returns, if all columns are attributes of that.
+    fn returned_type(&self, entry: &RelEntry) -> Option<DataType> {
+        let type_of = |id: ColId| self.attribute_columns.get(&id).map(|(ty, _)| *ty);
+        let ty = type_of(entry.cols.first()?.id).filter(|_| matches!(entry.kind, RelKind::Function))?;
+        entry.cols.iter().all(|col| type_of(col.id) == Some(ty)).then_some(ty)
+    }
+
+    /// Whether `missing` is the test by which [`Self::whole_row`] tells that an outer join has found no row.
+    pub(super) fn is_presence_test(&self, missing: &Expr) -> bool {
+        let Expr::IsNull { input, negated: false } = missing else { return false };
+        let marks = |entry: &RelEntry| matches!((entry.presence, &**input), (Presence::MarkedBy(id), Expr::Column { ordinal, .. }) if id == *ordinal);
+        self.scopes.iter().flat_map(|scope| &scope.entries).any(marks)
+    }
+
     /// Notes that an outer join may leave this side without a row.
     pub(super) fn may_be_missing(&mut self, side: &mut FromItem) {
         let mut marker = None;
-        for entry in side.entries.iter_mut().filter(|entry| matches!(entry.presence, Presence::Always)) {
+        let is_new = |entry: &&mut RelEntry| matches!(entry.presence, Presence::Always) && !matches!(entry.kind, RelKind::Join(_));
+        for entry in side.entries.iter_mut().filter(is_new) {
             entry.presence = match self.never_null(entry) {
                 Some(id) => Presence::MarkedBy(id),
                 None if self.options.row_markers => {

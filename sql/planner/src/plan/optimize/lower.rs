@@ -605,7 +605,7 @@ impl<'a> Lowerer<'a> {
     }
 
     pub fn sort_keys(&mut self, keys: &[SortKey], layout: &[ColId]) -> Result<Vec<SortKey>> {
-        keys.iter().map(|k| Ok(SortKey { expr: self.expr(&k.expr, layout)?, ..k.clone() })).collect()
+        keys.iter().map(|k| Ok(SortKey { expr: sortable(self.expr(&k.expr, layout)?), ..k.clone() })).collect()
     }
 
     /// Sort keys that are plain columns, as a wanted order; empty if any is not.
@@ -613,6 +613,8 @@ impl<'a> Lowerer<'a> {
         let cols: Vec<OrderCol> = keys
             .iter()
             .map_while(|k| match &k.expr {
+                // An index has another order of these.
+                Expr::Column { ty, .. } if matches!(ty.base(), DataType::OIDVECTOR | DataType::OIDVECTOR_ARRAY) => None,
                 Expr::Column { ordinal, .. } => Some(OrderCol { col: *ordinal, descending: k.descending, nulls_first: k.nulls_first }),
                 _ => None,
             })
@@ -769,6 +771,18 @@ impl<'a> Lowerer<'a> {
         let node = Node::Window { input: Box::new(phys.plan), partition, order: order_keys, calls: lowered };
         Ok(Phys { plan: self.plan(node, &layout, rows, cost), layout, order: phys.order })
     }
+}
+
+/// A sort key whose values have the order of `key` whatever their type. Only an array knows that its element is an `oidvector`.
+fn sortable(key: Expr) -> Expr {
+    if key.ty().base() != DataType::OIDVECTOR {
+        return key;
+    }
+    let value = Expr::Bound { slot: 0, ty: key.ty() };
+    let is_there = Expr::IsNull { input: Box::new(value.clone()), negated: true };
+    let array = Expr::Array { elements: vec![value], element: DataType::OIDVECTOR, nested: false };
+    let body = Expr::Case { branches: vec![(is_there, array)], otherwise: None, ty: DataType::OIDVECTOR_ARRAY };
+    Expr::Let { slot: 0, value: Box::new(key), body: Box::new(body) }
 }
 
 fn covers_all(

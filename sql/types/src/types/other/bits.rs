@@ -100,6 +100,17 @@ impl Bits {
         let bits = text.strip_prefix(['b', 'B']).unwrap_or(text);
         Ok(Bits::collect(bits.chars().map(|c| digit(c, 2, "binary").map(|d| d == 1)).collect::<Result<Vec<_>>>()?.into_iter()))
     }
+    /// Reads a value for a type with this modifier. As in PostgreSQL, a wrong length is reported before a wrong digit.
+    pub(super) fn parse_within(text: &str, typmod: i32, varying: bool) -> Result<Bits> {
+        Bits::parse(text).or_else(|error| {
+            let len = text.strip_prefix(['x', 'X']).map_or(text.strip_prefix(['b', 'B']).unwrap_or(text).len(), |hex| hex.len() * 4);
+            if typmod > 0 {
+                let zeros = Bits::collect((0..len).map(|_| false));
+                if varying { zeros.within_length(typmod, false) } else { zeros.with_length(typmod, false) }?;
+            }
+            Err(error)
+        })
+    }
     /// Appends the text form.
     pub fn write(&self, out: &mut String) {
         out.extend(self.iter().map(|bit| if bit { '1' } else { '0' }));

@@ -307,9 +307,9 @@ pub fn is_shape(ty: DataType) -> bool {
 }
 
 /// Reads the text form of a value (`typinput`); its modifier is applied by [`apply_typmod`].
-pub fn parse_text(ty: DataType, _typmod: i32, text: &str, _io: &Io<'_>) -> Option<Result<Datum>> {
+pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option<Result<Datum>> {
     let value = match ty {
-        DataType::BIT | DataType::VARBIT => Bits::parse(text).map(Other::Bits),
+        DataType::BIT | DataType::VARBIT => Bits::parse_within(text, typmod, ty == DataType::VARBIT).map(Other::Bits),
         DataType::INET => Inet::parse(text, Kind::Inet).map(Other::Inet),
         DataType::CIDR => Inet::parse(text, Kind::Cidr).map(Other::Inet),
         DataType::MACADDR => Mac::parse(text).map(Other::Mac),

@@ -1,0 +1,101 @@
+//! The modifiers that output columns gain when constants are folded: `coalesce(NULL, code)` has that of `code`.
+//!
+//! PostgreSQL describes the rows of a running query by its plan, and so does `CREATE TABLE AS`. Views and prepared statements are described
+//! as they are written ([`super::modifier`]).
+
+use super::PlanContext;
+use super::bind::{Bound, Finished};
+use super::expr::Expr;
+use super::logical::{ColId, Rel};
+use super::modifier::Modifiers;
+use super::optimize::fold::fold;
+use crate::types::{DataType, Datum, NO_TYPMOD};
+
+/// The output columns that have a modifier only after folding: position and modifier.
+pub(super) fn of_output(bound: &Bound, finished: &Finished, cx: &PlanContext<'_>) -> Vec<(usize, i32)> {
+    let written = Modifiers { cols: &finished.cols, subqueries: &finished.subqueries };
+    let gained = |(at, (id, _)): (usize, &(ColId, String))| {
+        let col = &finished.cols[*id];
+        let may_gain = col.typmod == NO_TYPMOD && takes_modifier(col.ty);
+        may_gain.then(|| (at, Folded { written, cx }.of_column(&bound.rel, *id))).filter(|(_, typmod)| *typmod != NO_TYPMOD)
+    };
+    bound.output.iter().enumerate().filter_map(gained).collect()
+}
+
+fn takes_modifier(ty: DataType) -> bool {
+    use DataType as T;
+    let ty = ty.element().unwrap_or(ty);
+    [T::VARCHAR, T::BPCHAR, T::NUMERIC, T::TIME, T::TIMETZ, T::TIMESTAMP, T::TIMESTAMPTZ, T::INTERVAL, T::BIT, T::VARBIT].contains(&ty)
+}
+
+/// The expression that computes a column, and its input. It may be in a subquery that is merged into the query.
+fn definition(rel: &Rel, id: ColId, is_top: bool) -> Option<(&Expr, &Rel)> {
+    match rel {
+        Rel::Project { input, exprs } => match &exprs.iter().find(|expr| expr.0 == id)?.1 {
+            Expr::Column { ordinal, .. } if *ordinal == id => definition(input, id, false),
+            value => Some((value, input)),
+        },
+        Rel::Join { left, right, .. } => definition(left, id, false).or_else(|| definition(right, id, false)),
+        Rel::Filter { input, .. } | Rel::With { body: input, .. } => definition(input, id, is_top),
+        Rel::Sort { input, .. } | Rel::Limit { input, .. } | Rel::Distinct { input, .. } | Rel::DistinctOn { input, .. } if is_top => {
+            definition(input, id, true)
+        }
+        _ => None,
+    }
+}
+
+struct Folded<'a> {
+    written: Modifiers<'a>,
+    cx: &'a PlanContext<'a>,
+}
+
+impl Folded<'_> {
+    fn of_column(&self, rel: &Rel, id: ColId) -> i32 {
+        definition(rel, id, true).map_or(NO_TYPMOD, |(value, input)| self.of(value, input))
+    }
+
+    fn constant(&self, e: &Expr) -> Option<Datum> {
+        if let Expr::Const { value, .. } = fold(e.clone(), self.cx) { Some(value) } else { None }
+    }
+
+    fn of(&self, e: &Expr, input: &Rel) -> i32 {
+        let mut results = Vec::new();
+        match e {
+            Expr::Column { ordinal, ty } if self.written.cols[*ordinal].ty != *ty => return NO_TYPMOD,
+            _ if self.written.of(e) != NO_TYPMOD => return self.written.of(e),
+            Expr::Column { ordinal, .. } => {
+                let below = |(value, input)| stacker::maybe_grow(256 << 10, 1 << 20, || self.of(value, input));
+                return definition(input, *ordinal, false).map_or(NO_TYPMOD, below);
+            }
+            Expr::Coalesce { args, .. } => {
+                for (arg, value) in args.iter().map(|arg| (arg, self.constant(arg))).filter(|(_, value)| *value != Some(Datum::Null)) {
+                    results.push(arg);
+                    if value.is_some() {
+                        break;
+                    }
+                }
+            }
+            Expr::Case { branches, otherwise, .. } => {
+                let mut last = otherwise.as_deref();
+                for (when, then) in branches {
+                    match self.constant(when) {
+                        None => results.push(then),
+                        Some(Datum::Bool(true)) => {
+                            last = Some(then);
+                            break;
+                        }
+                        Some(_) => {}
+                    }
+                }
+                let Some(last) = last else { return NO_TYPMOD };
+                results.push(last);
+            }
+            _ => {}
+        }
+        // Several results are not followed into subqueries, which could take exponential time.
+        match results[..] {
+            [only] => self.of(only, input),
+            _ => self.written.common(results),
+        }
+    }
+}
