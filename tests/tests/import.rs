@@ -79,6 +79,11 @@ async fn files_become_tables() -> Result<()> {
     let (loaded, said) = importer.run("prices.csv", "p\n0.125\n", &["--round"])?;
     ensure!(loaded && one("SELECT p::text FROM prices").await? == "0.13", "{said}");
 
+    // So it does for the elements of an array.
+    client.batch_execute("CREATE TABLE offers (p price[])").await?;
+    let (loaded, said) = importer.run("offers.csv", "p\n{0.125}\n", &[])?;
+    ensure!(!loaded && said.contains("--round"), "{said}");
+
     // A later file that does not fit the first one's types names the flag that suits both.
     let (loaded, said) = importer.run("later.csv", "order_id,amount\n12,0.5\n", &["--table", "both", &first])?;
     ensure!(!loaded && said.contains("--type amount=numeric"), "{said}");

@@ -4,9 +4,12 @@
 
 use anyhow::Result;
 
+use super::elements::element_type;
+use super::json::which_value;
+use super::number::Decimal;
 use super::options::{Answer, Question};
 use super::profile::Example;
-use super::types::{Convert, Family, Subject, Typed, modifiers};
+use super::types::{Conventions, Convert, Family, Subject, Typed, modifiers};
 
 /// Digits of a fraction of a second that SQL's types keep.
 pub const SECOND_DIGITS_MAX: usize = 6;
@@ -42,7 +45,7 @@ impl Subject<'_> {
 
     fn check_values(&self, sql: &str, origin: Origin) -> Result<Typed, Question> {
         let family = Family::of(sql);
-        let error = self.error_cell();
+        let error = self.error_cell().filter(|_| !self.column.is_nested);
         if let Some((problem, example)) = error.filter(|_| !matches!(family, Family::Text(_))) {
             return Err(self.without_value(format!("Column {} ({sql}) has {problem}, {}", self.name, self.place(example)), example));
         }
@@ -54,10 +57,46 @@ impl Subject<'_> {
                 self.refuse_loss(sql, Some(&self.column.longest.1))?;
                 self.typed(sql, Convert::Text)
             }
-            Family::Json => self.typed(sql, Convert::Json),
-            Family::Text(_) | Family::Other => self.typed(sql, Convert::Text),
+            Family::Json => self.check_json(sql)?,
+            Family::Other => self.check_elements(sql, origin)?,
+            Family::Text(_) => self.typed(sql, Convert::Text),
         };
         typed.notes.extend(error.map(|(problem, example)| format!("{problem} is loaded as text, {}", self.place(example))));
+        Ok(typed)
+    }
+
+    /// `jsonb` keeps one value of each key. `json` keeps its text.
+    fn check_json(&self, sql: &str) -> Result<Typed, Question> {
+        let Some((row, key)) = self.column.duplicate_key.as_ref().filter(|_| sql.eq_ignore_ascii_case("jsonb")) else {
+            return Ok(self.typed(sql, Convert::Json));
+        };
+        let about = || format!("Column {} ({sql}) has the key \"{key}\" twice in {} {row}, with different values", self.name, self.unit);
+        let which = self.reading.duplicate_keys.ok_or_else(|| which_value(about()))?;
+        Ok(self.typed(sql, Convert::JsonWithoutDuplicates(which)))
+    }
+
+    /// Checks the elements of arrays, and the bounds of ranges, like a column of their type.
+    fn check_elements(&self, sql: &str, origin: Origin) -> Result<Typed, Question> {
+        let mut typed = self.typed(sql, Convert::Text);
+        let Some((element_sql, column)) = element_type(sql).zip(self.column.elements.as_deref()) else {
+            if self.column.example.starts_with('(') && !sql.ends_with("range") {
+                typed.notes.push("the server reads the fields, and may round them".into());
+            }
+            return Ok(typed);
+        };
+        let conventions = Conventions { decimal: Decimal::Point, ..self.conventions };
+        let elements = Subject { column, conventions, ..*self }.check_values(element_sql, origin);
+        let mut elements = elements.map_err(|mut question| {
+            // `--type` names the type of the column.
+            for (answer, _) in question.choices.iter_mut().filter(|(answer, _)| matches!(answer, Answer::Type(..))) {
+                *answer = self.keep_as(sql);
+            }
+            question
+        })?;
+        typed.notes.append(&mut elements.notes);
+        if !matches!(elements.convert, Convert::Text | Convert::Json) {
+            typed.convert = Convert::Elements(Box::new(elements));
+        }
         Ok(typed)
     }
 
@@ -67,7 +106,8 @@ impl Subject<'_> {
     }
 
     fn refuse_misfit(&self, sql: &str, kind: &str, misfit: Option<&Example>) -> Result<(), Question> {
-        let Some(misfit) = misfit else { return Ok(()) };
+        // The server reads an element that is not understood here, such as `infinity`, or refuses it.
+        let Some(misfit) = misfit.filter(|_| !self.column.is_nested) else { return Ok(()) };
         Err(self.without_value(format!("Column {} takes {kind} ({sql}), and not {}", self.name, self.place(misfit)), misfit))
     }
 

@@ -40,11 +40,8 @@ impl Objects {
     }
 
     fn row(&mut self, number: u64, Object(object): Object) -> Result<Row> {
-        let object = members(object, self.duplicates).map_err(|key| {
-            let question = Question::new(format!("Object {number} has the key \"{key}\" twice, with different values"));
-            let question = question.or(Answer::DuplicateKeys(DuplicateKeys::First), "the first value counts");
-            question.or(Answer::DuplicateKeys(DuplicateKeys::Last), "the last value counts")
-        })?;
+        let twice = |key| which_value(format!("Object {number} has the key \"{key}\" twice, with different values"));
+        let object = members(object, self.duplicates).map_err(twice)?;
         let mut row = Row { number, cells: vec![] };
         row.resize(self.names.len());
         for (name, value) in object {
@@ -196,6 +193,23 @@ impl<'de> Visitor<'de> for NodeVisitor {
     fn visit_map<M: MapAccess<'de>>(self, map: M) -> Result<Node, M::Error> {
         Object::deserialize(MapAccessDeserializer::new(map)).map(Node::Object)
     }
+}
+
+/// A key that an object in this JSON text has twice, with different values.
+pub fn duplicate_key(text: &str) -> Option<String> {
+    serde_json::from_str::<Node>(text).ok()?.into_value(None).err()
+}
+
+/// JSON text with one value for each key. `None`: it has only one already, or it is no JSON.
+pub fn without_duplicates(text: &str, duplicates: DuplicateKeys) -> Option<String> {
+    duplicate_key(text)?;
+    Some(serde_json::from_str::<Node>(text).ok()?.into_value(Some(duplicates)).ok()?.to_string())
+}
+
+/// The question which of two values counts.
+pub fn which_value(about: String) -> Question {
+    let question = Question::new(about).or(Answer::DuplicateKeys(DuplicateKeys::First), "the first value counts");
+    question.or(Answer::DuplicateKeys(DuplicateKeys::Last), "the last value counts")
 }
 
 fn cell(value: Value) -> Cell {

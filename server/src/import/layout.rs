@@ -40,7 +40,7 @@ impl Layout {
         let mut rows = vec![];
         let wanted = reading.header.unwrap_or(0).max(1);
         input.each(&mut |row| {
-            if row.filled() > 0 && !reading.skip.contains(&row.number) {
+            if row.filled() > 0 && !reading.leaves_out(row.number) {
                 rows.push(row.clone());
             }
             let enough = rows.len() >= ROWS_LOOKED_AT && row.number >= wanted;
@@ -116,7 +116,8 @@ fn is_remark(row: &Row) -> bool {
     is_fence(row) || (row.text(0).starts_with('#') && row.text(0) != "#") || row.text(0).ends_with(':')
 }
 
-fn shown(row: &Row) -> String {
+/// The beginning of a row, for messages.
+pub fn shown(row: &Row) -> String {
     (0..row.width().min(4)).map(|at| row.text(at)).collect::<Vec<_>>().join(", ")
 }
 
@@ -149,7 +150,7 @@ fn common_width(rows: &[Row]) -> usize {
 }
 
 /// Whether a value is one that no name is. Years are names.
-fn is_value(cell: &Cell) -> bool {
+pub fn is_value(cell: &Cell) -> bool {
     let text = cell.text.trim();
     let year = text.len() == 4 && text.parse::<u32>().is_ok_and(|year| (1800..2200).contains(&year));
     !year

@@ -35,12 +35,13 @@ pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableCol
     let literal = table_name(table).replace('\'', "''");
     let sql = format!(
         "WITH RECURSIVE typed AS ( \
-           SELECT attnum, attname, atttypid AS id, atttypmod AS modifier, attnotnull AND NOT atthasdef AND attidentity = '' AS required \
+           SELECT attnum, attname, atttypid AS id, atttypmod AS modifier, '' AS brackets, 0 AS depth, \
+                  attnotnull AND NOT atthasdef AND attidentity = '' AS required \
            FROM pg_attribute WHERE attrelid = to_regclass('{literal}') AND attnum > 0 AND NOT attisdropped AND attgenerated = '' \
            UNION ALL \
-           SELECT attnum, attname, typbasetype, typtypmod, required FROM typed JOIN pg_type ON pg_type.oid = id WHERE typtype = 'd') \
-         SELECT attname, format_type(id, modifier), required FROM typed LEFT JOIN pg_type ON pg_type.oid = id \
-         WHERE typtype IS DISTINCT FROM 'd' ORDER BY attnum"
+           SELECT attnum, attname, d.typbasetype, d.typtypmod, brackets || CASE WHEN d.oid = id THEN '' ELSE '[]' END, depth + 1, required \
+           FROM typed JOIN pg_type d ON id IN (d.oid, d.typarray) WHERE d.typtype = 'd') \
+         SELECT DISTINCT ON (attnum) attname, format_type(id, modifier) || brackets, required FROM typed ORDER BY attnum, depth DESC"
     );
     let mut columns = vec![];
     for message in client.simple_query(&sql).await.with_context(|| format!("looking for table {table}"))? {

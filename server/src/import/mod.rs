@@ -11,7 +11,7 @@
 //!     table json workbook   → rows (row)
 //!     number_format serial  a workbook's numbers and dates
 //!   layout      where the table begins: its header
-//!   profile     what all rows hold, column by column  ◀── number date sum
+//!   profile     what all rows hold, column by column  ◀── number date sum lists elements second_table
 //!   types       a column's type, and how its values are written
 //!   check       whether the values fit a type that is given
 //!   plan        which rows and columns go where       ◀── names
@@ -26,10 +26,12 @@ mod ask;
 mod check;
 mod date;
 mod describe;
+mod elements;
 mod encoding;
 mod file;
 mod json;
 mod layout;
+mod lists;
 mod load;
 mod names;
 mod number;
@@ -38,6 +40,7 @@ mod options;
 mod plan;
 mod profile;
 mod row;
+mod second_table;
 mod serial;
 mod sum;
 mod table;

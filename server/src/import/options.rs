@@ -58,6 +58,12 @@ pub struct Reading {
     /// Leaves a line out; may be repeated.
     #[arg(long, value_name = "LINE")]
     pub skip: Vec<u64>,
+    /// The last line of the table; the lines below it are left out.
+    #[arg(long, value_name = "LINE")]
+    pub last_line: Option<u64>,
+    /// The file has one table, also where a row looks like the names of another.
+    #[arg(long)]
+    pub one_table: bool,
     /// The sheet of a workbook.
     #[arg(long, value_name = "NAME")]
     pub sheet: Option<String>,
@@ -112,6 +118,8 @@ pub enum Answer {
     Separator(char),
     Header(u64),
     Skip(u64),
+    LastLine(u64),
+    OneTable,
     Sheet(String),
     Decimal(Decimal),
     DateOrder(DateOrder),
@@ -146,6 +154,8 @@ impl fmt::Display for Answer {
             Answer::Separator(character) => write!(f, "--separator '{character}'"),
             Answer::Header(line) => write!(f, "--header {line}"),
             Answer::Skip(line) => write!(f, "--skip {line}"),
+            Answer::LastLine(line) => write!(f, "--last-line {line}"),
+            Answer::OneTable => f.write_str("--one-table"),
             Answer::Sheet(name) => write!(f, "--sheet {}", quoted(name)),
             Answer::Decimal(decimal) => write!(f, "--decimal {decimal}"),
             Answer::DateOrder(order) => write!(f, "--date-order {}", lower(order)),
@@ -167,6 +177,11 @@ impl fmt::Display for Answer {
 }
 
 impl Reading {
+    /// Whether `--skip` or `--last-line` leaves a row out.
+    pub fn leaves_out(&self, row: u64) -> bool {
+        self.skip.contains(&row) || self.last_line.is_some_and(|last| row > last)
+    }
+
     /// What the flags say about dates.
     pub fn calendar(&self) -> Calendar {
         Calendar { first_year: self.first_year.unwrap_or(FIRST_YEAR_DEFAULT), month_first: self.date_order == Some(DateOrder::Mdy) }
@@ -179,6 +194,8 @@ impl Reading {
             Answer::Separator(character) => self.separator = Some(character),
             Answer::Header(line) => self.header = Some(line),
             Answer::Skip(line) => self.skip.push(line),
+            Answer::LastLine(line) => self.last_line = Some(line),
+            Answer::OneTable => self.one_table = true,
             Answer::Sheet(name) => self.sheet = Some(name),
             Answer::Decimal(decimal) => self.decimal = Some(decimal),
             Answer::DateOrder(order) => self.date_order = Some(order),

@@ -6,6 +6,7 @@ use anyhow::{Result, bail};
 
 use super::check::Origin;
 use super::date::{Date, DateOrder};
+use super::elements::element_type;
 use super::file::{Form, Input};
 use super::layout::Layout;
 use super::names::{Likeness, likeness, plain, unique};
@@ -38,7 +39,19 @@ struct Placed<'p> {
     given: Option<(String, Origin)>,
 }
 
-impl Placed<'_> {
+impl<'p> Placed<'p> {
+    /// The values that may be read as dates: the column's own, or the elements of its arrays and ranges.
+    fn dates(&self) -> Option<&'p Column> {
+        let Some((sql, _)) = self.given.as_ref().filter(|(sql, _)| element_type(sql).is_some()) else {
+            return self.is_parsed().then_some(self.column);
+        };
+        let (mut sql, mut column) = (sql.as_str(), self.column);
+        while let Some(element) = element_type(sql) {
+            (sql, column) = (element, column.elements.as_deref()?);
+        }
+        (Family::of(sql) == Family::Date).then_some(column)
+    }
+
     /// Whether its values may be read as numbers or dates, so that their spelling matters.
     fn is_parsed(&self) -> bool {
         match &self.given {
@@ -95,9 +108,14 @@ impl Plan {
     pub fn new(mut input: Input, reading: &Reading, table: Option<&[TableColumn]>) -> Result<Self> {
         let layout = Layout::find(&mut input, reading)?;
         check_merged(&input, &layout, reading)?;
-        let profile = Profile::of(&mut input, &layout, reading)?;
+        let mut given = table.into_iter().flatten().map(|column| &column.sql).chain(reading.types.iter().map(|pair| &pair.1));
+        let has_parts = given.any(|sql| element_type(sql).is_some() || Family::of(sql) == Family::Json);
+        let profile = Profile::of(&mut input, &layout, reading, has_parts)?;
         let unit = input.unit();
         check_repeated(&profile, unit, reading)?;
+        if !reading.one_table {
+            profile.second_table.check(unit)?;
+        }
         check_widths(&profile, unit, reading)?;
         let mut left_out = vec![];
         if let Some(row) = totals(&profile, unit, reading)? {
@@ -107,12 +125,14 @@ impl Plan {
             left_out.push((profile.first.number, "units".into()));
         }
         let rows: Vec<u64> = left_out.iter().map(|(row, _)| *row).collect();
-        let mut notes = vec![];
+        let mut notes: Vec<String> = reading.last_line.iter().map(|last| format!("everything below {unit} {last} is left out")).collect();
         let placed = place_columns(&profile, table, reading, &mut notes)?;
         let parsed: Vec<&Column> = placed.iter().filter(|placed| placed.is_parsed()).map(|placed| placed.column).collect();
         let epoch = if let Form::Workbook { epoch, .. } = input.form { epoch } else { Epoch::Year1900 };
         let (decimal, decimal_example) = decimal(&parsed, &rows, &input.form, unit, reading)?;
-        let (order, order_example) = date_order(&parsed, &rows, unit, reading)?;
+        let dates: Vec<&Column> = placed.iter().filter_map(Placed::dates).collect();
+        let (order, order_example) = date_order(&dates, &rows, unit, reading)?;
+        let is_comma_separated = matches!(&input.form, Form::Table { dialect, .. } if dialect.separator == ',');
         let mut plan = Plan {
             layout,
             columns: vec![],
@@ -125,14 +145,15 @@ impl Plan {
             reading: reading.clone(),
             input,
         };
-        plan.add_columns(placed, Conventions { decimal, order, epoch }, &rows)?;
+        plan.add_columns(placed, Conventions { decimal, order, epoch, is_comma_separated }, &rows)?;
         plan.note_missing(table)?;
         Ok(plan)
     }
 
     fn add_columns(&mut self, placed: Vec<Placed<'_>>, file: Conventions, left_out: &[u64]) -> Result<()> {
-        for Placed { source, column, name, given } in placed {
-            let conventions = own_conventions(column, file, left_out, &self.reading);
+        for placed in placed {
+            let conventions = own_conventions(placed.dates().unwrap_or(placed.column), file, left_out, &self.reading);
+            let Placed { source, column, name, given } = placed;
             let subject = Subject { column, name: &name, conventions, left_out, unit: self.input.unit(), reading: &self.reading };
             let typed = match given {
                 Some((sql, origin)) => subject.check(&sql, origin)?,

@@ -6,11 +6,15 @@ use std::ops::ControlFlow;
 use anyhow::Result;
 
 use super::date::{Date, DateOrder, Kind, read_time, second_digits};
+use super::elements::elements;
 use super::file::{Form as FileForm, Input};
+use super::json::duplicate_key;
 use super::layout::{Layout, is_fence};
+use super::lists::Lists;
 use super::number::{Decimal, Number, not_finite};
 use super::options::{self, Reading};
 use super::row::{Cell, Form, Row};
+use super::second_table::SecondTable;
 use super::sum::Sum;
 
 /// Examples of each kind that are kept.
@@ -212,6 +216,14 @@ pub struct Column {
     pub longest: (usize, Example),
     /// Values with spaces around them.
     pub spaces: u64,
+    /// The numbers as lists.
+    pub lists: Lists,
+    /// The elements of its arrays and the bounds of its ranges, if the profile looks into values.
+    pub elements: Option<Box<Column>>,
+    /// The column is the `elements` of another.
+    pub is_nested: bool,
+    /// A key that JSON text has twice, if the profile looks into values.
+    pub duplicate_key: Option<Example>,
     /// An example for people.
     pub example: String,
 }
@@ -248,6 +260,10 @@ pub struct Profile {
     pub repeated: (u64, Vec<u64>),
     /// The first row that has the header's names in another order.
     pub reordered: Option<u64>,
+    /// Whether another table follows.
+    pub second_table: SecondTable,
+    /// Arrays, ranges and JSON in cells are taken apart.
+    looks_into_values: bool,
 }
 
 /// What a row is.
@@ -259,7 +275,7 @@ pub enum Role {
     Blank,
     /// It repeats the header.
     Repeated,
-    /// The header, a row above it, one that `--skip` names, or the end of a code block.
+    /// The header, a row above it, one that a flag leaves out, or the end of a code block.
     Outside,
 }
 
@@ -267,7 +283,7 @@ pub enum Role {
 pub fn role(row: &Row, layout: &Layout, reading: &Reading, is_json: bool) -> Role {
     // In a single column, `""` is how a missing value differs from a blank line.
     let is_quoted_null = layout.names.len() == 1 && matches!(&row.cells[..], [cell] if cell.form == Form::Verbatim);
-    if row.number <= layout.header || reading.skip.contains(&row.number) || (layout.fenced && is_fence(row)) {
+    if row.number <= layout.header || reading.leaves_out(row.number) || (layout.fenced && is_fence(row)) {
         Role::Outside
     } else if row.filled() == 0 && !is_json && !is_quoted_null {
         Role::Blank
@@ -286,16 +302,20 @@ fn count_row((count, first): &mut (u64, Vec<u64>), row: &Row) {
 }
 
 impl Profile {
-    /// Looks at all rows.
-    pub fn of(input: &mut Input, layout: &Layout, reading: &Reading) -> Result<Self> {
+    /// Looks at all rows, and with `looks_into_values` at the parts of their arrays, ranges and JSON.
+    pub fn of(input: &mut Input, layout: &Layout, reading: &Reading, looks_into_values: bool) -> Result<Self> {
         let is_text = matches!(input.form, FileForm::Table { .. });
-        let mut profile = Profile::default();
+        let mut profile = Profile { looks_into_values, ..Profile::default() };
         for name in &layout.names {
             profile.add_column(name);
         }
         let is_json = matches!(input.form, FileForm::Json(..));
         input.each(&mut |row| {
-            match role(row, layout, reading, is_json) {
+            let role = role(row, layout, reading, is_json);
+            if !is_json {
+                profile.second_table.take(row, role, layout, !is_text);
+            }
+            match role {
                 Role::Data => {
                     profile.reordered = profile.reordered.or_else(|| layout.reorders_header(row).then_some(row.number));
                     profile.take(row, reading, is_text);
@@ -335,6 +355,9 @@ impl Profile {
         self.totals = self.totals_in(row);
         for (column, cell) in self.columns.iter_mut().zip(&row.cells) {
             column.take(row.number, cell, reading);
+            if self.looks_into_values {
+                column.take_parts(row.number, cell, reading);
+            }
         }
     }
 
@@ -428,6 +451,19 @@ impl Column {
         self.uuids.count(is_uuid(text), at, text);
     }
 
+    fn take_parts(&mut self, at: u64, cell: &Cell, reading: &Reading) {
+        let text = cell.text.trim();
+        if self.duplicate_key.is_none() && matches!(cell.form, Form::Written | Form::Verbatim) && text.starts_with(['{', '[']) {
+            self.duplicate_key = duplicate_key(text).map(|key| (at, key));
+        }
+        for element in elements(text) {
+            let nested = || Box::new(Column { name: self.name.clone(), is_nested: true, ..Column::default() });
+            let (column, cell) = (self.elements.get_or_insert_with(nested), Cell { text: element.text, form: Form::Verbatim });
+            column.take(at, &cell, reading);
+            column.take_parts(at, &cell, reading);
+        }
+    }
+
     fn take_number(&mut self, at: u64, cell: &Cell, text: &str) {
         let is_hopeless = self.numbers.iter().all(|numbers| numbers.fit.is_hopeless());
         let read = |decimal| if is_hopeless { None } else { Number::of_cell(cell, decimal, &self.unit) };
@@ -437,6 +473,9 @@ impl Column {
             && point.plain != comma.plain
         {
             self.either_decimal.get_or_insert_with(|| (at, text.to_owned()));
+        }
+        if point.is_some() || comma.is_some() {
+            self.lists.take(at, text);
         }
         for (numbers, number) in self.numbers.iter_mut().zip([point, comma]) {
             numbers.fit.count(number.is_some(), at, text);

@@ -4,6 +4,8 @@ use anyhow::Result;
 
 use super::check::SECOND_DIGITS_MAX;
 use super::date::{Calendar, Date, DateOrder, read_time};
+use super::elements;
+use super::json::{DuplicateKeys, without_duplicates};
 use super::names::NAME_BYTES_MAX;
 use super::number::{Decimal, Number, not_finite};
 use super::options::{Answer, Question, Reading};
@@ -96,6 +98,10 @@ pub enum Convert {
     Time,
     /// As JSON.
     Json,
+    /// As JSON with one value for each key.
+    JsonWithoutDuplicates(DuplicateKeys),
+    /// As an array or a range whose elements are converted.
+    Elements(Box<Typed>),
 }
 
 impl Typed {
@@ -119,8 +125,14 @@ impl Typed {
             Convert::Date(order, calendar) => Date::read_in(text, *order, *calendar).map(|date| date.iso),
             Convert::Serial(decimal, epoch) => Number::of_cell(cell, *decimal, "").and_then(|number| from_serial(&number, *epoch)),
             Convert::Time => read_time(text).map(|(time, _)| time),
-            Convert::Json if cell.form == Form::Text => Some(serde_json::Value::String(cell.text.clone()).to_string()),
+            Convert::Json | Convert::JsonWithoutDuplicates(_) if cell.form == Form::Text => {
+                Some(serde_json::Value::String(cell.text.clone()).to_string())
+            }
             Convert::Json => Some(text.to_owned()),
+            Convert::JsonWithoutDuplicates(which) => Some(without_duplicates(text, *which).unwrap_or_else(|| text.to_owned())),
+            Convert::Elements(typed) => Some(elements::converted(text, |element| {
+                typed.value(&Cell { text: element.to_owned(), form: Form::Verbatim }, &[]).ok().flatten()
+            })),
         };
         value.map(Some).ok_or(Misfit)
     }
@@ -153,9 +165,12 @@ pub struct Conventions {
     pub order: DateOrder,
     /// In serial dates.
     pub epoch: Epoch,
+    /// Commas separate the file's fields.
+    pub is_comma_separated: bool,
 }
 
 /// A column that is given a type.
+#[derive(Clone, Copy)]
 pub struct Subject<'c> {
     /// What it holds.
     pub column: &'c Column,
@@ -175,7 +190,8 @@ impl Subject<'_> {
     /// The type `sql`, with notes on the values that become NULL or lose spaces.
     pub fn typed(&self, sql: &str, convert: Convert) -> Typed {
         let gaps = !matches!(Family::of(sql), Family::Text(_) | Family::Json | Family::Other) || matches!(sql, "boolean" | "uuid");
-        let words = self.column.gaps.iter();
+        // In an array only NULL is no value, and the server refuses other words.
+        let words = self.column.gaps.iter().filter(|_| !self.column.is_nested);
         let notes = words.map(|(word, (times, _))| match gaps {
             true => format!("\"{word}\" is no value ({times} times)"),
             false => format!("\"{word}\" is a text like others ({times} times; --null '{word}' makes it no value)"),
@@ -369,6 +385,11 @@ impl Subject<'_> {
         if let Some(grouped) = numbers.grouped.as_ref().filter(|_| numbers.may_be_identifiers()) {
             let question = or_text(format!("has groups of digits, as identifiers and amounts have, {}", self.place(grouped)));
             return Err(question.or(self.keep_as(sql), "numbers with thousands separators").into());
+        }
+        let lists = self.column.lists.ambiguous(self.conventions.decimal, self.conventions.is_comma_separated);
+        if let Some(list) = lists.filter(|_| self.reading.decimal.is_none()) {
+            let question = or_text(format!("has numbers with commas, which may be lists, {}", self.place(list)));
+            return Err(question.or(self.keep_as(sql), "each value is one number").into());
         }
         let named_date = ["date", "datum", "fecha", "day"].iter().any(|word| self.name.contains(word));
         if let Some((example, day)) = self.serial_date().filter(|_| named_date) {

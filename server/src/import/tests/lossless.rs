@@ -78,6 +78,42 @@ fn identifiers_stay_text() {
 }
 
 #[test]
+fn lists_are_no_numbers() {
+    let (whole, fraction) = ("--type v=text or --type v=bigint", "--type v=text or --type v=numeric");
+    assert_files(
+        "lists",
+        &[
+            ("id,v\n1,\"101,102\"\n2,103\n3,\"101,104,105\"\n", "", whole),
+            ("id,v\n1,\"101,102\"\n2,7\n", "", whole),
+            ("id,v\n1,\"7,101\"\n2,\"7,101,102\"\n", "", whole),
+            ("id,v\n1,\"1,2\"\n2,3\n", "", fraction),
+            ("id,v\n1,\"1,2\"\n2,3\n", "--type v=numeric", "numeric: 1.2|3"),
+            ("id,v\n1,\"1,500\"\n2,12\n", "", "bigint: 1500|12"),
+            ("id,v\n1,\"101,102\"\n2,\"1,050,000\"\n", "", "bigint: 101102|1050000"),
+            ("id,v\n1,\"12,50\"\n2,\"7,25\"\n", "", "numeric: 12.50|7.25"),
+            ("id;v\n1;1,2\n2;3\n", "", "numeric: 1.2|3"),
+        ],
+    );
+}
+
+#[test]
+fn a_second_table_is_no_data() {
+    let two = "name,v\nAnna,Rome\nBen,Oslo\n\nproduct,colour\nchair,red\n";
+    assert_files(
+        "second",
+        &[
+            (two, "", "--last-line 3 or --header 5 or --one-table"),
+            (two, "--last-line 3", "text: Rome|Oslo"),
+            (two, "--header 5", "text: red"),
+            (two, "--one-table", "text: Rome|Oslo|colour|red"),
+            ("name,v\nAnna,Rome\nname,job\nBen,cook\n", "", "--last-line 2 or --header 3 or --one-table"),
+            ("name,v\n\nAnna,Rome\n\nBen,Oslo\n\nCleo,Lima\n", "", "text: Rome|Oslo|Lima"),
+            ("id,v\n1,Rome\n\n2,Oslo\n3,Lima\n", "", "text: Rome|Oslo|Lima"),
+        ],
+    );
+}
+
+#[test]
 fn units_must_agree() {
     assert_files(
         "units",
@@ -216,6 +252,7 @@ fn workbooks() {
 #[test]
 fn a_table_rounds_and_truncates_only_if_told_to() {
     let scratch = Scratch::new("existing");
+    let duplicate = r#""[{""a"":1.50,""a"":2}]""#;
     let confirm = "--type v=integer or --ignore v";
     let cases = [
         ("numeric(5,-2)", "1250", "", "--round"),
@@ -239,6 +276,19 @@ fn a_table_rounds_and_truncates_only_if_told_to() {
         ("time without time zone", "5:30 PM", "", "time without time zone: 5:30 PM"),
         ("interval hour to minute", "01:02:03", "", "--round"),
         ("\"char\"", "ab", "", "--round"),
+        ("numeric(5,2)[]", "\"{{1.5,NULL},{2,2.555}}\"", "", "--round"),
+        ("numeric(5,2)[]", "\"[0:1]={1.5,NaN}\"", "", "numeric(5,2)[]: [0:1]={1.5,NaN}"),
+        ("real[]", "{16777217}", "", "--round"),
+        ("integer[]", "{007}", "", "--type 'v=integer[]' or --ignore v"),
+        ("date[]", "{2024-01-31 12:00}", "", "--round"),
+        ("date[]", "{03/04/2025}", "", "--date-order dmy or --date-order mdy"),
+        ("date[]", "\"{03/04/2025,infinity}\"", "--date-order dmy", "date[]: {\"2025-04-03\",infinity}"),
+        ("timestamp(0) without time zone[]", "{2024-01-31 12:00:00.5}", "", "--round"),
+        ("tsrange", "\"[2024-01-31 12:00+02:00,)\"", "", "--round"),
+        ("text[]", "\"{007,n/a}\"", "", "text[]: {007,n/a}"),
+        ("jsonb", duplicate, "", "--duplicate-keys first or --duplicate-keys last"),
+        ("jsonb", duplicate, "--duplicate-keys first", "jsonb: [{\"a\":1.50}]"),
+        ("json", duplicate, "", "json: [{\"a\":1.50,\"a\":2}]"),
         ("boolean", "#SPILL!", "", "--null '#SPILL!' or --skip 2"),
     ];
     assert_outcomes(cases.map(|(sql, value, flags, expected)| {
