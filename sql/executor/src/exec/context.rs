@@ -176,6 +176,8 @@ pub struct ExecState {
     pub rows_to_come: u64,
     /// How many calls of users' functions have begun, triggers included.
     pub routine_calls: u64,
+    /// The role that these calls run as, if it is not the session's: in a referential action, the owner of the child table.
+    pub routine_role: Option<Oid>,
     /// What scans need not read any more, by the address of their node.
     pub bounds: FxHashMap<usize, Bound>,
     /// Figures by the address of the plan node, when asked for (`EXPLAIN ANALYZE`).

@@ -27,6 +27,8 @@ pub struct Borrowed<'a> {
     pub deferred: &'a mut DeferredChecks,
     /// [`ExecContext::rng`]
     pub rng: &'a mut Rng,
+    /// The role that a call runs as, if it is not the session's.
+    pub role: Option<Oid>,
 }
 
 /// What the session is asked to run.
@@ -71,7 +73,7 @@ pub enum Returned {
 
 async fn run(call: RoutineCall<'_>, cx: &mut ExecContext<'_>) -> Result<Returned> {
     cx.state.routine_calls += 1;
-    let borrowed = Borrowed { txn: &mut *cx.txn, sequences: cx.sequences, deferred: cx.deferred, rng: cx.rng };
+    let borrowed = Borrowed { txn: &mut *cx.txn, sequences: cx.sequences, deferred: cx.deferred, rng: cx.rng, role: cx.state.routine_role };
     cx.functions.call_routine(call, borrowed).await
 }
 

@@ -342,7 +342,11 @@ impl Session {
                     self.env.settings.act_as(super::settings::Identity::new(owner.id, &owner.name), &catalog);
                     self.env.refresh();
                 }
+                let routines = &mut self.env.routines;
+                let outside = (routines.is_definer, routines.is_restricted);
+                (routines.is_definer, routines.is_restricted) = (outside.0 || role.is_some(), outside.1 || role.is_some());
                 let outcome = self.write_rows(&sql, role, manner).await;
+                (self.env.routines.is_definer, self.env.routines.is_restricted) = outside;
                 if role.is_some() {
                     self.env.settings = before;
                     self.env.refresh();

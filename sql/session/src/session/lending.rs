@@ -130,7 +130,7 @@ impl<'a> Lender<'a> {
             pace,
             state,
         } = self.caller.session.lend(self.catalog.clone(), params, commit, memory, spill)?;
-        let Borrowed { txn, sequences, deferred, rng } = parts.borrowed();
+        let Borrowed { txn, sequences, deferred, rng, .. } = parts.borrowed();
         Ok(ExecContext {
             txn,
             functions: &mut self.caller,

@@ -22,6 +22,12 @@ use crate::value::neutral_session;
 #[derive(Default)]
 pub(super) struct CompositeLiterals(Vec<(TypedLiteral, String)>);
 
+impl CompositeLiterals {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 fn present_text(literal: &TypedLiteral) -> String {
     to_text(&literal.value, literal.ty, neutral_session())
 }

@@ -39,7 +39,10 @@ async fn run_all(changes: Vec<ParentChange>, cx: &mut ExecContext<'_>) -> Result
     for parent in parents {
         let of_parent: Vec<&ParentChange> = changes.iter().filter(|c| c.parent.id == parent.id).collect();
         for key in referencing(&parent, cx)? {
-            run_key(&parent, &key, &of_parent, cx).await?;
+            let outer = cx.state.routine_role.replace(key.child.owner);
+            let outcome = run_key(&parent, &key, &of_parent, cx).await;
+            cx.state.routine_role = outer;
+            outcome?;
         }
     }
     Ok(())

@@ -14,6 +14,7 @@ use crate::exec::columns::{Batch, ColumnBatch, Rest, is_plain, operand};
 use crate::exec::context::{ExecContext, node_id};
 use crate::exec::eval::EvalCx;
 use crate::exec::{Columnar, Operator, sequence, subquery, walk};
+use crate::functions::Volatility;
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan};
 use crate::types::Datum;
@@ -109,6 +110,10 @@ impl Operator for Values {
 pub struct Filter {
     input: Box<dyn Operator>,
     suspends: bool,
+    /// It calls volatile functions of the session: for no more rows than it takes to find the wanted ones.
+    acts: bool,
+    /// Input rows, and the first one that has not been tested.
+    untested: Option<(RowBatch, usize)>,
     rest: Rest,
     /// How it fails behind the rows that have gone out.
     failed: Option<SqlError>,
@@ -117,7 +122,28 @@ pub struct Filter {
 impl Filter {
     /// Over an input.
     pub fn new(input: Box<dyn Operator>, predicate: &Expr) -> Self {
-        Filter { input, suspends: walk::suspends(predicate), rest: Rest::default(), failed: None }
+        let suspends = walk::suspends(predicate);
+        let is_volatile =
+            |part: &Expr| matches!(part, Expr::ExecutorCall { function, .. } if function.0.volatility == Volatility::Volatile);
+        let acts = suspends && walk::any(predicate, &mut |part| is_volatile(part));
+        Filter { input, suspends, acts, untested: None, rest: Rest::default(), failed: None }
+    }
+
+    /// The next rows to test.
+    async fn candidates(&mut self, input: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<Batch>> {
+        let wanted = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).max(1);
+        let (rows, first) = match self.untested.take() {
+            Some(untested) => untested,
+            None => match self.input.next_batch(input, cx).await? {
+                Some(batch) if self.acts && wanted < BATCH_ROWS => (batch.into_rows(), 0),
+                whole => return Ok(whole),
+            },
+        };
+        let end = rows.len.min(first.saturating_add(wanted));
+        let mut part = RowBatch::with_capacity(rows.width, end - first);
+        (first..end).for_each(|at| part.push(rows.row(at)));
+        self.untested = (end < rows.len).then_some((rows, end));
+        Ok(Some(Batch::Rows(part)))
     }
 }
 
@@ -129,7 +155,7 @@ impl Columnar for Filter {
             if let Some(error) = self.failed.take() {
                 return Err(error);
             }
-            let batch = match self.input.next_batch(input, cx).await? {
+            let batch = match self.candidates(input, cx).await? {
                 None => return Ok(None),
                 Some(Batch::Columns(columns)) if is_plain(predicate) => {
                     let lined = columns.lined([predicate]);
@@ -155,7 +181,7 @@ impl Columnar for Filter {
     }
 
     fn exhausted(&self) -> bool {
-        self.rest.is_empty() && self.failed.is_none() && self.input.exhausted()
+        self.untested.is_none() && self.rest.is_empty() && self.failed.is_none() && self.input.exhausted()
     }
 
     fn narrow(&mut self, plan: &Plan, column: usize, values: &Arc<[Datum]>) {
@@ -165,7 +191,7 @@ impl Columnar for Filter {
     }
 
     fn begin_again(&mut self, plan: &Plan) -> bool {
-        matches!(&plan.node, Node::Filter { input, .. } if self.input.begin_again(input))
+        self.untested.is_none() && matches!(&plan.node, Node::Filter { input, .. } if self.input.begin_again(input))
     }
 }
 

@@ -284,6 +284,10 @@ impl Operator for ProjectSet {
                     None => self.expanding = None,
                 }
             }
+            // A user's function may write, so it is not called for rows that are not wanted.
+            if cx.state.routine_calls > 0 && out.len as u64 >= cx.pace.wanted.max(1) {
+                break;
+            }
             let (batch, at) = match self.current.take() {
                 Some((batch, at)) if at < batch.len => (batch, at),
                 _ => match self.input.next(input, cx).await? {

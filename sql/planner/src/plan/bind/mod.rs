@@ -153,6 +153,8 @@ pub struct Options {
     pub explicit_collations: bool,
     /// The query is only stored, and may name a materialized view that has no rows yet.
     pub is_stored: bool,
+    /// The value is stored in an index or a generated column, so it must not depend on a session's search path.
+    pub is_persistent: bool,
 }
 
 /// Binds a statement, and binds it again if it turns out to need more [`Options`].

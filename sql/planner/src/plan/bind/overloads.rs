@@ -78,7 +78,7 @@ impl Match {
         let mut positions = Vec::with_capacity(given.types.len());
         for at in 0..given.types.len() {
             let position = match given.names.get(at).copied().flatten() {
-                Some(_) if packs => return None,
+                Some(_) if last.is_some() && !given.variadic => return None,
                 Some(name) => passed.iter().copied().find(|at| routine.parameters[*at].name == name.value && !positions.contains(at))?,
                 None => passed.get(at).copied().or(last.filter(|_| packs))?,
             };

@@ -92,7 +92,7 @@ pub fn stored_text(
         let computed = bind_ast(cx, &Source::new(""), expr, columns, purpose, None)?;
         if any(&computed, &|e| matches!(e, Expr::ExecutorCall { function, .. } if crate::plan::routine::is_routine(function.0))) {
             let error = SqlError::unsupported(format!("a function that cannot be inlined in {}", purpose.name()));
-            return Err(error.hint("Only a function in SQL whose body is one expression without subqueries can be used here."));
+            return Err(error.hint("Use a function in SQL whose body is one expression without subqueries. If it calls other functions of users, write it as RETURN expression."));
         }
         // How the column takes the value does not count. Definitions of earlier releases are not checked, so that their tables stay writable.
         let own = match bind_scalar(cx, &Source::new(""), expr, columns, purpose, None, Manner::NotInlined) {
@@ -222,6 +222,7 @@ pub(super) fn bind_scalar(
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, source, &mut params);
     binder.options.explicit_collations = true;
+    binder.options.is_persistent = purpose.immutability_error().is_some();
     binder.recording = (manner == Manner::Recorded).then(Box::default);
     binder.finds_routines = manner != Manner::Stored;
     if manner == Manner::NotInlined {

@@ -128,6 +128,7 @@ impl DdlRun<'_> {
         self.drop_column_viewers(id, name, cascade)?;
         self.drop_generated_from(id, &column, cascade).await?;
         self.drop_column_policies(id, &column, cascade)?;
+        self.drop_column_readers(id, &column, cascade)?;
         self.refuse_other_places(&relation)?;
         let old = self.current(id)?;
         let (stored, what) =
@@ -351,6 +352,7 @@ impl DdlRun<'_> {
             )));
         }
         self.refuse_retype_under_policy(old, name)?;
+        self.refuse_retype_under_routine(old, name)?;
         let collation = collation.map(|c| self.collation(c, ty)).transpose()?.flatten();
         let RelationKind::Table(table) = &mut new.kind else { return Err(not_a_table(&old.name)) };
         let frozen = table.clone();
@@ -387,7 +389,13 @@ impl DdlRun<'_> {
         // The rewrite stores it in every row.
         column.missing_value = None;
         // The INSERT of the rewrite casts by assignment, which finds values that are too long.
-        Ok(Some(using.map_or_else(|| quote(name), |expr| format!("({expr})"))))
+        Ok(Some(using.map_or_else(|| quote(name), |expr| format!("({})", self.conversion(old, expr)))))
+    }
+
+    /// The text of a USING expression for the rewrite, which finds users' functions only by OID and reports any error in the expression.
+    fn conversion(&self, table: &RelationDescriptor, using: &ast::Expr) -> String {
+        let pinned = self.analyzer.expression(self.catalog(), Some(table), using, DataType::ANY, crate::types::NO_TYPMOD, "USING");
+        pinned.ok().filter(|text| crate::catalog::routine::pinned_in(text).next().is_some()).unwrap_or_else(|| using.to_string())
     }
 }
 

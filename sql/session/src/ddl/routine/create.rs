@@ -1,7 +1,5 @@
 //! CREATE FUNCTION and CREATE PROCEDURE.
 
-use std::sync::Arc;
-
 use sqlparser::ast;
 
 use super::{INVALID_DEFINITION, invalid};
@@ -9,8 +7,6 @@ use crate::catalog::routine::{self, Body, Language, Mode, Parameter, Routine, Ro
 use crate::ddl::{DdlRun, Job};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateRoutine, ParameterDefinition, Persistence, RoutineBody};
-use crate::front::variables::Variables;
-use crate::front::{Parsed, Statement};
 use crate::functions::coerce::is_polymorphic;
 use crate::plan::bind::variadic_element;
 use crate::rights::ObjectKind;
@@ -193,20 +189,6 @@ impl DdlRun<'_> {
     fn parameter_default(&self, value: &ast::Expr, ty: DataType) -> Result<String> {
         let expected = if is_polymorphic(ty) { DataType::ANY } else { ty };
         self.analyzer.expression(self.catalog(), None, value, expected, NO_TYPMOD, "DEFAULT")
-    }
-
-    /// A query of a body in standard SQL, in its stored form.
-    fn pinned_body(&self, routine: &Routine, query: &Parsed) -> Result<String> {
-        if routine.is_polymorphic() {
-            return invalid("SQL function with unquoted function body cannot have polymorphic arguments");
-        }
-        if !matches!(query.statement, Statement::Query { .. }) {
-            let error = SqlError::unsupported("a statement other than a query in BEGIN ATOMIC");
-            return Err(error.hint("Write the body as a string: AS $$ … $$."));
-        }
-        let variables = Variables::of_parameters(&routine.name, routine.inputs().map(|input| (input.name.as_str(), input.ty)));
-        let query = Parsed { variables: Some(Arc::new(variables)), parameters: 0, ..query.clone() };
-        Ok(self.analyzer.query(self.catalog(), &query)?.text)
     }
 
     /// Adds the routine, or replaces the one with its input types. Returns its OID.

@@ -9,6 +9,8 @@
 mod aggregate;
 mod create;
 mod remove;
+mod standard_body;
+mod stored_results;
 
 use std::sync::Arc;
 
@@ -64,6 +66,7 @@ impl DdlRun<'_> {
 
     /// Stores a routine that is new, or may have a new name.
     async fn put_routine(&mut self, routine: Routine) -> Result<()> {
+        self.keep_stored_results(&routine)?;
         let group = self.store.allocate_oid().await?;
         self.changes.put_routine(routine, group);
         Ok(())

@@ -9,6 +9,7 @@ use sqlparser::ast;
 use super::undefined_type;
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::parts;
+use crate::catalog::pinned::{self, Definition};
 use crate::catalog::routine::{self, Routine};
 use crate::catalog::types::{TypeKind, references};
 use crate::ddl::DdlRun;
@@ -244,8 +245,41 @@ impl DdlRun<'_> {
         callers.extend(
             self.routines_where(|other| other.called_routines().contains(&id)).iter().map(|other| self.routine_dependent(other, &on)),
         );
+        let calls = |column: &ColumnDescriptor| column.generated.iter().flat_map(|text| routine::pinned_in(text)).any(|oid| oid == id);
+        for relation in self.catalog().relations.values().filter(|relation| relation.partitioned.is_some()) {
+            if relation.table().is_some_and(|table| table.columns.iter().any(|column| column.partition_key && calls(column))) {
+                let called = format!("table {}", self.shown(relation));
+                callers.push(Dependent { order: (relation.id, 0, 0), called, on: on.clone(), part: Part::View(relation.id) });
+            }
+        }
         callers.sort_by_key(|dependent| dependent.order);
         callers
+    }
+
+    /// The routines whose bodies in standard SQL read a column.
+    fn routines_reading(&self, table: &RelationDescriptor, column: &ColumnDescriptor) -> Vec<Dependent> {
+        let on = format!("column {} of table {}", column.name, self.shown(table));
+        let reads = |text: &String| pinned::uses_column(self.catalog(), Definition::Query, text, table.id, column.id);
+        let bodies = self.routines_where(|routine| routine.definitions().any(reads));
+        bodies.iter().map(|routine| self.routine_dependent(routine, &on)).collect()
+    }
+
+    /// Bodies in standard SQL keep a column that they read, or go with it.
+    pub(in crate::ddl) fn drop_column_readers(&mut self, table: Oid, column: &ColumnDescriptor, cascade: bool) -> Result<()> {
+        let table = self.current(table)?;
+        let found = self.with_indirect_users(self.routines_reading(&table, column), &[]);
+        if found.is_empty() {
+            return Ok(());
+        }
+        self.drop_dependents(&format!("column {} of table {}", column.name, self.shown(&table)), found, cascade)
+    }
+
+    /// They keep its type too.
+    pub(in crate::ddl) fn refuse_retype_under_routine(&self, table: &RelationDescriptor, name: &str) -> Result<()> {
+        let column = table.table().and_then(|table| table.column_named(name));
+        let Some(reader) = column.and_then(|column| self.routines_reading(table, column).into_iter().next()) else { return Ok(()) };
+        let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot alter type of a column used by a function or procedure");
+        Err(error.detail(format!("{} depends on column \"{name}\"", reader.called)))
     }
 
     /// Drops routines. What depends on them goes too, or keeps them, unless it belongs to a relation in `gone`.

@@ -191,12 +191,14 @@ impl<'a> BlockHost<'a> {
             let tag = if let Statement::Ddl(ddl) = &parsed.statement { command_tag(ddl).to_owned() } else { first_word(parsed.text()) };
             return Err(not_in_stable_function(&tag));
         }
+        self.session.refuse_if_restricted(parsed)?;
         let before = self.session.catalog().await?;
         let mut inner = Inner::new(&mut *self.client, wanted);
         let outcome = Box::pin(self.session.run_statement(parsed, false, &mut inner)).await;
         self.session.send_queued_notices(&mut inner).await?;
         if let (Statement::Ddl(ddl), Ok(())) = (&parsed.statement, &outcome) {
             self.session.check_tables_in_use(&before, command_tag(ddl))?;
+            self.session.refuse_temporary_if_restricted(&before)?;
         }
         let explicit = self.session.txn.as_ref().is_some_and(|txn| txn.explicit);
         outcome.map_err(|error| if explicit { error } else { not_from_here(error) })?;

@@ -2,9 +2,13 @@
 
 use meridian_txn::api::View;
 
+use crate::catalog::descriptor::Oid;
 use crate::catalog::routine::{Routine, RoutineKind};
 use crate::error::{Result, SqlError};
+use crate::exec::routine::{Returned, RoutineCall};
 use crate::functions::Volatility;
+use crate::rights::Rights;
+use crate::rights::check::refused;
 use crate::session::Session;
 use crate::session::settings::Identity;
 
@@ -18,6 +22,32 @@ pub(super) struct Outside {
 }
 
 impl Session {
+    /// Runs a call of the executor, as `role` if there is one.
+    pub(super) async fn run_routine_as(&mut self, role: Option<Oid>, call: RoutineCall<'_>) -> Result<Returned> {
+        let Some(role) = role.filter(|role| *role != self.env.role) else { return self.run_routine(call).await };
+        let (catalog, identity) = (self.planned_with().await?, self.env.settings.identity().clone());
+        let owner = catalog.role(role).ok_or_else(|| SqlError::internal("a table without its owner"))?;
+        self.env.settings.act_as(identity.with_role(owner.id, &owner.name), &catalog);
+        self.env.refresh();
+        let is_definer = std::mem::replace(&mut self.env.routines.is_definer, true);
+        let outcome = Box::pin(self.run_routine(call)).await;
+        self.env.routines.is_definer = is_definer;
+        self.env.settings.act_as(identity, &catalog);
+        self.env.refresh();
+        outcome
+    }
+
+    /// Plans check the right to execute too, but defaults, checks and schema changes are planned without a role.
+    pub(super) async fn must_execute(&mut self, oid: Oid) -> Result<()> {
+        let catalog = self.catalog_of_rights().await?;
+        match catalog.routine(oid) {
+            Some(routine) if !Rights::new(&catalog, self.database, self.env.role).on_function(oid) => {
+                Err(refused(format!("permission denied for {} {}", routine.kind.word(), routine.name)))
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(super) async fn enter_routine(&mut self, routine: &Routine) -> Result<Outside> {
         let is_frozen = routine.volatility() != Volatility::Volatile && routine.kind != RoutineKind::Procedure;
         let view = is_frozen.then(|| self.transaction().kv.view());

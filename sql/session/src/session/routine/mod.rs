@@ -7,6 +7,7 @@
 //!   procedure  CALL
 //!   aggregate  users' aggregates
 //!   notices    notices that wait for the calling statement
+//!   restricted what the functions of a materialized view may not do
 //!   undo       what a retry of the calling statement takes back
 //! ```
 //! The statements of a routine are statements of the session, in its transaction. They never restart that transaction: a conflict goes up to
@@ -18,6 +19,7 @@ mod context;
 mod notices;
 mod procedure;
 mod reentry;
+mod restricted;
 mod undo;
 
 use std::sync::Arc;
@@ -54,6 +56,8 @@ pub struct Routines {
     pub frozen: Option<View>,
     /// A call with the rights of the routine's owner is in progress.
     pub is_definer: bool,
+    /// A materialized view is being refreshed as its owner, whose functions must leave nothing behind in this session.
+    pub is_restricted: bool,
     /// A conflict makes an enclosing statement run again, so no handler may catch it.
     pub(super) retries_outside: bool,
     /// The relations of the statements that have called the routines in progress.
@@ -67,6 +71,7 @@ impl Routines {
     /// A statement of the client begins. The calls of the last one may have been dropped unfinished.
     pub(super) fn forget_calls(&mut self) {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.undo) = (0, None, false, false, None);
+        self.is_restricted = false;
         self.in_use.clear();
     }
 }
@@ -79,6 +84,9 @@ fn routine_of(catalog: &CatalogSnapshot, oid: Oid) -> Result<Arc<Routine>> {
 impl Session {
     /// Runs a call of the executor. The session has its transaction back.
     async fn run_routine(&mut self, call: RoutineCall<'_>) -> Result<Returned> {
+        if let RoutineCall::Function(callee, _) = call {
+            self.must_execute(callee.routine).await?;
+        }
         self.apply_function_effects()?;
         self.prepare_undo();
         let txn = self.transaction();

@@ -45,7 +45,7 @@ impl Parts {
 
     pub fn borrowed(&mut self) -> Borrowed<'_> {
         let Parts { kv, sequences, deferred, rng } = self;
-        Borrowed { txn: kv.as_mut(), sequences, deferred, rng }
+        Borrowed { txn: kv.as_mut(), sequences, deferred, rng, role: None }
     }
 }
 
@@ -87,8 +87,9 @@ impl ExecutorFunctions for Caller<'_> {
         exchange(self.session, &mut borrowed);
         self.session.take_back_locks();
         let newer_catalog = self.session.env.functions.newer_catalog.clone();
+        let role = borrowed.role;
         let whole = Reentered { session: self.session, borrowed, newer_catalog };
-        on_enough_stack(whole.session.run_routine(call)).await
+        on_enough_stack(whole.session.run_routine_as(role, call)).await
     }
 
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {

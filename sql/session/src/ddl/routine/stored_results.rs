@@ -1,0 +1,53 @@
+//! Functions whose results are stored: in indexes, generated columns and partition keys.
+//!
+//! A write finds the old index entries of a row by computing their keys again, so such a function must keep its meaning.
+
+use std::collections::BTreeSet;
+
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::routine::{Body, Routine, pinned_in};
+use crate::ddl::DdlRun;
+use crate::error::{Result, SqlError};
+
+fn computes_alike(old: &Routine, new: &Routine) -> bool {
+    let attributes =
+        |routine: &Routine| (routine.language, routine.options.volatility, routine.options.strict, routine.options.security_definer);
+    // A body that is a string can name its parameters by the name of the function.
+    let keeps_names = old.name == new.name
+        || !matches!(&old.body, Body::Source(text) if text.to_lowercase().contains(&format!("{}.", old.name.to_lowercase())));
+    (&old.body, &old.parameters, &old.options.settings) == (&new.body, &new.parameters, &new.options.settings)
+        && attributes(old) == attributes(new)
+        && keeps_names
+}
+
+fn stores_result_of(relation: &RelationDescriptor, routines: &BTreeSet<Oid>) -> bool {
+    let Some(table) = relation.table() else { return false };
+    let computed = table.columns.iter().filter_map(|column| column.generated.as_ref());
+    let predicates =
+        table.indexes.iter().flat_map(|index| index.predicate.iter().chain(index.only.iter().flat_map(|only| &only.predicate)));
+    computed.chain(predicates).flat_map(|text| pinned_in(text)).any(|oid| routines.contains(&oid))
+}
+
+impl DdlRun<'_> {
+    /// `0A000` if the new form of a routine could give other results than those that a table stores.
+    pub(super) fn keep_stored_results(&self, new: &Routine) -> Result<()> {
+        if self.catalog().routine(new.id).is_none_or(|old| computes_alike(old, new)) {
+            return Ok(());
+        }
+        let callers = self.with_callers(new.id);
+        let Some(table) = self.catalog().relations.values().find(|relation| stores_result_of(relation, &callers)) else { return Ok(()) };
+        let detail = format!("An index, a generated column or the partition key of table {} uses it.", self.shown(table));
+        let error = SqlError::unsupported(format!("a change of function {}, whose results are stored,", self.shown_routine(new)));
+        Err(error.detail(detail).hint("Drop what uses the function, change the function, and create it again."))
+    }
+
+    /// A routine, and those whose definitions call it, directly or not.
+    fn with_callers(&self, routine: Oid) -> BTreeSet<Oid> {
+        let (mut found, mut pending) = (BTreeSet::from([routine]), vec![routine]);
+        while let Some(called) = pending.pop() {
+            let callers = self.catalog().all_routines().filter(|caller| caller.called_routines().contains(&called));
+            pending.extend(callers.map(|caller| caller.id).filter(|id| found.insert(*id)));
+        }
+        found
+    }
+}

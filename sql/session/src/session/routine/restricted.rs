@@ -1,0 +1,40 @@
+//! Security-restricted operations. `REFRESH MATERIALIZED VIEW` runs the owner's functions in the session of another role, and they must not
+//! change what that session's later statements mean.
+
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::Result;
+use crate::front::{self, Parsed, Statement};
+use crate::rights::check::refused;
+use crate::session::Session;
+
+/// How many relations and types the session's temporary schema has.
+fn temporary_objects(catalog: &CatalogSnapshot) -> usize {
+    let Some(schema) = catalog.temporary().schema() else { return 0 };
+    let relations = catalog.relations.values().filter(|relation| relation.schema == schema.id);
+    relations.count() + catalog.types.values().filter(|ty| ty.schema == schema.id).count()
+}
+
+impl Session {
+    /// `42501` for a statement that changes the session, in a restricted operation.
+    pub(in crate::session) fn refuse_if_restricted(&self, parsed: &Parsed) -> Result<()> {
+        let command = match &parsed.statement {
+            _ if !self.env.routines.is_restricted => return Ok(()),
+            Statement::Prepare { .. } => "PREPARE",
+            Statement::Deallocate(_) => "DEALLOCATE",
+            Statement::Declare(declare) if declare.hold => "DECLARE WITH HOLD",
+            Statement::Close(_) => "CLOSE",
+            Statement::Session(front::Session::Discard(_)) => "DISCARD",
+            _ => return Ok(()),
+        };
+        Err(refused(format!("cannot execute {command} within security-restricted operation")))
+    }
+
+    /// `42501` if a schema change of a restricted operation has added a temporary object.
+    pub(in crate::session) fn refuse_temporary_if_restricted(&self, before: &CatalogSnapshot) -> Result<()> {
+        let after = self.txn.as_ref().and_then(|txn| txn.changes.as_ref()).map(|changes| changes.snapshot());
+        if self.env.routines.is_restricted && after.is_some_and(|after| temporary_objects(after) > temporary_objects(before)) {
+            return Err(refused("cannot create temporary table within security-restricted operation"));
+        }
+        Ok(())
+    }
+}
