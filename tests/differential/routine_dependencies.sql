@@ -69,3 +69,16 @@ select * from child;
 refresh materialized view planted;
 drop owned by routine_user;
 drop role routine_user;
+
+-- An indexed function keeps its meaning, whatever the search path is.
+create table indexed (id int primary key, v int);
+create function plus_one(int) returns int immutable language sql as 'select $1 + 1';
+create function by_path(int) returns int immutable language sql as 'select plus_one($1) * 2';
+create function by_oid(int) returns int immutable return plus_one($1) * 2;
+create index on indexed (by_oid(v));
+create or replace function by_oid(int) returns int immutable return plus_one($1) * 2;
+insert into indexed values (1, 2);
+select id from indexed where by_oid(v) = 6;
+create index on indexed (by_path(v));
+create or replace function plus_one(int) returns int immutable language sql as 'select $1 + 2';
+alter function by_oid security definer;

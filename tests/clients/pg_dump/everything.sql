@@ -207,6 +207,18 @@ COMMENT ON COLUMN app.named.name IS 'of a view';
 COMMENT ON MATERIALIZED VIEW app.totals IS 'a materialized view';
 CREATE VIEW app.counted AS SELECT nextval('app.unlogged') AS n;
 
+-- Routines.
+CREATE FUNCTION app.twice(n integer DEFAULT 1) RETURNS integer IMMUTABLE STRICT LANGUAGE sql AS 'SELECT n * 2';
+CREATE FUNCTION app.numbers(top integer, OUT n integer, OUT doubled integer) RETURNS SETOF record
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = app ROWS 10
+    AS $$ BEGIN RETURN QUERY SELECT g, twice(g) FROM generate_series(1, top) g; END $$;
+CREATE PROCEDURE app.pause(INOUT done boolean) LANGUAGE plpgsql AS $$ BEGIN COMMIT; done := true; END $$;
+CREATE AGGREGATE app.product(numeric) (SFUNC = numeric_mul, STYPE = numeric, INITCOND = '1');
+CREATE TABLE app.doubled (n integer DEFAULT app.twice(2) CHECK (app.twice(n) > 0));
+CREATE INDEX ON app.doubled (app.twice(n));
+COMMENT ON FUNCTION app.twice(integer) IS 'a function';
+REVOKE EXECUTE ON FUNCTION app.numbers(integer) FROM PUBLIC;
+
 -- Privileges and row security.
 GRANT USAGE ON SCHEMA app TO dump_reader;
 REVOKE ALL ON SCHEMA public FROM PUBLIC;
