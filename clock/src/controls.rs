@@ -84,6 +84,8 @@ pub enum Control {
     ConstraintPointReads,
     /// F2: in a unique index that is being built, a writer changes only the entries of its own row. Off: whichever entry has the key.
     IndexEntryOwner,
+    /// Q3: a statement never writes from the image of a row that a nested statement has changed since. Off: it does.
+    NestedWrites,
     /// E1: a new row waits for the uncommitted rows that it would exclude. Off: it is compared with committed rows only.
     ExclusionClaims,
     /// One statement changes a row at most once. Off: each of its parts changes the row again.
@@ -94,7 +96,7 @@ pub enum Control {
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 40] = [
+    pub const ALL: [Control; 41] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -132,6 +134,7 @@ impl Control {
         Control::StatementSnapshot,
         Control::ConstraintPointReads,
         Control::IndexEntryOwner,
+        Control::NestedWrites,
         Control::ExclusionClaims,
         Control::SingleChange,
         Control::InvalidIndexes,

@@ -681,3 +681,65 @@ fn the_first_statement_of_a_block_is_retried_after_a_deadlock() {
         B: commit; select sum(v) from t => 22"
     ));
 }
+
+const STAMPED: &str = "S: create table t (id int primary key, v int, doubled int unique); create table log (entry text)
+    S: create function stamp() returns trigger language plpgsql as 'begin new.doubled := 2 * new.v; return new; end'
+    S: create function tell() returns trigger language plpgsql as 'begin insert into log values (concat(old.v, ''>'', new.v)); return null; end'
+    S: create trigger stamp before insert or update on t for each row execute function stamp(); insert into t values (1, 1), (2, 20)";
+
+#[test]
+fn triggers_fire_once_with_the_row_that_a_waiter_finds() {
+    for write in [
+        "update t set v = v + 1 where id = 1",
+        "update t set v = v + 1 where v < 9",
+        "insert into t values (1, 0) on conflict (id) do update set v = t.v + 1",
+    ] {
+        passes(&format!(
+            "{STAMPED}
+            S: create constraint trigger tell after update on t initially deferred for each row execute function tell()
+            A: begin; update t set v = 5 where id = 1
+            B: begin; select 1
+            B: {write} => waits
+            A: commit
+            B: ...
+            B: commit
+            S: select entry from log order by 1 => 1>5 5>6
+            S: select id from t where doubled = 12 => 1
+            S: select count(*) from meridian_check('t') => 0"
+        ));
+    }
+}
+
+#[test]
+fn a_key_that_a_trigger_sets_is_unique_among_transactions() {
+    passes(&format!(
+        "{STAMPED}
+        A: begin; update t set v = 7 where id = 1
+        B: update t set v = 7 where id = 2 => waits
+        A: commit
+        B: ... => 23505"
+    ));
+}
+
+#[test]
+fn a_new_trigger_waits_for_writers_and_binds_every_gateway() {
+    passes(&format!(
+        "{STAMPED}
+        A: begin; update t set v = 2 where id = 1
+        B: create trigger tell after update on t for each row execute function tell() => waits
+        A: commit
+        B: ...
+        A: update t set v = 3 where id = 1
+        S: select entry from log => 2>3"
+    ));
+}
+
+#[test]
+fn a_statement_does_not_overwrite_a_nested_write() {
+    let script = format!(
+        "{TABLE}
+        S: create function bump(int) returns int language sql as 'update t set v = v + 1 where id = $1 returning 0'
+        A: update t set v = v + bump(id) => 27000"
+    );
+    needs(Control::NestedWrites, &script);
+}

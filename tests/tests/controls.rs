@@ -116,6 +116,7 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::MovedRows, "moved_rows", ReadCommitted, &[]),
         sql_case(Control::StatementSnapshot, "snapshots", ReadCommitted, &[]),
         sql_case(Control::ConstraintPointReads, "foreign_keys", RepeatableRead, &[]),
+        sql_case(Control::NestedWrites, "triggers", ReadCommitted, &[]),
         sql_case(Control::IndexEntryOwner, "index_builds", Serializable, &[]),
         sql_case(Control::ExclusionClaims, "constraints", ReadCommitted, &[]),
         sql_case(Control::SingleChange, "writing_ctes", ReadCommitted, &[]),

@@ -219,6 +219,18 @@ CREATE INDEX ON app.doubled (app.twice(n));
 COMMENT ON FUNCTION app.twice(integer) IS 'a function';
 REVOKE EXECUTE ON FUNCTION app.numbers(integer) FROM PUBLIC;
 
+-- Triggers.
+CREATE TABLE app.watched (id int, note text) PARTITION BY RANGE (id);
+CREATE TABLE app.watched_low PARTITION OF app.watched FOR VALUES FROM (0) TO (10);
+CREATE VIEW app.watched_notes AS SELECT note FROM app.watched;
+CREATE FUNCTION app.watch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+CREATE TRIGGER each_row BEFORE INSERT OR UPDATE OF note ON app.watched FOR EACH ROW WHEN (NEW.id > 0) EXECUTE FUNCTION app.watch(1, 'it''s');
+CREATE TRIGGER whole AFTER UPDATE ON app.watched REFERENCING OLD TABLE AS o NEW TABLE AS n EXECUTE FUNCTION app.watch();
+CREATE CONSTRAINT TRIGGER late AFTER DELETE ON app.watched_low DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION app.watch();
+CREATE TRIGGER instead INSTEAD OF INSERT ON app.watched_notes FOR EACH ROW EXECUTE FUNCTION app.watch();
+ALTER TABLE app.watched_low DISABLE TRIGGER each_row, ENABLE ALWAYS TRIGGER late;
+COMMENT ON TRIGGER whole ON app.watched IS 'a trigger';
+
 -- Privileges and row security.
 GRANT USAGE ON SCHEMA app TO dump_reader;
 REVOKE ALL ON SCHEMA public FROM PUBLIC;

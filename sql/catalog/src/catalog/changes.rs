@@ -85,7 +85,7 @@ impl CatalogChanges {
     }
 
     /// The objects changed since the last flush.
-    pub(super) fn touched(&self) -> impl Iterator<Item = (Kind, Oid)> + '_ {
+    pub fn touched(&self) -> impl Iterator<Item = (Kind, Oid)> + '_ {
         self.touched.iter().copied()
     }
 

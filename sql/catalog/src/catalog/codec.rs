@@ -26,6 +26,7 @@ use super::descriptor::*;
 use super::locality::{Regions, TableLocality, Zone};
 use super::partition::COLUMN_ORDER;
 use super::store::Descriptor;
+use super::trigger::TRIGGERS;
 use crate::error::{Result, SqlError, SqlState};
 use crate::privileges::{AclItem, DefaultGrants, Grants, Membership, Policy, RowSecurity, StoredSetting};
 use crate::types::DataType;
@@ -35,6 +36,9 @@ const TAIL_FIELD: u32 = 1;
 
 /// The number of the field with a partition's own column order, since [`COLUMN_ORDER`].
 const COLUMN_ORDER_FIELD: u32 = 3;
+
+/// The number of the field with a relation's triggers, since [`TRIGGERS`].
+const TRIGGERS_FIELD: u32 = 4;
 
 /// The number of the field with the ids of a table's damaged indexes, since [`Version::GATEWAY_LEASES`].
 const DAMAGED_INDEXES_FIELD: u32 = 12;
@@ -179,7 +183,7 @@ stored_form! {
         zone: Option<Box<Zone>>,
         replica_identity: ReplicaIdentity,
     }
-    transient { column_order, within, on_commit }
+    transient { column_order, triggers, within, on_commit }
 }
 
 stored_form! {
@@ -323,6 +327,7 @@ impl Descriptor {
             Descriptor::Relation(relation) => {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
+                writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
                 let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
                 let damaged: Vec<u32> = indexes.filter(|index| index.damaged).map(|index| index.id).collect();
                 writer.field(Version::GATEWAY_LEASES, DAMAGED_INDEXES_FIELD, &damaged)
@@ -339,6 +344,7 @@ impl Descriptor {
             Descriptor::Relation(relation) => {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;
+                relation.triggers = fields.take(TRIGGERS_FIELD)?;
                 let damaged: Vec<u32> = fields.take(DAMAGED_INDEXES_FIELD)?;
                 if let RelationKind::Table(table) = &mut relation.kind {
                     table.indexes.iter_mut().for_each(|index| index.damaged = damaged.contains(&index.id));
@@ -464,6 +470,15 @@ mod tests {
         let partition = Descriptor::Relation(Box::new(partition));
         assert_eq!(Descriptor::from_stored(&partition.to_stored(COLUMN_ORDER).unwrap()).unwrap(), partition);
         assert_eq!(partition.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+    }
+
+    #[test]
+    fn triggers_are_stored_only_once_every_node_reads_them() {
+        let mut table = relation(RelationKind::View(ViewDescriptor::default()));
+        table.triggers.disabled_keys.push(16_401);
+        let table = Descriptor::Relation(Box::new(table));
+        assert_eq!(Descriptor::from_stored(&table.to_stored(TRIGGERS).unwrap()).unwrap(), table);
+        assert_eq!(table.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use super::collation::CollationDescriptor;
 pub use super::deprecated::{ColumnMore, DatabaseMore, IndexMore, RelationMore, RoleMore, SchemaMore};
 use super::locality::{Regions, TableLocality, Zone};
 pub use super::partition::descriptor::{Division, OnlyOf, OwnIndex, Part, PartRows, PartitionBound, PartitionOf, Partitioned, RangeBound};
+use super::trigger::Triggers;
 pub use crate::front::statement::{OnCommit, PartitionBy};
 pub use crate::privileges::ROOT_ROLE_OID;
 use crate::privileges::{AclItem, DefaultGrants, Grants, Membership, Policy, RowSecurity, StoredSetting};
@@ -237,6 +238,8 @@ pub struct RelationDescriptor {
     pub row_security: RowSecurity,
     /// `CREATE POLICY`
     pub policies: Vec<Policy>,
+    /// `CREATE TRIGGER`
+    pub triggers: Triggers,
     /// `ON DELETE SET NULL (columns)` and `SET DEFAULT (columns)`, by the OIDs of foreign keys that do not set all of their columns.
     pub set_on_delete: BTreeMap<Oid, Vec<u32>>,
     /// `CREATE STATISTICS`
@@ -279,6 +282,7 @@ impl Default for RelationDescriptor {
             grants: Grants::default(),
             row_security: RowSecurity::default(),
             policies: Vec::new(),
+            triggers: Triggers::default(),
             set_on_delete: BTreeMap::new(),
             statistics: Vec::new(),
             parents: Vec::new(),

@@ -27,6 +27,7 @@
 //!   temporary      what sessions make for themselves, outside of the shared catalog
 //!   locality       where data lives: regions, localities of tables, zones
 //!   collation      orders of texts
+//!   trigger        triggers of tables and views
 //!   types          types that users make
 //!   routine        functions and procedures of users
 //! ```
@@ -63,6 +64,7 @@ pub mod system;
 pub mod table_locks;
 pub mod temporary;
 pub mod terms;
+pub mod trigger;
 pub mod types;
 pub mod uses;
 

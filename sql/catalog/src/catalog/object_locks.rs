@@ -17,10 +17,11 @@ use meridian_txn::api::{LockMode, ObjectLock};
 use rustc_hash::FxHashSet;
 
 use super::changes::CatalogChanges;
-use super::descriptor::{DatabaseDescriptor, Oid, TableDescriptor};
+use super::descriptor::{DatabaseDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use super::objects::Kind;
 use super::snapshot::CatalogSnapshot;
 use super::table_locks::{Mode, is_written_with, with_rows};
+use super::trigger::TriggerEvent;
 use super::uses::{self, Use, Uses};
 
 /// The first byte of the names of these locks. No stored key begins with it.
@@ -114,6 +115,14 @@ impl Target {
     /// A table whose rows are inserted, deleted, or both.
     pub fn written(relation: Oid, inserts: bool, deletes: bool) -> Self {
         Target { relation, mode: Mode::RowExclusive, reads_parents: inserts, reaches_children: deletes }
+    }
+
+    /// As [`Self::updated`], for a table whose BEFORE triggers may set any column.
+    pub fn updated_with_triggers(relation: &RelationDescriptor, table: &TableDescriptor, assigned: &[u32]) -> Self {
+        if relation.triggers.may_change_rows(TriggerEvent::Update) {
+            return Target::written(relation.id, true, true);
+        }
+        Target::updated(relation.id, table, assigned)
     }
 
     /// A table in which these columns are set. Generated and hidden columns may change with them.

@@ -22,6 +22,10 @@ pub struct RowBatch {
 }
 
 impl RowBatch {
+    /// A copy of one row.
+    pub fn of_row(row: &[Datum]) -> Self {
+        RowBatch { width: row.len(), len: 1, datums: row.to_vec() }
+    }
     /// An empty batch of rows of this width.
     pub fn new(width: usize) -> Self {
         RowBatch { width, len: 0, datums: Vec::new() }

@@ -16,6 +16,7 @@ use rustc_hash::FxHashMap;
 
 use super::cancel::CancelToken;
 use super::dml::key_changes::KeyChanges;
+use super::dml::reentry::Reentry;
 use super::dml::written_rows::WrittenRows;
 use super::eval::EvalCx;
 use super::fk::{DeferredChecks, StatementChecks};
@@ -28,8 +29,10 @@ use super::scan::bound::Bound;
 use super::sequence::Sequences;
 use super::spill::SpillArea;
 use super::subquery::SubqueryState;
+use super::trigger::StatementTriggers;
 use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::trigger::Trigger;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::{CatalogLookup, EvalContext, FunctionDef, SessionView};
 use crate::plan::expr::Expr;
@@ -97,6 +100,10 @@ pub trait TableExpressions: Send + Sync {
     fn row_checks(&self, table: &RelationDescriptor) -> Result<Arc<RowChecks>>;
     /// The default of a column, over no row; `NULL` if it has none.
     fn column_default(&self, table: &RelationDescriptor, column: u32) -> Result<Expr>;
+    /// The `WHEN` condition of a trigger of `relation`, over `OLD ++ NEW`.
+    fn trigger_condition(&self, _relation: &RelationDescriptor, _trigger: &Trigger) -> Result<Arc<Expr>> {
+        Err(SqlError::unsupported("a trigger with a condition here"))
+    }
 }
 
 /// What the session lends for one call of `next`.
@@ -160,6 +167,10 @@ pub struct ExecState {
     pub work_tables: FxHashMap<usize, Arc<Vec<super::batch::RowBatch>>>,
     /// Foreign key work of this statement.
     pub checks: StatementChecks,
+    /// Its triggers.
+    pub triggers: StatementTriggers,
+    /// Whether other statements may run while it writes.
+    pub reentry: Reentry,
     /// The statement changes rows at one place only.
     pub writes_once: bool,
     /// The rows that it has changed, of tables that it reaches at several places.

@@ -168,12 +168,8 @@ impl BulkWriter {
         kv_error(KvError::KeyExists { key: key.clone() })
     }
 
-    fn at_line(&self, mut error: SqlError, line: Option<u64>) -> SqlError {
-        if let Some(line) = line.filter(|_| error.kv().is_none()) {
-            let place = format!("COPY {}, line {line}", self.writer.relation.name);
-            error.more.get_or_insert_default().context.get_or_insert(place);
-        }
-        error
+    fn at_line(&self, error: SqlError, line: Line) -> SqlError {
+        at_line(error, &self.writer.relation, line)
     }
 
     /// Writes what is buffered, and waits for what is on its way. Answers the number of rows. Foreign keys are checked when the statement ends.
@@ -184,6 +180,14 @@ impl BulkWriter {
         }
         Ok(self.written)
     }
+}
+
+/// Adds the line of the input to an error about its row.
+pub(crate) fn at_line(mut error: SqlError, relation: &RelationDescriptor, line: Line) -> SqlError {
+    if let Some(line) = line.filter(|_| error.kv().is_none()) {
+        error.more.get_or_insert_default().context.get_or_insert(format!("COPY {}, line {line}", relation.name));
+    }
+    error
 }
 
 /// Entries in portions that fit a request.

@@ -11,6 +11,7 @@
 //!   relational     everything between scans and the client: sort, limit, aggregate, window, joins, set operations, CTEs
 //!   dml            INSERT, UPDATE, DELETE: constraints, indexes, ON CONFLICT
 //!   fk             foreign keys: checks, actions, deferral
+//!   trigger        triggers: firing, the queue of AFTER events, transition tables
 //!   sequence       nextval and friends
 //!   routine        calls of users' functions, which the session runs
 //!   snapshot       snapshots that sessions share
@@ -42,6 +43,7 @@ mod sizes;
 pub mod snapshot;
 pub mod spill;
 pub mod subquery;
+pub mod trigger;
 
 #[cfg(test)]
 mod tests;
@@ -65,6 +67,7 @@ use crate::plan::{eval, walk, weight};
 use crate::types::Datum;
 use crate::{cancel, value};
 use columns::{Batch, Rest};
+use dml::reentry::Reentry;
 use dml::written_rows::WrittenRows;
 use spill::RowStore;
 
@@ -161,17 +164,14 @@ pub fn open(plan: &Arc<Plan>) -> Execution {
 pub fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
     let writers = walk::writers(plan);
     let stats = analyze.then(Default::default);
-    let written = if writers == 0 { WrittenRows::default() } else { WrittenRows::of(plan) };
-    let state = ExecState { stats, written, writes_once: writers == 1, only_reads: writers == 0, ..ExecState::default() };
-    Execution {
-        plan: plan.clone(),
-        root: open_node(plan, analyze),
-        state,
-        writes: walk::modifies(plan),
-        begun: false,
-        finished: None,
-        done: false,
-    }
+    let reentry = if writers == 0 { Reentry::default() } else { Reentry::of(plan) };
+    let written = match writers {
+        0 => WrittenRows::default(),
+        _ if reentry.is_possible => WrittenRows::of_tables(&reentry.tables),
+        _ => WrittenRows::of(plan),
+    };
+    let state = ExecState { stats, written, reentry, writes_once: writers == 1, only_reads: writers == 0, ..ExecState::default() };
+    Execution { plan: plan.clone(), root: open_node(plan, analyze), state, writes: writers > 0, begun: false, finished: None, done: false }
 }
 
 /// Whether a plan reads tables at more than one place.
@@ -202,7 +202,9 @@ impl Execution {
         std::mem::swap(&mut cx.state, &mut self.state);
         // The locks of a query are there to protect what the client does next.
         cx.txn.require_unbroken_locks(!self.writes);
+        let in_use = cx.deferred.triggers.in_use.len();
         let result = self.step(cx).await;
+        cx.deferred.triggers.in_use.truncate(in_use);
         cx.txn.require_unbroken_locks(false);
         std::mem::swap(&mut cx.state, &mut self.state);
         self.done = !matches!(result, Ok(Some(_))) || (self.finished.is_none() && self.root.exhausted());
@@ -216,6 +218,7 @@ impl Execution {
 
     async fn step(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         if self.writes && self.finished.is_none() {
+            let entered = Reentry::enter(cx)?;
             // It runs to its end, however few rows the client wants to see.
             let asked = std::mem::replace(&mut cx.pace.wanted, u64::MAX);
             let mut store = RowStore::new(self.plan.columns.len(), &cx.memory, &cx.spill);
@@ -228,7 +231,8 @@ impl Execution {
                 }
             }
             cx.pace.wanted = asked;
-            fk::finish_statement(cx).await?;
+            Reentry::end_batches(entered, cx);
+            trigger::finish_statement(cx).await?;
             store.rewind()?;
             self.finished = Some(store);
         }
@@ -250,6 +254,11 @@ impl Execution {
     /// Declares that this transaction will not read what the statement loads.
     pub fn leave_unread(&mut self) {
         self.state.unread = true;
+    }
+
+    /// Declares that the statement is part of a schema change, and fires no trigger.
+    pub fn fire_no_triggers(&mut self) {
+        self.state.triggers.is_internal = true;
     }
 
     /// Rows that the statement proper inserted, updated or deleted, for the command tag.

@@ -135,6 +135,7 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         ("bt_index_check" | "bt_index_parent_check", [Datum::Oid(index), ..]) => super::check::functions::verify_index(*index, cx).await,
         ("pg_sequence_last_value", [Datum::Oid(oid)]) => last_value(*oid, cx).await,
         (name, [object, rest @ ..]) if super::sizes::is_size_function(name) => super::sizes::call(name, object, rest.first(), cx).await,
+        ("pg_trigger_depth", []) => Ok(Datum::Int4(cx.deferred.triggers.depth)),
         ("pg_export_snapshot", []) => {
             cx.txn.pin_snapshot();
             Ok(Datum::Text(snapshot::name(cx.txn.read_timestamp()).into()))

@@ -52,6 +52,7 @@ fn about(table: &str, column: &str) -> Option<About> {
         | ("pg_partitioned_table", "partrelid")
         | ("pg_rewrite", "ev_class")
         | ("pg_sequence" | "pg_sequence_state", "seqrelid")
+        | ("pg_trigger", "oid" | "tgrelid")
         | ("pg_type", "typrelid") => Object,
         ("pg_type", "oid") => Type,
         ("pg_type", "typname") => TypeName,
@@ -183,6 +184,7 @@ fn dependents(view: &View, on: Oid, found: &mut BTreeSet<Oid>) {
         pinned::has_in_query_or_condition(r, &constant)
             || r.policies.iter().any(|policy| policy.depends_on.contains(&on))
             || r.materialized.as_ref().is_some_and(|view| view.depends_on.contains(&on))
+            || r.triggers.constraints().any(|constraint| constraint.referenced == Some(on))
             || r.parents.contains(&on)
             || r.partition.as_ref().is_some_and(|of| of.parent == on)
     };

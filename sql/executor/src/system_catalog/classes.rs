@@ -285,7 +285,7 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
         row_bytes: relation.table().map_or(0, |table| usual_bytes(table.columns.iter())),
         has_index: false,
         has_rules: false,
-        has_triggers: false,
+        has_triggers: !relation.triggers.list.is_empty(),
         shared: false,
         of_type: relation.of_type.unwrap_or(0),
         persistence: persistence(cx, relation),
@@ -304,7 +304,7 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
             row.checks = table.checks.len();
             row.has_index = shown_indexes(table).next().is_some();
             // Foreign keys are triggers in PostgreSQL: clients look for them only where there are some.
-            row.has_triggers = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
+            row.has_triggers |= !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
             if relation.materialized.is_some() {
                 (row.kind, row.has_rules) = ('m', true);
             }

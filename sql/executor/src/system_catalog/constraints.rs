@@ -41,7 +41,7 @@ fn equality(a: DataType, b: DataType) -> Oid {
 
 fn pg_constraint(cx: &Cx<'_>) -> Vec<Row> {
     let of_tables = cx.tables().flat_map(|(r, t)| constraints(t).map(move |c| constraint_row(cx, r, t, c)));
-    of_tables.chain(user_types::constraints(cx)).collect()
+    of_tables.chain(user_types::constraints(cx)).chain(super::triggers::constraints(cx)).collect()
 }
 
 fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescriptor, constraint: Constraint<'_>) -> Row {

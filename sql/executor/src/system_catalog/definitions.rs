@@ -22,8 +22,11 @@ pub fn definition(view: &View, what: &str, oid: Oid, column: i32) -> Option<Stri
             Class::Index(relation, table, index) => index_definition(view, relation, table, index, column, pretty),
             _ => None,
         },
+        "pg_get_triggerdef" => super::triggers::definition(view, oid, pretty),
         "pg_get_constraintdef" => {
-            let Some((_, table, constraint)) = view.constraint(oid) else { return user_types::constraint_definition(view, oid, pretty) };
+            let Some((_, table, constraint)) = view.constraint(oid) else {
+                return user_types::constraint_definition(view, oid, pretty).or_else(|| super::triggers::constraint_definition(view, oid));
+            };
             Some(constraint_definition(view, table, constraint, pretty))
         }
         "pg_get_viewdef" => match view.class(oid)? {

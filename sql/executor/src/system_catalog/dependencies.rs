@@ -12,6 +12,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::catalog::pinned::{self, Definition};
 use crate::catalog::routine::{self, Routine};
+use crate::catalog::trigger::Trigger;
 use crate::catalog::types::{DomainDescriptor, TypeDescriptor, TypeKind, references};
 use crate::types::DataType;
 
@@ -194,6 +195,7 @@ impl Dependencies<'_> {
             policy.depends_on.iter().for_each(|on| self.add(policy_object, class(*on), NORMAL));
             policy.using.iter().chain(&policy.check).for_each(|text| self.uses_relations_in(policy_object, text));
         }
+        relation.triggers.list.iter().for_each(|trigger| self.trigger(relation, trigger));
         for statistics in &relation.statistics {
             let object = Object("pg_statistic_ext", statistics.id, 0);
             self.add(object, schema(statistics.schema), NORMAL);
@@ -219,6 +221,29 @@ impl Dependencies<'_> {
         }
         self.add(of_type(DataType(relation.id)), this, INTERNAL);
         shown_columns(relation).iter().for_each(|each| self.column(relation.id, each));
+    }
+
+    fn trigger(&mut self, relation: &RelationDescriptor, trigger: &Trigger) {
+        let this = Object("pg_trigger", trigger.id, 0);
+        let functions = trigger.condition.iter().flat_map(|text| routine::pinned_in(text)).chain([trigger.function]);
+        functions.filter(|oid| *oid >= routine::FIRST_OID).for_each(|oid| self.add(this, Object("pg_proc", oid, 0), NORMAL));
+        self.add(this, class(relation.id), AUTOMATIC);
+        if let Some(own) = &trigger.constraint {
+            own.referenced.iter().for_each(|table| self.add(this, class(*table), AUTOMATIC));
+            self.add(constraint(own.id), this, INTERNAL);
+            self.add(constraint(own.id), class(relation.id), AUTOMATIC);
+        }
+        if let Some(parent) = trigger.parent {
+            self.add(this, Object("pg_trigger", parent, 0), PARTITION_PRIMARY);
+            self.add(this, class(relation.id), PARTITION_SECONDARY);
+        }
+        for number in super::triggers::column_numbers(relation, &trigger.used_columns()) {
+            self.add(this, column(relation.id, number), NORMAL);
+        }
+        if let Some(text) = &trigger.condition {
+            self.uses_types_in(this, text);
+            self.uses_relations_in(this, text);
+        }
     }
 
     /// The query of a view belongs to its rule, which has the view's OID.

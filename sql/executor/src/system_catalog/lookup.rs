@@ -35,6 +35,14 @@ pub struct Lookup {
 }
 
 impl Lookup {
+    /// The statements that INSTEAD OF triggers take, if the argument `include_triggers` asks for them.
+    fn by_triggers(&self, view: Oid, include_triggers: Option<&Datum>) -> super::updatable::Changes {
+        match include_triggers {
+            Some(Datum::Bool(true)) => self.view.changes_by_triggers(view, crate::plan::bind::MAX_VIEW_DEPTH),
+            _ => super::updatable::Changes(0),
+        }
+    }
+
     /// At one moment, in one database, with the default search path and no user.
     pub fn new(catalog: Arc<CatalogSnapshot>, database: Oid) -> Self {
         let search_path = vec!["pg_catalog".to_owned(), "public".to_owned()];
@@ -208,8 +216,11 @@ impl CatalogLookup for Lookup {
                 Ok(self.view.tables().find(|(_, t)| Some(t.storage_id) == storage).map_or(Datum::Null, |(r, _)| Datum::Oid(r.id)))
             }
             "pg_describe_object" => maybe(self.describe(oid(), args.get(1).and_then(Datum::as_oid).unwrap_or(0), number(args, 2))),
-            "pg_relation_is_updatable" => Ok(Datum::Int4(self.view.changes(oid()).0)),
-            "pg_column_is_updatable" => Ok(Datum::Bool(self.view.is_writable(oid(), number(args, 1)))),
+            "pg_relation_is_updatable" => Ok(Datum::Int4(self.view.changes(oid()).0 | self.by_triggers(oid(), args.get(1)).0)),
+            "pg_column_is_updatable" => {
+                let by_triggers = number(args, 1) > 0 && self.by_triggers(oid(), args.get(2)).updatable();
+                Ok(Datum::Bool(by_triggers || self.view.is_writable(oid(), number(args, 1))))
+            }
             "pg_sequence_parameters" => self.sequence_parameters(oid()),
             "brin_summarize_new_values" | "brin_summarize_range" | "brin_desummarize_range" | "gin_clean_pending_list" => {
                 self.index_upkeep(name, oid(), number(args, 1))
@@ -337,7 +348,8 @@ impl Lookup {
         if let Some(extension) = self.view.extensions().find(|extension| extension.id == oid && asked("pg_extension")) {
             return extension.comment.clone();
         }
-        user_types::comment(&self.view, oid, class, 0)
+        let of_trigger = || if asked("pg_trigger") { super::triggers::comment(&self.view, oid) } else { None };
+        user_types::comment(&self.view, oid, class, 0).or_else(of_trigger)
     }
 
     fn column_comment(&self, oid: Oid, column: i64) -> Option<String> {
@@ -432,6 +444,7 @@ impl Lookup {
             "pg_extension" => Some(format!("extension {}", self.view.extensions().find(|e| e.id == oid)?.name)),
             "pg_collation" => Some(format!("collation {}", collation::shown_name(&self.collation_named(oid)?))),
             "pg_am" | "pg_opclass" | "pg_opfamily" => extension_classes::describe(&self.view, fixed::relation_by_oid(class)?.name, oid),
+            "pg_trigger" => super::triggers::describe(&self.view, oid),
             "pg_rewrite" => Some(format!("rule _RETURN on view {}", self.view.shown_name(oid)?)),
             "pg_constraint" => {
                 let (r, _, c): (_, _, Constraint<'_>) = self.view.constraint(oid)?;

@@ -16,13 +16,14 @@
 //!   view_usage          the columns and keys that a view's query needs
 //!   updatable           what can be written through views
 //!   acl policies        access control lists, and what the session's role may see; row security
+//!   triggers            pg_trigger, and the definitions of triggers
 //!   gathered            what ANALYZE has found out about columns
 //!   asked shown         which relations a statement asks about; which of PostgreSQL's built-in objects there are
 //!   login_rules         pg_hba_file_rules, pg_ident_file_mappings
 //!   extras              what only the session layer knows
 //!   cells               rows written as plain values
 //! ```
-//! Column lists, types and OIDs are PostgreSQL 15's. A table without rows is one whose feature does not exist here (triggers, publications, …), or that would
+//! Column lists, types and OIDs are PostgreSQL 15's. A table without rows is one whose feature does not exist here (publications, …), or that would
 //! show facts of a PostgreSQL server's files and processes.
 //! A table is made when it is read, of the relations that are asked about; the executor filters.
 
@@ -60,6 +61,7 @@ mod statistics;
 #[cfg(test)]
 mod tests;
 mod text_search;
+mod triggers;
 mod types;
 mod updatable;
 mod user_types;
@@ -227,7 +229,7 @@ fn is_asked(row: &Row, asked: &[Asked]) -> bool {
 
 /// The rows of a table that is made from the snapshot and what the session layer knows.
 fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
-    let topics: [fn(&Cx<'_>, &str) -> Option<Vec<Row>>; 17] = [
+    let topics: [fn(&Cx<'_>, &str) -> Option<Vec<Row>>; 18] = [
         dependencies::rows,
         extensions::rows,
         text_search::rows,
@@ -239,6 +241,7 @@ fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
         types::rows,
         roles::rows,
         policies::rows,
+        triggers::rows,
         extended::rows,
         objects::rows,
         activity::rows,

@@ -111,6 +111,8 @@ fn pg_description(cx: &Cx<'_>) -> Vec<Row> {
     }
     for relation in cx.relations() {
         out.extend(relation.comment.as_ref().map(|text| row![relation.id, pg_class, 0, text]));
+        let commented = relation.triggers.list.iter().filter_map(|trigger| Some((trigger.id, trigger.comment.as_ref()?)));
+        out.extend(commented.map(|(trigger, text)| row![trigger, class("pg_trigger"), 0, text]));
         for column in shown_columns(relation) {
             out.extend(column.comment.as_ref().map(|text| row![relation.id, pg_class, column.id as i32, text]));
         }

@@ -5,18 +5,25 @@ use std::collections::BTreeSet;
 use super::view::{Class, View, shown_columns};
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned;
+use crate::catalog::trigger::TriggerEvent;
 use crate::plan::bind::{MAX_VIEW_DEPTH, shown_through_in};
 
 /// What `pg_relation_is_updatable` adds up: one bit for each kind of statement.
-const UPDATE: i32 = 1 << 2;
-const INSERT: i32 = 1 << 3;
-const DELETE: i32 = 1 << 4;
+pub const UPDATE: i32 = 1 << 2;
+pub const INSERT: i32 = 1 << 3;
+pub const DELETE: i32 = 1 << 4;
 
 /// Statements that can change the rows of a relation.
 #[derive(Clone, Copy, Debug)]
 pub struct Changes(pub i32);
 
 impl Changes {
+    /// The statements that INSTEAD OF triggers take.
+    pub fn by_triggers(view: &RelationDescriptor) -> Self {
+        let statements = [(TriggerEvent::Update, UPDATE), (TriggerEvent::Insert, INSERT), (TriggerEvent::Delete, DELETE)];
+        Changes(statements.into_iter().filter(|(event, _)| view.triggers.replaces(*event)).map(|(_, bit)| bit).sum())
+    }
+
     /// Whether rows can be changed and removed.
     pub fn updatable(self) -> bool {
         self.0 & (UPDATE | DELETE) == UPDATE | DELETE
@@ -36,6 +43,15 @@ impl View {
             Some(columns) if columns.is_empty() => DELETE,
             Some(_) => UPDATE | INSERT | DELETE,
         })
+    }
+
+    /// Which statements the INSTEAD OF triggers of a view take, or those of the views that it passes them on to.
+    pub fn changes_by_triggers(&self, oid: Oid, depth: usize) -> Changes {
+        let Some(Class::Relation(relation)) = self.class(oid) else { return Changes(0) };
+        let RelationKind::View(view) = &relation.kind else { return Changes(0) };
+        let below = shown_through_in(&self.catalog, relation, view).and_then(|shown| pinned::relation_oid(&shown.relation));
+        let below = below.zip(depth.checked_sub(1)).map_or(0, |(below, depth)| self.changes_by_triggers(below, depth).0);
+        Changes(Changes::by_triggers(relation).0 | below)
     }
 
     /// The names of the columns of a relation that can be written; `None`: its rows cannot be changed at all.

@@ -191,7 +191,7 @@ impl View {
         }
     }
 
-    /// The relation that an OID is of: itself, or the table of an index or constraint.
+    /// The relation that an OID is of: itself, or the table of an index, constraint or trigger.
     pub fn owner(&self, oid: Oid) -> Option<Oid> {
         if oid < FIRST_USER_OID {
             return fixed::relation_by_oid(oid).map(|r| r.oid);
@@ -206,7 +206,8 @@ impl View {
         let all = || {
             let of_table = |r: &Arc<RelationDescriptor>| {
                 let constraints = self.shown(r).table().into_iter().flat_map(constraints);
-                constraints.map(|c| (c.oid(), r.id)).collect::<Vec<_>>()
+                let triggers = r.triggers.list.iter().map(|trigger| trigger.id).chain(r.triggers.constraints().map(|c| c.id));
+                constraints.map(|c| c.oid()).chain(triggers).map(|oid| (oid, r.id)).collect::<Vec<_>>()
             };
             self.catalog.relations.values().flat_map(of_table).collect()
         };

@@ -236,7 +236,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         (Some(Datum::Bool(true)), Some(pretty)) => pretty,
         _ => Ok(txt(text(&x[0])?)),
     }),
-    // There are no triggers to be inside of.
+    // The executor answers this call. Only the scan programs of gateways at cluster version 7, which have no triggers, come here.
     s("pg_trigger_depth", |_, _| Ok(Datum::Int4(0))),
     s("inet_server_port", |c, _| Ok(c.session.settings.get("port").and_then(|port| port.parse().ok()).map_or(Datum::Null, Datum::Int4))),
     // No publications.

@@ -701,6 +701,11 @@ impl MergeClause {
     }
 }
 
+/// The name in [`RowChecks::checks`] of what row security demands of an inserted row after its BEFORE triggers. Such a check raises its own error.
+pub const INSERT_POLICY: &str = "\u{1}\u{1}insert";
+/// The same for an updated row.
+pub const UPDATE_POLICY: &str = "\u{1}\u{1}update";
+
 /// What every new version of a row must pass. Expressions see the full row in descriptor order.
 #[derive(Clone, Debug, Default)]
 pub struct RowChecks {

@@ -1,4 +1,4 @@
-//! DROP of what is not there: functions, triggers, operators and their like, but for those that are built in.
+//! DROP of what is not there: rules, operators and their like, but for those that are built in.
 
 use sqlparser::ast;
 
@@ -223,8 +223,7 @@ fn absent(kind: AbsentKind, object: &AbsentObject, types: Option<&[Option<DataTy
         }
         (AbsentForm::OnRelation, _) => {
             let relation = object.relation.as_ref().map(display).unwrap_or_default();
-            let of = if noun == "trigger" && !skipped { "table" } else { "relation" };
-            undefined(format!("{noun} \"{name}\" for {of} \"{relation}\" does not exist"))
+            undefined(format!("{noun} \"{name}\" for relation \"{relation}\" does not exist"))
         }
         (AbsentForm::Using, _) => {
             let method = object.method.as_deref().unwrap_or_default();

@@ -30,6 +30,7 @@
 //!   routine      functions, procedures, aggregates
 //!   object       schemas, databases, comments
 //!   rights       roles, privileges, policies; what every statement asks for
+//!   trigger      triggers
 //!   statistics   extended statistics
 //!   regions      regions of databases, localities of tables, zones
 //!   inherit      INHERITS, and what goes on to heirs
@@ -69,6 +70,7 @@ mod sequence;
 mod statistics;
 mod storage;
 mod table;
+mod trigger;
 mod typed;
 mod types;
 mod view;
@@ -214,6 +216,16 @@ pub trait Analyzer: Sync {
     fn executed_query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape> {
         self.query(catalog, query)
     }
+    /// Checks the `WHEN` condition of a trigger of `relation`, and returns its pinned text.
+    fn trigger_condition(
+        &self,
+        _catalog: &CatalogSnapshot,
+        _relation: &RelationDescriptor,
+        _source: &crate::front::Source,
+        _condition: &ast::Expr,
+    ) -> Result<String> {
+        Err(SqlError::unsupported("a trigger with a condition here"))
+    }
 }
 
 /// Whether a default can be filled in without touching rows.
@@ -335,6 +347,7 @@ impl DdlRun<'_> {
             Ddl::Types(statement) => return Box::pin(self.change_type_or_domain(statement)).await,
             Ddl::Routines(statement) => Box::pin(self.change_routines(statement)).await?,
             Ddl::Statistics(statement) => Box::pin(self.change_statistics(statement)).await?,
+            Ddl::Trigger(statement) => Box::pin(self.change_trigger(statement)).await?,
             Ddl::Collation(statement) => Box::pin(self.change_collation(statement)).await?,
             Ddl::Regions(statement) => Box::pin(self.change_regions(statement)).await?,
             Ddl::Rights(statement) => Box::pin(self.change_rights(statement)).await?,
@@ -400,6 +413,7 @@ pub fn command_tag(ddl: &Ddl) -> &'static str {
         Ddl::Types(statement) => statement.words(),
         Ddl::Routines(statement) => statement.tag(),
         Ddl::Statistics(statement) => statement.tag(),
+        Ddl::Trigger(statement) => statement.tag(),
         Ddl::Collation(statement) => match **statement {
             CollationStatement::Create { .. } => "CREATE COLLATION",
             CollationStatement::Alter { .. } => "ALTER COLLATION",

@@ -245,6 +245,7 @@ impl DdlRun<'_> {
                 };
                 self.changes.put(Descriptor::Database(DatabaseDescriptor { comment, ..database.as_ref().clone() }));
             }
+            "trigger" => self.comment_on_trigger(name, on, comment)?,
             "extension" => self.comment_on_extension(name, comment)?,
             "type" | "domain" => self.comment_on_type(object == "domain", name, comment)?,
             "domain constraint" => self.comment_on_domain_constraint(name, on, comment)?,

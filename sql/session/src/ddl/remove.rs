@@ -83,6 +83,7 @@ impl DdlRun<'_> {
         for id in &found.gone {
             self.drop_keys_onto(*id, &found.gone);
             self.drop_policies_onto(*id, &found.gone)?;
+            self.drop_triggers_from(*id, &found.gone)?;
         }
         // Tables take their own sequences with them; a sequence that is left is dropped for itself.
         let gone = found.gone.clone();

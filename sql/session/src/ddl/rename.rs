@@ -177,6 +177,7 @@ impl DdlRun<'_> {
         }
         self.changes.put_relation(relation);
         self.rename_in_policies(id, renamed, old, new)?;
+        self.rename_in_triggers(id, old, new)?;
         self.adapt_queries(id, &stored, &Change::Column(&visible, place))
     }
 

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use meridian_storage::{Key, Span};
 use meridian_txn::{release_borders, split_for_good};
+use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
 use sqlparser::ast;
 
 use super::Session;
@@ -14,6 +16,7 @@ use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys;
 use crate::catalog::pinned;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::trigger::Trigger;
 use crate::catalog::types::references;
 use crate::ddl::{Analyzer, Constant, IndexExpression, QueryShape, quote, sequence_text};
 use crate::error::{Result, SqlError, SqlState};
@@ -23,7 +26,7 @@ use crate::functions::{CatalogLookup, EvalContext, SessionView, Volatility};
 use crate::plan::PlanContext;
 use crate::plan::bind::stored::{self, Purpose};
 use crate::plan::bind::table_expressions::{CollationEffect, bind_computed, bind_condition, bind_predicate, collation_effect};
-use crate::plan::bind::types;
+use crate::plan::bind::{trigger, types};
 use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
 use crate::plan::logical::any;
@@ -130,6 +133,16 @@ impl Analyzer for SessionAnalyzer {
         }
         // Schema changes look for sequences by the text that they write themselves.
         Ok(text.replace("'::REGCLASS", "'::regclass"))
+    }
+
+    fn trigger_condition(
+        &self,
+        catalog: &CatalogSnapshot,
+        relation: &RelationDescriptor,
+        source: &Source,
+        condition: &ast::Expr,
+    ) -> Result<String> {
+        trigger::stored_condition(&self.context(catalog, &self.lookup(catalog)), relation, source, condition)
     }
 
     fn index_expression(&self, catalog: &CatalogSnapshot, table: &RelationDescriptor, expr: &ast::Expr) -> Result<IndexExpression> {
@@ -248,6 +261,8 @@ struct Expressions {
     analyzer: SessionAnalyzer,
     catalog: Arc<CatalogSnapshot>,
     lookup: Arc<Lookup>,
+    /// The bound `WHEN` conditions, by the OID of their trigger.
+    conditions: Mutex<FxHashMap<Oid, Arc<Expr>>>,
 }
 
 impl TableExpressions for Expressions {
@@ -277,6 +292,16 @@ impl TableExpressions for Expressions {
         Ok(Arc::new(checks))
     }
 
+    fn trigger_condition(&self, relation: &RelationDescriptor, trigger: &Trigger) -> Result<Arc<Expr>> {
+        if let Some(bound) = self.conditions.lock().get(&trigger.id) {
+            return Ok(bound.clone());
+        }
+        let text = trigger.condition.as_deref().ok_or_else(|| SqlError::internal("a trigger without a condition"))?;
+        let bound = Arc::new(trigger::bind_condition(&self.analyzer.context(&self.catalog, &self.lookup), relation, text)?);
+        self.conditions.lock().insert(trigger.id, bound.clone());
+        Ok(bound)
+    }
+
     fn column_default(&self, relation: &RelationDescriptor, column: u32) -> Result<Expr> {
         let descriptor = relation.table().and_then(|t| t.column(column)).ok_or_else(|| SqlError::internal("a default of no column"))?;
         stored::bind_default(&self.analyzer.context(&self.catalog, &self.lookup), descriptor)
@@ -291,7 +316,7 @@ pub(super) fn expressions(
 ) -> (Arc<dyn CatalogLookup>, Arc<dyn TableExpressions>) {
     let lookup = Arc::new(Lookup::new(catalog.clone(), database).for_session(view));
     let analyzer = SessionAnalyzer::new(database, view.clone());
-    (lookup.clone(), Arc::new(Expressions { analyzer, catalog: catalog.clone(), lookup }))
+    (lookup.clone(), Arc::new(Expressions { analyzer, catalog: catalog.clone(), lookup, conditions: Mutex::default() }))
 }
 
 impl Session {
@@ -305,7 +330,8 @@ impl Session {
             _ => {
                 let lookup = Arc::new(Lookup::new(catalog.clone(), self.database).for_session(&self.env.view).with_present(newer));
                 let analyzer = SessionAnalyzer::new(self.database, self.env.view.clone());
-                let expressions = Arc::new(Expressions { analyzer, catalog: catalog.clone(), lookup: lookup.clone() });
+                let expressions =
+                    Arc::new(Expressions { analyzer, catalog: catalog.clone(), lookup: lookup.clone(), conditions: Mutex::default() });
                 self.env.types.see(lookup.clone());
                 let names = Names { version: catalog.version, present, lookup, expressions };
                 *kept = Some(names.clone());
@@ -382,7 +408,13 @@ impl Session {
                 let schema = catalog.schema_named(database, schema)?;
                 let tables = catalog.relations.values().filter(|r| r.schema == schema).filter_map(|r| r.table());
                 let named = tables.flat_map(constraints).filter(|c| c.name() == wanted);
-                let keys: Vec<(Oid, bool)> = named.map(|c| (c.oid(), c.is_deferrable())).collect();
+                let mut keys: Vec<(Oid, bool)> = named.map(|c| (c.oid(), c.is_deferrable())).collect();
+                // The clones of a trigger may be in partitions of other schemas.
+                let table_of =
+                    |r: &RelationDescriptor| r.partition.as_ref().and_then(|of| catalog.relations.get(&of.table)).map(|table| table.schema);
+                let with_triggers = catalog.relations.values().filter(|r| r.schema == schema || table_of(r) == Some(schema));
+                let triggers = with_triggers.flat_map(|r| r.triggers.constraints()).filter(|c| c.name == wanted);
+                keys.extend(triggers.map(|c| (c.id, c.deferrable.is_some())));
                 (!keys.is_empty()).then_some(keys)
             };
             let Some(keys) = schemas.iter().find_map(of_schema) else {

@@ -26,6 +26,7 @@ use super::upkeep::pin;
 use crate::catalog::descriptor::{IndexState, Oid, RelationKind, SequenceDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::{CatalogChanges, Descriptor};
+use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::catalog::{keys, object_locks};
 use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_stand_at, pass};
@@ -81,8 +82,9 @@ impl Session {
         }
         if whole {
             // With table locks, the rows that it checks or copies cannot change. Without them its reads must hold at its commit.
+            let runs_query = runs_query(ddl) || !self.truncate_triggers(ddl).await?.is_empty();
             let txn = self.transaction();
-            let level = match (txn.leased, runs_query(ddl)) {
+            let level = match (txn.leased, runs_query) {
                 (true, true) => txn.level,
                 (true, false) => "read committed",
                 (false, _) => "serializable",
@@ -176,6 +178,7 @@ impl Session {
                 break;
             }
         }
+        self.fire_truncate_triggers(ddl, TriggerTiming::After).await?;
         self.lock_altered().await?;
         if whole {
             self.commit_kv().await?;
@@ -227,6 +230,7 @@ impl Session {
 
     /// Changes the catalog under its locks, and writes what was changed into the open transaction.
     pub(super) async fn change_catalog(&mut self, change: Change<'_>) -> Result<Changed> {
+        let mut has_fired = false;
         let (changed, mut changes, uses) = loop {
             let catalog = self.catalog().await?;
             let looked = Recorder::default();
@@ -237,9 +241,17 @@ impl Session {
                 continue;
             }
             let (changed, changes) = outcome?;
-            if !self.transaction().leased || !self.lock_change(&catalog, &changes, &uses, &changed.jobs).await? {
-                break (changed, changes, uses);
+            if self.transaction().leased && self.lock_change(&catalog, &changes, &uses, &changed.jobs).await? {
+                continue;
             }
+            if let Change::Statement(ddl) = change {
+                self.refuse_busy_tables(ddl, &catalog, &changes, &changed.jobs)?;
+                // BEFORE TRUNCATE triggers see the rows under the locks, and may change the catalog.
+                if !std::mem::replace(&mut has_fired, true) && self.fire_truncate_triggers(ddl, TriggerTiming::Before).await? {
+                    continue;
+                }
+            }
+            break (changed, changes, uses);
         };
         let db = self.db.clone();
         let txn = self.transaction();
@@ -385,6 +397,9 @@ impl Session {
     /// Runs a writing statement of ours; answers how many rows it wrote.
     async fn write_rows(&mut self, sql: &str, role: Option<Oid>, manner: Manner) -> Result<u64> {
         let mut running = self.begin_job(sql, role).await?;
+        if role.is_none() {
+            running.execution.fire_no_triggers();
+        }
         if manner.unread {
             running.execution.leave_unread();
         }

@@ -11,7 +11,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses::Uses;
 use crate::ddl::Job;
 use crate::error::{Result, SqlError};
-use crate::front::statement::{RegionStatement, RightsStatement, Rule, TypeAction, TypeStatement};
+use crate::front::statement::{RegionStatement, RightsStatement, Rule, TriggerStatement, TypeAction, TypeStatement};
 use crate::front::{AlterAction, ColumnChange, Ddl};
 
 /// How the steps of one schema change lock.
@@ -90,6 +90,7 @@ fn table_mode(ddl: &Ddl) -> Option<LockMode> {
         Ddl::CreateIndex(_) | Ddl::Reindex { .. } => LockMode::Share,
         // The tables that a new one refers to, or inherits from.
         Ddl::CreateTable(_) | Ddl::AlterSequence { .. } => LockMode::ShareRowExclusive,
+        Ddl::Trigger(statement) if matches!(**statement, TriggerStatement::Create(_)) => LockMode::ShareRowExclusive,
         Ddl::Refresh(refresh) if refresh.concurrently => LockMode::Exclusive,
         Ddl::AlterTable { actions, .. } => actions.iter().map(action_mode).max()?,
         _ => LockMode::AccessExclusive,
@@ -108,6 +109,7 @@ fn action_mode(action: &AlterAction) -> LockMode {
             LockMode::ShareUpdateExclusive
         }
         AlterAction::AddConstraint(constraint) if matches!(constraint.rule, Rule::Foreign(_)) => LockMode::ShareRowExclusive,
+        AlterAction::TriggerFiring { .. } => LockMode::ShareRowExclusive,
         _ => LockMode::AccessExclusive,
     }
 }

@@ -81,6 +81,7 @@ mod simple;
 mod statistics;
 mod temporary;
 mod transaction;
+mod triggers;
 pub mod upkeep;
 
 use std::collections::BTreeMap;

@@ -210,6 +210,8 @@ impl Session {
             let is_repeatable = snapshot.is_none_or(|snapshot| snapshot.answered == txn.answered);
             // Only READ COMMITTED goes back to the beginning of a statement. A mark would keep its many new rows from being written while it runs.
             let mark = (!first && txn.isolation == Isolation::ReadCommitted).then(|| txn.kv.savepoint());
+            // Its nested statements may defer checks and trigger events.
+            let deferred = mark.map(|_| txn.deferred.clone());
             if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit && !planned.prepared.asked.calls_routines() {
                 txn.kv.only_reads();
             }
@@ -284,6 +286,9 @@ impl Session {
             self.db.counters.retried(&error);
             self.take_back(mark)?;
             undo.into_iter().for_each(|undo| self.undo_calls(*undo));
+            if let Some(deferred) = deferred {
+                self.transaction().deferred = deferred;
+            }
             self.transaction().key_changes.rollback_to(key_changes);
             Box::pin(self.env.functions.advisory.take_back(&locks)).await?;
             self.look_anew();
@@ -623,6 +628,7 @@ impl Session {
     /// Runs a writing statement of ours inside the open transaction; answers how many rows it wrote.
     pub(super) async fn internal_write(&mut self, sql: &str, role: Option<Oid>) -> Result<u64> {
         let mut running = self.begin_internal(sql, role).await?;
+        running.execution.fire_no_triggers();
         while self.next_batch(&mut running, Arc::from([]), Commit::Later).await?.is_some() {}
         Ok(running.execution.affected())
     }

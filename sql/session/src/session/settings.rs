@@ -7,6 +7,7 @@ mod advice;
 mod date_style;
 mod identity;
 mod presets;
+mod privileged;
 mod state;
 mod upkeep;
 
@@ -18,6 +19,7 @@ use std::time::Duration;
 pub use advice::{ADVICE, is_advice};
 pub use identity::{Identity, Role};
 pub use presets::PRESETS;
+pub use privileged::must_be_allowed;
 pub use upkeep::refuse_of_server;
 
 use super::transaction::level_named;
@@ -250,8 +252,8 @@ pub const SETTINGS: &[Setting] = &[
     s(
         "session_replication_role",
         "origin",
-        Kind::Only(&["origin", "local"]),
-        "Accepted for compatibility; the value replica is not supported.",
+        Kind::Enum(&["origin", "replica", "local"]),
+        "Under replica, which only superusers may set, foreign keys are not enforced, and only REPLICA and ALWAYS triggers fire.",
     ),
     r("standard_conforming_strings", "on", Kind::Fixed, "Always on: a backslash escapes only in E'...' strings."),
     s("statement_timeout", "0", Kind::Millis, "Cancels a statement that has run this long."),

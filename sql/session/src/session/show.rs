@@ -163,6 +163,7 @@ impl Session {
             SettingValue::Text(value) => Settings::checked(name, value)?,
             SettingValue::Current => self.shown(name)?,
         };
+        settings::must_be_allowed(name, &value, self.is_superuser())?;
         let (name, value) = (Some(show_name(name).to_owned()), Some(SettingValue::Text(value)));
         Ok(Some(Ddl::Rights(Box::new(RightsStatement::Setting { of: of.clone(), name, value }))))
     }
@@ -200,6 +201,7 @@ impl Session {
     /// Sets (`None`: resets) a setting.
     pub(super) fn apply_setting(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
         settings::refuse_of_server(name)?;
+        value.map_or(Ok(()), |value| settings::must_be_allowed(name, value, self.is_superuser()))?;
         if self.transaction_setting(name, value)? {
             return Ok(());
         }

@@ -166,6 +166,17 @@ pub enum Meaning {
     Unassigned,
 }
 
+/// The names that a trigger gives its transition tables with `REFERENCING`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TransitionNames {
+    /// The OID of the trigger's table.
+    pub relation: u32,
+    /// `OLD TABLE AS`
+    pub old: Option<String>,
+    /// `NEW TABLE AS`
+    pub new: Option<String>,
+}
+
 /// The variables in sight of one statement.
 #[derive(Debug)]
 pub struct Variables {
@@ -175,6 +186,8 @@ pub struct Variables {
     kinds: Vec<(Arc<str>, Kind)>,
     /// What wins.
     pub conflict: Conflict,
+    /// The transition tables in sight.
+    transition: Option<Arc<TransitionNames>>,
     /// Names of cursors, by the variables that hold them.
     cursors: Vec<(usize, String)>,
     used: Mutex<Vec<Use>>,
@@ -185,7 +198,7 @@ pub struct Variables {
 impl Variables {
     /// Those in sight, as they are now.
     pub fn new(names: Arc<Names>, sight: Sight, kinds: Vec<(Arc<str>, Kind)>, conflict: Conflict, cursors: Vec<(usize, String)>) -> Self {
-        Variables { names, sight, kinds, conflict, cursors, used: Mutex::default(), places: Mutex::default() }
+        Variables { names, sight, kinds, conflict, transition: None, cursors, used: Mutex::default(), places: Mutex::default() }
     }
 
     /// The input parameters of a function in SQL, by name and type. A column of the same name takes precedence.
@@ -199,6 +212,26 @@ impl Variables {
             kinds.push((Arc::from(name), Kind::Value(ty, NO_TYPMOD)));
         }
         Variables::new(Arc::new(names), sight, kinds, Conflict::Column, vec![])
+    }
+
+    /// The same in a trigger function that has these transition tables.
+    pub fn with_transition(self, transition: Option<Arc<TransitionNames>>) -> Self {
+        Variables { transition, ..self }
+    }
+
+    /// For dynamic SQL in a trigger function: it sees the transition tables, and no variable.
+    pub fn of_transition(transition: Arc<TransitionNames>) -> Arc<Self> {
+        Arc::new(Variables::new(Arc::default(), Sight::default(), vec![], Conflict::Error, vec![]).with_transition(Some(transition)))
+    }
+
+    /// The transition tables in sight.
+    pub fn transition(&self) -> Option<&Arc<TransitionNames>> {
+        self.transition.as_ref()
+    }
+
+    /// Whether these are [`Variables::of_transition`], so that `$1` is an ordinary parameter.
+    pub fn is_only_transition(&self) -> bool {
+        self.transition.is_some() && self.kinds.is_empty()
     }
 
     /// The cursor that a variable of this name stands for.

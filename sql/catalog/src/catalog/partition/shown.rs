@@ -93,6 +93,8 @@ pub fn with_rows(catalog: &CatalogSnapshot, relation: &Arc<RelationDescriptor>) 
     through.grants.clone_from(&relation.grants);
     through.policies.clone_from(&relation.policies);
     through.row_security = relation.row_security;
+    through.triggers.list.clone_from(&relation.triggers.list);
+    through.triggers.named = Some(relation.id);
     through.within = table.partitioned.as_ref().map(|partitioned| partitioned.accepted(relation.id)).unwrap_or_default();
     through.name.clone_from(&relation.name);
     through.column_order.clone_from(&relation.column_order);

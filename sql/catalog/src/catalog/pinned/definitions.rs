@@ -52,6 +52,7 @@ pub fn each_definition(relation: &mut RelationDescriptor, visit: &mut dyn FnMut(
     for (at, policy) in relation.policies.iter_mut().enumerate() {
         policy.using.iter_mut().chain(&mut policy.check).for_each(|text| visit(Definition::Policy(at), text));
     }
+    relation.triggers.list.iter_mut().flat_map(|trigger| &mut trigger.condition).for_each(|text| visit(Definition::Condition, text));
 }
 
 fn of_column(column: &mut ColumnDescriptor, visit: &mut dyn FnMut(Definition, &mut String)) {
@@ -70,11 +71,12 @@ pub fn definitions(relation: &RelationDescriptor) -> Vec<(Definition, String)> {
     found
 }
 
-/// Whether the query, a check or a policy of a relation contains `needle`. Unlike [`definitions`], this copies nothing.
+/// Whether the query, a check, a policy or a trigger of a relation contains `needle`. Unlike [`definitions`], this copies nothing.
 pub fn has_in_query_or_condition(relation: &RelationDescriptor, needle: &str) -> bool {
     let view = if let RelationKind::View(view) = &relation.kind { Some(&view.query) } else { None };
     let queries = view.into_iter().chain(relation.materialized.iter().map(|materialized| &materialized.query));
     let checks = relation.table().into_iter().flat_map(|table| &table.checks).map(|check| &check.expression);
     let policies = relation.policies.iter().flat_map(|policy| policy.using.iter().chain(&policy.check));
-    queries.chain(checks).chain(policies).any(|text| text.contains(needle))
+    let triggers = relation.triggers.list.iter().flat_map(|trigger| &trigger.condition);
+    queries.chain(checks).chain(policies).chain(triggers).any(|text| text.contains(needle))
 }

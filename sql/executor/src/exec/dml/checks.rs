@@ -12,7 +12,7 @@ use crate::exec::subquery::eval_suspending;
 use crate::exec::value;
 use crate::exec::walk::suspends;
 use crate::plan::expr::Expr;
-use crate::plan::node::RowChecks;
+use crate::plan::node::{INSERT_POLICY, RowChecks, UPDATE_POLICY};
 use crate::types::Datum;
 
 /// Bytes of a value shown in a DETAIL, as PostgreSQL cuts them.
@@ -66,7 +66,21 @@ pub fn check_constraints(relation: &RelationDescriptor, checks: &RowChecks, row:
 
 /// The conditions of the views WITH CHECK OPTION, by the name of the view.
 fn view_checks(checks: &RowChecks) -> impl Iterator<Item = (&str, &Expr)> {
-    checks.checks.iter().filter_map(|(name, expr)| Some((name.strip_prefix(MARKER)?, expr)))
+    checks.checks.iter().filter_map(|(name, expr)| Some((view_of_check(name)?, expr)))
+}
+
+fn view_of_check(name: &str) -> Option<&str> {
+    name.strip_prefix(MARKER).filter(|_| name != INSERT_POLICY && name != UPDATE_POLICY)
+}
+
+/// Checks what row security demands of a row that BEFORE triggers may have changed. `policy`: [`INSERT_POLICY`] or [`UPDATE_POLICY`].
+pub(super) async fn check_policies(policy: &str, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    for (name, expr) in &checks.checks {
+        if name == policy {
+            eval_suspending(expr, row, cx).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether the row is written through a view WITH CHECK OPTION.
@@ -82,7 +96,7 @@ pub fn ask_queries(checks: &RowChecks) -> bool {
 /// WITH CHECK OPTION of views. It applies to rows that were written: not to a row that ON CONFLICT has left out.
 pub async fn check_views(relation: &RelationDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     for (name, expr) in &checks.checks {
-        let Some(view) = name.strip_prefix(MARKER) else { continue };
+        let Some(view) = view_of_check(name) else { continue };
         if !matches!(eval_suspending(expr, row, cx).await?, Datum::Bool(true)) {
             return Err(is_outside(view, relation, row, cx));
         }

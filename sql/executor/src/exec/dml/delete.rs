@@ -6,19 +6,22 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rustc_hash::FxHashSet;
 
+use super::row_by_row::RowByRow;
 use super::update::{may_repeat, not_yet_written};
 use super::writer::TableWriter;
+use crate::catalog::descriptor::RelationDescriptor;
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::{Operator, fk, subquery, walk};
 use crate::plan::expr::Expr;
-use crate::plan::node::{Delete, Node, Plan};
+use crate::plan::node::{Delete, Node, Plan, RowChecks};
 
 /// State of a `Delete`.
 pub struct DeleteOperator {
     source: Box<dyn Operator>,
+    by_row: RowByRow,
     returning_suspends: bool,
     met: Option<FxHashSet<Bytes>>,
 }
@@ -28,15 +31,27 @@ impl DeleteOperator {
     pub fn new(source: Box<dyn Operator>, delete: &Delete) -> Self {
         DeleteOperator {
             source,
+            by_row: RowByRow::default(),
             returning_suspends: walk::any_suspends(delete.returning.iter().flatten()),
             met: may_repeat(&delete.source).then(FxHashSet::default),
         }
     }
 }
 
+/// What it takes to find the index entries of a row. Under the key of a row that a partial unique index leaves out may stand another row, so predicates
+/// matter too.
+pub(super) fn index_expressions(relation: &RelationDescriptor, cx: &ExecContext<'_>) -> Result<Arc<RowChecks>> {
+    let table = table_of(relation)?;
+    let is_needed = table.indexes.iter().any(|i| i.predicate.is_some()) || table.columns.iter().any(|c| c.index_expression);
+    if is_needed { cx.expressions.row_checks(relation) } else { Ok(Arc::default()) }
+}
+
 #[async_trait]
 impl Operator for DeleteOperator {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if cx.state.reentry.is_possible {
+            return self.by_row.next(&mut *self.source, plan, cx).await;
+        }
         let Node::Delete(delete) = &plan.node else { return Err(mismatch()) };
         let writer = delete.derived.get(|| TableWriter::new(&delete.table))?;
         let Some(mut batch) = self.source.next(&delete.source, cx).await? else { return Ok(None) };
@@ -53,13 +68,7 @@ impl Operator for DeleteOperator {
             batch.retain(&keep);
         }
         batch.rows().try_for_each(|row| cx.state.written.record(&writer, &row[..width]))?;
-        // Under the key of a row that a partial unique index leaves out may stand another row: predicates matter here too. Expressions in indexes are computed.
-        let table = table_of(&delete.table)?;
-        let bound = table.indexes.iter().any(|i| i.predicate.is_some()) || table.columns.iter().any(|c| c.index_expression);
-        let checks = match bound {
-            true => cx.expressions.row_checks(&delete.table)?,
-            false => Arc::default(),
-        };
+        let (table, checks) = (table_of(&delete.table)?, index_expressions(&delete.table, cx)?);
         writer.delete_rows(&batch.rows().map(|row| &row[..width]).collect::<Vec<_>>(), &checks, cx).await?;
         if !table.referenced_by.is_empty() || cx.functions.key_changes().is_some_and(|log| log.is_watched(delete.table.id)) {
             batch.rows().try_for_each(|row| fk::note_delete(&delete.table, &row[..width], cx))?;
@@ -75,6 +84,6 @@ impl Operator for DeleteOperator {
     }
 
     fn exhausted(&self) -> bool {
-        self.source.exhausted()
+        !self.by_row.has_begun() && self.source.exhausted()
     }
 }

@@ -11,6 +11,8 @@ use meridian_txn::api::{Columns, Get, Got, KvError, LockStrength, LockWait, Lock
 use rustc_hash::FxHashSet;
 
 use super::checks::check_row;
+use super::reentry::already_modified;
+use super::row_by_row::RowByRow;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use super::written_rows::WrittenRows;
 use crate::catalog::descriptor::TableDescriptor;
@@ -26,6 +28,7 @@ use crate::types::Datum;
 /// State of a `Merge`.
 pub struct MergeOperator {
     source: Box<dyn Operator>,
+    by_row: RowByRow,
     /// Primary keys of target rows that have been changed: none may be a second time.
     changed: FxHashSet<Bytes>,
 }
@@ -40,59 +43,62 @@ enum Change {
 impl MergeOperator {
     /// Over a source.
     pub fn new(source: Box<dyn Operator>) -> Self {
-        MergeOperator { source, changed: FxHashSet::default() }
+        MergeOperator { source, by_row: RowByRow::default(), changed: FxHashSet::default() }
     }
+}
 
-    /// The clause that applies to each row, and the target rows that are to be changed, locked.
-    async fn choose<'p>(
-        &mut self,
-        merge: &'p Merge,
-        writer: &TableWriter,
-        batch: &RowBatch,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<Vec<Option<&'p MergeAction>>> {
-        let table = table_of(&merge.table)?;
-        let width = table.columns.len();
-        // A key column is never NULL in a row that is there.
-        let key = table.primary.keys.first().and_then(|k| table.columns.iter().position(|c| c.id == k.column)).unwrap_or(0);
-        let (mut chosen, mut gets, mut rows) = (Vec::with_capacity(batch.len), Vec::new(), Vec::new());
-        let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
-        for (at, row) in batch.rows().enumerate() {
-            cancel::check()?;
-            let matched = !matches!(row[key], Datum::Null);
-            let mut action = None;
-            for clause in merge.clauses.iter().filter(|c| c.matched == matched) {
-                let applies = match &clause.predicate {
-                    Some(predicate) => matches!(subquery::eval_suspending(predicate, row, cx).await?, Datum::Bool(true)),
-                    None => true,
-                };
-                if applies {
-                    action = Some(&clause.action);
-                    break;
-                }
-            }
-            if matches!(action, Some(MergeAction::Update(_) | MergeAction::Delete)) {
-                let key = writer.primary_key(&row[..width])?;
-                if !self.changed.insert(key.clone()) || cx.state.written.contains(&key) {
-                    return Err(changed_twice());
-                }
-                gets.push(Get { key: key.clone(), columns: Columns::All, lock });
-                rows.push((at, key));
-            }
-            chosen.push(action);
-        }
-        let got = cx.get(gets).await?;
-        for ((at, key), got) in rows.into_iter().zip(got) {
-            let same = match got {
-                Got::Value(Some(found)) => value::identical_rows(&writer.decode(&key, &found)?, &batch.row(at)[..width]),
-                Got::Value(None) | Got::Skipped => false,
+/// The clause that applies to each row, and the target rows that are to be changed, locked. Their keys are added to `changed`.
+pub(super) async fn choose<'p>(
+    merge: &'p Merge,
+    writer: &TableWriter,
+    batch: &RowBatch,
+    changed: &mut FxHashSet<Bytes>,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Option<&'p MergeAction>>> {
+    let table = table_of(&merge.table)?;
+    let width = table.columns.len();
+    // A key column is never NULL in a row that is there.
+    let key = table.primary.keys.first().and_then(|k| table.columns.iter().position(|c| c.id == k.column)).unwrap_or(0);
+    let (mut chosen, mut gets, mut rows) = (Vec::with_capacity(batch.len), Vec::new(), Vec::new());
+    let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
+    for (at, row) in batch.rows().enumerate() {
+        cancel::check()?;
+        let matched = !matches!(row[key], Datum::Null);
+        let mut action = None;
+        for clause in merge.clauses.iter().filter(|c| c.matched == matched) {
+            let applies = match &clause.predicate {
+                Some(predicate) => matches!(subquery::eval_suspending(predicate, row, cx).await?, Datum::Bool(true)),
+                None => true,
             };
-            if !same && !cx.state.written.contains(&key) {
-                return Err(KvError::Retry { cause: RetryCause::ChangedBeforeLock, key, columns: Vec::new(), other: None }.into());
+            if applies {
+                action = Some(&clause.action);
+                break;
             }
         }
-        Ok(chosen)
+        if matches!(action, Some(MergeAction::Update(_) | MergeAction::Delete)) {
+            let key = writer.primary_key(&row[..width])?;
+            if !changed.insert(key.clone()) || cx.state.written.contains(&key) {
+                return Err(changed_twice());
+            }
+            gets.push(Get { key: key.clone(), columns: Columns::All, lock });
+            rows.push((at, key));
+        }
+        chosen.push(action);
     }
+    let got = cx.get(gets).await?;
+    for ((at, key), got) in rows.into_iter().zip(got) {
+        let same = match got {
+            Got::Value(Some(found)) => value::identical_rows(&writer.decode(&key, &found)?, &batch.row(at)[..width]),
+            Got::Value(None) | Got::Skipped => false,
+        };
+        if !same && !cx.state.written.contains(&key) {
+            if cx.state.routine_calls > 0 && cx.txn.own_write(&key).is_some() {
+                return Err(already_modified("updated or deleted"));
+            }
+            return Err(KvError::Retry { cause: RetryCause::ChangedBeforeLock, key, columns: Vec::new(), other: None }.into());
+        }
+    }
+    Ok(chosen)
 }
 
 /// `21000`
@@ -118,7 +124,7 @@ impl Change {
 }
 
 /// Puts computed values into a row of the table.
-async fn fill(
+pub(super) async fn fill(
     table: &TableDescriptor,
     values: &[(u32, Expr)],
     source: &[Datum],
@@ -128,7 +134,7 @@ async fn fill(
     let mut results = subquery::SubqueryResults::default();
     for (column, expr) in values {
         let ordinal = table.columns.iter().position(|c| c.id == *column);
-        let ordinal = ordinal.ok_or_else(|| SqlError::internal("MERGE sets a column that is gone"))?;
+        let ordinal = ordinal.ok_or_else(|| SqlError::internal("a statement sets a column that is gone"))?;
         row[ordinal] = results.eval(expr, source, cx).await?;
     }
     Ok(())
@@ -170,11 +176,14 @@ async fn change(
 #[async_trait]
 impl Operator for MergeOperator {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if cx.state.reentry.is_possible {
+            return self.by_row.next(&mut *self.source, plan, cx).await;
+        }
         let Node::Merge(merge) = &plan.node else { return Err(mismatch()) };
         let writer: Arc<TableWriter> = merge.derived.get(|| TableWriter::new(&merge.table))?;
         let Some(batch) = self.source.next(&merge.source, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
-        let chosen = self.choose(merge, &writer, &batch, cx).await?;
+        let chosen = choose(merge, &writer, &batch, &mut self.changed, cx).await?;
         let (mut changes, mut keys) = (Vec::with_capacity(batch.len), Vec::new());
         for (row, action) in batch.rows().zip(chosen) {
             let Some(action) = action else { continue };
@@ -210,6 +219,6 @@ impl Operator for MergeOperator {
     }
 
     fn exhausted(&self) -> bool {
-        self.source.exhausted()
+        !self.by_row.has_begun() && self.source.exhausted()
     }
 }

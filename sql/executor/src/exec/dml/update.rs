@@ -7,6 +7,7 @@ use bytes::Bytes;
 use rustc_hash::FxHashSet;
 
 use super::checks::{check_constraints, check_views, has_view_checks};
+use super::row_by_row::RowByRow;
 use super::writer::{TableWriter, UniqueKeys};
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
@@ -20,6 +21,7 @@ use crate::types::Datum;
 /// State of an `Update`.
 pub struct UpdateOperator {
     source: Box<dyn Operator>,
+    by_row: RowByRow,
     assignments_suspend: bool,
     returning_suspends: bool,
     /// Rows updated so far, where the source may give one twice.
@@ -89,6 +91,7 @@ impl UpdateOperator {
     pub fn new(source: Box<dyn Operator>, update: &Update) -> Self {
         UpdateOperator {
             source,
+            by_row: RowByRow::default(),
             assignments_suspend: walk::any_suspends(update.assignments.iter().map(|(_, e)| e)),
             returning_suspends: walk::any_suspends(update.returning.iter().flatten()),
             met: may_repeat(&update.source).then(FxHashSet::default),
@@ -102,7 +105,7 @@ impl UpdateOperator {
         while self.waiting.is_empty() {
             match self.source.next(&update.source, cx).await? {
                 Some(batch) if self.row_by_row => {
-                    self.waiting.extend(batch.rows().map(|row| RowBatch { width: batch.width, len: 1, datums: row.to_vec() }));
+                    self.waiting.extend(batch.rows().map(RowBatch::of_row));
                 }
                 whole => return Ok(whole),
             }
@@ -130,6 +133,9 @@ impl UpdateOperator {
 #[async_trait]
 impl Operator for UpdateOperator {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if cx.state.reentry.is_possible {
+            return self.by_row.next(&mut *self.source, plan, cx).await;
+        }
         let Node::Update(update) = &plan.node else { return Err(mismatch()) };
         let writing = update.derived.get(|| Writing::new(update))?;
         let Writing { writer, ordinals, touched, moves } = &*writing;
@@ -191,6 +197,6 @@ impl Operator for UpdateOperator {
     }
 
     fn exhausted(&self) -> bool {
-        self.waiting.is_empty() && self.source.exhausted()
+        !self.by_row.has_begun() && self.waiting.is_empty() && self.source.exhausted()
     }
 }

@@ -162,6 +162,11 @@ impl TableWriter {
         self.layouts[0].key(row)
     }
 
+    /// Whether the key of a new row's entry may be taken.
+    pub fn is_checked(&self, entry: &Entry) -> bool {
+        entry.unique && !(entry.layout == 0 && self.hidden_key)
+    }
+
     /// The entries a row has: all indexes whose predicate it satisfies, the primary first.
     pub fn entries(&self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Vec<Entry>> {
         self.entries_where(row, checks, |_| true, true, cx)

@@ -65,6 +65,11 @@ impl WrittenRows {
         WrittenRows { tables: written.into_iter().filter(is_shared).collect(), keys: FxHashSet::default() }
     }
 
+    /// An empty set for a re-entrant statement, which must tell its own changes of these tables from those of nested statements.
+    pub fn of_tables(tables: &[Oid]) -> Self {
+        WrittenRows { tables: tables.to_vec(), keys: FxHashSet::default() }
+    }
+
     /// Whether the written rows of this table are recorded.
     pub fn tracks(&self, table: Oid) -> bool {
         self.tables.contains(&table)

@@ -6,17 +6,21 @@ use std::sync::Arc;
 use meridian_txn::api::{Columns, Get, Isolation, LockStrength, LockWait, Locking};
 
 use super::{
-    BATCH_KEYS, Check, ForeignKey, ParentChange, children, is_check, note_delete, note_update, referencing, still_referenced, values_of,
+    BATCH_KEYS, Check, ForeignKey, ParentChange, children, is_check, is_enforced, note_delete, referencing, still_referenced, values_of,
 };
 use crate::catalog::descriptor::{
     ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, RelationDescriptor, TableDescriptor,
 };
+use crate::catalog::trigger::TriggerEvent;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
-use crate::exec::dml::checks::check_row;
-use crate::exec::dml::writer::{TableWriter, UniqueKeys};
+use crate::exec::dml::reentry::refuse_if_batched;
+use crate::exec::dml::row_writer::{RowWriter, UpdatedBy};
+use crate::exec::dml::writer::TableWriter;
 use crate::exec::scan::layout::IndexLayout;
+use crate::exec::trigger::TableInUse;
 use crate::exec::{subquery, value};
+use crate::plan::node::RowChecks;
 use crate::types::{Datum, NO_TYPMOD};
 
 /// So few keys are locked without a look whether anybody refers to them.
@@ -106,6 +110,10 @@ async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&Pare
     if cx.pace.isolation == Isolation::ReadCommitted {
         lock_referenced(table, descriptor, changes, cx).await?;
     }
+    if cx.state.routine_calls > 0 {
+        // The triggers of earlier actions may have changed the children.
+        cx.txn.begin_statement();
+    }
     let child = table_of(&key.child)?;
     let mut pairs = descriptor.referenced_columns.iter().zip(&descriptor.columns);
     let converts = pairs.any(|(from, to)| table.column(*from).map(|c| c.ty) != child.column(*to).map(|c| c.ty));
@@ -113,7 +121,7 @@ async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&Pare
     let mut updated: Vec<(Vec<Datum>, Vec<Datum>)> = Vec::new();
     for change in changes {
         let old = values_of(table, &descriptor.referenced_columns, &change.old);
-        if old.iter().any(|v| matches!(v, Datum::Null)) {
+        if old.iter().any(|v| matches!(v, Datum::Null)) || !is_enforced(descriptor, parent, &change.old, cx) {
             continue;
         }
         // What the child's columns cannot hold, no child refers to.
@@ -165,11 +173,11 @@ async fn apply(
             Some(at) => Err(still_referenced(key, &child_keys[*at], cx).await?),
         };
     }
-    let mut changed = false;
-    for some in referred.chunks(BATCH_KEYS) {
-        let (keys, new) = (pick(&child_keys, some), new.as_deref().map(|new| pick(new, some)));
-        changed |= change_children(key, action, &keys, new, cx).await?;
-    }
+    // Triggers see an action as part of the trigger that PostgreSQL has for the foreign key.
+    cx.deferred.triggers.depth += 1;
+    let changed = act(key, action, &pick(&child_keys, &referred), new.as_deref().map(|new| pick(new, &referred)), cx).await;
+    cx.deferred.triggers.depth -= 1;
+    let changed = changed?;
     if changed && (action == ReferentialAction::SetDefault || new.is_some() && may_round(key)?) {
         // The default, or the rounded new key, may be the very key that goes: then the row still refers to it (PostgreSQL checks this in the same way).
         cx.state.checks.checks.extend(old.into_iter().map(|values| Check::NoChildren { key: key.clone(), values }));
@@ -198,41 +206,84 @@ fn pick(values: &[Vec<Datum>], places: &[usize]) -> Vec<Vec<Datum>> {
 }
 
 /// Does what an action says to the rows that refer to `child_keys`; answers whether there are any. `new`: what the parents' keys have become.
-async fn change_children(
+async fn act(
     key: &ForeignKey,
     action: ReferentialAction,
     child_keys: &[Vec<Datum>],
     new: Option<Vec<Vec<Datum>>>,
     cx: &mut ExecContext<'_>,
 ) -> Result<bool> {
-    let rows = children::rows(key, child_keys, Some(LockStrength::Update), cx).await?;
-    if rows.is_empty() {
-        return Ok(false);
+    refuse_if_batched(key.child.id, cx)?;
+    let deletes = action == ReferentialAction::Cascade && new.is_none();
+    let event = if deletes { TriggerEvent::Delete } else { TriggerEvent::Update };
+    let fires = key.child.triggers.may_fire(event);
+    let only = key.child.set_on_delete.get(&key.descriptor()?.oid).filter(|_| new.is_none()).map(Vec::as_slice);
+    let mut children = Children { key, action, only, deletes, writer: None };
+    if fires {
+        cx.deferred.triggers.in_use.push(TableInUse { table: key.child.id, is_batched: false });
+        children.writer(cx)?.0.triggers.before_statement(event, cx).await?;
     }
-    let writer = TableWriter::new(&key.child)?;
-    let checks = cx.expressions.row_checks(&key.child)?;
-    if action == ReferentialAction::Cascade && new.is_none() {
-        writer.delete_rows(&rows.iter().map(Vec::as_slice).collect::<Vec<_>>(), &checks, cx).await?;
-        rows.iter().try_for_each(|row| note_delete(&key.child, row, cx))?;
-        return Ok(true);
+    // A BEFORE trigger may change the children of other parents, so those are read after it.
+    let (at_once, mut changed) = (if key.child.triggers.may_change_rows(event) { 1 } else { BATCH_KEYS }, false);
+    for (n, keys) in child_keys.chunks(at_once).enumerate() {
+        changed |= children.change(keys, new.as_deref().map(|new| &new[n * at_once..][..keys.len()]), cx).await?;
     }
-    let replacement = match &new {
-        Some(new) if action == ReferentialAction::Cascade => to_child_types(key, new, cx)?,
-        _ => Vec::new(),
-    };
-    for row in rows {
-        let only = key.child.set_on_delete.get(&key.descriptor()?.oid).filter(|_| new.is_none()).map(Vec::as_slice);
-        let changed = changed_child(key, action, only, &row, child_keys, &replacement, cx).await?;
-        let mut changed = changed;
-        check_row(&key.child, &checks, &mut changed, cx)?;
-        let before = writer.entries(&row, &checks, cx)?;
-        let after = writer.entries(&changed, &checks, cx)?;
-        let mut known = UniqueKeys::default();
-        writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
-        writer.change(&before, &changed, after, &mut known, cx)?;
-        note_update(&key.child, &row, &changed, cx)?;
+    if fires {
+        children.writer(cx)?.0.triggers.after_statement(event, cx).await?;
     }
-    Ok(true)
+    Ok(changed)
+}
+
+/// The rows that one action changes.
+struct Children<'a> {
+    key: &'a ForeignKey,
+    action: ReferentialAction,
+    /// The columns that it sets, if not all of the key.
+    only: Option<&'a [u32]>,
+    deletes: bool,
+    /// Made for the first row or trigger.
+    writer: Option<(RowWriter, Arc<RowChecks>)>,
+}
+
+impl Children<'_> {
+    fn writer(&mut self, cx: &ExecContext<'_>) -> Result<&mut (RowWriter, Arc<RowChecks>)> {
+        Ok(match &mut self.writer {
+            Some(writer) => writer,
+            none => {
+                let (child, assigned) = (&self.key.child, self.only.unwrap_or(&self.key.descriptor()?.columns));
+                let writer = RowWriter::new(child, Some(Arc::new(TableWriter::new(child)?)), assigned, cx)?;
+                none.insert((writer, cx.expressions.row_checks(child)?))
+            }
+        })
+    }
+
+    /// Changes the rows that refer to `keys`; answers whether there are any.
+    async fn change(&mut self, keys: &[Vec<Datum>], new: Option<&[Vec<Datum>]>, cx: &mut ExecContext<'_>) -> Result<bool> {
+        let Children { key, action, only, deletes, .. } = *self;
+        let rows = children::rows(key, keys, Some(LockStrength::Update), cx).await?;
+        if rows.is_empty() {
+            return Ok(false);
+        }
+        let (writer, checks) = self.writer(cx)?;
+        if let Some(table) = writer.table.as_ref().filter(|_| deletes && !key.child.triggers.may_fire(TriggerEvent::Delete)) {
+            table.delete_rows(&rows.iter().map(Vec::as_slice).collect::<Vec<_>>(), checks, cx).await?;
+            rows.iter().try_for_each(|row| note_delete(&key.child, row, cx))?;
+            return Ok(true);
+        }
+        let replacement = match new {
+            Some(new) if action == ReferentialAction::Cascade => to_child_types(key, new, cx)?,
+            _ => Vec::new(),
+        };
+        for row in rows {
+            if deletes {
+                writer.delete(&row, checks, cx).await?;
+            } else {
+                let mut changed = changed_child(key, action, only, &row, keys, &replacement, cx).await?;
+                writer.update(&row, &mut changed, UpdatedBy::Update, checks, cx).await?;
+            }
+        }
+        Ok(true)
+    }
 }
 
 /// The child row with its foreign key columns set as the action says, or `only` some of them.

@@ -32,9 +32,11 @@ pub use unique::UniqueKey;
 use super::context::{ExecContext, table_of};
 use super::dml::describe::columns_text;
 use super::eval::eval;
+use super::trigger::{self, TransactionTriggers};
 use super::value;
-use crate::catalog::descriptor::{ForeignKeyDescriptor, Oid, ReferentialAction, RelationDescriptor, TableDescriptor};
+use crate::catalog::descriptor::{Deferrable, ForeignKeyDescriptor, Oid, ReferentialAction, RelationDescriptor, TableDescriptor};
 use crate::catalog::partition::{holder, reference_name};
+use crate::catalog::trigger::TriggerConstraint;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
 
@@ -113,6 +115,13 @@ pub struct StatementChecks {
     known: regional::Known,
 }
 
+impl StatementChecks {
+    /// Whether the statement has left no work.
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.checks.is_empty() && self.parents.is_empty()
+    }
+}
+
 /// Checks put off to the end of the transaction, and what SET CONSTRAINTS said.
 /// A savepoint keeps a copy: what is taken back may have made checks that are to be made again.
 #[derive(Clone, Debug, Default)]
@@ -122,6 +131,8 @@ pub struct DeferredChecks {
     all: Option<bool>,
     /// SET CONSTRAINTS name, by constraint OID.
     named: FxHashMap<Oid, bool>,
+    /// Deferred trigger events, and what running triggers share.
+    pub triggers: TransactionTriggers,
 }
 
 impl DeferredChecks {
@@ -140,13 +151,19 @@ impl DeferredChecks {
     fn puts_off(&self, timing: Option<Timing>) -> bool {
         timing.is_some_and(|of| of.deferrable && self.named.get(&of.oid).copied().or(self.all).unwrap_or(of.initially_deferred))
     }
+    /// Whether the events of a constraint trigger are deferred at present.
+    pub(crate) fn defers_trigger(&self, constraint: &TriggerConstraint) -> bool {
+        let timing = |of: Deferrable| Timing { oid: constraint.id, deferrable: true, initially_deferred: of.initially_deferred };
+        self.puts_off(constraint.deferrable.map(timing))
+    }
     /// Whether anything is put off.
     pub fn is_empty(&self) -> bool {
-        self.checks.is_empty()
+        self.checks.is_empty() && !self.triggers.has_deferred()
     }
     /// Forgets the checks, and keeps what SET CONSTRAINTS has said.
     pub fn forget_checks(&mut self) {
         self.checks.clear();
+        self.triggers.forget_deferred();
     }
     /// Forgets everything: the transaction is over.
     pub fn clear(&mut self) {
@@ -156,9 +173,19 @@ impl DeferredChecks {
 
 /// Makes all deferred checks (`only_immediate`: those of constraints that are no longer deferred). Called before commit and by SET CONSTRAINTS … IMMEDIATE.
 pub async fn run_deferred(only_immediate: bool, cx: &mut ExecContext<'_>) -> Result<()> {
-    if cx.deferred.is_empty() {
-        return Ok(());
+    while !cx.deferred.is_empty() {
+        run_deferred_checks(only_immediate, cx).await?;
+        // Triggers may defer more checks and events.
+        let triggers: futures::future::BoxFuture<'_, Result<()>> = Box::pin(trigger::fire_deferred(!only_immediate, cx));
+        triggers.await?;
+        if only_immediate {
+            break;
+        }
     }
+    Ok(())
+}
+
+async fn run_deferred_checks(only_immediate: bool, cx: &mut ExecContext<'_>) -> Result<()> {
     let checks = std::mem::take(&mut cx.deferred.checks);
     let (now, later): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| !only_immediate || !cx.deferred.is_deferred(check));
     cx.deferred.checks = later.into();
@@ -191,6 +218,13 @@ fn note_excluding(
     cx.state.checks.checks.extend(notes.into_iter().map(|(by, row)| Check::Exclude { by, row }));
 }
 
+/// Whether a foreign key checks or acts when `row` of `relation` changes. As in PostgreSQL, DISABLE TRIGGER ALL and the replica role switch that off.
+fn is_enforced(key: &ForeignKeyDescriptor, relation: &RelationDescriptor, row: &[Datum], cx: &mut ExecContext<'_>) -> bool {
+    let holder = if relation.triggers.in_partitions { holder(&cx.catalog, relation, row.first()) } else { relation };
+    let is_disabled = holder.triggers.disabled_keys.contains(&key.oid) && !cx.state.triggers.is_internal;
+    !is_disabled && !trigger::is_replica(cx)
+}
+
 fn note_child(
     relation: &Arc<RelationDescriptor>,
     table: &TableDescriptor,
@@ -199,6 +233,9 @@ fn note_child(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     let key = &table.foreign_keys[index];
+    if !is_enforced(key, relation, row, cx) {
+        return Ok(());
+    }
     let value = |id: &u32| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null);
     let values: SmallVec<[Datum; 2]> = key.columns.iter().map(value).collect();
     let nulls = values.iter().filter(|v| matches!(v, Datum::Null)).count();
@@ -288,8 +325,7 @@ pub fn values_of(table: &TableDescriptor, columns: &[u32], row: &[Datum]) -> Vec
 
 /// Works off the notes of a statement.
 pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
-    let notes = &cx.state.checks;
-    if notes.changes.is_empty() && notes.checks.is_empty() && notes.parents.is_empty() {
+    if cx.state.checks.is_empty() {
         return Ok(());
     }
     let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(finish_checks(cx));
@@ -319,10 +355,12 @@ async fn finish_checks(cx: &mut ExecContext<'_>) -> Result<()> {
     cx.deferred.checks.extend(put_off.into_iter().map(|(key, values)| Check::ParentExists { key, values }));
     let (deferred, now): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| cx.deferred.is_deferred(check));
     cx.deferred.checks.extend(deferred);
-    if now.iter().any(|c| matches!(c, Check::NoChildren { .. })) {
+    // Nested statements may have changed or deleted the rows that the checks are about.
+    let may_be_gone = cx.state.routine_calls > 0;
+    if may_be_gone || now.iter().any(|c| matches!(c, Check::NoChildren { .. })) {
         cx.txn.begin_statement();
     }
-    make_checks(now, parents, false, cx).await
+    make_checks(now, parents, may_be_gone, cx).await
 }
 
 /// Makes checks. `deferred`: child rows may have gone since the check was noted, so a missing parent is an error only if a child still refers to it.

@@ -12,6 +12,7 @@ use crate::exec::batch::{BATCH_ROWS, RowBatch};
 use crate::exec::columns::batch::Slot;
 use crate::exec::columns::{Batch, ColumnBatch, Rest, is_plain, operand};
 use crate::exec::context::{ExecContext, node_id};
+use crate::exec::dml::reentry::WaitingRows;
 use crate::exec::eval::EvalCx;
 use crate::exec::{Columnar, Operator, sequence, subquery, walk};
 use crate::functions::Volatility;
@@ -114,6 +115,7 @@ pub struct Filter {
     acts: bool,
     /// Input rows, and the first one that has not been tested.
     untested: Option<(RowBatch, usize)>,
+    waiting: WaitingRows,
     rest: Rest,
     /// How it fails behind the rows that have gone out.
     failed: Option<SqlError>,
@@ -126,7 +128,7 @@ impl Filter {
         let is_volatile =
             |part: &Expr| matches!(part, Expr::ExecutorCall { function, .. } if function.0.volatility == Volatility::Volatile);
         let acts = suspends && walk::any(predicate, &mut |part| is_volatile(part));
-        Filter { input, suspends, acts, untested: None, rest: Rest::default(), failed: None }
+        Filter { input, suspends, acts, untested: None, waiting: WaitingRows::default(), rest: Rest::default(), failed: None }
     }
 
     /// The next rows to test.
@@ -155,7 +157,11 @@ impl Columnar for Filter {
             if let Some(error) = self.failed.take() {
                 return Err(error);
             }
-            let batch = match self.candidates(input, cx).await? {
+            let next = match self.waiting.next() {
+                Some(row) => Some(Batch::Rows(row)),
+                None => self.candidates(input, cx).await?,
+            };
+            let batch = match next {
                 None => return Ok(None),
                 Some(Batch::Columns(columns)) if is_plain(predicate) => {
                     let lined = columns.lined([predicate]);
@@ -165,6 +171,9 @@ impl Columnar for Filter {
                 }
                 Some(batch) => {
                     let mut rows = batch.into_rows();
+                    if self.suspends {
+                        self.waiting.keep_rest(&mut rows, cx);
+                    }
                     subquery::filter(predicate, self.suspends, &mut rows, cx).await?;
                     Batch::Rows(rows)
                 }
@@ -181,7 +190,7 @@ impl Columnar for Filter {
     }
 
     fn exhausted(&self) -> bool {
-        self.untested.is_none() && self.rest.is_empty() && self.failed.is_none() && self.input.exhausted()
+        self.untested.is_none() && self.rest.is_empty() && self.waiting.is_empty() && self.failed.is_none() && self.input.exhausted()
     }
 
     fn narrow(&mut self, plan: &Plan, column: usize, values: &Arc<[Datum]>) {

@@ -14,7 +14,9 @@ use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, node_id};
 use crate::exec::spill::BatchLog;
+use crate::exec::trigger::transition_batch;
 use crate::exec::{Operator, open_node, walk};
+use crate::plan::bind::trigger::{NEW_TABLE, OLD_TABLE};
 use crate::plan::node::{Node, Plan};
 use crate::types::Datum;
 
@@ -31,6 +33,9 @@ pub struct CteBuffer {
 
 /// Sees that batch number `index` of a CTE is there if it exists, and answers it.
 async fn pull(cte: usize, index: usize, cx: &mut ExecContext<'_>) -> Result<Option<Arc<RowBatch>>> {
+    if matches!(cte, OLD_TABLE | NEW_TABLE) {
+        return transition_batch(cte, index, cx);
+    }
     loop {
         let unknown = || SqlError::internal(format!("CTE {cte} is not in scope"));
         let buffer = cx.state.ctes.get_mut(&cte).ok_or_else(unknown)?;

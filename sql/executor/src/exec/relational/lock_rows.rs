@@ -24,11 +24,13 @@ use rustc_hash::FxHashSet;
 use super::basic::mismatch;
 use super::hash_join::passes;
 use crate::catalog::descriptor::IndexDescriptor;
+use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::{BATCH_ROWS, RowBatch};
 use crate::exec::columns::Batch;
-use crate::exec::context::{ExecContext, table_of};
+use crate::exec::context::{ExecContext, node_id, table_of};
 use crate::exec::dml::describe::describe_key;
+use crate::exec::dml::reentry::already_modified;
 use crate::exec::dml::written_rows::{may_be_written_later, written_later};
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::exec::{Operator, value, walk};
@@ -153,7 +155,7 @@ impl LockRows {
 }
 
 /// Whether the scan below locks as it reads.
-fn scan_locks(below: ScanLocks, targets: &[LockTarget], cx: &ExecContext<'_>) -> bool {
+fn scan_locks(below: ScanLocks, input: &Plan, targets: &[LockTarget], cx: &ExecContext<'_>) -> bool {
     // Every row is wanted, and nobody asked not to wait for those that are not.
     let rough = || {
         cx.pace.isolation == Isolation::Serializable
@@ -162,9 +164,12 @@ fn scan_locks(below: ScanLocks, targets: &[LockTarget], cx: &ExecContext<'_>) ->
     };
     match below {
         ScanLocks::Never => false,
+        // Q2: it would find the rows of nested statements.
+        _ if cx.state.reentry.is_possible && !(cx.state.reentry.is_draining && cx.state.routine_calls == 0) => false,
         // A locking scan would evaluate its conditions on the versions that this statement has written.
         _ if !cx.state.written.is_empty() && targets.iter().any(|t| cx.state.written.tracks(t.table.id)) => false,
         ScanLocks::Roughly => rough(),
+        ScanLocks::Exactly if matches!(&input.node, Node::Scan(scan) if scan.filter.is_none()) => true,
         ScanLocks::Exactly => !cx.txn.has_writes() || rough(),
     }
 }
@@ -241,6 +246,7 @@ impl<'p> Rows<'p> {
 /// the snapshot, each with its place in the batch.
 async fn lock_targets(
     rows: &[Rows<'_>],
+    input: &Plan,
     batch: &mut RowBatch,
     keep: &mut [bool],
     locked: &mut FxHashSet<Key>,
@@ -259,8 +265,12 @@ async fn lock_targets(
         }
     }
     let got = cx.get(gets).await.map_err(|e| name_relation(e, cx))?;
-    if may_be_written_later(cx) {
+    if may_be_written_later(cx) || (cx.state.reentry.is_possible && cx.state.routine_calls > 0) {
         let later = Box::pin(written_later(places.iter().map(|(_, _, key)| key.clone()).collect(), cx)).await?;
+        if let Some((_, event)) = cx.state.reentry.target.filter(|(target, _)| *target == node_id(input) && !later.is_empty()) {
+            let has_before_row = rows.iter().any(|rows| rows.target.table.triggers.may_change_rows(event));
+            return Err(already_modified(if event == TriggerEvent::Delete && !has_before_row { "deleted" } else { "updated" }));
+        }
         places.iter().filter(|(_, _, key)| later.contains(key)).for_each(|(at, ..)| keep[*at] = false);
     }
     let (mut fresh, mut changed, width) = (Vec::new(), Vec::new(), batch.width);
@@ -294,7 +304,7 @@ async fn lock(
     let skips = targets.iter().any(|t| t.lock.wait == LockWait::SkipLocked);
     let mut changed = Vec::new();
     for together in rows.chunks(if skips { 1 } else { rows.len().max(1) }) {
-        changed.extend(lock_targets(together, batch, &mut keep, locked, cx).await?);
+        changed.extend(lock_targets(together, input, batch, &mut keep, locked, cx).await?);
     }
     for (target, recheck) in targets.iter().filter_map(|t| Some((t, t.recheck.as_ref()?))) {
         let suspends = walk::suspends(recheck);
@@ -348,7 +358,7 @@ impl Operator for LockRows {
         let alone = *below != ScanLocks::Never;
         let below = match self.below {
             Some(known) => known,
-            None => *self.below.insert(scan_locks(*below, targets, cx)),
+            None => *self.below.insert(scan_locks(*below, input, targets, cx)),
         };
         // A worker that takes one free row from a queue does not depend on the rows that it skips, but on what subqueries in its conditions read.
         let skips = !below && targets.iter().all(|t| t.lock.wait == LockWait::SkipLocked);

@@ -38,6 +38,7 @@ use self::ranges::Stretch;
 use super::batch::{BATCH_ROWS, RowBatch};
 use super::columns::{Batch, Rest};
 use super::context::{ExecContext, table_of};
+use super::dml::reentry::WaitingRows;
 use super::dml::written_rows::{may_be_written_later, written_later};
 use super::program::{self, ScanProgram};
 use super::relational::limit::count_of;
@@ -66,6 +67,7 @@ const POINTS_MAX: usize = 1024;
 pub struct ScanOperator {
     state: Option<Box<Started>>,
     filter_suspends: bool,
+    waiting: WaitingRows,
     /// The rest of a batch in columns, for a consumer that takes rows.
     rest: Rest,
 }
@@ -163,7 +165,12 @@ impl Access {
 impl ScanOperator {
     /// Nothing read yet.
     pub fn new(scan: &Scan) -> Self {
-        ScanOperator { state: None, filter_suspends: scan.filter.as_ref().is_some_and(walk::suspends), rest: Rest::default() }
+        ScanOperator {
+            state: None,
+            filter_suspends: scan.filter.as_ref().is_some_and(walk::suspends),
+            waiting: WaitingRows::default(),
+            rest: Rest::default(),
+        }
     }
 
     async fn start(&self, scan: &Scan, estimate: f64, cx: &mut ExecContext<'_>) -> Result<Box<Started>> {
@@ -631,12 +638,20 @@ impl Columnar for ScanOperator {
                 let more = if state.lock_rows == u64::MAX { cx.pace.wanted.saturating_mul(2) } else { state.lock_rows.saturating_mul(4) };
                 state.lock_rows = more.max(AHEAD_ROWS);
             }
-            let Some(entries) = state.entries(cx).await.map_err(|e| name_relation(e, &scan.table.name))? else {
-                self.state = Some(state);
-                return Ok(None);
+            let mut batch = match self.waiting.next() {
+                Some(row) => row,
+                None => {
+                    let Some(entries) = state.entries(cx).await.map_err(|e| name_relation(e, &scan.table.name))? else {
+                        self.state = Some(state);
+                        return Ok(None);
+                    };
+                    let rows = state.rows(scan.columns.len(), entries, cx).await;
+                    rows.map_err(|e| name_relation(e, &scan.table.name))?
+                }
             };
-            let rows = state.rows(scan.columns.len(), entries, cx).await;
-            let mut batch = rows.map_err(|e| name_relation(e, &scan.table.name))?;
+            if self.filter_suspends {
+                self.waiting.keep_rest(&mut batch, cx);
+            }
             if let (Some(filter), true) = (state.unanswered.as_ref().or(scan.filter.as_ref()), state.filter_here) {
                 subquery::filter(filter, self.filter_suspends && with_values.is_none(), &mut batch, cx).await?;
             }
@@ -664,6 +679,6 @@ impl Columnar for ScanOperator {
             Some(pieces) => pieces.is_over(),
             None => state.handed.is_empty() && (nothing_left(state) || state.left == Some(0)),
         };
-        self.rest.is_empty() && self.state.as_ref().is_some_and(|state| is_read(state))
+        self.rest.is_empty() && self.waiting.is_empty() && self.state.as_ref().is_some_and(|state| is_read(state))
     }
 }

@@ -13,7 +13,7 @@ use super::Cx;
 use super::cells::{Cell, Row, row, yes_no};
 use super::definitions::view_definition;
 use super::fixed;
-use super::updatable::Changes;
+use super::updatable::{Changes, DELETE, INSERT, UPDATE};
 use super::view::{Class, shown_columns};
 use super::view_usage;
 use crate::catalog::descriptor::*;
@@ -134,14 +134,34 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             system.chain(own).collect()
         }
         "views" => {
-            let row = |schema, name: &str, text: Option<String>, check: &str, changes: Changes| {
+            let row = |schema, name: &str, text: Option<String>, check: &str, changes: Changes, instead: Changes| {
+                let by_trigger = |statement: i32| yes_no(instead.0 & statement != 0);
                 let (update, insert) = (yes_no(changes.updatable()), yes_no(changes.insertable()));
-                row![catalog, view.schema_name(schema), name, text, check, update, insert, "NO", "NO", "NO"]
+                row![
+                    catalog,
+                    view.schema_name(schema),
+                    name,
+                    text,
+                    check,
+                    update,
+                    insert,
+                    by_trigger(UPDATE),
+                    by_trigger(DELETE),
+                    by_trigger(INSERT)
+                ]
             };
-            let system = cx.system_relations().filter(|r| r.kind == 'v').map(|r| row(r.schema, r.name, None, "NONE", Changes(0)));
+            let system =
+                cx.system_relations().filter(|r| r.kind == 'v').map(|r| row(r.schema, r.name, None, "NONE", Changes(0), Changes(0)));
             let own = cx.views().map(|(r, _)| {
                 let check = r.options.iter().find(|(name, _)| name == "check_option").map(|(_, value)| value.to_ascii_uppercase());
-                row(r.schema, &r.name, view_definition(view, r, false), check.as_deref().unwrap_or("NONE"), view.changes(r.id))
+                row(
+                    r.schema,
+                    &r.name,
+                    view_definition(view, r, false),
+                    check.as_deref().unwrap_or("NONE"),
+                    view.changes(r.id),
+                    Changes::by_triggers(r),
+                )
             });
             system.chain(own).collect()
         }

@@ -472,6 +472,7 @@ pub(super) fn call_expr(def: &'static crate::functions::FunctionDef, args: Vec<E
     let function = FunctionRef(def);
     match def.body {
         FunctionBody::Executor => Expr::ExecutorCall { function, args, ty },
+        _ if function.0.name == "pg_trigger_depth" => Expr::ExecutorCall { function, args, ty },
         _ => Expr::Call { function, args, ty },
     }
 }

@@ -365,6 +365,9 @@ impl Binder<'_> {
             }
             return self.cte_item(&cte, alias);
         }
+        if let Some((rel, entry)) = self.transition_table(name) {
+            return self.aliased(rel, entry, alias);
+        }
         match self.relation(name)? {
             Found::Relation(relation, schema) => match &relation.kind {
                 RelationKind::Table(_) => {
@@ -552,6 +555,26 @@ impl Binder<'_> {
         view: &ViewDescriptor,
         alias: Option<&ast::TableAlias>,
     ) -> Result<FromItem> {
+        let (rel, entry) = self.view_rows(relation, schema, view, alias, Privileges::SELECT)?;
+        self.aliased(rel, entry, alias)
+    }
+
+    /// The rows of a view that UPDATE or DELETE hands to its INSTEAD OF triggers.
+    pub(super) fn rows_of_target_view(&mut self, view: Oid, schema: &str) -> Result<(Rel, RelEntry)> {
+        let relation = self.cx.catalog.relations.get(&view).cloned().ok_or_else(|| SqlError::internal("the target view is gone"))?;
+        let RelationKind::View(view) = &relation.kind else { return Err(SqlError::internal("INSTEAD OF triggers of no view")) };
+        self.view_rows(&relation, schema, view, None, Privileges::NONE)
+    }
+
+    /// `to_read`: the privileges that the statement needs on the view for that.
+    fn view_rows(
+        &mut self,
+        relation: &Arc<RelationDescriptor>,
+        schema: &str,
+        view: &ViewDescriptor,
+        alias: Option<&ast::TableAlias>,
+        to_read: Privileges,
+    ) -> Result<(Rel, RelEntry)> {
         if self.view_depth >= MAX_VIEW_DEPTH {
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, format!("views are nested more than {MAX_VIEW_DEPTH} deep")));
         }
@@ -567,7 +590,7 @@ impl Binder<'_> {
         self.view_depth += 1;
         self.pushed_locks = self.locks_into(alias.map_or(&relation.name, |a| &a.name.value));
         // Locking rows of a view needs the right to change them.
-        let need = if self.pushed_locks.is_empty() { Privileges::SELECT } else { Privileges::SELECT | Privileges::UPDATE };
+        let need = if self.pushed_locks.is_empty() { to_read } else { to_read | Privileges::UPDATE };
         let place = self.asked.relation(relation.id, need);
         let around = self.asked.in_name_of(reader_of(relation));
         let result = self.query(query);
@@ -592,7 +615,9 @@ impl Binder<'_> {
             exprs.push((id, value));
             cols.push(ScopeCol { name: column.name.clone(), id });
         }
-        self.asked.columns(place, first..self.cols.len());
+        if !to_read.is_empty() {
+            self.asked.columns(place, first..self.cols.len());
+        }
         rel = Rel::Project { input: Box::new(rel), exprs };
         let entry = RelEntry {
             name: relation.name.clone(),
@@ -604,7 +629,7 @@ impl Binder<'_> {
             kind: RelKind::Relation,
             presence: Default::default(),
         };
-        self.aliased(rel, entry, alias)
+        Ok((rel, entry))
     }
 
     /// `SELECT last_value, log_cnt, is_called FROM s`

@@ -184,7 +184,8 @@ impl Binder<'_> {
             Rel::Limit { limit: Some(_), .. } => differs = differs || has_lock(node),
             _ => {}
         });
-        (differs || rel.calls_volatile()) && read.iter().all(|id| *id <= outer_ctes || defined.contains(id))
+        (differs || rel.calls_volatile())
+            && read.iter().all(|id| *id <= outer_ctes || *id >= super::trigger::OLD_TABLE || defined.contains(id))
     }
 
     fn shared_cte(&mut self, rel: Rel, cols: Vec<ColId>) -> CteRel {
@@ -256,6 +257,7 @@ impl Binder<'_> {
             // Rights and policies are those of the table that the statement names.
             let mut heir = (*heir).clone();
             heir.row_security = RowSecurity::default();
+            heir.triggers.named = Some(changed.id);
             self.heir = Some(Arc::new(heir));
             let asked = std::mem::take(&mut self.asked);
             self.asked.in_name_of(asked.name());

@@ -11,6 +11,7 @@ use super::view_target::{Access, Target, not_updatable};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
 use crate::catalog::table_locks::Wanted;
+use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::Step;
 use crate::plan::asked::PlaceId;
@@ -302,7 +303,15 @@ impl Binder<'_> {
         };
         // If the statement reads the table, the new row must be visible to the role that writes it.
         let reads = self.asked.is_read(target.place);
-        let source = self.insertable(source, target, columns.iter().copied().zip(&source_cols), reads)?;
+        let source = if relation.triggers.may_change_rows(TriggerEvent::Insert) {
+            checks.checks.extend(self.policy_checks(target, &new_row, PolicyCommand::Insert, reads)?);
+            source
+        } else {
+            self.insertable(source, target, columns.iter().copied().zip(&source_cols), reads)?
+        };
+        if conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()) && relation.triggers.may_change_rows(TriggerEvent::Update) {
+            checks.checks.extend(self.policy_checks(target, &new_row, PolicyCommand::Update, true)?);
+        }
         let rel = InsertRel { table: relation, source, source_cols, columns, new_row, existing, checks, conflict, returning };
         Ok((Rel::Insert(Box::new(rel)), output))
     }
@@ -371,7 +380,8 @@ impl Binder<'_> {
         self.asked.written(named.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
         let around = self.asked.in_name_of(named.by);
         let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
-        self.lock_targets.extend(named.relation.table().map(|table| object_locks::Target::updated(named.relation.id, table, &assigned)));
+        self.lock_targets
+            .extend(named.relation.table().map(|table| object_locks::Target::updated_with_triggers(&named.relation, table, &assigned)));
         let predicate = self.conflict_condition(relation, &existing, &assignments, predicate);
         self.asked.in_name_of(around);
         let update = ConflictUpdate { assignments, predicate: predicate? };

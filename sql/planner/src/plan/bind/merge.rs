@@ -17,6 +17,7 @@ use super::target::is_default;
 use super::view_target::Access;
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
+use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::MergeOverriding;
 use crate::plan::expr::Expr;
@@ -42,7 +43,7 @@ impl Binder<'_> {
         let into = TableWithJoins { relation: merge.table.clone(), joins: Vec::new() };
         let (written, target_rel, target) = self.modified(&into, Access::Update)?;
         self.lock_targets.push(object_locks::Target::written(written.relation.id, true, true));
-        if written.is_view() {
+        if written.is_view() || written.relation.triggers.replaces(TriggerEvent::Update) {
             let message = format!("cannot execute MERGE on relation \"{}\"", written.named().name);
             let error = SqlError::new(SqlState::WRONG_OBJECT_TYPE, message).detail("This operation is not supported for views.");
             return Err(self.at(merge.table.span(), error));
@@ -88,7 +89,14 @@ impl Binder<'_> {
         self.asked.in_name_of(around);
         secured?;
         let (new_row, entry) = self.row_entry(&relation, &name);
-        let checks = self.row_checks(&table, &new_row, &entry)?;
+        let mut checks = self.row_checks(&table, &new_row, &entry)?;
+        let has = |wanted: fn(&MergeAction) -> bool| clauses.iter().any(|clause| wanted(&clause.action));
+        if has(|action| matches!(action, MergeAction::Insert(_))) && relation.triggers.may_change_rows(TriggerEvent::Insert) {
+            checks.checks.extend(self.policy_checks(&written, &new_row, PolicyCommand::Insert, false)?);
+        }
+        if has(|action| matches!(action, MergeAction::Update(_))) && relation.triggers.may_change_rows(TriggerEvent::Update) {
+            checks.checks.extend(self.policy_checks(&written, &new_row, PolicyCommand::Update, shown)?);
+        }
         Ok(Rel::Merge(Box::new(MergeRel { table: relation, source, target, others, clauses, new_row, checks })))
     }
 

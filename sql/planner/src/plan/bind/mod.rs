@@ -69,6 +69,7 @@ pub mod table_expressions;
 mod table_function;
 mod target;
 pub use crate::catalog::types::syntax as types;
+pub mod trigger;
 mod variables;
 pub mod view_reads;
 mod view_target;
@@ -89,7 +90,7 @@ use crate::catalog::object_locks;
 use crate::catalog::table_locks::Wanted;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Source;
-use crate::front::variables::Variables;
+use crate::front::variables::{TransitionNames, Variables};
 use crate::plan::asked::{Asked, Asking};
 use crate::types::DataType;
 
@@ -234,6 +235,8 @@ pub struct Binder<'a> {
     pub(super) guarding: Vec<Oid>,
     /// What the procedural block declares that the statement stands in.
     pub(super) variables: Option<Arc<Variables>>,
+    /// The transition tables of the trigger whose function has the statement.
+    pub(super) transition: Option<Arc<TransitionNames>>,
     /// COLLATE stands somewhere as a call, or a table has a column that ICU orders.
     pub(super) collated: bool,
     /// A table has a column with a collation of its own, and a function changes or ignores case: the collation may decide how.
@@ -286,6 +289,7 @@ impl<'a> Binder<'a> {
             asked: Asking::default(),
             guarding: Vec::new(),
             variables: None,
+            transition: None,
             collated: false,
             has_column_collations: false,
             has_case: false,
@@ -298,7 +302,8 @@ impl<'a> Binder<'a> {
 
     /// The same for a statement that may name these variables.
     pub fn with_variables(self, variables: Option<Arc<Variables>>) -> Self {
-        Binder { variables, ..self }
+        let transition = variables.as_ref().and_then(|variables| variables.transition().cloned());
+        Binder { variables: variables.filter(|variables| !variables.is_only_transition()), transition, ..self }
     }
 
     /// Binds a query or DML statement.

@@ -13,6 +13,7 @@ use super::{Binder, partition};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
 use crate::catalog::table_locks::Wanted;
+use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
@@ -68,10 +69,14 @@ impl Binder<'_> {
                 || relation.divided().is_some_and(|p| p.rests_on(&table, *id))
         });
         let strength = if changes_key { LockStrength::Update } else { LockStrength::NoKeyUpdate };
-        let source = lock(rel, &relation, &target, &table, strength);
-        let source = self.new_rows(source, &written, &target, &mut others, &mut assignments, shown)?;
+        let mut source = lock(rel, &relation, &target, &table, strength, TriggerEvent::Update);
+        if relation.triggers.may_change_rows(TriggerEvent::Update) {
+            checks.checks.extend(self.policy_checks(&written, &new_row, PolicyCommand::Update, shown)?);
+        } else {
+            source = self.new_rows(source, &written, &target, &mut others, &mut assignments, shown)?;
+        }
         let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
-        self.lock_targets.push(object_locks::Target::updated(relation.id, &table, &assigned));
+        self.lock_targets.push(object_locks::Target::updated_with_triggers(&relation, &table, &assigned));
         let rel = UpdateRel { table: relation, source, target, others, assignments, new_row, checks, returning };
         Ok((Rel::Update(Box::new(rel)), output))
     }
@@ -101,7 +106,7 @@ impl Binder<'_> {
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Delete, shown)?;
         let (rel, others) = joined(target_rel, using, condition);
-        let source = lock(rel, &relation, &target, &table, LockStrength::Update);
+        let source = lock(rel, &relation, &target, &table, LockStrength::Update, TriggerEvent::Delete);
         Ok((Rel::Delete(Box::new(DeleteRel { table: relation, source, target, others, returning })), output))
     }
 
@@ -117,7 +122,10 @@ impl Binder<'_> {
         }
         self.locked.push(Wanted::changed(written.relation.id));
         self.lock_targets.extend(written.view_locks());
-        let (mut rel, own) = self.table(&written.relation, &written.schema);
+        let (mut rel, own) = match written.relation.triggers.replaces(access.event()) {
+            true => self.rows_of_target_view(written.relation.id, &written.schema)?,
+            false => self.table(&written.relation, &written.schema),
+        };
         let mut entry = self.entry_as_named(&written, &own)?;
         entry.name.clone_from(&written.named().name);
         if let Some(alias) = alias {
@@ -292,8 +300,18 @@ fn joined(target: Rel, others: Option<Rel>, condition: Option<Expr>) -> (Rel, Ve
     }
 }
 
-/// The target's rows are locked as they are found.
-fn lock(rel: Rel, relation: &std::sync::Arc<RelationDescriptor>, target: &[ColId], table: &TableDescriptor, strength: LockStrength) -> Rel {
+/// The target's rows are locked as they are found, except those of a view with an INSTEAD OF trigger for `event`.
+fn lock(
+    rel: Rel,
+    relation: &std::sync::Arc<RelationDescriptor>,
+    target: &[ColId],
+    table: &TableDescriptor,
+    strength: LockStrength,
+    event: TriggerEvent,
+) -> Rel {
+    if relation.triggers.replaces(event) {
+        return rel;
+    }
     let cols = target.iter().copied().zip(table.columns.iter().map(|c| c.id)).collect();
     let lock = RowLock { strength, wait: LockWait::Block(None) };
     Rel::Lock { input: Box::new(rel), targets: vec![LockRel { table: relation.clone(), cols, lock, pushed: false }] }

@@ -9,12 +9,13 @@ use super::Binder;
 use super::scope::{RelEntry, RelKind, Scope, ScopeCol};
 use super::view_target::Target;
 use crate::catalog::descriptor::*;
+use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::Volatility;
 use crate::plan::asked::PlaceId;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
-use crate::plan::node::{MergeAction, MergeClause};
+use crate::plan::node::{INSERT_POLICY, MergeAction, MergeClause, UPDATE_POLICY};
 use crate::rights::{Policy, PolicyCommand, Privileges, Rights, policy};
 use crate::types::{DataType, Datum};
 
@@ -197,6 +198,21 @@ impl<'a> Binder<'a> {
         Ok(if preds.is_empty() { rel } else { Rel::Filter { input: Box::new(rel), preds } })
     }
 
+    /// The same as row checks over `new_row`, for a table whose BEFORE triggers may change the rows that the source gives.
+    pub(super) fn policy_checks(
+        &mut self,
+        target: &Target,
+        new_row: &[ColId],
+        command: PolicyCommand,
+        shown: bool,
+    ) -> Result<Vec<(String, Expr)>> {
+        let around = self.asked.in_name_of(target.by);
+        let refusals = self.refusals(&target.relation, &row_of(&target.relation, new_row), command, shown);
+        self.asked.in_name_of(around);
+        let name = if command == PolicyCommand::Insert { INSERT_POLICY } else { UPDATE_POLICY };
+        Ok(refusals?.into_iter().map(|refusal| (name.to_owned(), refusal)).collect())
+    }
+
     /// A row that is to be written, with its generated columns as they will be.
     fn as_written(&mut self, relation: &RelationDescriptor, row: &[ScopeCol]) -> Result<Vec<ScopeCol>> {
         let generated = |table: &TableDescriptor| table.columns.iter().any(|c| !c.hidden && c.generated.is_some());
@@ -329,8 +345,10 @@ impl<'a> Binder<'a> {
         let row = row_of(relation, existing);
         let mut policies = self.changeable(relation, &row, PolicyCommand::Update, Met::InTheWay)?;
         policies.extend(self.changeable(relation, &row, PolicyCommand::Select, Met::InTheWay)?);
-        let after = self.row_after(relation, existing, assignments);
-        policies.extend(self.refusals(relation, &after, PolicyCommand::Update, true)?);
+        if !relation.triggers.may_change_rows(TriggerEvent::Update) {
+            let after = self.row_after(relation, existing, assignments);
+            policies.extend(self.refusals(relation, &after, PolicyCommand::Update, true)?);
+        }
         self.secured(condition, policies, assignments, mark)
     }
 
@@ -352,10 +370,13 @@ impl<'a> Binder<'a> {
             MergeAction::Delete => (self.changeable(relation, &row, PolicyCommand::Delete, Met::Merging)?, &[][..]),
             MergeAction::Update(values) => {
                 let mut policies = self.changeable(relation, &row, PolicyCommand::Update, Met::Merging)?;
-                let after = self.row_after(relation, target, values);
-                policies.extend(self.refusals(relation, &after, PolicyCommand::Update, shown)?);
+                if !relation.triggers.may_change_rows(TriggerEvent::Update) {
+                    let after = self.row_after(relation, target, values);
+                    policies.extend(self.refusals(relation, &after, PolicyCommand::Update, shown)?);
+                }
                 (policies, &values[..])
             }
+            MergeAction::Insert(_) if relation.triggers.may_change_rows(TriggerEvent::Insert) => return Ok(()),
             MergeAction::Insert(values) => {
                 let after = self.row_after(relation, target, values);
                 (self.refusals(relation, &after, PolicyCommand::Insert, false)?, &values[..])

@@ -23,6 +23,7 @@ use crate::catalog::object_locks;
 use crate::catalog::pinned::PinnedRelation;
 use crate::catalog::pinned::named::listed_columns;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::trigger::{TriggerEvent, view_as_target};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Source, Statement};
 use crate::functions::{FunctionBody, functions_named};
@@ -42,6 +43,14 @@ pub(super) enum Access {
 }
 
 impl Access {
+    pub fn event(self) -> TriggerEvent {
+        match self {
+            Access::Insert => TriggerEvent::Insert,
+            Access::Update => TriggerEvent::Update,
+            Access::Delete => TriggerEvent::Delete,
+        }
+    }
+
     fn words(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Access::Insert => ("insert into", "inserting into", "INSERT"),
@@ -260,6 +269,7 @@ impl Binder<'_> {
     /// The target of a statement by name, through views.
     pub(super) fn writable(&mut self, name: &ast::ObjectName, access: Access) -> Result<Target> {
         let mut levels: Vec<Level> = Vec::new();
+        self.refuse_transition_target(name)?;
         let mut found = self.relation(name)?;
         loop {
             let (relation, schema) = match found {
@@ -287,6 +297,11 @@ impl Binder<'_> {
                 RelationKind::View(_) if relation.partition.is_some() => {
                     let (table, partition) = (self.with_rows(&relation), Some(relation));
                     let target = Target { relation: table, schema, levels, partition, place: PlaceId::default(), by: None };
+                    return Ok(self.writes_to(target));
+                }
+                RelationKind::View(_) if relation.triggers.replaces(access.event()) => {
+                    let relation = view_as_target(&relation);
+                    let target = Target { relation, schema, levels, partition: None, place: PlaceId::default(), by: None };
                     return Ok(self.writes_to(target));
                 }
                 RelationKind::Sequence(_) => {

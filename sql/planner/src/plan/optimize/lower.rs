@@ -57,6 +57,8 @@ pub(super) struct Lowerer<'a> {
     pub lateral_trials: usize,
     /// The statement writes or locks rows.
     pub writes: bool,
+    /// Triggers or volatile functions may run other statements while it does.
+    pub is_reentrant: bool,
     /// Scalar subqueries that are joins in the tree that is being lowered.
     pub joined_subqueries: Vec<usize>,
     /// Rows of common table expressions that are planned.
@@ -80,6 +82,7 @@ impl<'a> Lowerer<'a> {
             steps_left,
             lateral_trials: 0,
             writes: false,
+            is_reentrant: false,
             joined_subqueries: Vec::new(),
             ctes: FxHashMap::default(),
             trials: 0,

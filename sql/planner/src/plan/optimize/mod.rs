@@ -80,7 +80,9 @@ fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>, ste
     let Finished { mut cols, mut subqueries, writes, .. } = finished;
     let rel = pushdown::Rewriter { cx, cols: &mut cols, subqueries: &mut subqueries }.rewrite(bound.rel);
     let ids: Vec<ColId> = bound.output.iter().map(|o| o.0).collect();
+    let is_reentrant = writes && subqueries.iter().map(|subquery| &subquery.rel).chain([&rel]).any(modify::may_run_statements);
     let mut lowerer = lower::Lowerer::new(cx, cols, subqueries, steps);
+    lowerer.is_reentrant = is_reentrant;
     lowerer.writes = writes;
     let need: ColSet = ids.iter().copied().collect();
     let phys = lowerer.lower(&rel, &need, &[], None)?;

@@ -9,11 +9,14 @@ use super::access::OrderCol;
 use super::cost;
 use super::lower::{Lowerer, Phys};
 use super::properties::order;
-use crate::catalog::descriptor::Oid;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
-use crate::plan::expr::Expr;
+use crate::functions::Volatility;
+use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::plan::node::*;
+use crate::plan::routine;
 use crate::plan::walk::any_node;
 
 impl Lowerer<'_> {
@@ -40,7 +43,8 @@ impl Lowerer<'_> {
             },
             _ => None,
         };
-        if let Some(alone) = &alone {
+        // After nested statements a locking scan would see their rows, so a re-entrant statement decides when it runs.
+        if let Some(alone) = alone.as_ref().filter(|_| !self.is_reentrant) {
             let phys = self.lower(alone, need, want, limit)?;
             if matches!(&phys.plan.node, Node::Scan(scan) if scan.filter.is_none()) {
                 return Ok(Phys { order: order::after_lock(targets, &phys.order), ..phys });
@@ -248,6 +252,24 @@ impl Lowerer<'_> {
         let node = Node::Merge(Box::new(Merge { table: m.table.clone(), source, clauses, checks, derived: Derived::default() }));
         Ok(Phys { plan: self.plan(node, &[], rows, cost), layout: Vec::new(), order: Vec::new() })
     }
+}
+
+/// Whether a tree writes a table with triggers, or calls a volatile routine.
+pub(super) fn may_run_statements(rel: &Rel) -> bool {
+    let fires = |table: &RelationDescriptor, events: &[TriggerEvent]| events.iter().any(|event| table.triggers.may_fire(*event));
+    let is_volatile = |function: FunctionRef| routine::is_routine(function.0) && function.0.volatility == Volatility::Volatile;
+    let mut found = match rel {
+        Rel::Insert(insert) => fires(&insert.table, &[TriggerEvent::Insert, TriggerEvent::Update]),
+        Rel::Update(update) => fires(&update.table, &[TriggerEvent::Update]),
+        Rel::Delete(delete) => fires(&delete.table, &[TriggerEvent::Delete]),
+        Rel::Merge(merge) => fires(&merge.table, &TriggerEvent::ALL),
+        Rel::Function { function, .. } => is_volatile(*function),
+        Rel::ProjectSet { sets, .. } => sets.iter().any(|set| is_volatile(set.1)),
+        _ => false,
+    };
+    rel.exprs(&mut |expr| found = found || any(expr, &routine::is_volatile_call));
+    rel.inputs(&mut |input| found = found || may_run_statements(input));
+    found
 }
 
 fn is_target(table: &TableRel, target: &LockRel) -> bool {

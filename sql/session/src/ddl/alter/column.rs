@@ -129,6 +129,7 @@ impl DdlRun<'_> {
         self.drop_generated_from(id, &column, cascade).await?;
         self.drop_column_policies(id, &column, cascade)?;
         self.drop_column_readers(id, &column, cascade)?;
+        self.drop_column_triggers(id, name, cascade)?;
         self.refuse_other_places(&relation)?;
         let old = self.current(id)?;
         let (stored, what) =
@@ -353,6 +354,7 @@ impl DdlRun<'_> {
         }
         self.refuse_retype_under_policy(old, name)?;
         self.refuse_retype_under_routine(old, name)?;
+        self.refuse_retype_under_trigger(old.id, name)?;
         let collation = collation.map(|c| self.collation(c, ty)).transpose()?.flatten();
         let RelationKind::Table(table) = &mut new.kind else { return Err(not_a_table(&old.name)) };
         let frozen = table.clone();

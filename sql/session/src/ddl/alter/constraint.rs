@@ -129,6 +129,11 @@ impl DdlRun<'_> {
         let mut relation = old.clone();
         let table_name = relation.name.clone();
         let what = format!("constraint {name} on table {}", self.shown(&old));
+        if let Some(trigger) = old.triggers.list.iter().find(|trigger| trigger.constraint.as_ref().is_some_and(|own| own.name == name)) {
+            let trigger = self.trigger_shown(&old, &trigger.name);
+            let message = format!("cannot drop {what} because {trigger} requires it");
+            return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).hint(format!("You can drop {trigger} instead.")));
+        }
         let RelationKind::Table(table) = &mut relation.kind else { return Err(not_a_table(&table_name)) };
         let of_primary = table.primary.name == name && table.primary.constraint.is_some();
         let index = table.all_indexes().find(|i| i.name == name && i.constraint.is_some()).cloned();

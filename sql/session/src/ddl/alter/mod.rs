@@ -25,7 +25,7 @@ use super::{DdlRun, Job, JobError};
 use crate::catalog::descriptor::*;
 use crate::catalog::partition;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{AlterAction, ColumnChange, RelationWord, Rule};
+use crate::front::statement::{AlterAction, ColumnChange, RelationWord, Rule, TriggerFiring, TriggerSelection};
 
 /// When PostgreSQL carries out an action of ALTER TABLE: what is dropped makes room first, and constraints come after the columns that they are on. If a USING
 /// `reads` the old row, its columns stay until then.
@@ -223,7 +223,10 @@ impl DdlRun<'_> {
                 self.spread_key(id, constraint).await
             }
             AlterAction::DropConstraint { if_exists, name, cascade } => self.drop_constraint(id, name, *if_exists, *cascade).await,
-            AlterAction::Inherit(parent) => self.start_inheriting(id, parent),
+            AlterAction::Inherit(parent) => {
+                self.refuse_transition_triggers(&self.current(id)?, "an inheritance child", "in inheritance hierarchies")?;
+                self.start_inheriting(id, parent)
+            }
             AlterAction::NoInherit(parent) => self.stop_inheriting(id, parent),
             AlterAction::ValidateConstraint(name) => self.validate_constraint(id, name),
             AlterAction::AlterConstraint { name, deferrable, initially_deferred } => {
@@ -250,6 +253,7 @@ impl DdlRun<'_> {
                 self.no_effect(if *logged { "SET LOGGED" } else { "SET UNLOGGED" });
                 Ok(())
             }
+            AlterAction::TriggerFiring { triggers, firing } => self.set_trigger_firing(id, triggers, *firing),
             AlterAction::RowSecurity { force, on } => self.set_row_security(id, *force, *on),
             AlterAction::AttachPartition { name, bound } => self.attach_partition(id, name, bound),
             AlterAction::DetachPartition { name, how } => self.detach_partition(id, name, *how).await,
@@ -270,6 +274,7 @@ impl DdlRun<'_> {
         let action = match action {
             AlterAction::AddColumn { .. } => "ADD COLUMN",
             AlterAction::DropColumn { .. } => "DROP COLUMN",
+            AlterAction::TriggerFiring { triggers, firing } => firing_words(triggers, *firing),
             AlterAction::AddConstraint(_) => "ADD CONSTRAINT",
             AlterAction::DropConstraint { .. } => "DROP CONSTRAINT",
             AlterAction::ValidateConstraint(_) => "VALIDATE CONSTRAINT",
@@ -381,6 +386,19 @@ impl DdlRun<'_> {
                 column: Some(column.to_owned()),
             }),
         }
+    }
+}
+
+fn firing_words(triggers: &TriggerSelection, firing: TriggerFiring) -> &'static str {
+    match (firing, triggers) {
+        (TriggerFiring::Replica, _) => "ENABLE REPLICA TRIGGER",
+        (TriggerFiring::Always, _) => "ENABLE ALWAYS TRIGGER",
+        (TriggerFiring::Origin, TriggerSelection::Named(_)) => "ENABLE TRIGGER",
+        (TriggerFiring::Origin, TriggerSelection::User) => "ENABLE TRIGGER USER",
+        (TriggerFiring::Origin, TriggerSelection::All) => "ENABLE TRIGGER ALL",
+        (TriggerFiring::Disabled, TriggerSelection::Named(_)) => "DISABLE TRIGGER",
+        (TriggerFiring::Disabled, TriggerSelection::User) => "DISABLE TRIGGER USER",
+        (TriggerFiring::Disabled, TriggerSelection::All) => "DISABLE TRIGGER ALL",
     }
 }
 

@@ -43,6 +43,7 @@ impl DdlRun<'_> {
         copy.materialized = None;
         copy.parents.clear();
         copy.heirs.clear();
+        copy.triggers = Default::default();
         if let RelationKind::Table(table) = &mut copy.kind {
             table.storage_id = scratch;
             table.foreign_keys.clear();

@@ -76,6 +76,7 @@ impl DdlRun<'_> {
             let message = format!("cannot attach inheritance {which} as partition");
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
         }
+        self.refuse_transition_triggers(child, "a partition", "on partitions")?;
         if child.locality.is_some() {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with a locality"));
         }
@@ -299,6 +300,7 @@ impl DdlRun<'_> {
         let columns = relation.column_order.iter().copied().zip(1..).filter(|(id, _)| *id != 0).collect();
         (relation.kind, relation.partitioned, relation.partition) = (new.kind, new.partitioned, None);
         (relation.policies, relation.statistics, relation.column_order) = (new.policies, new.statistics, Vec::new());
+        relation.triggers.list.retain(|trigger| trigger.parent.is_none());
         self.changes.put_relation(relation);
         targets.into_iter().for_each(|target| self.note_reference(target, id));
         let moved = Moved {
@@ -307,7 +309,8 @@ impl DdlRun<'_> {
             columns,
         };
         self.move_sequences(id, &moved)?;
-        self.follow(below.into_iter(), id, &moved)
+        self.follow(below.into_iter(), id, &moved)?;
+        self.prune_trigger_clones(id)
     }
 }
 

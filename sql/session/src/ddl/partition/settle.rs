@@ -25,7 +25,7 @@ impl DdlRun<'_> {
                 self.changes.put_relation(changed);
             }
         }
-        Ok(())
+        self.clone_triggers(id, None).await
     }
 
     async fn settle(&mut self, table: &RelationDescriptor, partitioned: &Partitioned, partition: &mut RelationDescriptor) -> Result<()> {

@@ -95,7 +95,7 @@ impl DdlRun<'_> {
             },
             Ddl::DropAbsent(_) => Ok(()),
             // These statements check rights where they are carried out.
-            Ddl::AlterDatabase { .. } | Ddl::AlterSchema { .. } | Ddl::Routines(_) => Ok(()),
+            Ddl::AlterDatabase { .. } | Ddl::AlterSchema { .. } | Ddl::Routines(_) | Ddl::Trigger(_) => Ok(()),
             Ddl::CreateRole { .. } | Ddl::AlterRole { .. } | Ddl::RenameRole { .. } | Ddl::DropRole { .. } | Ddl::Rights(_) => Ok(()),
             Ddl::SplitAt { .. } => Err(refused("must be superuser to split ranges")),
         }
@@ -133,7 +133,7 @@ impl DdlRun<'_> {
     }
 
     /// `42501` if a name has a schema that the role may not use.
-    fn must_see(&self, name: &ast::ObjectName) -> Result<()> {
+    pub(in crate::ddl) fn must_see(&self, name: &ast::ObjectName) -> Result<()> {
         let schema = self.split_name(name)?.0.and_then(|schema| self.catalog().schema_named(self.database, &schema));
         schema.map_or(Ok(()), |schema| self.rights().use_schema(schema))
     }
@@ -310,6 +310,7 @@ impl DdlRun<'_> {
                 }
             }
             "constraint" => on.map_or(Ok(()), |table| self.must_own(table)),
+            "trigger" => Ok(()),
             "schema" => self.must_own_schema(&last),
             "database" => self.catalog().database_named(&last).map_or(Ok(()), |database| self.must_own_database(database)),
             "role" => {

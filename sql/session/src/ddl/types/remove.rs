@@ -36,6 +36,8 @@ enum Part {
     /// A table's foreign key, which goes with the column that it refers to.
     Key(Oid, Oid),
     Policy(Oid, String),
+    /// A relation's trigger.
+    Trigger(Oid, Oid),
     /// A constraint of a domain.
     DomainCheck(DataType, Oid),
     Routine(Oid),
@@ -53,6 +55,7 @@ impl Part {
             | Part::Index(id, _)
             | Part::View(id)
             | Part::Key(id, _)
+            | Part::Trigger(id, _)
             | Part::Policy(id, _) => Some(*id),
             Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::Removed => None,
         }
@@ -305,6 +308,9 @@ impl DdlRun<'_> {
             for policy in relation.policies.iter().filter(|policy| policy.using.iter().chain(&policy.check).any(|text| mentions(text))) {
                 add((policy.id, 0, 0), format!("policy {} on table {}", policy.name, shown()), Part::Policy(id, policy.name.clone()));
             }
+            for trigger in relation.triggers.list.iter().filter(|trigger| trigger.parent.is_none() && trigger.mentions(mentions)) {
+                add((trigger.id, 0, 0), self.trigger_shown(relation, &trigger.name), Part::Trigger(id, trigger.id));
+            }
             for part in relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)) {
                 for check in part.checks.iter().filter(|check| mentions(&check.expression)) {
                     let table = self.catalog().relations.get(&part.relation).map(|r| self.shown(r)).unwrap_or_default();
@@ -412,6 +418,7 @@ impl DdlRun<'_> {
     fn drop_part(&mut self, part: Part) -> Result<()> {
         match part {
             Part::View(_) | Part::Key(..) | Part::Removed => Ok(()),
+            Part::Trigger(relation, trigger) => self.remove_trigger(relation, trigger),
             Part::DomainCheck(ty, oid) => {
                 let Some(mut descriptor) = self.catalog().types.get(&ty.0).map(|ty| ty.as_ref().clone()) else { return Ok(()) };
                 if let TypeKind::Domain(domain) = &mut descriptor.kind {

@@ -6,6 +6,7 @@ use super::host::{BlockHost, Done, no_cursor, variables_of};
 use super::place::in_piece;
 use super::sink::{Inner, Wanted};
 use crate::error::{Result, SqlError, SqlState};
+use crate::front::variables::Variables;
 use crate::front::{self, Declare, Fetch, FetchDirection, Parsed, Statement};
 use crate::procedural::code::SqlId;
 use crate::procedural::frame::{Frame, Typed};
@@ -19,7 +20,9 @@ impl BlockHost<'_> {
     /// Opens a cursor for a query in the block's text.
     pub(super) async fn open_piece(&mut self, name: Option<&str>, sql: SqlId, frame: &Frame, scroll: Option<bool>) -> Result<String> {
         let piece = &self.pieces[sql.0].sql;
-        let variables = Arc::new(variables_of(&self.names, piece.sight, self.conflict, frame));
+        let variables = Arc::new(
+            variables_of(&self.names, piece.sight, self.conflict, frame).with_transition(self.session.env.routines.transition.clone()),
+        );
         let query = Parsed { variables: Some(variables.clone()), ..piece.parsed.clone()? };
         let values = || -> Arc<[Datum]> { variables.used().iter().map(|used| frame.used(*used)).collect() };
         let opened = self.open_query(name, query, scroll, &[], &values).await;
@@ -29,9 +32,10 @@ impl BlockHost<'_> {
     /// Opens one for a text that the block has made.
     pub(super) async fn open_made(&mut self, name: Option<&str>, text: &str, values: &[Typed], scroll: Option<bool>) -> Result<String> {
         let mut queries = front::parse(text)?;
-        let (Some(query), true) = (queries.pop(), queries.is_empty()) else {
+        let (Some(mut query), true) = (queries.pop(), queries.is_empty()) else {
             return Err(SqlError::new(SqlState::INVALID_CURSOR_DEFINITION, "cannot open multi-query plan as cursor"));
         };
+        query.variables = self.session.env.routines.transition.clone().map(Variables::of_transition);
         let types: Vec<Option<DataType>> = values.iter().map(|value| Some(value.ty)).collect();
         let given = || -> Arc<[Datum]> { values.iter().map(|value| value.value.clone()).collect() };
         self.open_query(name, query, scroll, &types, &given).await

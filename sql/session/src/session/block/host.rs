@@ -104,7 +104,9 @@ impl<'a> BlockHost<'a> {
         {
             return Ok(());
         }
-        let variables = Arc::new(variables_of(&self.names, piece.sql.sight, self.conflict, frame));
+        let variables = Arc::new(
+            variables_of(&self.names, piece.sql.sight, self.conflict, frame).with_transition(self.session.env.routines.transition.clone()),
+        );
         let planned = match &mut piece.sql.parsed {
             Ok(parsed) => {
                 refuse(parsed, true)?;
@@ -214,12 +216,13 @@ impl<'a> BlockHost<'a> {
 
     async fn run_each(&mut self, statements: Vec<Parsed>, values: &[Typed], wanted: &Wanted, rows_max: u64) -> Result<Option<Done>> {
         let mut last = None;
-        for parsed in statements {
+        for mut parsed in statements {
             self.session.look_anew();
             if !is_planned(&parsed) {
                 last = Some(self.run_other(&parsed, wanted.clone()).await?);
                 continue;
             }
+            parsed.variables = self.session.env.routines.transition.clone().map(Variables::of_transition);
             if parsed.parameters > values.len() {
                 return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, format!("there is no parameter ${}", values.len() + 1)));
             }

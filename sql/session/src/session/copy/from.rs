@@ -11,10 +11,11 @@ use super::input::{Input, Target};
 use super::options::{Direction, Format, Options};
 use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor, RelationKind};
 use crate::catalog::partition;
+use crate::catalog::trigger::{TriggerEvent, view_as_target};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::copy::BulkWriter;
+use crate::exec::dml::loader::Loader;
 use crate::exec::subquery::eval_suspending;
-use crate::exec::{ExecContext, fk, sequence};
+use crate::exec::{ExecContext, sequence};
 use crate::front::{self, Copy};
 use crate::plan::eval::eval;
 use crate::plan::expr::Expr;
@@ -44,7 +45,10 @@ impl Session {
                 break named;
             }
         };
-        let relation = partition::with_rows(&*self.catalog().await?, &named);
+        let relation = match named.triggers.replaces(TriggerEvent::Insert) {
+            true => view_as_target(&named),
+            false => partition::with_rows(&*self.catalog().await?, &named),
+        };
         let filter = match &copy.filter {
             Some((source, expr)) => {
                 let catalog = self.catalog().await?;
@@ -126,52 +130,59 @@ impl Session {
                 defaults.push((at, expressions.column_default(relation, column.id)?));
             }
         }
-        let mut writer = BulkWriter::new(relation, expressions.row_checks(relation)?, commit == Commit::WithStatement)?;
+        let checks = expressions.row_checks(relation)?;
+        let per_row: Vec<&Expr> = defaults.iter().map(|(_, default)| default).chain(filter).collect();
         // The same one for all rows.
         let mut row = vec![];
-        // What has to be checked at the end.
-        let mut notes = fk::StatementChecks::default();
+        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        // The state has what must be checked and fired at the end.
+        let (mut writer, mut state) = {
+            let mut lender = self.lender().await?;
+            let mut cx = lender.context(Arc::from([]), Commit::Later, memory.clone(), spill.clone())?;
+            let writer = Box::pin(Loader::begin(relation, checks, &per_row, commit == Commit::WithStatement, &mut cx)).await?;
+            (writer, cx.state)
+        };
         loop {
+            self.send_queued_notices(sink).await?;
             let piece = sink.copy_next().await.map_err(|error| input.place(target, error))?;
             let last = piece.is_none();
             if let Some(piece) = piece {
                 input.feed(&piece).map_err(|error| input.place(target, error))?;
             }
-            let memory = self.memory_budget();
-            let spill = self.db.spill.anew();
             let view = self.env.view.clone();
             let mut lender = self.lender().await?;
-            let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
+            let mut cx = lender.context(Arc::from([]), Commit::Later, memory.clone(), spill.clone())?;
             cx.cancel.go_on().await?;
-            cx.state.checks = std::mem::take(&mut notes);
+            cx.state = state;
+            cx.state.rows_to_come = 0;
             let lookup = cx.lookup.clone();
             let io = Io { session: &view, now: Some(cx.transaction_micros), catalog: Some(&*lookup) };
+            writer.enter(&mut cx);
             let written = async {
                 while input.next(target, &mut row, io, last)? {
                     let written = write_row(&mut writer, &input, &mut row, &defaults, filter, &mut cx).await;
                     written.map_err(|error| input.place(target, error))?;
                     // The number of rows in the piece is not known. So each request for sequence numbers asks for twice as many as the one before.
-                    cx.state.rows_to_come += 1;
+                    cx.state.rows_to_come += u64::from(writer.reads_ahead());
                 }
                 Ok::<(), SqlError>(())
             };
             let written = written.await;
             sequence::give_back(&mut cx).await;
+            writer.leave(&mut cx);
             written?;
             if last {
-                let written = writer.finish(&mut cx).await?;
-                let checks: BoxFuture<'_, Result<()>> = Box::pin(fk::finish_statement(&mut cx));
-                checks.await?;
-                return Ok(written);
+                let finished: BoxFuture<'_, Result<u64>> = Box::pin(writer.finish(&mut cx));
+                return finished.await;
             }
-            notes = std::mem::take(&mut cx.state.checks);
+            state = cx.state;
         }
     }
 }
 
 /// Writes the row that was read last, unless the condition leaves it out.
 async fn write_row(
-    writer: &mut BulkWriter,
+    writer: &mut Loader,
     input: &Input,
     row: &mut Vec<Datum>,
     defaults: &[(usize, Expr)],
@@ -192,10 +203,7 @@ async fn write_row(
     {
         return Ok(());
     }
-    if writer.push(Some(input.number()), row, cx)? {
-        writer.flush(cx).await?;
-    }
-    Ok(())
+    writer.push(input.number(), row, cx).await
 }
 
 fn columns_of(relation: &RelationDescriptor) -> &[ColumnDescriptor] {

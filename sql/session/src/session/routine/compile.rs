@@ -8,7 +8,8 @@ use super::routine_of;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::routine::{Body, EVENT_TRIGGER, Language, Routine, RoutineKind, TRIGGER};
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::variables::Field;
+use crate::exec::routine::TriggerCall;
+use crate::front::variables::{Field, TransitionNames};
 use crate::front::{self, Parsed, Source};
 use crate::functions::coerce::is_polymorphic;
 use crate::plan::routine::Callee;
@@ -43,8 +44,16 @@ pub(super) const TRIGGER_VARIABLES: [(&str, DataType); 10] = [
 pub(super) enum Instance<'a> {
     /// A call with these types.
     Call(&'a Callee),
-    /// The triggers of a relation.
-    Trigger(Oid),
+    /// The triggers of this one's relation that have the same transition tables.
+    Trigger(&'a TriggerCall),
+}
+
+impl Instance<'_> {
+    pub fn transition(self) -> Option<TransitionNames> {
+        let Instance::Trigger(call) = self else { return None };
+        let trigger = call.relation.triggers.named(&call.name).filter(|trigger| trigger.has_transition_table())?;
+        Some(TransitionNames { relation: call.relation.id, old: trigger.old_table.clone(), new: trigger.new_table.clone() })
+    }
 }
 
 /// A routine, and the types or the relation that it was compiled for.
@@ -149,7 +158,11 @@ impl Session {
         let catalog = self.planned_with().await?;
         let key = match instance {
             Instance::Call(callee) => (routine.id, callee.parameters.clone(), callee.columns.clone(), callee.collation.clone()),
-            Instance::Trigger(relation) => (routine.id, vec![DataType(relation)], vec![], None),
+            Instance::Trigger(call) => {
+                let tables = instance.transition().into_iter().flat_map(|names| [names.old, names.new]);
+                let row = DataType(call.relation.id);
+                (routine.id, vec![row], tables.map(|name| (name.unwrap_or_default(), row, NO_TYPMOD)).collect(), None)
+            }
         };
         if let Some(compiled) = self.env.routines.cache.take(&key, catalog.version) {
             return Ok(compiled);
@@ -160,7 +173,7 @@ impl Session {
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers"));
             }
             Instance::Call(callee) => call_header(routine, callee),
-            Instance::Trigger(relation) => trigger_header(routine, variable_type(DataType(relation))),
+            Instance::Trigger(call) => trigger_header(routine, variable_type(DataType(call.relation.id))),
         };
         let (code, sql) = self.compile_body(routine, &header, None).await?;
         let name = match routine.language {

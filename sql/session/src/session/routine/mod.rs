@@ -35,6 +35,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::routine::{Returned, RoutineCall, TriggerCall};
 use crate::exec::spill::RowStore;
+use crate::front::variables::TransitionNames;
 use crate::plan::routine::Callee;
 use crate::procedural::frame::Typed;
 use crate::procedural::signature::Returns;
@@ -63,6 +64,8 @@ pub struct Routines {
     /// The relations of the statements that have called the routines in progress.
     pub(super) in_use: Vec<Arc<[Oid]>>,
     pub(in crate::session) undo: Option<Box<undo::Undo>>,
+    /// The transition tables of the innermost routine, if it runs as a trigger that has some.
+    pub(super) transition: Option<Arc<TransitionNames>>,
     pub(super) notices: notices::Queue,
     cache: Cache,
 }
@@ -73,6 +76,7 @@ impl Routines {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.undo) = (0, None, false, false, None);
         self.is_restricted = false;
         self.in_use.clear();
+        self.transition = None;
     }
 }
 
@@ -123,7 +127,7 @@ impl Session {
         let routine = routine_of(&catalog, trigger.function)?;
         let arguments = trigger_arguments(trigger, &catalog);
         self.env.routines.in_use.push(Arc::from([trigger.relation.id]));
-        let outcome = self.call_queued(&routine, Instance::Trigger(trigger.relation.id), arguments).await;
+        let outcome = self.call_queued(&routine, Instance::Trigger(trigger), arguments).await;
         self.env.routines.in_use.pop();
         outcome
     }
@@ -153,7 +157,9 @@ impl Session {
         }
         let savepoints = self.savepoints();
         let context = self.enter_routine(routine).await?;
+        let transition = std::mem::replace(&mut self.env.routines.transition, instance.transition().map(Arc::new));
         let outcome = self.run_body(routine, instance, arguments, control, client).await;
+        self.env.routines.transition = transition;
         self.leave_routine(context);
         self.forget_savepoints(savepoints);
         outcome

@@ -112,6 +112,8 @@ fn with_context<T>(
 fn pinned_relation(cx: &PlanContext<'_>, old: &RelationDescriptor) -> RelationDescriptor {
     let columns = old.table().map(stored::columns_of).unwrap_or_default();
     let mut new = old.clone();
+    // Triggers were always pinned.
+    let triggers = std::mem::take(&mut new.triggers);
     each_definition(&mut new, &mut |definition, text| {
         let pinned = match definition {
             Definition::Query => query(cx, text),
@@ -125,7 +127,7 @@ fn pinned_relation(cx: &PlanContext<'_>, old: &RelationDescriptor) -> RelationDe
         };
         replace(text, pinned, &old.name);
     });
-    new
+    RelationDescriptor { triggers, ..new }
 }
 
 fn pinned_type(cx: &PlanContext<'_>, old: &TypeDescriptor) -> TypeDescriptor {

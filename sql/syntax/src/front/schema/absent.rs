@@ -44,7 +44,6 @@ const fn kind(words: &'static str, noun: &'static str, form: AbsentForm) -> Abse
 
 /// All of them.
 const KINDS: &[AbsentKind] = &[
-    kind("trigger", "trigger", AbsentForm::OnRelation),
     kind("rule", "rule", AbsentForm::OnRelation),
     kind("operator class", "operator class", AbsentForm::Using),
     kind("operator family", "operator family", AbsentForm::Using),

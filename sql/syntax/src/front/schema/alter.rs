@@ -92,6 +92,9 @@ fn split_rows(r: &mut Reader<'_>) -> Result<Vec<Vec<ast::Expr>>> {
 }
 
 fn action(r: &mut Reader<'_>, object: RelationWord) -> Result<AlterAction> {
+    if let Some(action) = super::trigger::firing_action(r)? {
+        return Ok(action);
+    }
     match r.word() {
         Some("add") => add(r),
         Some("drop") => drop(r),
@@ -147,12 +150,6 @@ fn action(r: &mut Reader<'_>, object: RelationWord) -> Result<AlterAction> {
             }
             None => r.error(),
         },
-        // There are no triggers of users that could be off.
-        Some("enable" | "disable") if r.word_at(1) == Some("trigger") && r.word_at(2) == Some("user") => {
-            let what = if r.word() == Some("enable") { "ENABLE TRIGGER USER" } else { "DISABLE TRIGGER USER" };
-            r.at += 3;
-            Ok(AlterAction::Harmless(Advice::idle(what)))
-        }
         Some("inherit") => {
             r.at += 1;
             Ok(AlterAction::Inherit(r.object_name()?))
@@ -269,6 +266,12 @@ fn alter(r: &mut Reader<'_>) -> Result<AlterAction> {
 
 fn alter_constraint(r: &mut Reader<'_>) -> Result<AlterAction> {
     let name = r.name()?;
+    let (deferrable, initially_deferred) = deferrability(r)?;
+    Ok(AlterAction::AlterConstraint { name, deferrable, initially_deferred })
+}
+
+/// Whether DEFERRABLE and INITIALLY DEFERRED follow.
+pub(super) fn deferrability(r: &mut Reader<'_>) -> Result<(bool, bool)> {
     let (mut deferrable, mut initially_deferred, mut never) = (false, false, false);
     loop {
         if r.accept(&["deferrable"]) {
@@ -284,7 +287,7 @@ fn alter_constraint(r: &mut Reader<'_>) -> Result<AlterAction> {
         } else if r.accept(&["initially", "immediate"]) {
             initially_deferred = false;
         } else {
-            return Ok(AlterAction::AlterConstraint { name, deferrable, initially_deferred });
+            return Ok((deferrable, initially_deferred));
         }
     }
 }

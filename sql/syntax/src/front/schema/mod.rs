@@ -17,6 +17,7 @@
 //!   absent       DROP of kinds of objects that there are none of
 //!   server       databases and roles
 //!   rights       privileges, default settings, policies
+//!   trigger      triggers
 //!   region       regions, localities, zones
 //! ```
 //! Expressions, types and queries are left to the parser below [`Reader`]; everything around them is read here.
@@ -38,6 +39,7 @@ mod sequence;
 mod server;
 mod statistics;
 mod table;
+mod trigger;
 mod types;
 mod view;
 
@@ -60,6 +62,7 @@ fn read(r: &mut Reader<'_>) -> Result<Ddl> {
         return Ok(ddl);
     }
     match (r.word().unwrap_or(""), r.word_at(1).unwrap_or("")) {
+        _ if trigger::is_next(r) => trigger::statement(r),
         ("create" | "alter" | "drop", "type" | "domain") => types::statement(r).map(|s| Ddl::Types(Box::new(s))),
         ("create" | "alter" | "drop", "statistics") => statistics::statement(r),
         ("create" | "alter", "collation") => collation::statement(r),
@@ -121,7 +124,6 @@ fn create(r: &mut Reader<'_>) -> Result<Ddl> {
 const OBJECTS: &[&str] = &[
     "access method",
     "cast",
-    "constraint trigger",
     "conversion",
     "event trigger",
     "foreign data wrapper",
@@ -143,7 +145,6 @@ const OBJECTS: &[&str] = &[
     "text search parser",
     "text search template",
     "transform",
-    "trigger",
     "trusted language",
     "trusted procedural language",
     "user mapping",

@@ -13,6 +13,9 @@ pub use super::routine::{
     RoutineStatement, RoutineWord,
 };
 pub use super::statistics::{StatisticsAction, StatisticsStatement};
+pub use super::trigger::{
+    CreateTrigger, TransitionName, TriggerConstraintClause, TriggerEvent, TriggerFiring, TriggerSelection, TriggerStatement, TriggerTiming,
+};
 pub use super::types::{AttributeAction, AttributeDefinition, DomainClause, TypeAction, TypeStatement};
 use crate::front::statement::Parsed;
 
@@ -27,6 +30,8 @@ pub enum Ddl {
     CreateTableAs(Box<CreateTableAs>),
     /// CREATE INDEX.
     CreateIndex(Box<CreateIndex>),
+    /// CREATE, ALTER and DROP TRIGGER.
+    Trigger(Box<TriggerStatement>),
     /// CREATE VIEW.
     CreateView(Box<CreateView>),
     /// CREATE SEQUENCE.
@@ -720,6 +725,13 @@ pub enum RelationWord {
 /// One ALTER TABLE action.
 #[derive(Clone, Debug)]
 pub enum AlterAction {
+    /// ENABLE or DISABLE TRIGGER.
+    TriggerFiring {
+        /// Which triggers.
+        triggers: TriggerSelection,
+        /// When they fire from now on.
+        firing: TriggerFiring,
+    },
     /// ADD COLUMN.
     AddColumn {
         /// IF NOT EXISTS.

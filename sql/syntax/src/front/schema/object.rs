@@ -149,6 +149,12 @@ pub(super) fn comment(r: &mut Reader<'_>) -> Result<Ddl> {
     match object.as_str() {
         "table" | "column" | "index" | "view" | "sequence" | "schema" | "database" | "constraint" | "role" | "extension" | "type"
         | "domain" | "tablespace" => {}
+        "trigger" => {
+            let name = r.object_name()?;
+            r.expect(&["on"])?;
+            let on = Some(r.object_name()?);
+            return comment_text(r).map(|comment| Ddl::Comment { object, name, on, comment });
+        }
         "materialized" => {
             r.expect(&["view"])?;
             object = "materialized view".into();
@@ -169,7 +175,11 @@ pub(super) fn comment(r: &mut Reader<'_>) -> Result<Ddl> {
     } else {
         None
     };
+    Ok(Ddl::Comment { object, name, on, comment: comment_text(r)? })
+}
+
+/// `IS 'text'` or `IS NULL`.
+fn comment_text(r: &mut Reader<'_>) -> Result<Option<String>> {
     r.expect(&["is"])?;
-    let comment = if r.accept(&["null"]) { None } else { Some(r.string()?) };
-    Ok(Ddl::Comment { object, name, on, comment })
+    if r.accept(&["null"]) { Ok(None) } else { r.string().map(Some) }
 }

@@ -16,6 +16,7 @@ mod migrations;
 mod moved_rows;
 mod privileges;
 mod snapshots;
+mod triggers;
 mod writing_ctes;
 
 use std::sync::Arc;
@@ -69,7 +70,7 @@ pub const ALL: [(&str, Constructor); 12] = [
 ];
 
 /// Scenarios that run only when they are asked for by name. A new entry of [`ALL`] would give the recorded seeds other scenarios.
-pub const ON_REQUEST: [(&str, Constructor); 1] = [("writing_ctes", writing_ctes::new)];
+pub const ON_REQUEST: [(&str, Constructor); 2] = [("triggers", triggers::new), ("writing_ctes", writing_ctes::new)];
 
 /// The scenarios of a seed: consecutive seeds take turns, and some get a second one, whose DDL and locks must not disturb the first.
 pub fn draw(seed: u64, rng: &mut Rng) -> Vec<String> {

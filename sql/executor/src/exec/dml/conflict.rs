@@ -1,0 +1,144 @@
+//! ON CONFLICT: finds and locks the rows that are in the way of new ones.
+
+use bytes::Bytes;
+use meridian_txn::api::LockStrength;
+use rustc_hash::FxHashMap;
+
+use super::key_locks::KeyLocks;
+use super::merge::fill;
+use super::writer::{Entry, TableWriter, UniqueKeys};
+use crate::catalog::descriptor::IndexDescriptor;
+use crate::error::{Result, SqlError, SqlState};
+use crate::exec::context::{ExecContext, table_of};
+use crate::exec::{fk, subquery};
+use crate::plan::node::{ConflictUpdate, Insert, OnConflict};
+use crate::types::Datum;
+
+/// An INSERT with ON CONFLICT.
+pub(super) struct Upsert<'a> {
+    pub writer: &'a TableWriter,
+    pub insert: &'a Insert,
+    pub conflict: &'a OnConflict,
+}
+
+/// The unique keys of some proposed rows, locked.
+pub(super) struct Locked {
+    /// The index entries of each row.
+    pub entries: Vec<Vec<Entry>>,
+    pub known: UniqueKeys,
+    /// The rows that had keys of the arbiters, by those keys.
+    existing: FxHashMap<Bytes, Vec<Datum>>,
+}
+
+/// What is in the way of a proposed row.
+pub(super) enum Met<'a> {
+    Nothing,
+    /// A row, and the statement does nothing.
+    Skip,
+    /// This row, which the statement updates.
+    Update(&'a ConflictUpdate, Vec<Datum>),
+}
+
+/// `21000`
+pub(super) fn affected_twice() -> SqlError {
+    SqlError::new(SqlState::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
+        .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
+}
+
+impl<'a> Upsert<'a> {
+    fn is_arbiter(&self, entry: &Entry) -> bool {
+        let arbiters = &self.conflict.arbiters;
+        entry.unique && (arbiters.is_empty() || arbiters.contains(&self.writer.layouts[entry.layout].id))
+    }
+
+    /// Whether a row is in the way is known at once only by constraints that cannot be put off.
+    fn must_be_immediate(&self, cx: &ExecContext<'_>) -> Result<()> {
+        let asked = |index: &&IndexDescriptor| self.conflict.arbiters.is_empty() || self.conflict.arbiters.contains(&index.id);
+        let Some(index) = table_of(&self.insert.table)?.indexes.iter().filter(asked).find(|index| index.deferrable.is_some()) else {
+            return Ok(());
+        };
+        let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+        let error = SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+        Err(error.of_relation(&cx.catalog, &self.insert.table).constraint(&index.name))
+    }
+
+    /// Reads the keys of all rows in one round, and the rows behind conflicting secondary entries in another.
+    pub async fn lock(&self, rows: &mut [Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Locked> {
+        let Upsert { writer, insert, conflict } = *self;
+        self.must_be_immediate(cx)?;
+        fk::regional::propose_where_found(&insert.table, &conflict.arbiters, &insert.checks, rows, cx).await?;
+        let mut known = UniqueKeys::default();
+        let mut entries = Vec::with_capacity(rows.len());
+        let mut keys = Vec::new();
+        for row in rows.iter() {
+            let of_row = writer.entries(row, &insert.checks, cx)?;
+            keys.extend(of_row.iter().filter(|e| writer.is_checked(e)).map(|e| e.key.clone()));
+            entries.push(of_row);
+        }
+        if conflict.update.is_none() && !cx.autocommit {
+            writer.learn_taken(&keys, &mut known, cx).await?;
+            // The plain reads above do not see that the statement, or a nested one, has deleted a key.
+            known.retain(|key, _| cx.txn.own_write(key) != Some(None));
+            // A row that is known to be skipped locks none of its keys.
+            let is_skipped = |of_row: &[Entry]| of_row.iter().any(|e| self.is_arbiter(e) && known.contains_key(&e.key));
+            let to_insert = entries.iter().filter(|of_row| !is_skipped(of_row)).flatten();
+            keys = to_insert.filter(|e| writer.is_checked(e)).map(|e| e.key.clone()).collect();
+        }
+        let (strength, arbiters) = match &conflict.update {
+            Some(update) => (self.lock_strength(update)?, &conflict.arbiters[..]),
+            None => (LockStrength::NoKeyUpdate, &[][..]),
+        };
+        let existing = KeyLocks { writer, strength, arbiters }.take(keys, &mut known, cx).await?;
+        Ok(Locked { entries, known, existing })
+    }
+
+    /// How strongly `DO UPDATE` locks a row: unless it sets a column of a unique key, other transactions may go on referring to the row.
+    fn lock_strength(&self, update: &ConflictUpdate) -> Result<LockStrength> {
+        let (table, divided) = (table_of(&self.writer.relation)?, self.writer.relation.divided());
+        let is_key = |id: u32| {
+            let mut unique = self.writer.layouts.iter().filter(|layout| layout.unique);
+            unique.any(|layout| layout.keys.iter().any(|key| key.column == id)) || divided.as_ref().is_some_and(|by| by.rests_on(table, id))
+        };
+        Ok(if update.assignments.iter().any(|(id, _)| is_key(*id)) { LockStrength::Update } else { LockStrength::NoKeyUpdate })
+    }
+
+    /// What is in the way of `row`, which has these entries.
+    pub async fn met(&self, row: &[Datum], entries: &[Entry], locked: &Locked, cx: &mut ExecContext<'_>) -> Result<Met<'a>> {
+        let Upsert { writer, insert, conflict } = *self;
+        let taken = entries.iter().find(|e| self.is_arbiter(e) && matches!(locked.known.get(&e.key), Some(Some(_))));
+        match (taken, &conflict.update) {
+            (None, None) if fk::exclude::excludes(table_of(&insert.table)?) => {
+                let is_excluded = fk::exclude::is_excluded(&insert.table, &conflict.arbiters, row, &insert.checks, cx).await?;
+                Ok(if is_excluded { Met::Skip } else { Met::Nothing })
+            }
+            (None, _) => Ok(Met::Nothing),
+            (Some(_), None) => Ok(Met::Skip),
+            // A key without an existing row was put there by this very statement.
+            (Some(entry), Some(update)) => match locked.existing.get(&entry.key) {
+                Some(old) if !cx.state.written.contains_row(writer, old)? => Ok(Met::Update(update, old.clone())),
+                _ => Err(affected_twice()),
+            },
+        }
+    }
+
+    /// The new version of the row in the way, unless the condition of `DO UPDATE` leaves it alone.
+    pub async fn updated(
+        &self,
+        update: &ConflictUpdate,
+        old: &[Datum],
+        excluded: &[Datum],
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Option<Vec<Datum>>> {
+        let both = [old, excluded].concat();
+        if let Some(predicate) = &update.predicate
+            && !matches!(subquery::eval_suspending(predicate, &both, cx).await?, Datum::Bool(true))
+        {
+            return Ok(None);
+        }
+        // A subquery in the assignments may run a writing CTE, which must leave this row alone.
+        cx.state.written.record(self.writer, old)?;
+        let mut new = old.to_vec();
+        fill(table_of(&self.insert.table)?, &update.assignments, &both, &mut new, cx).await?;
+        Ok(Some(new))
+    }
+}

@@ -1,0 +1,192 @@
+//! Statements that run other statements while they write: through triggers, or through volatile functions.
+//!
+//! A nested statement can read and write the table that the outer one is changing. The outer statement is then *re-entrant*:
+//!
+//! | | rule |
+//! |---|---|
+//! | Q1 | It writes row by row ([`super::row_by_row`]), so every earlier row is in the transaction's buffer, with its index entries, before a call |
+//! | Q2 | Its source has the rows of its snapshot. A locking scan sees later writes too, so it is used only to read the whole source before the first call |
+//! | Q3 | It never writes from an image of a row that a nested statement has changed since: `27000` |
+//!
+//! A function that is declared STABLE or IMMUTABLE does not make its caller re-entrant. If it writes all the same, through a volatile function, it may
+//! not write the caller's tables.
+
+use std::collections::VecDeque;
+
+use meridian_clock::controls::{self, Control};
+use smallvec::SmallVec;
+
+use super::writer::TableWriter;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::trigger::TriggerEvent;
+use crate::error::{Result, SqlError, SqlState};
+use crate::exec::batch::RowBatch;
+use crate::exec::context::ExecContext;
+use crate::exec::trigger::TableInUse;
+use crate::exec::walk;
+use crate::functions::Volatility;
+use crate::plan::expr::{Expr, FunctionRef};
+use crate::plan::node::{MergeAction, Node, Plan, ProjectSetExpr};
+use crate::plan::routine::is_routine;
+use crate::types::Datum;
+
+/// Whether a statement that writes is re-entrant, and where its writer stands.
+#[derive(Debug, Default)]
+pub struct Reentry {
+    /// The statement is re-entrant.
+    pub(crate) is_possible: bool,
+    /// It calls a volatile function.
+    pub(crate) calls_volatile: bool,
+    /// It calls any function of a user.
+    pub(crate) calls_routines: bool,
+    /// The tables that it writes.
+    pub(crate) tables: SmallVec<[Oid; 2]>,
+    /// Q2: the writer is reading its whole source, and no nested statement can run meanwhile.
+    pub(crate) is_draining: bool,
+    /// The input of the `LockRows` that locks the rows which the writer is about to change, and the kind of change.
+    pub(crate) target: Option<(usize, TriggerEvent)>,
+}
+
+impl Reentry {
+    /// For a plan that writes.
+    pub fn of(plan: &Plan) -> Self {
+        let mut found = Reentry::default();
+        walk::any_node(plan, &mut |node| {
+            each_routine(node, &mut |function| {
+                found.calls_routines = true;
+                found.calls_volatile |= function.0.volatility == Volatility::Volatile;
+            });
+            if let Some((table, events)) = target_of(node) {
+                found.tables.push(table.id);
+                found.is_possible |= events.iter().any(|event| table.triggers.may_fire(*event));
+            }
+            false
+        });
+        found.is_possible |= found.calls_volatile;
+        found
+    }
+
+    /// Declares the statement's tables in use. The caller truncates the list to its former length when the statement ends.
+    pub(crate) fn enter(cx: &mut ExecContext<'_>) -> Result<usize> {
+        let (reentry, entered) = (&cx.state.reentry, cx.deferred.triggers.in_use.len());
+        reentry.tables.iter().try_for_each(|table| refuse_if_batched(*table, cx))?;
+        if reentry.is_possible || reentry.calls_routines {
+            let is_batched = !reentry.is_possible;
+            cx.deferred.triggers.in_use.extend(reentry.tables.iter().map(|table| TableInUse { table: *table, is_batched }));
+        }
+        Ok(entered)
+    }
+
+    /// The statement has written its batches, so the triggers of its foreign key actions may write its tables. `entered` is from [`Self::enter`].
+    pub(crate) fn end_batches(entered: usize, cx: &mut ExecContext<'_>) {
+        cx.deferred.triggers.in_use.iter_mut().skip(entered).for_each(|used| used.is_batched = false);
+    }
+}
+
+/// Calls `visit` with each function of a user that a node itself calls.
+fn each_routine(node: &Plan, visit: &mut dyn FnMut(FunctionRef)) {
+    let mut note = |function: FunctionRef| {
+        if is_routine(function.0) {
+            visit(function);
+        }
+    };
+    match &node.node {
+        Node::FunctionScan { function, .. } => note(*function),
+        Node::ProjectSet { exprs, .. } => {
+            for expr in exprs {
+                if let ProjectSetExpr::Set { function, .. } = expr {
+                    note(*function);
+                }
+            }
+        }
+        _ => {}
+    }
+    walk::for_each_expr(node, &mut |expr| {
+        walk::any(expr, &mut |part| {
+            if let Expr::ExecutorCall { function, .. } = part {
+                note(*function);
+            }
+            false
+        });
+    });
+}
+
+/// Whether a plan calls a volatile function of a user.
+pub(super) fn calls_volatile(plan: &Plan) -> bool {
+    walk::any_node(plan, &mut |node| {
+        let mut found = false;
+        each_routine(node, &mut |function| found |= function.0.volatility == Volatility::Volatile);
+        found
+    })
+}
+
+/// The table that a node writes, and its events in the order of their BEFORE STATEMENT triggers.
+pub(super) fn target_of(node: &Plan) -> Option<(&std::sync::Arc<RelationDescriptor>, SmallVec<[TriggerEvent; 3]>)> {
+    use TriggerEvent::{Delete, Insert, Update};
+    let (table, [inserts, updates, deletes]) = match &node.node {
+        Node::Insert(insert) => (&insert.table, [true, insert.conflict.as_ref().is_some_and(|on| on.update.is_some()), false]),
+        Node::Update(update) => (&update.table, [false, true, false]),
+        Node::Delete(delete) => (&delete.table, [false, false, true]),
+        Node::Merge(merge) => {
+            let has = |wanted: fn(&MergeAction) -> bool| merge.clauses.iter().any(|clause| wanted(&clause.action));
+            let (inserts, updates) = (has(|a| matches!(a, MergeAction::Insert(_))), has(|a| matches!(a, MergeAction::Update(_))));
+            (&merge.table, [inserts, updates, has(|a| matches!(a, MergeAction::Delete))])
+        }
+        _ => return None,
+    };
+    let events = [(inserts, Insert), (updates, Update), (deletes, Delete)];
+    Some((table, events.into_iter().filter_map(|(happens, event)| happens.then_some(event)).collect()))
+}
+
+/// Refuses to write a table that an outer statement is writing in batches.
+pub(crate) fn refuse_if_batched(table: Oid, cx: &ExecContext<'_>) -> Result<()> {
+    if !cx.deferred.triggers.in_use.iter().any(|used| used.table == table && used.is_batched) {
+        return Ok(());
+    }
+    let message =
+        format!("a non-volatile function cannot change table \"{}\" while the calling statement changes it", cx.relation(table)?.name);
+    Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Declare the function VOLATILE."))
+}
+
+/// Q3: fails if the transaction's present version of a locked row is not `old`. Messages say that the row was to be `changed`.
+pub(super) fn must_be_unchanged(writer: &TableWriter, old: &[Datum], changed: &str, cx: &ExecContext<'_>) -> Result<()> {
+    if cx.state.routine_calls == 0 || controls::off(Control::NestedWrites) {
+        return Ok(());
+    }
+    let (key, primary) = (writer.primary_key(old)?, &writer.layouts[0]);
+    match cx.txn.own_write(&key) {
+        None => Ok(()),
+        // Both are encoded anew, since a stored row lacks the columns that were added later.
+        Some(Some(value)) if primary.value(&writer.decode(&key, &value)?) == primary.value(old) => Ok(()),
+        Some(_) => Err(already_modified(changed)),
+    }
+}
+
+/// `27000` for a row that was to be `changed`.
+pub(crate) fn already_modified(changed: &str) -> SqlError {
+    let message = format!("tuple to be {changed} was already modified by an operation triggered by the current command");
+    SqlError::new(SqlState::of("27000"), message)
+        .hint("Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.")
+}
+
+/// Rows that wait for a condition which calls a volatile function: each call must see what the statement has done with the rows before.
+#[derive(Default)]
+pub(crate) struct WaitingRows(VecDeque<RowBatch>);
+
+impl WaitingRows {
+    /// Leaves the first row in `batch` and keeps the others, if the statement calls a volatile function.
+    pub fn keep_rest(&mut self, batch: &mut RowBatch, cx: &ExecContext<'_>) {
+        if cx.state.reentry.calls_volatile && batch.len > 1 {
+            self.0.extend(batch.rows().skip(1).map(RowBatch::of_row));
+            batch.truncate(1);
+        }
+    }
+
+    pub fn next(&mut self) -> Option<RowBatch> {
+        self.0.pop_front()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}

@@ -1,0 +1,296 @@
+//! INSERT, UPDATE, DELETE and MERGE of a re-entrant statement ([`super::reentry`]).
+//!
+//! Each source row is written, and its RETURNING list computed, before the next one is looked at. The source itself is read in one of two ways:
+//!
+//! | the source | is read |
+//! |---|---|
+//! | calls a volatile function, or draws from a sequence that a trigger or RETURNING may look at | one row at a time |
+//! | otherwise, if it locks rows | completely before the first row is written (Q2) |
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use rustc_hash::FxHashSet;
+use smallvec::SmallVec;
+
+use super::conflict::{Met, Upsert, affected_twice};
+use super::insert::{fill_row, source_ordinals};
+use super::reentry::{calls_volatile, must_be_unchanged, target_of};
+use super::row_writer::{RowWriter, UpdatedBy, is_view};
+use super::writer::TableWriter;
+use super::written_rows::written_later;
+use super::{delete, merge};
+use crate::catalog::trigger::TriggerEvent;
+use crate::error::Result;
+use crate::exec::batch::RowBatch;
+use crate::exec::context::{ExecContext, node_id, table_of};
+use crate::exec::relational::basic::mismatch;
+use crate::exec::spill::RowStore;
+use crate::exec::{Operator, sequence, subquery, walk};
+use crate::plan::expr::Expr;
+use crate::plan::node::{Derived, Insert, Merge, MergeAction, Node, OnConflict, Plan, RowChecks};
+use crate::types::Datum;
+
+/// The part of a writing operator that runs it in a re-entrant statement.
+#[derive(Default)]
+pub(super) struct RowByRow(Option<Box<Running>>);
+
+struct Running {
+    writer: RowWriter,
+    events: SmallVec<[TriggerEvent; 3]>,
+    /// The rows of the source, if it was read completely.
+    drained: Option<RowStore>,
+    /// Rows that are asked of the source at a time.
+    wanted: u64,
+    /// What DELETE finds index entries with.
+    index_expressions: Arc<RowChecks>,
+    is_done: bool,
+}
+
+/// What all four nodes have.
+struct Parts<'p> {
+    source: &'p Plan,
+    returning: Option<&'p [Expr]>,
+    derived: &'p Derived,
+}
+
+impl<'p> Parts<'p> {
+    fn of(plan: &'p Plan) -> Result<Self> {
+        Ok(match &plan.node {
+            Node::Insert(node) => Parts { source: &node.source, returning: node.returning.as_deref(), derived: &node.derived },
+            Node::Update(node) => Parts { source: &node.source, returning: node.returning.as_deref(), derived: &node.derived },
+            Node::Delete(node) => Parts { source: &node.source, returning: node.returning.as_deref(), derived: &node.derived },
+            Node::Merge(node) => Parts { source: &node.source, returning: None, derived: &node.derived },
+            _ => return Err(mismatch()),
+        })
+    }
+}
+
+impl RowByRow {
+    /// Whether it runs the operator. Its statement triggers are due then, even if the source has no more rows.
+    pub fn has_begun(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// [`Operator::next`] of the node `plan`.
+    pub fn next<'a>(
+        &'a mut self,
+        source: &'a mut dyn Operator,
+        plan: &'a Plan,
+        cx: &'a mut ExecContext<'_>,
+    ) -> BoxFuture<'a, Result<Option<RowBatch>>> {
+        Box::pin(async move {
+            let running = match &mut self.0 {
+                Some(running) => running,
+                none => none.insert(Box::new(Running::start(source, plan, cx).await?)),
+            };
+            running.next(source, plan, cx).await
+        })
+    }
+}
+
+/// The ids of the columns that a node sets in rows that exist.
+fn assigned_columns(plan: &Plan) -> Vec<u32> {
+    let ids = |assignments: &[(u32, Expr)]| assignments.iter().map(|(id, _)| *id).collect::<Vec<_>>();
+    match &plan.node {
+        Node::Insert(insert) => insert.conflict.iter().flat_map(|on| &on.update).flat_map(|update| ids(&update.assignments)).collect(),
+        Node::Update(update) => ids(&update.assignments),
+        Node::Merge(merge) => {
+            let of_action = |action: &MergeAction| if let MergeAction::Update(values) = action { ids(values) } else { Vec::new() };
+            merge.clauses.iter().flat_map(|clause| of_action(&clause.action)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn uses_sequences(source: &Plan) -> bool {
+    walk::any_node(source, &mut |node| {
+        let mut found = false;
+        walk::for_each_expr(node, &mut |expr| found |= sequence::is_used_in(Some(std::slice::from_ref(expr))));
+        found
+    })
+}
+
+fn locks_rows(source: &Plan) -> bool {
+    walk::any_node(source, &mut |plan| match &plan.node {
+        Node::LockRows { .. } => true,
+        Node::Scan(scan) => scan.lock.is_some(),
+        _ => false,
+    })
+}
+
+/// The input of the `LockRows` that locks the target of UPDATE or DELETE.
+fn target_lock(source: &Plan) -> Option<usize> {
+    match &source.node {
+        Node::LockRows { input, .. } => Some(node_id(input)),
+        Node::Project { input, .. } | Node::Filter { input, .. } => target_lock(input),
+        _ => None,
+    }
+}
+
+impl Running {
+    async fn start(source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Self> {
+        let (parts, (relation, events)) = (Parts::of(plan)?, target_of(plan).ok_or_else(mismatch)?);
+        let table = if is_view(relation) { None } else { Some(parts.derived.get(|| TableWriter::new(relation))?) };
+        let writer = RowWriter::new(relation, table, &assigned_columns(plan), cx)?;
+        for event in &events {
+            writer.triggers.before_statement(*event, cx).await?;
+        }
+        let sees_sequences = cx.state.reentry.calls_volatile
+            || is_view(relation)
+            || events.iter().any(|event| relation.triggers.may_change_rows(*event))
+            || sequence::is_used_in(parts.returning);
+        let interleaves = calls_volatile(parts.source) || (sees_sequences && uses_sequences(parts.source));
+        let index_expressions =
+            if matches!(plan.node, Node::Delete(_)) { delete::index_expressions(relation, cx)? } else { Arc::default() };
+        let wanted = if interleaves { 1 } else { u64::MAX };
+        let mut running = Running { writer, events, drained: None, wanted, index_expressions, is_done: false };
+        if !interleaves && locks_rows(parts.source) {
+            cx.state.reentry.is_draining = cx.state.writes_once;
+            let drained = running.drain(source, plan, cx).await;
+            cx.state.reentry.is_draining = false;
+            running.drained = Some(drained?);
+        }
+        Ok(running)
+    }
+
+    async fn drain(&mut self, source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<RowStore> {
+        let mut rows = RowStore::new(Parts::of(plan)?.source.columns.len(), &cx.memory, &cx.spill);
+        while let Some(batch) = self.pull(source, plan, cx).await? {
+            cx.cancel.go_on().await?;
+            rows.push(batch)?;
+        }
+        rows.rewind().map(|()| rows)
+    }
+
+    async fn pull(&mut self, source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if let Some(rows) = &mut self.drained {
+            return rows.take_next();
+        }
+        let input = Parts::of(plan)?.source;
+        let changes = matches!(plan.node, Node::Update(_) | Node::Delete(_)) && self.writer.table.is_some();
+        let target = target_lock(input).filter(|_| changes).zip(self.events.first().copied());
+        let around = (std::mem::replace(&mut cx.pace.wanted, self.wanted), std::mem::replace(&mut cx.state.reentry.target, target));
+        let batch = source.next(input, cx).await;
+        (cx.pace.wanted, cx.state.reentry.target) = around;
+        batch
+    }
+
+    async fn next(&mut self, source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if self.is_done {
+            return Ok(None);
+        }
+        let Some(mut batch) = self.pull(source, plan, cx).await? else {
+            self.is_done = true;
+            for event in self.events.iter().rev() {
+                self.writer.triggers.after_statement(*event, cx).await?;
+            }
+            return Ok(None);
+        };
+        if let Node::Insert(insert) = &plan.node {
+            batch = new_rows(insert, &batch)?;
+            if insert.conflict.is_none() {
+                self.writer.lock_ahead(&batch.rows().collect::<Vec<_>>(), cx).await?;
+            }
+        }
+        let returning: Option<Vec<&Expr>> = Parts::of(plan)?.returning.map(|exprs| exprs.iter().collect());
+        let suspends = walk::any_suspends(returning.iter().flatten().copied());
+        let mut returned = RowBatch::new(returning.as_ref().map_or(0, Vec::len));
+        for at in 0..batch.len {
+            cx.cancel.go_on().await?;
+            let Some(row) = self.write(plan, batch.row(at), cx).await? else { continue };
+            cx.state.affected += 1;
+            if let Some(exprs) = &returning {
+                returned.push_owned(subquery::project(exprs, suspends, &RowBatch::of_row(&row), cx).await?.datums);
+            }
+        }
+        Ok(Some(returned))
+    }
+
+    /// Does what the node says with one source row. Returns the row that RETURNING sees, unless no row was changed.
+    async fn write(&mut self, plan: &Plan, source: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
+        let relation = self.writer.relation.clone();
+        let (table, mut row) = (table_of(&relation)?, source.to_vec());
+        let width = table.columns.len();
+        let is_changed = match &plan.node {
+            Node::Insert(insert) => match &insert.conflict {
+                Some(conflict) => Box::pin(self.upsert(insert, conflict, &mut row, cx)).await?,
+                None => self.writer.insert(&mut row, &insert.checks, cx).await?,
+            },
+            Node::Merge(merge) => Box::pin(self.merge(merge, source, cx)).await?,
+            _ if self.is_written(&source[..width], cx)? => false,
+            Node::Update(update) => {
+                merge::fill(table, &update.assignments, source, &mut row, cx).await?;
+                // A subquery may have run a writing CTE.
+                !self.is_written(&source[..width], cx)?
+                    && self.writer.update(&source[..width], &mut row[..width], UpdatedBy::Update, &update.checks, cx).await?
+            }
+            _ => self.writer.delete(&source[..width], &self.index_expressions, cx).await?,
+        };
+        Ok(is_changed.then_some(row))
+    }
+
+    /// Whether the statement itself has changed the row already.
+    fn is_written(&self, row: &[Datum], cx: &ExecContext<'_>) -> Result<bool> {
+        self.writer.table.as_ref().map_or(Ok(false), |table| cx.state.written.contains_row(table, row))
+    }
+
+    /// INSERT … ON CONFLICT. Leaves the row that was inserted or updated in `row`.
+    async fn upsert(&mut self, insert: &Insert, conflict: &OnConflict, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
+        let Some(table) = self.writer.table.clone() else { return self.writer.insert(row, &insert.checks, cx).await };
+        if !self.writer.propose(row, &insert.checks, cx).await? {
+            return Ok(false);
+        }
+        let upsert = Upsert { writer: &table, insert, conflict };
+        let mut locked = upsert.lock(std::slice::from_mut(row), cx).await?;
+        let entries = locked.entries.pop().unwrap_or_default();
+        let (update, old) = match upsert.met(row, &entries, &locked, cx).await? {
+            Met::Nothing => {
+                table.insert(row, entries, &mut locked.known, cx)?;
+                return self.writer.inserted(row, &insert.checks, cx).await.map(|()| true);
+            }
+            Met::Skip => return Ok(false),
+            Met::Update(update, old) => (update, old),
+        };
+        if cx.state.routine_calls > 0 && !written_later(vec![table.primary_key(&old)?], cx).await?.is_empty() {
+            return Err(affected_twice());
+        }
+        let Some(new) = upsert.updated(update, &old, row, cx).await? else { return Ok(false) };
+        *row = new;
+        self.writer.update(&old, row, UpdatedBy::Conflict, &insert.checks, cx).await
+    }
+
+    async fn merge(&mut self, merge: &Merge, source: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
+        let (writer, table) = (self.writer.table.clone().ok_or_else(mismatch)?, table_of(&merge.table)?);
+        let chosen = merge::choose(merge, &writer, &RowBatch::of_row(source), &mut FxHashSet::default(), cx).await?;
+        let old = &source[..table.columns.len()];
+        match chosen.into_iter().flatten().next() {
+            None | Some(MergeAction::Nothing) => Ok(false),
+            Some(MergeAction::Delete) => self.writer.delete(old, &merge.checks, cx).await,
+            Some(MergeAction::Update(values)) => {
+                let mut new = old.to_vec();
+                merge::fill(table, values, source, &mut new, cx).await?;
+                if !merge.table.triggers.may_change_rows(TriggerEvent::Update) {
+                    must_be_unchanged(&writer, old, "updated or deleted", cx)?;
+                }
+                self.writer.update(old, &mut new, UpdatedBy::Update, &merge.checks, cx).await
+            }
+            Some(MergeAction::Insert(values)) => {
+                let mut new = vec![Datum::Null; old.len()];
+                merge::fill(table, values, source, &mut new, cx).await?;
+                self.writer.insert(&mut new, &merge.checks, cx).await
+            }
+        }
+    }
+}
+
+/// Rows with all columns of the table, from those of an INSERT's source.
+fn new_rows(insert: &Insert, source: &RowBatch) -> Result<RowBatch> {
+    let (width, ordinals) = (table_of(&insert.table)?.columns.len(), source_ordinals(insert)?);
+    let (mut rows, mut row) = (RowBatch::with_capacity(width, source.len), Vec::new());
+    for values in source.rows() {
+        fill_row(&mut row, width, &ordinals, values);
+        rows.push(&row);
+    }
+    Ok(rows)
+}

@@ -1,0 +1,294 @@
+//! Changes one row at a time, with its triggers: for re-entrant statements, COPY and foreign key actions.
+//!
+//! Code of users runs first: BEFORE triggers, policies, checks, index expressions. Only then are the unique keys read and the row's image compared (Q3),
+//! and nothing runs between that and the write.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking};
+
+use super::checks::{check_constraints, check_policies, check_views, must_stay_in_partition};
+use super::key_locks::KeyLocks;
+use super::reentry::must_be_unchanged;
+use super::writer::{Entry, TableWriter, UniqueKeys};
+use crate::catalog::descriptor::RelationDescriptor;
+use crate::catalog::partition::with_rows;
+use crate::catalog::trigger::Trigger;
+use crate::catalog::trigger::TriggerEvent::{self, Delete, Insert, Update};
+use crate::error::{Result, SqlError, SqlState};
+use crate::exec::context::ExecContext;
+use crate::exec::trigger::{Holder, TableTriggers, Verdict};
+use crate::exec::{fk, subquery};
+use crate::plan::node::{INSERT_POLICY, RowChecks, UPDATE_POLICY};
+use crate::types::Datum;
+
+/// Writes the rows of one target of one statement.
+pub(crate) struct RowWriter {
+    pub relation: Arc<RelationDescriptor>,
+    /// `None` for a view, whose INSTEAD OF triggers take the rows.
+    pub table: Option<Arc<TableWriter>>,
+    pub triggers: TableTriggers,
+    /// Unique keys that were locked ahead, with their values at that time.
+    locked: UniqueKeys,
+}
+
+/// The statement that updates a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UpdatedBy {
+    /// UPDATE, or a foreign key action.
+    Update,
+    /// ON CONFLICT DO UPDATE, which cannot move a row to another partition.
+    Conflict,
+}
+
+/// Whether the relation is a view that stands for a table ([`crate::catalog::trigger::view_as_target`]).
+pub(crate) fn is_view(relation: &RelationDescriptor) -> bool {
+    TriggerEvent::ALL.into_iter().any(|event| relation.triggers.replaces(event))
+}
+
+impl RowWriter {
+    /// `assigned`: the ids of the columns that the statement sets.
+    pub fn new(
+        relation: &Arc<RelationDescriptor>,
+        table: Option<Arc<TableWriter>>,
+        assigned: &[u32],
+        cx: &ExecContext<'_>,
+    ) -> Result<Self> {
+        let triggers = TableTriggers::new(relation, assigned, cx)?;
+        Ok(RowWriter { relation: relation.clone(), table, triggers, locked: UniqueKeys::default() })
+    }
+
+    /// Locks the unique keys of the next new rows in one round, instead of one round for each row.
+    pub async fn lock_ahead(&mut self, rows: &[&[Datum]], cx: &mut ExecContext<'_>) -> Result<()> {
+        self.locked.clear();
+        if rows.len() < 2 {
+            return Ok(());
+        }
+        let Some(writer) = self.table.as_ref().filter(|_| !self.relation.triggers.may_change_rows(Insert)) else { return Ok(()) };
+        let mut keys = Vec::new();
+        for row in rows {
+            let unique = writer.layouts.iter().filter(|layout| layout.is_arbiter(row) && !(layout.primary && writer.hidden_key));
+            // A key that is not computed yet, or is too long, is left to its row.
+            let complete = unique.filter(|layout| layout.keys.iter().all(|key| !row[key.ordinal].is_null()));
+            keys.extend(complete.filter_map(|layout| layout.key(row).ok()));
+        }
+        KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut self.locked, cx).await.map(drop)
+    }
+
+    /// The relation whose triggers fire for a new version of a row.
+    async fn destination(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Option<Arc<Holder>>> {
+        let number = match checks.generated.first().filter(|_| self.triggers.differ_by_partition()) {
+            Some((_, number)) => Some(subquery::eval_suspending(number, row, cx).await?),
+            None => None,
+        };
+        self.triggers.holder(number.as_ref(), cx)
+    }
+
+    /// Inserts a row, and leaves it as it was written. `false`: a trigger has skipped it.
+    pub async fn insert(&mut self, row: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
+        if !self.propose(row, checks, cx).await? {
+            return Ok(false);
+        }
+        self.write_new(row, checks, cx).await.map(|()| true)
+    }
+
+    /// The first half of [`Self::insert`]: BEFORE triggers, policies, generated columns and checks.
+    pub async fn propose(&mut self, row: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
+        if let Some(holder) = self.destination(row, checks, cx).await?
+            && !self.before_insert(&holder, row, checks, cx).await?
+        {
+            return Ok(false);
+        }
+        if self.table.is_some() {
+            check_policies(INSERT_POLICY, checks, row, cx).await?;
+            check_constraints(&self.relation, checks, row, cx)?;
+        }
+        Ok(true)
+    }
+
+    async fn before_insert(&mut self, holder: &Holder, row: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
+        match self.triggers.before_row(holder, Insert, None, Some(row), cx).await? {
+            Verdict::Skip => Ok(false),
+            Verdict::Proceed(Some(last)) if holder.relation.partition.is_some() => {
+                must_stay_in(holder, last, row, checks, cx).await.map(|()| true)
+            }
+            Verdict::Proceed(_) => Ok(true),
+        }
+    }
+
+    /// The second half of [`Self::insert`].
+    pub async fn write_new(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        if let Some(writer) = &self.table {
+            let entries = writer.entries(row, checks, cx)?;
+            let keys: Vec<Bytes> = entries.iter().filter(|entry| writer.is_checked(entry)).map(|entry| entry.key.clone()).collect();
+            // Only this transaction can have changed a key since it was locked.
+            let present =
+                |key: &Bytes| self.locked.get(key).map(|then| (key.clone(), cx.txn.own_write(key).unwrap_or_else(|| then.clone())));
+            let mut known: UniqueKeys = keys.iter().filter_map(present).collect();
+            KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
+            writer.insert(row, entries, &mut known, cx)?;
+        }
+        self.inserted(row, checks, cx).await
+    }
+
+    /// What follows the entries of a new row.
+    pub async fn inserted(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        if let Some(writer) = &self.table {
+            fk::note_insert(&self.relation, row, cx)?;
+            cx.state.written.record(writer, row)?;
+        }
+        self.triggers.capture(Insert, None, Some(row), cx)?;
+        if let Some(holder) = self.triggers.holder(row.first(), cx)? {
+            holder.after_row(Insert, None, Some(row), cx).await?;
+        }
+        check_views(&self.relation, checks, row, cx).await
+    }
+
+    /// Fires the BEFORE or INSTEAD OF triggers for a change of a row that exists. `false`: a trigger has skipped it.
+    async fn before_change(
+        &self,
+        holder: Option<&Holder>,
+        event: TriggerEvent,
+        old: &[Datum],
+        new: Option<&mut [Datum]>,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<bool> {
+        let Some(holder) = holder else { return Ok(true) };
+        if let Some(writer) = self.table.as_ref().filter(|_| holder.has_before_row(event)) {
+            must_be_unchanged(writer, old, "updated", cx)?;
+        }
+        Ok(matches!(self.triggers.before_row(holder, event, Some(old), new, cx).await?, Verdict::Proceed(_)))
+    }
+
+    /// Replaces the locked row `old`, and leaves `new` as it was written. `false`: a trigger has skipped it.
+    pub async fn update(
+        &mut self,
+        old: &[Datum],
+        new: &mut [Datum],
+        by: UpdatedBy,
+        checks: &RowChecks,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<bool> {
+        let source = self.triggers.holder(old.first(), cx)?;
+        if !self.before_change(source.as_deref(), Update, old, Some(new), cx).await? {
+            return Ok(false);
+        }
+        if by == UpdatedBy::Conflict {
+            must_stay_in_partition(&self.relation, checks, new, cx)?;
+        }
+        let destination = self.destination(new, checks, cx).await?;
+        match (source, destination) {
+            (Some(source), Some(destination)) if source.relation.id != destination.relation.id => {
+                if !Box::pin(self.move_row(&source, &destination, old, new, checks, cx)).await? {
+                    return Ok(false);
+                }
+            }
+            (holder, _) => {
+                self.write_change(old, new, checks, cx).await?;
+                if let Some(holder) = holder {
+                    holder.after_row(Update, Some(old), Some(new), cx).await?;
+                }
+            }
+        }
+        self.triggers.capture(Update, Some(old), Some(new), cx)?;
+        check_views(&self.relation, checks, new, cx).await.map(|()| true)
+    }
+
+    /// A row that changes its partition fires the DELETE triggers of one, and the INSERT triggers of the other.
+    async fn move_row(
+        &mut self,
+        source: &Holder,
+        destination: &Holder,
+        old: &[Datum],
+        new: &mut [Datum],
+        checks: &RowChecks,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<bool> {
+        if !self.before_change(Some(source), Delete, old, None, cx).await? {
+            return Ok(false);
+        }
+        let arrives = self.before_insert(destination, new, checks, cx).await?;
+        if arrives {
+            self.write_change(old, new, checks, cx).await?;
+        } else {
+            self.remove(old, checks, cx).await?;
+            self.triggers.capture(Update, Some(old), None, cx)?;
+        }
+        source.after_row(Delete, Some(old), None, cx).await?;
+        if arrives {
+            destination.after_row(Insert, None, Some(new), cx).await?;
+        }
+        Ok(arrives)
+    }
+
+    async fn write_change(&self, old: &[Datum], new: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        let Some(writer) = &self.table else { return Ok(()) };
+        check_policies(UPDATE_POLICY, checks, new, cx).await?;
+        check_constraints(&self.relation, checks, new, cx)?;
+        let (before, after) = (writer.entries(old, checks, cx)?, writer.entries(new, checks, cx)?);
+        must_be_unchanged(writer, old, "updated", cx)?;
+        lock_for_key_change(&before, &after, cx).await?;
+        let mut known = UniqueKeys::default();
+        writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
+        writer.change(&before, new, after, &mut known, cx)?;
+        cx.state.written.record(writer, old)?;
+        cx.state.written.record(writer, new)?;
+        fk::note_update(&self.relation, old, new, cx)
+    }
+
+    /// Deletes the locked row `old`. `false`: a trigger has skipped it.
+    pub async fn delete(&mut self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
+        let holder = self.triggers.holder(old.first(), cx)?;
+        if !self.before_change(holder.as_deref(), Delete, old, None, cx).await? {
+            return Ok(false);
+        }
+        self.remove(old, checks, cx).await?;
+        self.triggers.capture(Delete, Some(old), None, cx)?;
+        if let Some(holder) = holder {
+            holder.after_row(Delete, Some(old), None, cx).await?;
+        }
+        Ok(true)
+    }
+
+    async fn remove(&self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        let Some(writer) = &self.table else { return Ok(()) };
+        let entries = writer.entries(old, checks, cx)?;
+        must_be_unchanged(writer, old, "deleted", cx)?;
+        lock_for_key_change(&entries, &[], cx).await?;
+        let mut known = UniqueKeys::default();
+        writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;
+        entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
+        cx.state.written.record(writer, old)?;
+        fk::note_delete(&self.relation, old, cx)
+    }
+}
+
+/// Locks a row `FOR UPDATE` if it gives up a unique key. The statement has chosen its lock by the columns that it sets, and a trigger may set others.
+async fn lock_for_key_change(before: &[Entry], after: &[Entry], cx: &mut ExecContext<'_>) -> Result<()> {
+    let gives_up_key = before.iter().any(|old| old.unique && after.iter().all(|new| new.key != old.key));
+    let Some(row) = before.first().filter(|row| gives_up_key && cx.txn.lock_strength(&row.key) != Some(LockStrength::Update)) else {
+        return Ok(());
+    };
+    let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
+    cx.get(vec![Get { key: row.key.clone(), columns: Columns::All, lock }]).await.map(drop)
+}
+
+/// Fails if the BEFORE INSERT triggers of a partition, `last` the last of them, have moved the row out of it.
+async fn must_stay_in(holder: &Holder, last: &Trigger, row: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+    let (partition, Some((_, number))) = (&holder.relation, checks.generated.first()) else { return Ok(()) };
+    let number = subquery::eval_suspending(number, row, cx).await?;
+    let table = partition.partition.as_ref().map(|of| cx.relation(of.table)).transpose()?;
+    if table.is_none_or(|table| crate::catalog::partition::holder(&cx.catalog, &table, Some(&number)).id == partition.id) {
+        return Ok(());
+    }
+    if last.parent.is_none() {
+        return check_constraints(&with_rows(&cx.catalog, partition), checks, row, cx);
+    }
+    let schema = cx.catalog.schemas.get(&partition.schema).map_or("", |schema| &schema.name);
+    Err(SqlError::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        "moving row to another partition during a BEFORE FOR EACH ROW trigger is not supported",
+    )
+    .detail(format!("Before executing trigger \"{}\", the row was to be in partition \"{schema}.{}\".", last.name, partition.name)))
+}

@@ -1,0 +1,166 @@
+//! Triggers: which ones a change fires, in which order, and with which rows.
+//!
+//! ```text
+//!   BEFORE STATEMENT → for each row: BEFORE ROW → checks → write → queue AFTER ROW → queue AFTER STATEMENT
+//!                    → foreign key actions, which queue their own events → constraint checks → the queue
+//! ```
+//! Triggers of one kind fire in the order of their names. The events of deferred constraint triggers move on to the transaction, and fire at its commit or
+//! at SET CONSTRAINTS … IMMEDIATE. [`super::dml::reentry`] keeps a statement correct while its triggers run other statements.
+//!
+//! ```text
+//!   table        the triggers of the table that a statement writes: BEFORE, INSTEAD OF, and queueing
+//!   queue        AFTER events, and deferred ones
+//!   transition   OLD TABLE and NEW TABLE
+//!   builtin      the trigger functions of pg_catalog
+//! ```
+
+mod builtin;
+mod queue;
+mod row_log;
+mod table;
+mod transition;
+
+use std::sync::Arc;
+
+pub use queue::finish_statement;
+pub(crate) use queue::fire_deferred;
+pub(crate) use table::{Holder, TableTriggers, Verdict};
+pub(crate) use transition::transition_batch;
+
+use super::context::ExecContext;
+use super::routine::{TriggerCall, call_trigger};
+use super::subquery::eval_suspending;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::trigger::{BuiltinTrigger, Trigger, TriggerEvent, TriggerTiming, row_columns};
+use crate::error::Result;
+use crate::types::Datum;
+use queue::{DeferredEvents, EventQueue};
+use transition::{TransitionCapture, TransitionTables};
+
+/// The trigger state of one statement.
+#[derive(Default)]
+pub struct StatementTriggers {
+    /// The statement is part of a schema change: it fires no trigger, and enforces every foreign key.
+    pub(crate) is_internal: bool,
+    /// Whether `session_replication_role` is `replica`, once that was needed.
+    is_replica: Option<bool>,
+    /// The relations and events whose BEFORE STATEMENT triggers have fired.
+    begun: Vec<(Oid, TriggerEvent)>,
+    queue: Option<Box<EventQueue>>,
+    captures: Vec<TransitionCapture>,
+}
+
+/// The trigger state of a transaction, which nested statements share. A savepoint keeps a copy.
+#[derive(Clone, Default)]
+pub struct TransactionTriggers {
+    /// `pg_trigger_depth()`
+    pub(crate) depth: i32,
+    /// The tables that the running statements write.
+    pub(crate) in_use: Vec<TableInUse>,
+    /// Those of the innermost running trigger.
+    transition: TransitionTables,
+    deferred: imbl::Vector<Arc<DeferredEvents>>,
+}
+
+/// A table that a running statement writes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TableInUse {
+    pub table: Oid,
+    /// The statement writes it in batches, so a nested statement must not write it.
+    pub is_batched: bool,
+}
+
+impl std::fmt::Debug for TransactionTriggers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("TransactionTriggers").field("depth", &self.depth).field("in_use", &self.in_use).finish_non_exhaustive()
+    }
+}
+
+impl TransactionTriggers {
+    /// Whether a running statement writes the relation.
+    pub fn is_in_use(&self, relation: Oid) -> bool {
+        self.in_use.iter().any(|used| used.table == relation)
+    }
+
+    /// Whether deferred events wait for triggers of the relation.
+    pub fn has_pending_events(&self, relation: Oid) -> bool {
+        self.deferred.iter().any(|events| events.relations.contains(&relation))
+    }
+
+    /// Whether any event is deferred.
+    pub fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    pub(crate) fn forget_deferred(&mut self) {
+        self.deferred.clear();
+    }
+}
+
+/// Whether `session_replication_role` is `replica` for this statement.
+pub(crate) fn is_replica(cx: &mut ExecContext<'_>) -> bool {
+    let role = || cx.session.settings.get("session_replication_role").is_some_and(|role| role == "replica");
+    !cx.state.triggers.is_internal && *cx.state.triggers.is_replica.get_or_insert_with(role)
+}
+
+/// Fires the TRUNCATE triggers of these relations, in this order.
+pub async fn fire_truncate(relations: &[Oid], timing: TriggerTiming, cx: &mut ExecContext<'_>) -> Result<()> {
+    for relation in relations {
+        let relation = cx.relation(*relation)?;
+        for trigger in relation.triggers.list.iter().filter(|trigger| trigger.is(timing, TriggerEvent::Truncate)) {
+            let firing = Firing { relation: &relation, trigger, event: TriggerEvent::Truncate, old: None, new: None };
+            if firing.is_due(cx).await? {
+                firing.call(&[], TransitionTables::default(), cx).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A trigger with one event. The rows have the relation's visible columns.
+struct Firing<'a> {
+    relation: &'a Arc<RelationDescriptor>,
+    trigger: &'a Trigger,
+    event: TriggerEvent,
+    old: Option<&'a [Datum]>,
+    new: Option<&'a [Datum]>,
+}
+
+impl Firing<'_> {
+    /// Whether the trigger is enabled and its `WHEN` condition holds.
+    async fn is_due(&self, cx: &mut ExecContext<'_>) -> Result<bool> {
+        if cx.state.triggers.is_internal || !self.trigger.is_enabled(is_replica(cx)) {
+            return Ok(false);
+        }
+        if self.trigger.condition.is_none() {
+            return Ok(true);
+        }
+        let condition = cx.expressions.trigger_condition(self.relation, self.trigger)?;
+        let mut both = self.old.map_or_else(|| vec![Datum::Null; row_columns(self.relation).count()], <[Datum]>::to_vec);
+        both.extend_from_slice(self.new.unwrap_or_default());
+        Ok(matches!(eval_suspending(&condition, &both, cx).await?, Datum::Bool(true)))
+    }
+
+    /// Calls the trigger function, and returns its row. `assigned`: the columns that an UPDATE sets.
+    async fn call(&self, assigned: &[String], transition: TransitionTables, cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
+        if let Some(function) = BuiltinTrigger::of(self.trigger.function) {
+            return builtin::call(function, self, assigned, cx);
+        }
+        let call = TriggerCall {
+            function: self.trigger.function,
+            name: Arc::from(self.trigger.name.as_str()),
+            timing: self.trigger.timing.words(),
+            level: if self.trigger.for_each_row { "ROW" } else { "STATEMENT" },
+            operation: self.event.word(),
+            relation: self.relation.clone(),
+            arguments: self.trigger.arguments.clone(),
+            old: self.old.map(<[Datum]>::to_vec),
+            new: self.new.map(<[Datum]>::to_vec),
+        };
+        let around = (cx.deferred.triggers.depth, std::mem::replace(&mut cx.deferred.triggers.transition, transition));
+        cx.deferred.triggers.depth += 1;
+        let returned = call_trigger(&call, cx).await;
+        (cx.deferred.triggers.depth, cx.deferred.triggers.transition) = around;
+        returned
+    }
+}

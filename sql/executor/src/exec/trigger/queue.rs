@@ -1,0 +1,197 @@
+//! AFTER events: queued while a statement writes, and fired when it ends.
+//!
+//! An event is a row of a log that spills. It names its relation and its trigger by OID, and has its own copies of `OLD` and `NEW`.
+//!
+//! In PostgreSQL foreign keys are triggers too, whose names begin with `RI_ConstraintTrigger`. Here their work is done for all rows at once: after the row
+//! triggers whose names sort before theirs, and before all others.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::row_log::RowLog;
+use super::transition::{TransitionTables, Transitions};
+use super::{Firing, TableInUse};
+use crate::catalog::descriptor::Oid;
+use crate::catalog::trigger::{Trigger, TriggerEvent};
+use crate::error::{Result, SqlError};
+use crate::exec::context::ExecContext;
+use crate::exec::fk;
+use crate::exec::spill::BatchLog;
+use crate::types::Datum;
+
+/// Relation, trigger, event, number in the statement, OLD, NEW.
+const EVENT_WIDTH: usize = 6;
+const FOREIGN_KEY_TRIGGERS: &str = "RI_ConstraintTrigger";
+
+/// The AFTER events of a running statement.
+pub(super) struct EventQueue {
+    /// `None` while the triggers that precede the foreign keys fire.
+    log: Option<RowLog>,
+    count: i64,
+    /// The number of the last event of each statement trigger. Foreign key actions and CTEs may queue several, and only that one fires.
+    last: BTreeMap<(Oid, TriggerEvent), i64>,
+    /// An event's trigger precedes the foreign keys.
+    has_early: bool,
+}
+
+/// Events of constraint triggers that one statement has deferred.
+pub(super) struct DeferredEvents {
+    log: BatchLog,
+    /// Their relations, and the partitioned tables of those.
+    pub relations: Vec<Oid>,
+}
+
+/// [`DeferredEvents`] that are being collected.
+#[derive(Default)]
+struct Deferring {
+    log: Option<RowLog>,
+    relations: Vec<Oid>,
+}
+
+/// Which events of a log fire.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Those that precede the foreign keys.
+    Early,
+    /// All but those.
+    Late,
+    All,
+}
+
+/// One run through event logs.
+#[derive(Default)]
+struct Dispatch {
+    last: BTreeMap<(Oid, TriggerEvent), i64>,
+    transitions: Transitions,
+    deferring: Deferring,
+    /// The transaction commits, so no event is deferred again.
+    is_commit: bool,
+}
+
+fn precedes_foreign_keys(trigger: &Trigger) -> bool {
+    trigger.for_each_row && !trigger.has_transition_table() && trigger.name.as_str() < FOREIGN_KEY_TRIGGERS
+}
+
+/// Queues an event whose trigger is due.
+pub(super) fn push(firing: &Firing<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
+    let new = || Box::new(EventQueue { log: None, count: 0, last: BTreeMap::new(), has_early: false });
+    let mut queue = cx.state.triggers.queue.take().unwrap_or_else(new);
+    queue.count += 1;
+    queue.has_early |= precedes_foreign_keys(firing.trigger);
+    if !firing.trigger.for_each_row {
+        queue.last.insert((firing.trigger.id, firing.event), queue.count);
+    }
+    let record = |row: Option<&[Datum]>| row.map_or(Datum::Null, |row| Datum::Record(row.into()));
+    let (relation, trigger) = (Datum::Oid(firing.relation.id), Datum::Oid(firing.trigger.id));
+    let event = [relation, trigger, Datum::Char(firing.event as u8), Datum::Int8(queue.count), record(firing.old), record(firing.new)];
+    let pushed = queue.log.get_or_insert_with(|| RowLog::new(EVENT_WIDTH, cx)).push(event);
+    cx.state.triggers.queue = Some(queue);
+    pushed
+}
+
+/// Ends a statement that has written rows: foreign key actions, constraint checks and AFTER triggers.
+pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
+    let mut early = None;
+    if cx.state.triggers.queue.as_ref().is_some_and(|queue| queue.has_early) && !cx.state.checks.is_empty() {
+        early = Box::pin(fire_early(cx)).await?;
+    }
+    fk::finish_statement(cx).await?;
+    match cx.state.triggers.queue.take() {
+        Some(queue) => Box::pin(fire_rest(early, queue, cx)).await,
+        None => Ok(()),
+    }
+}
+
+/// Fires the events that precede the foreign keys, and returns the log that has them.
+async fn fire_early(cx: &mut ExecContext<'_>) -> Result<Option<BatchLog>> {
+    let Some(log) = cx.state.triggers.queue.as_mut().and_then(|queue| queue.log.take()) else { return Ok(None) };
+    let (log, mut dispatch) = (log.finish()?, Dispatch::default());
+    dispatch.run(&log, Pass::Early, cx).await?;
+    dispatch.finish(cx)?;
+    Ok(Some(log))
+}
+
+async fn fire_rest(early: Option<BatchLog>, queue: Box<EventQueue>, cx: &mut ExecContext<'_>) -> Result<()> {
+    let transitions = Transitions::of(std::mem::take(&mut cx.state.triggers.captures))?;
+    let mut dispatch = Dispatch { last: queue.last, transitions, ..Dispatch::default() };
+    if let Some(log) = early {
+        dispatch.run(&log, Pass::Late, cx).await?;
+    }
+    if let Some(log) = queue.log {
+        dispatch.run(&log.finish()?, Pass::All, cx).await?;
+    }
+    dispatch.finish(cx)
+}
+
+/// Fires the deferred events: all of them at a commit, else those whose constraints have become immediate.
+pub(crate) async fn fire_deferred(is_commit: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+    let deferred = std::mem::take(&mut cx.deferred.triggers.deferred);
+    let (mut dispatch, in_use) = (Dispatch { is_commit, ..Dispatch::default() }, cx.deferred.triggers.in_use.len());
+    for relation in deferred.iter().flat_map(|events| &events.relations) {
+        if !cx.deferred.triggers.is_in_use(*relation) {
+            cx.deferred.triggers.in_use.push(TableInUse { table: *relation, is_batched: false });
+        }
+    }
+    let mut outcome = Ok(());
+    for events in deferred.into_iter().collect::<Vec<_>>() {
+        outcome = dispatch.run(&events.log, Pass::All, cx).await;
+        if outcome.is_err() {
+            break;
+        }
+    }
+    cx.deferred.triggers.in_use.truncate(in_use);
+    outcome.and_then(|()| dispatch.finish(cx))
+}
+
+impl Dispatch {
+    async fn run(&mut self, log: &BatchLog, pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
+        for index in 0..log.len() {
+            let Some(batch) = log.get(index)? else { break };
+            for at in 0..batch.len {
+                cx.cancel.go_on().await?;
+                self.fire(batch.row(at), pass, cx).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn fire(&mut self, stored: &[Datum], pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
+        let [Datum::Oid(relation), Datum::Oid(trigger), Datum::Char(event), Datum::Int8(number), old, new] = stored else {
+            return Err(SqlError::internal("a damaged trigger event"));
+        };
+        let event = *TriggerEvent::ALL.get(usize::from(*event)).ok_or_else(|| SqlError::internal("an unknown trigger event"))?;
+        // The events of a dropped trigger are dropped with it.
+        let Some(relation) = cx.catalog.relations.get(relation).cloned() else { return Ok(()) };
+        let Some(trigger) = relation.triggers.list.iter().find(|candidate| candidate.id == *trigger) else { return Ok(()) };
+        let is_superseded = self.last.get(&(trigger.id, event)).is_some_and(|last| last != number);
+        if is_superseded || (pass != Pass::All && (pass == Pass::Early) != precedes_foreign_keys(trigger)) {
+            return Ok(());
+        }
+        if !self.is_commit && trigger.constraint.as_ref().is_some_and(|constraint| cx.deferred.defers_trigger(constraint)) {
+            for id in relation.partition.iter().map(|of| of.table).chain([relation.id]) {
+                if !self.deferring.relations.contains(&id) {
+                    self.deferring.relations.push(id);
+                }
+            }
+            return self.deferring.log.get_or_insert_with(|| RowLog::new(EVENT_WIDTH, cx)).push(stored.iter().cloned());
+        }
+        let transition = match trigger.has_transition_table() {
+            true => self.transitions.get(relation.id, event, cx),
+            false => TransitionTables::default(),
+        };
+        let firing = Firing { relation: &relation, trigger, event, old: fields(old), new: fields(new) };
+        firing.call(&[], transition, cx).await.map(drop)
+    }
+
+    /// Hands the events that were deferred to the transaction.
+    fn finish(self, cx: &mut ExecContext<'_>) -> Result<()> {
+        if let Some(log) = self.deferring.log {
+            cx.deferred.triggers.deferred.push_back(Arc::new(DeferredEvents { log: log.finish()?, relations: self.deferring.relations }));
+        }
+        Ok(())
+    }
+}
+
+fn fields(row: &Datum) -> Option<&[Datum]> {
+    if let Datum::Record(fields) = row { Some(fields) } else { None }
+}
