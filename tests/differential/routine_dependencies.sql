@@ -46,6 +46,17 @@ select listed(a => 1);
 create function runs(text) returns int language plpgsql as 'begin execute $1; return 1; end';
 select runs('discard all');
 
+-- A CHECK constraint calls any function.
+create function is_small(n int) returns boolean language plpgsql as 'begin return n < 10; end';
+create table checked (id int primary key, n int check (is_small(n)));
+insert into checked values (1, 1), (2, null);
+insert into checked values (3, 3), (4, 40);
+update checked set n = n + 20;
+insert into checked values (1, 2) on conflict (id) do update set n = 50;
+merge into checked using (values (7, 70)) v (id, n) on v.id = checked.id when not matched then insert values (v.id, v.n);
+alter table checked add check (is_small(id + 8));
+select * from checked order by id;
+
 -- Rights.
 create role routine_user;
 grant all on schema public to routine_user;

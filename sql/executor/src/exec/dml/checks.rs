@@ -29,8 +29,45 @@ pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [D
     Ok(())
 }
 
-/// Computes generated columns of `row` and checks NOT NULL and CHECK constraints.
+/// Computes generated columns of `row` and checks NOT NULL and CHECK constraints. For tables without a check that [`calls_functions`].
 pub fn check_constraints(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    complete(relation, checks, row, cx)?;
+    for (name, expr) in table_checks(checks) {
+        let value = eval(expr, row, &mut cx.eval())?;
+        must_hold(name, &value, relation, row, cx)?;
+    }
+    if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
+}
+
+/// [`check_constraints`] for any table. Only a statement that writes row by row may call it.
+pub(super) async fn check_with_calls(
+    relation: &RelationDescriptor,
+    checks: &RowChecks,
+    row: &mut [Datum],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    if !calls_functions(checks) {
+        return check_constraints(relation, checks, row, cx);
+    }
+    complete(relation, checks, row, cx)?;
+    for (name, expr) in table_checks(checks) {
+        let value = eval_suspending(expr, row, cx).await?;
+        must_hold(name, &value, relation, row, cx)?;
+    }
+    if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
+}
+
+/// Whether a CHECK constraint calls a function that the session runs.
+pub(super) fn calls_functions(checks: &RowChecks) -> bool {
+    table_checks(checks).any(|(_, expr)| suspends(expr))
+}
+
+fn table_checks(checks: &RowChecks) -> impl Iterator<Item = (&str, &Expr)> {
+    checks.checks.iter().filter(|(name, _)| !name.starts_with(MARKER)).map(|(name, expr)| (&**name, expr))
+}
+
+/// Computes generated columns, and checks the partition and NOT NULL.
+fn complete(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
     for (ordinal, expr) in &checks.generated {
         let value = eval(expr, row, &mut cx.eval())?;
@@ -44,24 +81,24 @@ pub fn check_constraints(relation: &RelationDescriptor, checks: &RowChecks, row:
             return Err(is_null(relation, &column.name, row, cx));
         }
     }
-    for (name, expr) in checks.checks.iter().filter(|(name, _)| !name.starts_with(MARKER)) {
-        // NULL passes.
-        if matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(false)) {
-            // A NOT NULL constraint that only one partition has.
-            if let Some(column) = name.strip_prefix(NOT_NULL) {
-                return Err(is_null(relation, column, row, cx));
-            }
-            let holder = holder(&cx.catalog, relation, row.first());
-            return Err(SqlError::new(
-                SqlState::CHECK_VIOLATION,
-                format!("new row for relation \"{}\" violates check constraint \"{name}\"", holder.name),
-            )
-            .detail(failing_row(relation, row, cx))
-            .of_relation(&cx.catalog, holder)
-            .constraint(name));
-        }
+    Ok(())
+}
+
+/// Fails if the value of a CHECK constraint is false. NULL passes.
+fn must_hold(name: &str, value: &Datum, relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> Result<()> {
+    if !matches!(value, Datum::Bool(false)) {
+        return Ok(());
     }
-    if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
+    // A NOT NULL constraint that only one partition has.
+    if let Some(column) = name.strip_prefix(NOT_NULL) {
+        return Err(is_null(relation, column, row, cx));
+    }
+    let holder = holder(&cx.catalog, relation, row.first());
+    let message = format!("new row for relation \"{}\" violates check constraint \"{name}\"", holder.name);
+    Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
+        .detail(failing_row(relation, row, cx))
+        .of_relation(&cx.catalog, holder)
+        .constraint(name))
 }
 
 /// The conditions of the views WITH CHECK OPTION, by the name of the view.

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use super::checks::calls_functions;
 use super::row_writer::{RowWriter, is_view};
 use super::writer::TableWriter;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
@@ -53,7 +54,7 @@ impl Loader {
         alone: bool,
         cx: &mut ExecContext<'_>,
     ) -> Result<Self> {
-        let (table, calls_volatile) = (relation.id, calls(per_row, &checks, is_volatile_call));
+        let (table, calls_volatile) = (relation.id, calls(per_row, &checks, is_volatile_call) || calls_functions(&checks));
         if !calls_volatile && !relation.triggers.may_fire(TriggerEvent::Insert) {
             let may_read = calls(per_row, &checks, |expr| matches!(expr, Expr::ExecutorCall { function, .. } if is_routine(function.0)));
             return Ok(Loader { table, method: Method::Bulk(Box::new(BulkWriter::new(relation, checks, alone && !may_read)?)) });

@@ -1,4 +1,4 @@
-//! Statements that run other statements while they write: through triggers, or through volatile functions.
+//! Statements that run other statements while they write: through triggers, volatile functions, or functions in CHECK constraints.
 //!
 //! A nested statement can read and write the table that the outer one is changing. The outer statement is then *re-entrant*:
 //!
@@ -16,6 +16,7 @@ use std::collections::VecDeque;
 use meridian_clock::controls::{self, Control};
 use smallvec::SmallVec;
 
+use super::checks::calls_functions;
 use super::writer::TableWriter;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::trigger::TriggerEvent;
@@ -26,7 +27,7 @@ use crate::exec::trigger::TableInUse;
 use crate::exec::walk;
 use crate::functions::Volatility;
 use crate::plan::expr::{Expr, FunctionRef};
-use crate::plan::node::{MergeAction, Node, Plan, ProjectSetExpr};
+use crate::plan::node::{MergeAction, Node, Plan, ProjectSetExpr, RowChecks};
 use crate::plan::routine::is_routine;
 use crate::types::Datum;
 
@@ -56,6 +57,9 @@ impl Reentry {
                 found.calls_routines = true;
                 found.calls_volatile |= function.0.volatility == Volatility::Volatile;
             });
+            if checks_of(node).is_some_and(calls_functions) {
+                (found.calls_routines, found.is_possible) = (true, true);
+            }
             if let Some((table, events)) = target_of(node) {
                 found.tables.push(table.id);
                 found.is_possible |= events.iter().any(|event| table.triggers.may_fire(*event));
@@ -109,6 +113,15 @@ fn each_routine(node: &Plan, visit: &mut dyn FnMut(FunctionRef)) {
             false
         });
     });
+}
+
+fn checks_of(node: &Plan) -> Option<&RowChecks> {
+    match &node.node {
+        Node::Insert(insert) => Some(&insert.checks),
+        Node::Update(update) => Some(&update.checks),
+        Node::Merge(merge) => Some(&merge.checks),
+        _ => None,
+    }
 }
 
 /// Whether a plan calls a volatile function of a user.

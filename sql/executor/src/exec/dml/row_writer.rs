@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking};
 
-use super::checks::{check_constraints, check_policies, check_views, must_stay_in_partition};
+use super::checks::{check_policies, check_views, check_with_calls, must_stay_in_partition};
 use super::key_locks::KeyLocks;
 use super::reentry::must_be_unchanged;
 use super::writer::{Entry, TableWriter, UniqueKeys};
@@ -102,7 +102,7 @@ impl RowWriter {
         }
         if self.table.is_some() {
             check_policies(INSERT_POLICY, checks, row, cx).await?;
-            check_constraints(&self.relation, checks, row, cx)?;
+            check_with_calls(&self.relation, checks, row, cx).await?;
         }
         Ok(true)
     }
@@ -225,7 +225,7 @@ impl RowWriter {
     async fn write_change(&self, old: &[Datum], new: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
         check_policies(UPDATE_POLICY, checks, new, cx).await?;
-        check_constraints(&self.relation, checks, new, cx)?;
+        check_with_calls(&self.relation, checks, new, cx).await?;
         let (before, after) = (writer.entries(old, checks, cx)?, writer.entries(new, checks, cx)?);
         must_be_unchanged(writer, old, "updated", cx)?;
         lock_for_key_change(&before, &after, cx).await?;
@@ -283,7 +283,8 @@ async fn must_stay_in(holder: &Holder, last: &Trigger, row: &mut [Datum], checks
         return Ok(());
     }
     if last.parent.is_none() {
-        return check_constraints(&with_rows(&cx.catalog, partition), checks, row, cx);
+        let partition = with_rows(&cx.catalog, partition);
+        return check_with_calls(&partition, checks, row, cx).await;
     }
     let schema = cx.catalog.schemas.get(&partition.schema).map_or("", |schema| &schema.name);
     Err(SqlError::new(
