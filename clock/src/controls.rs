@@ -92,11 +92,17 @@ pub enum Control {
     SingleChange,
     /// An index that the upgrade finds to disagree with its table is closed to readers until it is rebuilt. Off: queries keep reading it.
     InvalidIndexes,
+    /// N3: a notification waits for the transactions that may still commit before it. Off: it is delivered when its outcome arrives.
+    NotificationOrder,
+    /// N4: listeners end when the outcome of a notifying transaction is unknown. Off: it counts as aborted.
+    NotificationLoss,
+    /// N5: listeners end when their gateway is evicted. Off: they go on without a subscription.
+    NotificationLease,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 41] = [
+    pub const ALL: [Control; 44] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -138,6 +144,9 @@ impl Control {
         Control::ExclusionClaims,
         Control::SingleChange,
         Control::InvalidIndexes,
+        Control::NotificationOrder,
+        Control::NotificationLoss,
+        Control::NotificationLease,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

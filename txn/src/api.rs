@@ -4,6 +4,7 @@
 //! evaluator for; nothing below names a SQL type.
 
 mod lock_mode;
+mod notifications;
 mod object_locks;
 
 use std::any::Any;
@@ -27,6 +28,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 pub use self::lock_mode::{LockMode, ObjectLock};
+pub(crate) use self::notifications::{Delivery, QueueShare};
+pub use self::notifications::{Inbox, Listener, Notification, NotificationLoss, NotificationQueue, Publication};
 pub(crate) use self::object_locks::ObjectLockHolder;
 pub use self::object_locks::{LockCover, ObjectLockInfo, ObjectLocks, Queueing};
 pub use crate::counter::{CountRule, CountState, Numbers};
@@ -60,6 +63,9 @@ pub struct TxnOptions {
 
 /// The cluster version from which leaseholders check locks at the commit (R1), release them by span and list them.
 pub const LOCK_CHECKS: Version = Version::GATEWAY_LEASES;
+
+/// The cluster version from which gateways exchange notifications.
+pub const NOTIFICATIONS: Version = Version::GATEWAY_LEASES;
 
 /// The row-lock strengths of PostgreSQL, weakest first, with its compatibility table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -483,6 +489,27 @@ pub trait Kv: Send + Sync + fmt::Debug {
     /// The object locks held and waited for on all nodes that answer; at most [`LOCKS_SHOWN_MAX`] a node.
     async fn list_object_locks(&self) -> Vec<ObjectLockInfo> {
         Vec::new()
+    }
+    /// A listener for a session, without channels yet. Only from [`NOTIFICATIONS`] on.
+    fn listener(&self, session: SessionId) -> Result<Box<dyn Listener>, KvError> {
+        let _ = session;
+        Err(KvError::Internal("this store has no notifications".into()))
+    }
+    /// Announces the notifications of `txn` to the gateways that listen. The caller commits next, and passes the result to [`Publication::finish`].
+    /// Dropping the future withdraws the announcement. Only from [`NOTIFICATIONS`] on.
+    async fn publish(
+        &self,
+        session: SessionId,
+        notifications: &[Notification],
+        txn: &mut dyn KvTxn,
+        wait: LockWait,
+    ) -> Result<Box<dyn Publication>, KvError> {
+        let _ = (session, notifications, txn, wait);
+        Err(KvError::Internal("this store has no notifications".into()))
+    }
+    /// How full this node's queue of notifications is.
+    fn notification_queue(&self) -> NotificationQueue {
+        NotificationQueue::default()
     }
     /// How long the session waits for a lock before it searches for deadlocks. It is to be set back to [`DEADLOCK_TIMEOUT`] when the session ends.
     fn set_deadlock_timeout(&self, session: SessionId, timeout: Duration) {

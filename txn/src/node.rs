@@ -20,11 +20,13 @@ use meridian_storage::{ActiveVersion, Key, Span};
 use rand::Rng as _;
 
 use crate::api::{
-    CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, LockInfo, NodeInfo, ObjectLockInfo, ObjectLocks, ProgramEvaluator,
-    RangeInfo, SessionId, SessionLocks, Standing, TxnOptions,
+    CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, Listener, LockInfo, LockWait, NodeInfo, Notification,
+    NotificationQueue, ObjectLockInfo, ObjectLocks, ProgramEvaluator, Publication, RangeInfo, SessionId, SessionLocks, Standing,
+    TxnOptions,
 };
 use crate::broadcast::Broadcast;
 use crate::config::Config;
+use crate::coordinator::notifications::{self, Notifications, SessionListener};
 use crate::coordinator::object_locks::{GatewayLocks, LockStack};
 use crate::coordinator::{Gateway, Locks, OwnersLease, Txn, Waits, counters, fill, object_locks};
 use crate::leaseholder::Leaseholders;
@@ -85,6 +87,7 @@ impl Node {
         let gateway = Arc::new(Gateway {
             router,
             clock: on.clock,
+            notifications: Notifications::new(config.memory.clone()),
             config,
             protection: protection.clone(),
             counter,
@@ -253,6 +256,24 @@ impl Kv for Node {
 
     async fn list_object_locks(&self) -> Vec<ObjectLockInfo> {
         object_locks::list(&self.gateway).await
+    }
+
+    fn listener(&self, session: SessionId) -> Result<Box<dyn Listener>, KvError> {
+        Ok(Box::new(SessionListener::new(self.gateway.clone(), session)))
+    }
+
+    async fn publish(
+        &self,
+        session: SessionId,
+        notifications: &[Notification],
+        txn: &mut dyn KvTxn,
+        wait: LockWait,
+    ) -> Result<Box<dyn Publication>, KvError> {
+        notifications::publish(&self.gateway, session, notifications, txn, wait).await
+    }
+
+    fn notification_queue(&self) -> NotificationQueue {
+        self.gateway.notifications.queue()
     }
 
     fn set_deadlock_timeout(&self, session: SessionId, timeout: Duration) {

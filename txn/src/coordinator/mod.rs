@@ -20,6 +20,7 @@
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
 //! | `object_locks` | the gateway's lease, and locks on tables |
+//! | `notifications` | messages from committing transactions to listeners on any node |
 //! | `snapshot_reads` | moves a snapshot whose reads the commit does not validate |
 
 mod buffer;
@@ -31,6 +32,7 @@ pub(crate) mod counters;
 mod fetch;
 pub(crate) mod fill;
 mod forget;
+pub(crate) mod notifications;
 pub(crate) mod object_locks;
 mod optimistic_check;
 mod optimistic_read;
@@ -71,6 +73,7 @@ use crate::router::{Live, Route, Router};
 use buffer::WriteBuffer;
 use bulk::Bulk;
 use fetch::LockedRows;
+use notifications::Notifications;
 use object_locks::GatewayLocks;
 use optimistic_check::PendingCheck;
 use reads::ReadSet;
@@ -127,6 +130,7 @@ pub(crate) struct Gateway {
     pub owners: AtomicU32,
     pub lease: Arc<OwnersLease>,
     pub object_locks: GatewayLocks,
+    pub notifications: Notifications,
     pub waits: Waits,
     /// Commits that ended with [`KvError::Ambiguous`].
     pub unknown_commits: AtomicU64,

@@ -48,7 +48,8 @@ impl LockStack {
         outcome.map_err(|error| if matches!(&error, KvError::Retry { key, .. } if *key == row) { lease_lost() } else { error })
     }
 
-    fn cover(&mut self) -> Result<LockCover, KvError> {
+    /// What a commit under these locks must meet. Fails if they were taken in an earlier epoch.
+    pub(in crate::coordinator) fn cover(&mut self) -> Result<LockCover, KvError> {
         let gateway = self.gateway.clone();
         let mut state = gateway.object_locks.state.lock();
         if !controls::off(Control::GatewayLease) {

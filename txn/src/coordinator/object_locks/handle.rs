@@ -32,7 +32,7 @@ pub(crate) struct LockStack {
     /// G4: the transaction commits above this timestamp.
     pub(super) floor: Timestamp,
     /// A commit is under way, or its outcome is unknown.
-    pub(super) in_doubt: bool,
+    pub(in crate::coordinator) in_doubt: bool,
 }
 
 impl LockStack {

@@ -1,6 +1,6 @@
 //! The background work of a gateway: joining, renewing its lease, evicting members that do not answer, and repairing its copies of strong locks (G1, G2).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -45,7 +45,7 @@ pub(super) fn is_active(gateway: &Gateway) -> bool {
 }
 
 /// Waits until this gateway serves under a lease that reaches the present.
-pub(super) async fn wait_for_lease(gateway: &Arc<Gateway>) -> Result<(), KvError> {
+pub(in crate::coordinator) async fn wait_for_lease(gateway: &Arc<Gateway>) -> Result<(), KvError> {
     start(gateway);
     let locks = &gateway.object_locks;
     let (now, deadline) = (gateway.clock.now().latest, Instant::now() + UNREACHABLE_AFTER);
@@ -193,7 +193,11 @@ async fn join(gateway: &Arc<Gateway>, last_renewal: Timestamp) -> Result<(), KvE
 }
 
 /// Asks a member until it answers. If it does not, evicts it, waits until it is fenced, and answers `None`.
-pub(super) async fn ask_or_fence(gateway: &Arc<Gateway>, member: Member, question: &Question) -> Result<Option<Answer>, KvError> {
+pub(in crate::coordinator) async fn ask_or_fence(
+    gateway: &Arc<Gateway>,
+    member: Member,
+    question: &Question,
+) -> Result<Option<Answer>, KvError> {
     let since = Instant::now();
     loop {
         let standing = gateway.object_locks.state.lock().members.standing(member);
@@ -298,8 +302,10 @@ async fn repair(gateway: &Arc<Gateway>, member: Member, holders: Vec<AttemptId>)
         Some(_) => return Ok(()),
         None => Vec::new(),
     };
-    let gone = |holder, _| holders.contains(&holder) && !updates.iter().any(|update| update.holder == holder);
-    drop_holders(gateway, &mut gateway.object_locks.state.lock(), gateway.clock.now().latest, gone);
+    // A gateway has a holder for each channel that it listens on, so there may be thousands.
+    let mut gone: BTreeSet<AttemptId> = holders.into_iter().collect();
+    updates.iter().for_each(|update| _ = gone.remove(&update.holder));
+    drop_holders(gateway, &mut gateway.object_locks.state.lock(), gateway.clock.now().latest, |holder, _| gone.contains(&holder));
     updates.into_iter().for_each(|update| _ = install(gateway, update));
     Ok(())
 }

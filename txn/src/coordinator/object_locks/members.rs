@@ -43,6 +43,15 @@ pub fn switch_key(watched: &Key) -> Key {
     [&watched[..], &[0]].concat().into()
 }
 
+/// This gateway's lease at one moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lease {
+    /// The epoch in which the gateway serves, if it does.
+    pub epoch: Option<u64>,
+    /// The lease reaches that moment.
+    pub is_valid: bool,
+}
+
 /// How another member stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {

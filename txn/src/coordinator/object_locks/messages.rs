@@ -15,7 +15,7 @@ use super::members::Member;
 use super::table::{Holder, Progress, Request, Update};
 use crate::api::{LOCKS_SHOWN_MAX, ObjectLock, ObjectLockInfo};
 use crate::attempt;
-use crate::coordinator::Gateway;
+use crate::coordinator::{Gateway, notifications};
 use crate::request::Envelope;
 use crate::router::ObjectLockService;
 
@@ -23,17 +23,19 @@ use crate::router::ObjectLockService;
 pub(super) const POLL_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Question {
+pub(in crate::coordinator) enum Question {
     /// The next state of a holder. The answer comes when its request is granted, or after `wait`.
     Update { update: Update, wait: Duration },
     /// The sender is a new member, and needs the strong locks of the receiver's transactions.
     Join,
     /// The state of those of these holders that still exist.
     Holders(Vec<AttemptId>),
+    /// Answered with [`Answer::Notifications`].
+    Notifications(notifications::Request),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Answer {
+pub(in crate::coordinator) enum Answer {
     /// How the request stands.
     Progress(Progress),
     /// The receiver lacks an earlier update, and needs the holder's whole state.
@@ -42,6 +44,7 @@ pub(super) enum Answer {
     Holders(Vec<Update>),
     /// The member that was asked has stopped serving.
     OtherEpoch,
+    Notifications(notifications::Reply),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -153,6 +156,11 @@ fn receive(gateway: &Gateway, from: Member, to: Member, question: Question) -> O
         Question::Holders(ids) => {
             Some(Answer::Holders(ids.into_iter().filter_map(|id| Some((id, state.table.holder(id)?))).filter_map(whole).collect()))
         }
+        Question::Notifications(request) => {
+            // The queues of notifications are locked before the lock table.
+            drop(state);
+            Some(Answer::Notifications(notifications::serve(gateway, from, request)))
+        }
     }
 }
 
@@ -164,7 +172,7 @@ impl ObjectLockService for Gateway {
         };
         let polled = match &question {
             Question::Update { update, wait } => Some((update.holder, *wait)),
-            Question::Join | Question::Holders(_) => None,
+            Question::Join | Question::Holders(_) | Question::Notifications(_) => None,
         };
         let answer = match (receive(self, from, to, question), polled) {
             (Some(answer), _) => answer,

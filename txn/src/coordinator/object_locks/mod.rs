@@ -49,10 +49,14 @@ use tokio::sync::{Notify, watch};
 pub(super) use self::cover::end_announcement;
 pub(crate) use self::handle::LockStack;
 pub(crate) use self::lease::start;
+pub(super) use self::lease::{ask_or_fence, wait_for_lease};
 use self::members::Members;
+pub(super) use self::members::{Lease, Member};
 pub(crate) use self::messages::list;
+pub(super) use self::messages::{Answer, Question};
 use self::table::LockTable;
 use crate::api::KvError;
+use crate::attempt;
 
 /// The lease and the lock table of one gateway.
 #[derive(Debug, Default)]
@@ -94,6 +98,18 @@ impl GatewayLocks {
         let cached = members.cached().filter(|cached| cached.since <= at)?;
         let known = at <= cached.read_at || (members.covers(at) && table.answer_from_cache(cached.read_at, at));
         known.then(|| cached.value.clone())
+    }
+
+    /// How this gateway's lease stands at `now`.
+    pub(super) fn lease_at(&self, now: Timestamp) -> Lease {
+        let members = &self.state.lock().members;
+        Lease { epoch: members.serving().map(|(epoch, _)| epoch), is_valid: members.covers(now) }
+    }
+
+    /// The members that have confirmed a strong lock on `object`.
+    pub(super) fn holders_of(&self, object: &Key) -> Vec<Member> {
+        let table = &self.state.lock().table;
+        table.confirmed(object).filter_map(|id| Some(Member { node: attempt::coordinator(id), epoch: table.holder(id)?.epoch })).collect()
     }
 
     /// Wakes the tasks that a change of the lock table concerns.

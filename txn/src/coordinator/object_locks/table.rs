@@ -147,6 +147,11 @@ impl LockTable {
         self.holders.iter().map(|(id, holder)| (*id, holder))
     }
 
+    /// The holders of confirmed locks on an object.
+    pub fn confirmed(&self, object: &Key) -> impl Iterator<Item = AttemptId> + '_ {
+        self.objects.get(object).into_iter().flat_map(|object| &object.grants).filter(|grant| grant.confirmed).map(|grant| grant.holder)
+    }
+
     /// Adds a holder without locks.
     pub fn enter(&mut self, holder: AttemptId, session: SessionId, epoch: u64) {
         self.holders.entry(holder).or_insert_with(|| Holder { session, epoch, ..Holder::default() });
