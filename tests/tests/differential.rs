@@ -9,6 +9,9 @@
 //!
 //! `DIFFERENTIAL_ONLY=joins` runs one file, `DIFFERENTIAL_REPORT=path` writes all differences there.
 
+#[path = "differential/notifications.rs"]
+mod notifications;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 

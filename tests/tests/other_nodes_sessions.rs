@@ -1,5 +1,8 @@
 //! Sessions of other nodes: seen, cancelled and ended from any node of three real processes, with one of them stopped in the end.
 
+#[path = "other_nodes_sessions/notifications.rs"]
+mod notifications;
+
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 

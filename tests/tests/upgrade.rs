@@ -121,6 +121,10 @@ fn definitions_of_f8569f15_are_pinned_once_the_upgrade_is_finished() -> Result<(
         server.wait_ready(Duration::from_secs(30)).map(drop)
     };
     answers("at version 7")?;
+    for statement in ["LISTEN news", "NOTIFY news", "SELECT pg_notify('news', '')"] {
+        ensure!(sql(port(984), statement)?.contains("during an upgrade is not supported"), "{statement} at version 7");
+    }
+    ensure!(sql(port(984), "UNLISTEN news")?.is_empty());
     // The released binary must be able to read what is written now.
     ensure!(sql(port(984), "CREATE VIEW early AS SELECT id FROM shop.stock WHERE kind::text <> 'x'")?.is_empty());
     let stored = || sql(port(984), "SELECT ev_action FROM pg_rewrite WHERE ev_class = 'early'::regclass");
@@ -130,6 +134,7 @@ fn definitions_of_f8569f15_are_pinned_once_the_upgrade_is_finished() -> Result<(
     restart(&mut server)?;
     wait_until_pinned(&server)?;
     answers("after the migration")?;
+    ensure!(sql(port(984), "LISTEN news; NOTIFY news")?.contains("Asynchronous notification \"news\""));
     let through_index = || sql(port(984), "SELECT count(*), bt_index_check('halved_odd') FROM halved WHERE nullif(id, 0.0) / 2 * 2 = id");
     wait_until("the index is rebuilt", Duration::from_secs(30), || through_index().is_ok_and(|answer| answer.trim() == "3|"))?;
     ensure!(server.log().contains("rebuilding an index"), "{}", server.log());

@@ -4,7 +4,7 @@ use bytes::{BufMut, BytesMut};
 use meridian_sql::encoding::Encoding;
 use meridian_sql::error::{Result, SqlError};
 use meridian_sql::session::RESULT_TYPE_CHANGED;
-use meridian_sql::session::api::{Field, Format, TransactionStatus};
+use meridian_sql::session::api::{Field, Format, NotificationResponse, TransactionStatus};
 use meridian_sql::types::{DataType, Datum, Io, limits, write_binary, write_text};
 use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
@@ -95,6 +95,15 @@ pub fn parameter(output: &mut BytesMut, name: &str, value: &str, encoding: Encod
     framed(output, b'S', |output| {
         string(output, name, encoding)?;
         string(output, value, encoding)
+    })
+}
+
+/// NotificationResponse.
+pub fn notification(output: &mut BytesMut, notification: &NotificationResponse, encoding: Encoding) -> Result<()> {
+    framed(output, b'A', |output| {
+        output.put_i32(notification.pid);
+        string(output, &notification.channel, encoding)?;
+        string(output, &notification.payload, encoding)
     })
 }
 

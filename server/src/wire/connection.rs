@@ -167,20 +167,34 @@ async fn next_message(io: &mut ClientIo, session: &mut Session, phase: &mut watc
             std::future::pending::<()>().await;
         }
     };
-    tokio::select! {
-        biased;
-        message = io.message() => match message? {
-            Some((tag, body)) => Ok(Next::Message(tag, body)),
-            None => Ok(Next::End(End::Client)),
-        },
-        () = leaving => {
-            let goodbye = SqlError::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command");
-            io.refuse(&goodbye).await;
-            Ok(Next::End(End::Drained))
+    let (mut deadline, mut leaving) = (pin!(deadline), pin!(leaving));
+    loop {
+        let notified = session.notified();
+        tokio::select! {
+            biased;
+            message = io.message() => return Ok(message?.map_or(Next::End(End::Client), |(tag, body)| Next::Message(tag, body))),
+            () = &mut leaving => {
+                let goodbye = SqlError::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command");
+                io.refuse(&goodbye).await;
+                return Ok(Next::End(End::Drained));
+            }
+            () = &mut deadline => return Err(session.idle_timeout_error()),
+            end = session.must_end() => return Err(end),
+            () = notified => {}
         }
-        () = deadline => Err(session.idle_timeout_error()),
-        end = session.must_end() => Err(end),
+        send_notifications(io, session).await?;
+        io.flush().await?;
     }
+}
+
+/// Writes the notifications that have arrived. One that the client's encoding cannot express ends the connection: it would be lost otherwise.
+async fn send_notifications(io: &mut ClientIo, session: &mut Session) -> Result<()> {
+    for notification in session.take_notifications() {
+        let encoding = io.encoding();
+        backend::notification(&mut io.output, &notification, encoding)?;
+        io.flush_if_large().await?;
+    }
+    Ok(())
 }
 
 async fn extended(io: &mut ClientIo, session: &mut Session, message: Frontend) -> Result<()> {
@@ -242,11 +256,12 @@ fn describe(io: &mut ClientIo, fields: Option<&Arc<[meridian_sql::session::api::
     }
 }
 
-/// Ends a simple query or a Sync: error if there was one, settings that changed, ReadyForQuery, flush.
+/// Ends a simple query or a Sync: error if there was one, notifications, settings that changed, ReadyForQuery, flush.
 async fn finish(io: &mut ClientIo, session: &mut Session, outcome: Result<()>) -> Result<()> {
     if let Err(error) = outcome {
         report(io, &error)?;
     }
+    send_notifications(io, session).await?;
     tell_parameters(io, session);
     backend::ready(&mut io.output, session.status());
     io.flush_or_hold().await

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::attributes::default_oid;
 use super::definitions;
 use super::extended;
@@ -32,6 +34,8 @@ pub struct Lookup {
     pub(super) domains: CheckedDomains,
     /// The newest catalog, if that of `view` is older. Questions about privileges go to it.
     present: Option<Arc<CatalogSnapshot>>,
+    /// The channels that the session listens on.
+    channels: Option<Arc<Mutex<Vec<String>>>>,
 }
 
 impl Lookup {
@@ -47,7 +51,7 @@ impl Lookup {
     pub fn new(catalog: Arc<CatalogSnapshot>, database: Oid) -> Self {
         let search_path = vec!["pg_catalog".to_owned(), "public".to_owned()];
         let view = View { catalog, database, search_path, constraints: Arc::default(), divided: Arc::default() };
-        Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None }
+        Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None, channels: None }
     }
 
     /// As a session sees it: its search path decides what is visible, its user is the one whose privileges are asked for.
@@ -60,6 +64,11 @@ impl Lookup {
     /// Answers questions about privileges from `present`, if there is one.
     pub fn with_present(self, present: Option<Arc<CatalogSnapshot>>) -> Self {
         Lookup { present, ..self }
+    }
+
+    /// Answers `pg_listening_channels()` from this list, which the session keeps current.
+    pub fn with_channels(self, channels: Arc<Mutex<Vec<String>>>) -> Self {
+        Lookup { channels: Some(channels), ..self }
     }
 
     /// The lookup that answers questions about privileges.
@@ -131,6 +140,7 @@ impl CatalogLookup for Lookup {
                 let regions = database.and_then(|database| database.regions.as_ref()).ok_or_else(without_regions);
                 regions.map(|regions| Datum::text(regions.or_primary(text(0))))
             }
+            "pg_listening_channels" => Ok(super::array(DataType::TEXT, self.channels.as_ref()?.lock().clone())),
             "pg_table_is_visible" => Ok(match self.view.class(oid()) {
                 Some(class) => Datum::Bool(self.view.is_visible(&class, oid())),
                 // A composite type is in `pg_class` too.

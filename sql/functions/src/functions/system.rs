@@ -385,6 +385,7 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("pg_current_xact_id_if_assigned"),
     executor("pg_export_snapshot"),
     executor("pg_notify"),
+    executor("pg_notification_queue_usage"),
     executor("pg_blocking_pids"),
     executor("pg_relation_size"),
     executor("pg_relation_size(regclass)"),

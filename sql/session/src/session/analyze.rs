@@ -328,7 +328,8 @@ impl Session {
         match &*kept {
             Some(names) if (names.version, names.present) == (catalog.version, present) => names.clone(),
             _ => {
-                let lookup = Arc::new(Lookup::new(catalog.clone(), self.database).for_session(&self.env.view).with_present(newer));
+                let lookup = Lookup::new(catalog.clone(), self.database).for_session(&self.env.view).with_present(newer);
+                let lookup = Arc::new(lookup.with_channels(self.env.functions.notifications.channels.clone()));
                 let analyzer = SessionAnalyzer::new(self.database, self.env.view.clone());
                 let expressions =
                     Arc::new(Expressions { analyzer, catalog: catalog.clone(), lookup: lookup.clone(), conditions: Mutex::default() });

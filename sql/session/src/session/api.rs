@@ -96,6 +96,17 @@ pub enum TransactionStatus {
     Failed,
 }
 
+/// A notification for the client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotificationResponse {
+    /// The process id of the sender.
+    pub pid: i32,
+    /// The channel.
+    pub channel: String,
+    /// The payload.
+    pub payload: String,
+}
+
 /// What Describe of a statement answers.
 #[derive(Clone, Debug)]
 pub struct StatementDescription {

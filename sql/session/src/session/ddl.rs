@@ -119,6 +119,7 @@ impl Session {
                 txn.begin_anew();
                 txn.changes = None;
             }
+            self.env.functions.notifications.restart();
             self.see_temporary();
         }
     }

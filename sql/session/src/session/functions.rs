@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::advisory::Advisory;
 use super::database::Database;
 use super::lending::Lent;
+use super::notifications::Notifications;
 use super::peers::{Signal, Signalled};
 use super::settings::Settings;
 use crate::cancel::CancelToken;
@@ -37,6 +38,8 @@ pub struct SessionFunctions {
     database: Oid,
     /// The session's advisory locks.
     pub advisory: Advisory,
+    /// The session's channels, and what its transaction notifies.
+    pub(super) notifications: Notifications,
     /// `lock_timeout`
     pub lock_timeout: Option<Duration>,
     /// The newest catalog, if the statement's is older.
@@ -59,6 +62,7 @@ impl SessionFunctions {
             warnings: vec![],
             database,
             advisory,
+            notifications: Notifications::new(db.kv.clone(), SessionId(pid), database),
             lock_timeout: None,
             newer_catalog: None,
             lent: None,
@@ -183,6 +187,10 @@ impl ExecutorFunctions for SessionFunctions {
                 slept.map(|()| Datum::Void)
             }
             ("set_config", [Datum::Text(name), value, Datum::Bool(local)]) => Ok(self.set_config(name, value.as_str(), *local)),
+            ("pg_notify", [channel, payload]) => {
+                self.notifications.notify(channel.as_str().unwrap_or_default(), payload.as_str().unwrap_or_default()).map(|()| Datum::Void)
+            }
+            ("pg_notification_queue_usage", []) => Ok(Datum::Float8(self.notifications.queue_usage())),
             ("pg_postmaster_start_time", []) => Ok(Datum::TimestampTz(self.db.started)),
             ("current_query", []) => {
                 Ok(self.db.sessions.lock().get(&self.pid).map_or(Datum::Null, |entry| Datum::Text(entry.query.clone())))

@@ -27,6 +27,7 @@
 //!   admission    who may have a session, and what it begins with
 //!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
 //!   advisory       advisory locks
+//!   notifications  LISTEN, UNLISTEN and NOTIFY
 //!   upkeep         what every node does for the catalog and its tables while nobody asks it to
 //!   plan_cache     plans by text
 //!   auto_parameterize generic_plan   one plan for texts that differ only in their literals
@@ -67,6 +68,7 @@ mod lending;
 mod lock_table;
 mod locking;
 pub mod login;
+mod notifications;
 pub mod peers;
 mod plan_cache;
 mod portal_snapshot;
@@ -264,12 +266,13 @@ impl Session {
     }
 
     /// Resolves, with what to tell the client, when the session must end although its client says nothing: somebody has ended it, or it has lost
-    /// advisory locks. What it held is free by then.
+    /// advisory locks or notifications. What it held is free by then.
     pub async fn must_end(&mut self) -> SqlError {
-        let cancel = self.cancel.clone();
+        let (cancel, notifications_lost) = (self.cancel.clone(), self.env.functions.notifications.lost());
         let error = tokio::select! {
             biased;
             error = cancel.ended() => error,
+            error = notifications_lost => error,
             error = self.advisory_locks_lost() => error,
         };
         self.abandon().await;
@@ -301,6 +304,7 @@ impl Session {
         self.portals.clear();
         self.abandon().await;
         self.env.functions.forget_locks();
+        self.env.functions.notifications.close();
         let temporary = std::mem::take(&mut self.temporary);
         // What is left behind the node's next start finds.
         let _ = tokio::time::timeout(TEMPORARY_DROP_MAX, self.db.catalog.drop_temporary(&temporary)).await;

@@ -216,6 +216,7 @@ impl Session {
                 txn.kv.only_reads();
             }
             let locks = self.env.functions.advisory.mark();
+            let notifications = self.env.functions.notifications.mark();
             let mut running = self.running(planned, false);
             (running.uses, running.view) = (None, snapshot.take().map(|snapshot| snapshot.view).or(self.env.routines.frozen));
             if let Some(fields) = fields {
@@ -290,6 +291,7 @@ impl Session {
                 self.transaction().deferred = deferred;
             }
             self.transaction().key_changes.rollback_to(key_changes);
+            self.env.functions.notifications.rollback_to(notifications);
             Box::pin(self.env.functions.advisory.take_back(&locks)).await?;
             self.look_anew();
             let catalog = self.catalog().await?;

@@ -138,6 +138,7 @@ impl Session {
                 self.env.sequences = Default::default();
                 self.discard_temporary().await?;
                 self.env.functions.advisory.unlock_all().await?;
+                self.unlisten(None)?;
                 self.know_roles("role").await?;
                 self.apply_setting("session_authorization", None, false)?;
                 self.apply_setting("role", None, false)?;

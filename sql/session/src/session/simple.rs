@@ -131,13 +131,20 @@ impl Session {
             front::Statement::ShowHotRanges => Box::pin(self.show_hot_ranges(sink)).await,
             front::Statement::Cluster { table, index } => Box::pin(self.cluster(table.as_ref(), index.as_deref(), sink)).await,
             front::Statement::Checkpoint => Box::pin(self.checkpoint(sink)).await,
-            front::Statement::Unlisten => sink.complete("UNLISTEN").await,
+            front::Statement::Unlisten => {
+                self.unlisten(None)?;
+                sink.complete("UNLISTEN").await
+            }
+            front::Statement::Notification(statement) => Box::pin(self.notification_statement(statement, sink)).await,
             front::Statement::Do(block) => Box::pin(self.do_block(block, alone, sink)).await,
             front::Statement::Call(query) => Box::pin(self.call_statement(query, alone, sink)).await,
             front::Statement::Transaction(_) => Err(SqlError::internal("transaction control was handled above")),
         }?;
-        // SET and SHOW look at no data: the transaction may still change its modes, or begin again.
-        let looked = !matches!(parsed.statement, front::Statement::Session(_) | front::Statement::Unlisten | front::Statement::Checkpoint);
+        // SET, SHOW, LISTEN and NOTIFY look at no data: the transaction may still change its modes, or begin again.
+        let looked = !matches!(
+            parsed.statement,
+            front::Statement::Session(_) | front::Statement::Unlisten | front::Statement::Notification(_) | front::Statement::Checkpoint
+        );
         if let Some(txn) = &mut self.txn
             && looked
         {
@@ -366,7 +373,7 @@ fn begins_light(statement: &front::Statement) -> bool {
     use front::Statement::*;
     match statement {
         Query { .. } | Dml(_) | Execute { .. } | Declare(_) | Fetch(_) | Prepare { .. } => true,
-        Transaction(_) | Session(_) | Deallocate(_) | Close(_) | Cluster { .. } | Checkpoint | Unlisten => true,
+        Transaction(_) | Session(_) | Deallocate(_) | Close(_) | Cluster { .. } | Checkpoint | Unlisten | Notification(_) => true,
         Ddl(ddl) => is_small(ddl),
         Copy(_) | Explain(..) | LockTable { .. } | Vacuum { .. } | Analyze { .. } | Do(_) | Call(_) => false,
         ShowRanges { .. } | ShowHotRanges | ShowRegions(_) => false,

@@ -106,6 +106,8 @@ struct NamedSavepoint {
     object_locks: usize,
     /// How many primary keys it had changed.
     key_changes: usize,
+    /// How many LISTEN, UNLISTEN and NOTIFY it had run.
+    notifications: usize,
 }
 
 /// What BEGIN may say, resolved.
@@ -444,11 +446,20 @@ impl Session {
                     None => None,
                 };
                 let needs_strong_locks = txn.locked_marked_table || txn.changes.as_ref().is_some_and(CatalogChanges::is_shared);
-                if txn.read_only && !txn.kv.has_writes() {
-                    txn.kv.commit().await?;
-                } else {
-                    txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased).await.map_err(as_conflict)?;
+                let notifications = &mut self.env.functions.notifications;
+                let mut publication = None;
+                if notifications.has_actions() {
+                    publication = Box::pin(cancel.run(notifications.prepare_commit(txn.kv.as_mut(), wait))).await?.map_err(as_conflict)?;
                 }
+                let outcome = if txn.read_only && !txn.kv.has_writes() {
+                    txn.kv.commit().await
+                } else {
+                    txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased).await.map_err(as_conflict)
+                };
+                if notifications.has_actions() {
+                    Box::pin(notifications.finish_commit(publication, &outcome)).await;
+                }
+                outcome?;
                 committed.into_iter().for_each(|catalog| self.db.catalog.adopt(catalog));
                 if let Some(changes) = &txn.changes {
                     (self.temporary, self.with_temporary) = (changes.snapshot().temporary().clone(), None);
@@ -473,6 +484,7 @@ impl Session {
         {
             txn.written.take().into_iter().for_each(|(table, rows)| self.db.changes.add(table, rows));
         }
+        self.env.functions.notifications.end_transaction();
         let begin = self.settings_at_begin.take();
         if !committed {
             if let Some(settings) = begin {
@@ -510,6 +522,7 @@ impl Session {
         let settings = (self.env.settings.clone(), self.local_settings.clone());
         let portals = self.portals.keys().cloned().collect();
         let locks = self.env.functions.advisory.in_transaction();
+        let notifications = self.env.functions.notifications.mark();
         let txn = self.block("SAVEPOINT", name)?;
         let kv = txn.kv.savepoint();
         txn.savepoints.push(NamedSavepoint {
@@ -524,6 +537,7 @@ impl Session {
             locks,
             object_locks: txn.locks.count(),
             key_changes: txn.key_changes.mark(),
+            notifications,
         });
         Ok(())
     }
@@ -553,7 +567,7 @@ impl Session {
         txn.key_changes.rollback_to(savepoint.key_changes);
         txn.read_only = savepoint.read_only;
         let ((settings, local), portals) = (savepoint.settings.clone(), savepoint.portals.clone());
-        let locks = savepoint.locks;
+        let (locks, notifications) = (savepoint.locks, savepoint.notifications);
         txn.savepoints.truncate(at + 1);
         txn.failed = false;
         if settings != self.env.settings {
@@ -563,6 +577,7 @@ impl Session {
         self.see_temporary();
         self.portals.retain(|name, _| portals.contains(name));
         self.list_cursors();
+        self.env.functions.notifications.rollback_to(notifications);
         self.env.functions.advisory.rollback_to(locks).await;
         Ok(())
     }
@@ -602,6 +617,7 @@ impl Session {
         self.portals.retain(|_, portal| portal.cursor.as_mut().is_some_and(|cursor| cursor.outlives(false)));
         self.list_cursors();
         self.env.functions.advisory.rollback_to(0).await;
+        self.env.functions.notifications.restart();
         if let Some(txn) = &mut self.txn {
             txn.savepoints.clear();
             txn.restart();
@@ -646,6 +662,7 @@ impl Session {
     /// Refuses statements in a failed block, and all in a session that lost what it relies on.
     pub(super) fn check_usable(&self) -> Result<()> {
         self.env.functions.advisory.check()?;
+        self.env.functions.notifications.check()?;
         match &self.txn {
             Some(txn) if txn.failed => {
                 let message = "current transaction is aborted, commands ignored until end of transaction block";

@@ -104,19 +104,12 @@ fn dispatch(r: &mut Reader<'_>) -> Result<Statement> {
             Ok(Statement::Checkpoint)
         }
         "create" | "alter" | "drop" | "comment" | "truncate" | "refresh" | "reindex" | "grant" | "revoke" | "reassign" => schema::ddl(r),
-        "unlisten" => {
-            // There is no LISTEN, so UNLISTEN has nothing to do. Connection pools send it when they take a connection back.
-            r.at += 1;
-            if !r.accept_token(&Token::Mul) {
-                r.name()?;
-            }
-            Ok(Statement::Unlisten)
-        }
+        "listen" | "unlisten" | "notify" => notification(r),
         "do" => do_block(r),
         "call" => call(r),
         "cluster" => cluster(r),
         "security" => security_label(r),
-        "listen" | "notify" | "import" | "load" => Err(r.source.at(SqlError::unsupported(word.to_ascii_uppercase()), r.tokens[r.at].span)),
+        "import" | "load" => Err(r.source.at(SqlError::unsupported(word.to_ascii_uppercase()), r.tokens[r.at].span)),
         _ => r.error(),
     }
 }
@@ -136,6 +129,20 @@ pub(super) fn query(r: &mut Reader<'_>) -> Result<Statement> {
     }
     let ast = Ast::new(tree, weight);
     Ok(if modifies { Statement::Dml(ast) } else { Statement::Query { ast, as_of: as_of.map(Box::new) } })
+}
+
+/// LISTEN, UNLISTEN and NOTIFY.
+fn notification(r: &mut Reader<'_>) -> Result<Statement> {
+    let word = r.name()?;
+    if word == "unlisten" && r.accept_token(&Token::Mul) {
+        return Ok(Statement::Unlisten);
+    }
+    let channel = r.read(|p| p.name())?.value;
+    Ok(Statement::Notification(match word.as_str() {
+        "listen" => NotificationStatement::Listen(channel),
+        "unlisten" => NotificationStatement::Unlisten(channel),
+        _ => NotificationStatement::Notify { channel, payload: if r.accept_token(&Token::Comma) { r.string()? } else { String::new() } },
+    }))
 }
 
 fn transaction(r: &mut Reader<'_>) -> Result<Transaction> {

@@ -172,8 +172,10 @@ pub enum Statement {
     },
     /// `CHECKPOINT`: nothing to do.
     Checkpoint,
-    /// `UNLISTEN * | name`: nothing to do.
+    /// `UNLISTEN *`
     Unlisten,
+    /// LISTEN, UNLISTEN or NOTIFY with a channel.
+    Notification(NotificationStatement),
     /// `DO [LANGUAGE language] 'code'`
     Do(Box<DoBlock>),
     /// `CALL p(…)`, as the query that computes the arguments.
@@ -182,6 +184,22 @@ pub enum Statement {
 
 /// The alias that tells the query of a [`Statement::Call`] from others. No statement can contain it.
 pub const CALL_ALIAS: &str = "\0call";
+
+/// A statement about one notification channel.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NotificationStatement {
+    /// `LISTEN channel`
+    Listen(String),
+    /// `UNLISTEN channel`
+    Unlisten(String),
+    /// `NOTIFY channel [, 'payload']`
+    Notify {
+        /// The channel.
+        channel: String,
+        /// Empty if none is given.
+        payload: String,
+    },
+}
 
 /// DO.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -89,6 +89,12 @@ fn collation_for(types: &[DataType]) -> Result<Datum> {
     }
 }
 
+/// `pg_listening_channels`: the session's lookup has them as an array.
+fn listening_channels(cx: &EvalContext<'_>, emit: &mut Emit<'_>) -> Result<()> {
+    let Datum::Array(channels) = super::ask(cx, "pg_listening_channels", &[])? else { return Ok(()) };
+    channels.elements.iter().try_for_each(|channel| emit(vec![channel.clone()]))
+}
+
 /// `pg_get_keywords`: PostgreSQL's words, by which clients know what to quote.
 fn keywords(emit: &mut Emit<'_>) -> Result<()> {
     for line in include_str!("../data/keywords.txt").lines() {
@@ -123,6 +129,7 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("to_regoper", |cx, x| Ok(named(cx, "regoperin", x))),
     s("to_regoperator", |cx, x| Ok(named(cx, "regoperatorin", x))),
     set("pg_get_keywords", |_, _, emit| keywords(emit)),
+    set("pg_listening_channels", |cx, _, emit| listening_channels(cx, emit)),
     s("pg_jit_available", |_, _| Ok(Datum::Bool(false))),
     // Collations have no versions, tables no files.
     nothing("pg_collation_actual_version"),

@@ -1,0 +1,345 @@
+//! LISTEN, UNLISTEN and NOTIFY in one session: PostgreSQL's transactional rules over the notifications of `meridian_txn`.
+//!
+//! The statements and `pg_notify` only record an action. A rollback, to a savepoint or for a retry inside the server, drops the actions since then. The
+//! commit carries out the rest:
+//!
+//! ```text
+//!   prepare_commit    begins to listen on new channels, so that the session gets its own notifications; announces the notifications
+//!   the commit
+//!   finish_commit     tells the listeners the outcome; after a success, LISTEN and UNLISTEN take effect
+//!   end_transaction   leaves the channels that the session does not have in the end
+//! ```
+//! The wire takes notifications from the session between transactions only.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use meridian_storage::Key;
+use meridian_txn::api::{
+    Inbox, Kv, KvError, KvTxn, Listener, LockWait, NOTIFICATIONS, Notification, NotificationLoss, Publication, SessionId,
+};
+use parking_lot::Mutex;
+
+use super::Session;
+use super::api::{NotificationResponse, ResultSink};
+use crate::catalog::descriptor::Oid;
+use crate::error::{Result, SqlError, SqlState};
+use crate::front::{MAX_IDENTIFIER, NotificationStatement};
+
+/// The longest payload in bytes, as in PostgreSQL.
+const PAYLOAD_BYTES_MAX: usize = 7999;
+
+/// What a transaction does when it commits.
+enum Action {
+    Listen(String),
+    /// `None`: all channels.
+    Unlisten(Option<String>),
+    Notify(Notification),
+}
+
+impl Action {
+    fn bytes(&self) -> usize {
+        match self {
+            Action::Notify(notification) => notification.bytes(),
+            Action::Listen(_) | Action::Unlisten(_) => size_of::<Action>() + MAX_IDENTIFIER,
+        }
+    }
+}
+
+/// The channels of a session, and the actions of its open transaction.
+pub(super) struct Notifications {
+    kv: Arc<dyn Kv>,
+    session: SessionId,
+    database: Oid,
+    /// Made by the first LISTEN that reaches its commit.
+    listener: Option<Box<dyn Listener>>,
+    /// As of the last commit, in the order of `pg_listening_channels()`, which shares the list.
+    pub channels: Arc<Mutex<Vec<String>>>,
+    /// Channels of the listener that may not be in that list when the transaction ends.
+    unsettled: Vec<String>,
+    actions: Vec<Action>,
+    /// The notifications among the actions. A transaction sends equal ones once.
+    distinct: BTreeSet<Notification>,
+    /// Bytes of all actions.
+    bytes: usize,
+    /// How many actions came before the transaction's first query. A restart of the transaction does not repeat their statements.
+    before_first_query: usize,
+}
+
+impl Notifications {
+    pub fn new(kv: Arc<dyn Kv>, session: SessionId, database: Oid) -> Self {
+        Notifications {
+            kv,
+            session,
+            database,
+            listener: None,
+            channels: Arc::default(),
+            unsettled: Vec::new(),
+            actions: Vec::new(),
+            distinct: BTreeSet::new(),
+            bytes: 0,
+            before_first_query: 0,
+        }
+    }
+
+    /// The channel's name in the cluster. Each database has its own channels.
+    fn key(&self, channel: &str) -> Key {
+        [&self.database.to_be_bytes(), channel.as_bytes()].concat().into()
+    }
+
+    fn check_version(&self, command: &str) -> Result<()> {
+        if self.kv.version().allows(NOTIFICATIONS) {
+            return Ok(());
+        }
+        Err(SqlError::unsupported(format!("{command} during an upgrade")).hint("Finish the upgrade of all nodes."))
+    }
+
+    /// NOTIFY and `pg_notify`.
+    pub fn notify(&mut self, channel: &str, payload: &str) -> Result<()> {
+        let invalid = |message: &str| Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        if channel.is_empty() {
+            return invalid("channel name cannot be empty");
+        }
+        if channel.len() > MAX_IDENTIFIER {
+            return invalid("channel name too long");
+        }
+        if payload.len() > PAYLOAD_BYTES_MAX {
+            return invalid("payload string too long");
+        }
+        self.check_version("NOTIFY")?;
+        let payload = Bytes::copy_from_slice(payload.as_bytes());
+        let notification = Notification { channel: self.key(channel), payload, sender: self.session };
+        if !self.distinct.contains(&notification) {
+            self.record(Action::Notify(notification.clone()))?;
+            self.distinct.insert(notification);
+        }
+        Ok(())
+    }
+
+    /// One transaction may fill half of a node's queue, so that it cannot end a listener that keeps up.
+    fn record(&mut self, action: Action) -> Result<()> {
+        let limit = self.kv.notification_queue().bytes_max / 2;
+        if self.bytes + action.bytes() > limit {
+            return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "too many notifications in the NOTIFY queue")
+                .detail(format!("The notifications of one transaction may take {} MiB.", limit >> 20)));
+        }
+        self.bytes += action.bytes();
+        self.actions.push(action);
+        Ok(())
+    }
+
+    /// `pg_notification_queue_usage()`: of this node.
+    pub fn queue_usage(&self) -> f64 {
+        let queue = self.kv.notification_queue();
+        (queue.bytes as f64 / queue.bytes_max.max(1) as f64).min(1.0)
+    }
+
+    /// The number of actions so far: a mark for [`Notifications::rollback_to`].
+    pub fn mark(&self) -> usize {
+        self.actions.len()
+    }
+
+    /// Drops the actions since the mark.
+    pub fn rollback_to(&mut self, mark: usize) {
+        for action in self.actions.drain(mark.min(self.actions.len())..) {
+            self.bytes -= action.bytes();
+            if let Action::Notify(notification) = action {
+                self.distinct.remove(&notification);
+            }
+        }
+        self.before_first_query = self.before_first_query.min(mark);
+    }
+
+    /// The transaction runs again from its first query.
+    pub fn restart(&mut self) {
+        self.rollback_to(self.before_first_query);
+    }
+
+    /// Whether the commit has anything to do here.
+    pub fn has_actions(&self) -> bool {
+        !self.actions.is_empty()
+    }
+
+    /// The session's channels after the actions; `None` if no action is about them.
+    fn channels_after_commit(&self) -> Option<Vec<String>> {
+        if self.actions.len() == self.distinct.len() {
+            return None;
+        }
+        let mut channels = self.channels.lock().clone();
+        for action in &self.actions {
+            match action {
+                Action::Listen(name) if !channels.contains(name) => channels.push(name.clone()),
+                Action::Unlisten(Some(name)) => channels.retain(|channel| channel != name),
+                Action::Unlisten(None) => channels.clear(),
+                Action::Listen(_) | Action::Notify(_) => {}
+            }
+        }
+        Some(channels)
+    }
+
+    /// The last step before the commit of `txn`.
+    pub async fn prepare_commit(&mut self, txn: &mut dyn KvTxn, wait: LockWait) -> Result<Option<Box<dyn Publication>>, KvError> {
+        if let Some(after) = self.channels_after_commit() {
+            for name in without(&after, &self.channels) {
+                let key = self.key(&name);
+                self.unsettled.push(name);
+                let listener = match &mut self.listener {
+                    Some(listener) => listener,
+                    none => none.insert(self.kv.listener(self.session)?),
+                };
+                listener.listen(&key, wait).await?;
+            }
+        }
+        if self.distinct.is_empty() {
+            return Ok(None);
+        }
+        let mut notifications = Vec::with_capacity(self.distinct.len());
+        for action in &self.actions {
+            if let Action::Notify(notification) = action {
+                notifications.push(notification.clone());
+            }
+        }
+        self.kv.publish(self.session, &notifications, txn, wait).await.map(Some)
+    }
+
+    /// The first step after the commit. After a failure the actions stay, since the transaction may run again.
+    pub async fn finish_commit(&mut self, publication: Option<Box<dyn Publication>>, outcome: &Result<Timestamp, KvError>) {
+        if let Some(publication) = publication {
+            publication.finish(outcome).await;
+        }
+        if let Some(after) = self.channels_after_commit().filter(|_| outcome.is_ok()) {
+            self.unsettled.extend(std::mem::replace(&mut *self.channels.lock(), after));
+        }
+    }
+
+    /// After a commit or a rollback.
+    pub fn end_transaction(&mut self) {
+        if self.has_actions() {
+            (self.actions, self.distinct, self.bytes, self.before_first_query) = Default::default();
+        }
+        if self.unsettled.is_empty() {
+            return;
+        }
+        for name in without(&std::mem::take(&mut self.unsettled), &self.channels) {
+            let key = self.key(&name);
+            self.listener.iter_mut().for_each(|listener| listener.unlisten(&key));
+        }
+    }
+
+    /// Leaves all channels at once: the session ends.
+    pub fn close(&mut self) {
+        self.listener = None;
+    }
+
+    fn inbox(&self) -> Option<&Arc<Inbox>> {
+        self.listener.as_ref().map(|listener| listener.inbox())
+    }
+
+    /// `57P01` when notifications may have been lost: the session cannot go on as if it had them all.
+    pub fn check(&self) -> Result<()> {
+        self.inbox().and_then(|inbox| inbox.loss()).map_or(Ok(()), |loss| Err(terminated(loss)))
+    }
+
+    /// Resolves with that error.
+    pub fn lost(&self) -> impl Future<Output = SqlError> + use<> {
+        let inbox = self.inbox().cloned();
+        async move {
+            match inbox {
+                Some(inbox) => terminated(inbox.lost().await),
+                None => std::future::pending().await,
+            }
+        }
+    }
+}
+
+/// The names that are not among `others`.
+fn without(names: &[String], others: &Mutex<Vec<String>>) -> Vec<String> {
+    let others = others.lock();
+    let others: BTreeSet<&String> = others.iter().collect();
+    names.iter().filter(|name| !others.contains(name)).cloned().collect()
+}
+
+fn terminated(loss: NotificationLoss) -> SqlError {
+    let detail = match loss {
+        NotificationLoss::Overflow => "The NOTIFY queue of this node was full, and this session was furthest behind.",
+        NotificationLoss::UnknownCommit => {
+            "It is unknown whether a transaction that notified one of this session's channels has committed."
+        }
+        NotificationLoss::LeaseLost => "This node was cut off from the rest of the cluster.",
+    };
+    SqlError::new(SqlState::ADMIN_SHUTDOWN, "terminating connection because notifications may have been lost")
+        .detail(detail)
+        .hint("Connect again, LISTEN, and then read the current state.")
+}
+
+impl Session {
+    /// LISTEN, UNLISTEN or NOTIFY.
+    pub(super) async fn notification_statement(&mut self, statement: &NotificationStatement, sink: &mut dyn ResultSink) -> Result<()> {
+        let tag = match statement {
+            NotificationStatement::Listen(channel) => {
+                self.env.functions.notifications.check_version("LISTEN")?;
+                self.record_action(|notifications| notifications.record(Action::Listen(channel.clone())))?;
+                "LISTEN"
+            }
+            NotificationStatement::Unlisten(channel) => {
+                self.unlisten(Some(channel))?;
+                "UNLISTEN"
+            }
+            NotificationStatement::Notify { channel, payload } => {
+                self.record_action(|notifications| notifications.notify(channel, payload))?;
+                "NOTIFY"
+            }
+        };
+        sink.complete(tag).await
+    }
+
+    /// UNLISTEN of one channel, or of all.
+    pub(super) fn unlisten(&mut self, channel: Option<&str>) -> Result<()> {
+        let notifications = &self.env.functions.notifications;
+        // Connection pools send it whenever they take a connection back.
+        if !notifications.has_actions() && notifications.channels.lock().is_empty() {
+            return Ok(());
+        }
+        self.record_action(|notifications| notifications.record(Action::Unlisten(channel.map(str::to_owned))))
+    }
+
+    /// Records the action of a statement in the open transaction, or in a new one.
+    fn record_action(&mut self, record: impl FnOnce(&mut Notifications) -> Result<()>) -> Result<()> {
+        let is_before_first_query = self.transaction().answered == 0;
+        let notifications = &mut self.env.functions.notifications;
+        record(notifications)?;
+        if is_before_first_query {
+            notifications.before_first_query = notifications.mark();
+        }
+        Ok(())
+    }
+
+    /// The session's inbox, while it is between transactions.
+    fn open_inbox(&self) -> Option<&Arc<Inbox>> {
+        self.env.functions.notifications.inbox().filter(|_| self.txn.is_none())
+    }
+
+    /// The notifications to send to the client now: those that have arrived by this call, and none inside a transaction.
+    pub fn take_notifications(&self) -> impl Iterator<Item = NotificationResponse> + Send + use<> {
+        let inbox = self.open_inbox().cloned();
+        let queued = inbox.as_ref().map_or(0, |inbox| inbox.queued());
+        std::iter::from_fn(move || inbox.as_ref()?.take()).take(queued).map(|notification| NotificationResponse {
+            pid: notification.sender.0,
+            channel: String::from_utf8_lossy(notification.channel.get(size_of::<Oid>()..).unwrap_or_default()).into_owned(),
+            payload: String::from_utf8_lossy(&notification.payload).into_owned(),
+        })
+    }
+
+    /// Resolves when [`Session::take_notifications`] may have something for an idle client.
+    pub fn notified(&self) -> impl Future<Output = ()> + Send + use<> {
+        let inbox = self.open_inbox().cloned();
+        async move {
+            match inbox {
+                Some(inbox) => inbox.filled().await,
+                None => std::future::pending().await,
+            }
+        }
+    }
+}
