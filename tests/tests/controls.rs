@@ -106,6 +106,10 @@ fn sql_cases() -> Vec<Case> {
     use Level::{ReadCommitted, RepeatableRead, Serializable};
     let mut after_lock = sql_case(Control::SnapshotAfterLock, "locks", ReadCommitted, &[Fault::Skew, Fault::Jump]);
     after_lock.overrides.clock_error = Some(60);
+    // A sender must die between its commit and the delivery, while a listener on another node lives. The wait for the clock widens that window.
+    let mut unknown_outcome = sql_case(Control::NotificationLoss, "notifications", ReadCommitted, &[Fault::CrashCommitting]);
+    (unknown_outcome.overrides.clock_error, unknown_outcome.overrides.millis) = (Some(100), Some(20_000));
+    (unknown_outcome.overrides.nodes, unknown_outcome.overrides.clients) = (Some(5), Some(3));
     vec![
         sql_case(Control::TableLocks, "migrations", ReadCommitted, &[]),
         sql_case(Control::GatewayLease, "migrations", ReadCommitted, &[Fault::Pause, Fault::Isolate]),
@@ -121,6 +125,9 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::ExclusionClaims, "constraints", ReadCommitted, &[]),
         sql_case(Control::SingleChange, "writing_ctes", ReadCommitted, &[]),
         sql_case(Control::InvalidIndexes, "upgrade", ReadCommitted, &[]),
+        sql_case(Control::NotificationOrder, "notifications", ReadCommitted, &[]),
+        unknown_outcome,
+        sql_case(Control::NotificationLease, "notifications", ReadCommitted, &[Fault::Pause, Fault::Isolate]),
     ]
 }
 

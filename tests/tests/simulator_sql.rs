@@ -1,6 +1,7 @@
 //! SQL sessions in the simulator: the slice that runs in CI. Longer campaigns: `scripts/verify simulate-sql`.
 #![cfg(feature = "sql")]
 
+use meridian_clock::controls::Control;
 use meridian_tests::sim::{Damage, Fault, Level, Overrides, Plan, Report, run, watch_panics};
 
 /// Seeds of the slice, unless `MERIDIAN_SIM_SEEDS` says otherwise: two for each scenario.
@@ -52,6 +53,30 @@ fn the_upgrade_resumes_and_retries() {
     watch_panics();
     let report = run(Plan::with(1, Overrides { scenarios: Some(vec!["upgrade".into()]), ..sql() }), false);
     assert!(report.wrong.is_empty(), "{report}");
+}
+
+/// Each seed passes under faults, and one of the first seeds fails without a rule. `NotificationLoss` needs longer runs: see the test `controls`.
+#[test]
+fn notifications_arrive_once_and_in_order_or_end_their_listener() {
+    watch_panics();
+    let cases = [
+        (Control::NotificationOrder, vec![Fault::Replay, Fault::Loss], "Notification"),
+        (Control::NotificationLease, vec![Fault::Pause, Fault::Isolate], "LostNotification"),
+    ];
+    for (control, faults, kind) in cases {
+        let overrides = Overrides { scenarios: Some(vec!["notifications".into()]), faults: Some(faults), ..sql() };
+        let is_missed = (2..=12).any(|seed| {
+            let (whole, without) = std::thread::scope(|scope| {
+                let plan = Plan::with(seed, Overrides { controls: vec![control], ..overrides.clone() });
+                let without = scope.spawn(move || run(plan, false));
+                (run(Plan::with(seed, overrides.clone()), false), without.join().unwrap())
+            });
+            assert!(whole.wrong.is_empty(), "{whole}\n  replay: {}", whole.plan.replay());
+            // Release builds have no switches.
+            !cfg!(debug_assertions) || without.kinds().iter().any(|found| found.contains(kind))
+        });
+        assert!(is_missed, "no seed notices that {control:?} is off");
+    }
 }
 
 /// Runs the seeds on two threads, and panics with what was wrong.

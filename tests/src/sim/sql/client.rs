@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::gateway::Connection;
 use super::history::{Answer, Failure, Record};
 use super::scenarios::{Draw, Scenario};
-use super::script::{Fate, Script, Step};
+use super::script::{Claim, Fate, Script, Step};
 use crate::sim::cluster::Cluster;
 use crate::sim::node::Process;
 use crate::sim::plan::{Fault, Level};
@@ -190,6 +190,7 @@ impl Client {
             match reply {
                 Err(failure) if step.fate == Fate::Kept || !script.expected.contains(&failure.code.as_str()) => return Err(failure),
                 _ if step.pause.is_zero() => ended = Ok(()),
+                _ if step.claims.contains(&Claim::AwaitsNotification) => ended = connection.await_notification(step.pause).await,
                 _ => ended = connection.idle(step.pause).await,
             }
         }

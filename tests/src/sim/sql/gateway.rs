@@ -70,6 +70,7 @@ impl Connection {
     /// Runs one statement.
     pub async fn run(&mut self, sql: &str) -> Result<Answer, Failure> {
         let mut sink = Sink::default();
+        sink.answer.notifications = self.session.take_notifications().map(|received| (received.channel, received.payload)).collect();
         let outcome = match self.prepared {
             None => Box::pin(self.session.simple_query(sql, &mut sink)).await,
             Some(_) => {
@@ -102,6 +103,16 @@ impl Connection {
             biased;
             () = tokio::time::sleep(time) => Ok(()),
             error = Box::pin(self.session.must_end()) => Err(failure(error)),
+        }
+    }
+
+    /// [`Connection::idle`], but only until a notification arrives.
+    pub async fn await_notification(&mut self, time: Duration) -> Result<(), Failure> {
+        let notified = self.session.notified();
+        tokio::select! {
+            biased;
+            ended = self.idle(time) => ended,
+            () = notified => Ok(()),
         }
     }
 

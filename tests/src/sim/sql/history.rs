@@ -23,6 +23,8 @@ pub struct Answer {
     pub rows: Vec<Vec<String>>,
     /// The number in its command tag.
     pub count: u64,
+    /// Channel and payload of the notifications that the client had received since the previous statement was sent.
+    pub notifications: Vec<(String, String)>,
 }
 
 /// The error of a statement.

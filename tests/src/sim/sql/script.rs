@@ -39,6 +39,12 @@ pub enum Claim {
     Reads(String, Freshness, Kind),
     /// Takes this exclusive lock until the transaction ends.
     Locks(String),
+    /// Sends the token on this channel. The payload is the token, and then the value that the statement has given the channel's counter, if it has.
+    Notifies(&'static str, Token),
+    /// Listens on this channel from its commit on.
+    Listens(&'static str),
+    /// Returns the counter of each channel. Its pause ends when a notification arrives.
+    AwaitsNotification,
     /// Affects or returns exactly one row.
     FindsRow,
     /// Returns no row; each row is a violation of this kind.

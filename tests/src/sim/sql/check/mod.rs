@@ -5,11 +5,13 @@
 //!   sets        every acknowledged write is present, no refused one, and each transaction whole or not at all
 //!   registers   a committed change of the catalog binds every later statement
 //!   locks       two transactions never both commit under one exclusive lock
+//!   notifications   a listener gets each committed notification once and in order, or its session ends
 //! ```
 //! A transaction with an unknown outcome may have taken effect or not, at any time after its commit was sent.
 
 mod answers;
 mod locks;
+mod notifications;
 mod registers;
 mod sets;
 #[cfg(test)]
@@ -44,6 +46,12 @@ pub enum Kind {
     StalePrivilege,
     /// Two transactions committed under one exclusive lock.
     SharedLock,
+    /// A listener got a notification twice, or one that was not committed, or before it could read the commit.
+    PhantomNotification,
+    /// A listener got notifications in another order than that of their commits.
+    NotificationOrder,
+    /// A listener missed a notification, and its session went on.
+    LostNotification,
     /// A client got this SQLSTATE, which its level does not allow.
     ForbiddenError(String),
     /// A client makes no progress although every fault has healed.
@@ -76,7 +84,10 @@ impl fmt::Display for Kind {
 
 /// Everything that is wrong with a history.
 pub fn all(records: &[Record]) -> Vec<Violation> {
-    [answers::check, sets::check, registers::check, locks::check].into_iter().flat_map(|check| check(records)).collect()
+    [answers::check, sets::check, registers::check, locks::check, notifications::check]
+        .into_iter()
+        .flat_map(|check| check(records))
+        .collect()
 }
 
 /// A read must see every commit that was acknowledged before this moment.

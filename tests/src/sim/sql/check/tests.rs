@@ -8,11 +8,11 @@ use crate::sim::sql::script::{Claim, Freshness, Script, Step};
 type Reply = Result<Answer, Failure>;
 
 fn rows(cells: &[&str]) -> Reply {
-    Ok(Answer { rows: cells.iter().map(|cell| vec![cell.to_string()]).collect(), count: cells.len() as u64 })
+    Ok(Answer { rows: cells.iter().map(|cell| vec![cell.to_string()]).collect(), count: cells.len() as u64, ..Answer::default() })
 }
 
 fn done() -> Reply {
-    Ok(Answer { rows: Vec::new(), count: 1 })
+    Ok(Answer { count: 1, ..Answer::default() })
 }
 
 fn error(code: &str) -> Reply {
