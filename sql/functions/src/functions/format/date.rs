@@ -38,7 +38,7 @@ pub(super) enum Piece {
 pub(super) fn pieces(template: &str) -> Vec<Piece> {
     let mut out = Vec::new();
     let mut rest = template;
-    let mut fill = false;
+    let (mut fill, mut translated) = (false, false);
     while let Some(c) = rest.chars().next() {
         if let Some(quoted) = rest.strip_prefix('"') {
             let mut chars = quoted.char_indices();
@@ -70,12 +70,14 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
         rest = &rest[word.len()..];
         match *word {
             "FM" => fill = true,
-            "TM" => {}
+            "TM" => translated = true,
             word => {
                 let ordinal = rest.get(..2).filter(|s| *s == "TH" || *s == "th").map(|s| s == "th");
                 if ordinal.is_some() || rest.starts_with("SP") {
                     rest = &rest[2..];
                 }
+                // TM suppresses the padding of names, but not that of numbers.
+                fill |= std::mem::take(&mut translated) && NAMES.contains(&word);
                 out.push(Piece::Field { word, written, fill: std::mem::take(&mut fill), ordinal });
             }
         }

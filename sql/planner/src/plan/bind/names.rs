@@ -64,6 +64,7 @@ fn subquery_name(body: &ast::SetExpr) -> Option<(String, u8)> {
             _ => None,
         },
         ast::SetExpr::Query(q) => subquery_name(&q.body),
+        ast::SetExpr::SetOperation { left, .. } => subquery_name(left),
         ast::SetExpr::Values(_) => Some(("column1".into(), 2)),
         _ => None,
     }
