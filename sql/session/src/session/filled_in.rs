@@ -3,23 +3,54 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Value};
+use sqlparser::ast::{self, Value, VisitMut, VisitorMut};
 
 use super::Session;
 use super::extended::plannable;
 use crate::catalog::types::references::lasting_text;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::{Ast, CreateTableAs, Ddl, Declare, Parsed, Statement, parse_expression};
+use crate::front::{Ast, CreateTableAs, Ddl, Declare, Parsed, Statement, parse_expression, quote_identifier};
 use crate::functions::quote_literal;
+use crate::plan::bind::name_of;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type};
 
+/// The value of a parameter or variable, and how that is declared.
+pub(super) struct Argument {
+    pub value: Datum,
+    pub ty: DataType,
+    pub typmod: i32,
+    pub collation: Option<String>,
+}
+
 /// A copy of a query with a value in the place of every expression that `value` has one for.
-pub(super) fn filled_in(query: &Parsed, value: impl Fn(&ast::Expr) -> Option<(Datum, DataType)>) -> Result<Parsed> {
+fn filled_in(query: &Parsed, value: impl Fn(&ast::Expr) -> Option<Argument>) -> Result<Parsed> {
+    rewritten(query, |tree| fill(tree, value))
+}
+
+/// The same for variables, which give their names to the output columns that they stand in.
+pub(super) fn with_variables(query: &Parsed, value: impl Fn(&ast::Expr) -> Option<Argument>) -> Result<Parsed> {
+    rewritten(query, |tree| {
+        let _ = VisitMut::visit(tree, &mut KeepNames(&|expr| value(expr).is_some()));
+        fill(tree, &value)
+    })
+}
+
+fn rewritten(query: &Parsed, edit: impl FnOnce(&mut ast::Statement) -> Result<()>) -> Result<Parsed> {
     let (Statement::Query { ast: tree, .. } | Statement::Dml(tree)) = &query.statement else {
         return Err(SqlError::internal("a statement without a tree has no place for values"));
     };
     let mut tree: ast::Statement = (**tree).clone();
-    let filled = ast::visit_expressions_mut(&mut tree, |expr| match value(expr).map(|(value, ty)| literal(&value, ty)) {
+    edit(&mut tree)?;
+    let tree = Ast::new(tree, query.depth + 8);
+    let statement = match &query.statement {
+        Statement::Query { as_of, .. } => Statement::Query { ast: tree, as_of: as_of.clone() },
+        _ => Statement::Dml(tree),
+    };
+    Ok(Parsed { statement, parameters: 0, variables: None, ..query.clone() })
+}
+
+fn fill(tree: &mut ast::Statement, value: impl Fn(&ast::Expr) -> Option<Argument>) -> Result<()> {
+    let filled = ast::visit_expressions_mut(tree, |expr| match value(expr).map(|argument| literal(&argument)) {
         None => ControlFlow::Continue(()),
         Some(Ok(literal)) => {
             *expr = literal;
@@ -27,29 +58,41 @@ pub(super) fn filled_in(query: &Parsed, value: impl Fn(&ast::Expr) -> Option<(Da
         }
         Some(Err(error)) => ControlFlow::Break(error),
     });
-    match filled {
-        ControlFlow::Break(error) => Err(error),
-        ControlFlow::Continue(()) => {
-            let tree = Ast::new(tree, query.depth + 8);
-            let statement = match &query.statement {
-                Statement::Query { as_of, .. } => Statement::Query { ast: tree, as_of: as_of.clone() },
-                _ => Statement::Dml(tree),
-            };
-            Ok(Parsed { statement, parameters: 0, variables: None, ..query.clone() })
+    filled.break_value().map_or(Ok(()), Err)
+}
+
+/// Gives each select item that contains a variable its present name as an alias. It holds the test for a variable.
+struct KeepNames<'a>(&'a dyn Fn(&ast::Expr) -> bool);
+
+impl VisitorMut for KeepNames<'_> {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &mut ast::Select) -> ControlFlow<()> {
+        let find = |expr: &ast::Expr| if (self.0)(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+        for item in &mut select.projection {
+            if let ast::SelectItem::UnnamedExpr(expr) = &*item
+                && ast::visit_expressions(expr, find).is_break()
+                && let Some((name, _)) = name_of(expr)
+            {
+                *item = ast::SelectItem::ExprWithAlias { expr: expr.clone(), alias: ast::Ident::with_quote('"', name) };
+            }
         }
+        ControlFlow::Continue(())
     }
 }
 
-fn literal(value: &Datum, ty: DataType) -> Result<ast::Expr> {
-    let text = if value.is_null() { "NULL".to_owned() } else { quote_literal(&lasting_text(value, ty)) };
-    parse_expression(&format!("CAST({text} AS {})", format_type(ty, NO_TYPMOD))).map(|parsed| parsed.1)
+/// A constant in parentheses, so that a subscript or a field can follow it.
+fn literal(Argument { value, ty, typmod, collation }: &Argument) -> Result<ast::Expr> {
+    let text = if value.is_null() { "NULL".to_owned() } else { quote_literal(&lasting_text(value, *ty)) };
+    let collate = collation.as_ref().map(|name| format!(" COLLATE {}", quote_identifier(name))).unwrap_or_default();
+    parse_expression(&format!("(CAST({text} AS {}){collate})", format_type(*ty, *typmod))).map(|parsed| parsed.1)
 }
 
 /// The value of a parameter, if the expression is one.
-fn parameter(expr: &ast::Expr, types: &[DataType], values: &[Datum]) -> Option<(Datum, DataType)> {
+fn parameter(expr: &ast::Expr, types: &[DataType], values: &[Datum]) -> Option<Argument> {
     let ast::Expr::Value(ast::ValueWithSpan { value: Value::Placeholder(parameter), .. }) = expr else { return None };
     let at = parameter.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?;
-    Some((values.get(at)?.clone(), *types.get(at)?))
+    Some(Argument { value: values.get(at)?.clone(), ty: *types.get(at)?, typmod: NO_TYPMOD, collation: None })
 }
 
 /// The statement with a plan within one of another kind, if it has parameters: they are the whole statement's.

@@ -27,7 +27,7 @@ use crate::procedural::{Host, with_context};
 use crate::session::Session;
 use crate::session::api;
 use crate::session::api::ResultSink;
-use crate::session::filled_in::{filled_in, of_query};
+use crate::session::filled_in::{Argument, of_query, with_variables};
 use crate::session::plan_cache::Planned;
 use crate::session::routine::{Control, ProcedureCall};
 use crate::session::run::{Commit, Ran as Run, not_in_stable_function};
@@ -175,13 +175,20 @@ impl<'a> BlockHost<'a> {
         if variables.used().is_empty() {
             return Ok(parsed);
         }
-        let query = filled_in(&query, |expr| {
+        let query = with_variables(&query, |expr| {
             let first = match expr {
                 ast::Expr::Identifier(name) => name,
                 ast::Expr::CompoundIdentifier(names) => names.first()?,
                 _ => return None,
             };
-            variables.at(first.span.start).map(|(used, ty)| (frame.used(used), ty))
+            let (used, ty) = variables.at(first.span.start)?;
+            let typmod = match (frame.kind(used.slot), used.field) {
+                (Kind::Value(_, typmod), _) => typmod,
+                (Kind::Record(Some(fields), _), Some(at)) => fields.get(at)?.typmod,
+                _ => NO_TYPMOD,
+            };
+            let parameter = variables.used().iter().position(|other| *other == used)?;
+            Some(Argument { value: frame.used(used), ty, typmod, collation: variables.collation(parameter).map(str::to_owned) })
         })?;
         let statement = Statement::Ddl(Ast::new(of_query(create, query), parsed.depth + 8));
         Ok(Parsed { statement, ..parsed.clone() })
