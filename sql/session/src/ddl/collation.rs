@@ -1,13 +1,16 @@
 //! Collations: which one a column has, those that users make, and what cannot be done with them.
 
+use std::sync::Arc;
+
 use sqlparser::ast;
 
 use super::DdlRun;
 use super::names::display;
 use super::pinned::uses_collation;
-use crate::catalog::collation::{self, CollationDescriptor};
+use crate::catalog::collation::{self, CollationDescriptor, Order};
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned::{Definition, definitions};
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::TypeDescriptor;
 use crate::error::{Result, SqlError, SqlState};
@@ -25,11 +28,11 @@ fn unknown(name: &ast::ObjectName) -> SqlError {
 
 fn nondeterministic_key() -> SqlError {
     SqlError::unsupported("a key or a foreign key over texts whose collation is nondeterministic")
-        .hint("Use a unique index on an expression like lower(column), or a column of type citext.")
+        .hint("Use a unique index on an expression like lower(column COLLATE \"default\"), or a column of type citext.")
 }
 
 impl DdlRun<'_> {
-    /// The name of a collation to remember. `None`: the default.
+    /// The name of a collation to remember. `None`: that of the type.
     pub(super) fn collation(&self, name: &ast::ObjectName, ty: DataType) -> Result<Option<String>> {
         let (schema, last) = self.split_name(name)?;
         if ty.info().is_some_and(|info| info.collation == 0) {
@@ -37,7 +40,9 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
         if schema.as_deref().is_none_or(|s| s == "pg_catalog") && collation::built_in(&last).is_some() {
-            return Ok(Some(last).filter(|name| name != "default"));
+            // The type `name` has `C` unless another one is recorded.
+            let is_name = ty.stored().element().unwrap_or(ty.base()) == DataType::NAME;
+            return Ok(Some(last).filter(|name| is_name || name != "default"));
         }
         self.own_collation(name)?.map(|own| Some(own.name)).ok_or_else(|| unknown(name))
     }
@@ -239,34 +244,60 @@ impl DdlRun<'_> {
         Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail))
     }
 
-    /// Refuses a collation that is named for a key of a unique index, if it makes different bytes equal.
-    pub(super) fn key_must_be_deterministic(&self, name: &str) -> Result<()> {
-        match collation::order(self.catalog(), self.database, name) {
-            Some(order) if !order.deterministic => Err(nondeterministic_key()),
-            _ => Ok(()),
-        }
-    }
-
-    /// Keys are found by their bytes. Refuses tables that the statement has left with keys of which other bytes are to be equal, or with stretches of another order.
-    pub(super) fn collations_must_fit(&self) -> Result<()> {
+    /// Keys and partition bounds are compared by their bytes. Refuses the tables for which the statement has made that wrong.
+    ///
+    /// Earlier releases accepted some such indexes. Those in `before` pass, so that their tables can still be altered.
+    pub(super) fn collations_must_fit(&self, before: &CatalogSnapshot) -> Result<()> {
         for relation in self.changes.changed_relations() {
             let Some(table) = relation.table() else { continue };
-            let order = |id: u32| collation::order(self.catalog(), self.database, table.column(id)?.collation.as_deref()?);
-            if table.columns.iter().all(|c| order(c.id).is_none()) {
-                continue;
-            }
-            let of_constraints = table.all_indexes().filter(|i| i.unique || i.constraint.is_some());
-            let mut keys = of_constraints.flat_map(|i| i.declared().iter().map(|key| key.column));
-            let mut references = table.foreign_keys.iter().flat_map(|key| key.columns.iter().copied());
-            let is_loose = |id: u32| order(id).is_some_and(|order| !order.deterministic);
-            if keys.any(is_loose) || references.any(is_loose) {
+            let existed = |index: &IndexDescriptor| {
+                let Some(old) = before.relations.get(&relation.id).and_then(|old| old.table()) else { return false };
+                old.all_indexes().any(|other| other.oid == index.oid && self.has_nondeterministic_key(before, old, other))
+            };
+            if table.all_indexes().any(|index| self.has_nondeterministic_key(self.catalog(), table, index) && !existed(index))
+                || table.foreign_keys.iter().any(|key| self.has_nondeterministic_column(table, key))
+            {
                 return Err(nondeterministic_key());
             }
             let Some(partitioned) = &relation.partitioned else { continue };
-            if Partitioned::key(partitioned).iter().any(|id| order(*id).is_some()) {
+            if Partitioned::key(partitioned).iter().any(|id| self.order_of_column(table, *id).is_some()) {
                 return Err(SqlError::unsupported("PARTITION BY over texts that a language orders"));
             }
         }
         Ok(())
     }
+
+    fn order_of_column(&self, table: &TableDescriptor, id: u32) -> Option<Arc<Order>> {
+        collation::order(self.catalog(), self.database, table.column(id)?.collation.as_deref()?)
+    }
+
+    /// Whether a column on either side of a foreign key has a nondeterministic collation.
+    fn has_nondeterministic_column(&self, table: &TableDescriptor, key: &ForeignKeyDescriptor) -> bool {
+        let has_one = |table: &TableDescriptor, columns: &[u32]| {
+            columns.iter().any(|id| self.order_of_column(table, *id).is_some_and(|order| !order.deterministic))
+        };
+        let referenced = self.catalog().relations.get(&key.referenced_table).and_then(|relation| relation.table());
+        has_one(table, &key.columns) || referenced.is_some_and(|referenced| has_one(referenced, &key.referenced_columns))
+    }
+
+    /// Whether an index enforces a constraint over a key for which different bytes can be equal.
+    fn has_nondeterministic_key(&self, catalog: &CatalogSnapshot, table: &TableDescriptor, index: &IndexDescriptor) -> bool {
+        let is_nondeterministic = |name: &String| collation::order(catalog, self.database, name).is_some_and(|order| !order.deterministic);
+        let of_key = |(place, key): (u32, &IndexKey)| match (index.collations.get(&place), table.column(key.column)) {
+            (Some(name), _) => is_nondeterministic(name),
+            (None, Some(ColumnDescriptor { index_expression: true, generated: Some(text), .. })) => {
+                // An expression whose collations cannot be applied is computed without them.
+                let effect = self.analyzer.collation_effect(catalog, table, text).unwrap_or_default();
+                effect.order.as_ref().is_some_and(|order| !order.deterministic && (!effect.has_one_case || ignores_accents(order)))
+            }
+            (None, column) => column.and_then(|column| column.collation.as_ref()).is_some_and(is_nondeterministic),
+        };
+        (index.unique || index.constraint.is_some()) && (0..).zip(index.declared()).any(of_key)
+    }
+}
+
+/// Whether a collation has primary strength, in either syntax of locales.
+fn ignores_accents(order: &Order) -> bool {
+    let locale = order.locale.to_ascii_lowercase();
+    locale.contains("ks-level1") || locale.contains("colstrength=primary")
 }

@@ -62,9 +62,6 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::TOO_MANY_COLUMNS, format!("cannot use more than {MAX_INDEX_COLUMNS} columns in an index")));
         }
         let Keys { keys, mut names, classes, collations } = self.index_keys(&mut relation, &elements, method.as_deref())?;
-        if create.unique {
-            collations.values().try_for_each(|name| self.key_must_be_deterministic(name))?;
-        }
         // PostgreSQL names an index after all its columns.
         names.extend(create.include.iter().cloned());
         let include = relation.table().map(|t| column_ids(t, &relation.name, &create.include)).transpose()?.unwrap_or_default();

@@ -292,9 +292,10 @@ pub struct DdlRun<'a> {
 impl DdlRun<'_> {
     /// Carries out `ddl`; answers with the command tag.
     pub async fn execute(&mut self, ddl: &Ddl) -> Result<String> {
+        let before = Box::new(self.catalog().clone());
         let tag = self.change(ddl).await?;
         self.drop_orphans().await?;
-        self.collations_must_fit()?;
+        self.collations_must_fit(&before)?;
         Ok(tag)
     }
 
