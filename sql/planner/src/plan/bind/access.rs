@@ -163,7 +163,7 @@ impl Binder<'_> {
 
     /// What subscripts find in an array or a jsonb value.
     fn element(&mut self, value: Expr, subscripts: &[&Subscript], span: Span) -> Result<Expr> {
-        if value.ty() == DataType::JSONB {
+        if value.ty().base() == DataType::JSONB {
             let path = self.jsonb_path(subscripts)?;
             return self.operator("#>", value, path, span, span);
         }

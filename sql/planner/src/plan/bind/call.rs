@@ -265,7 +265,13 @@ impl Binder<'_> {
         };
         let types: Vec<DataType> = args.iter().map(Expr::ty).collect();
         if name == "pg_collation_for" && types == [DataType::UNKNOWN] {
-            return Ok(Self::null(DataType::TEXT));
+            // An untyped literal has a collation only under COLLATE, which the binder keeps as a call once it knows that it matters.
+            self.has_case = true;
+            if !matches!(args[0], Expr::Call { .. }) {
+                return Ok(Self::null(DataType::TEXT));
+            }
+            let text = self.settle(args[0].clone())?;
+            return self.call_bound(name, vec![text], span);
         }
         // A type's name before a literal reads it, even where a function of that name takes another type: `cidr('10.0.0.0/8')`.
         if let ([DataType::UNKNOWN], Some(ty)) = (&types[..], DataType::from_typname(name))

@@ -6,6 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
+use crate::functions::collation::COLLATED;
 use crate::functions::records::WITHOUT_DROPPED;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::types::casts::{CastContext, CastMethod, find_cast};
@@ -51,6 +52,9 @@ impl Binder<'_> {
         // A composite value is a record as it is, and keeps the names of its fields.
         if matches!(to, DataType::ANY) {
             return Ok(Some(expr));
+        }
+        if from == DataType::UNKNOWN && matches!(&expr, Expr::Call { function, .. } if *function == FunctionRef(&COLLATED)) {
+            return self.coerce_under_collate(expr, to, typmod, context, span);
         }
         if to == DataType::RECORD && from.base().is_composite() {
             return Ok(Some(without_dropped(expr)));
@@ -123,9 +127,16 @@ impl Binder<'_> {
                 if cast.method == CastMethod::Relabel
                     && typmod == NO_TYPMOD
                     && from.is_domain()
+                    && (from.base() == to || (from.base(), to) == (DataType::VARCHAR, DataType::TEXT))
                     && let Expr::Column { ordinal, .. } = expr
                 {
-                    return Ok(Some(Expr::Column { ordinal, ty: to }));
+                    // A written cast is another expression than its column in select lists and groups. Constant folding removes it.
+                    let column = Expr::Column { ordinal, ty: to };
+                    return Ok(Some(if explicit {
+                        Expr::Cast { input: Box::new(column), from: to, to, typmod, explicit }
+                    } else {
+                        column
+                    }));
                 }
                 // Relabelling a constant is done here: `'a'::varchar` compares as text without a cast at run time.
                 if cast.method == CastMethod::Relabel
@@ -146,6 +157,18 @@ impl Binder<'_> {
             }
             None => Ok(None),
         }
+    }
+
+    /// Gives a type to the untyped literal or parameter under COLLATE. The clause stays only if that type has collations.
+    fn coerce_under_collate(&mut self, call: Expr, to: DataType, typmod: i32, context: CastContext, span: Span) -> Result<Option<Expr>> {
+        let Expr::Call { function, mut args, .. } = call else { return Err(SqlError::internal("COLLATE is not a call")) };
+        let Some(value) = self.try_coerce(args.remove(0), to, typmod, context, span)? else { return Ok(None) };
+        let ty = value.ty();
+        if !takes_collate(ty) {
+            return Ok(Some(value));
+        }
+        args.insert(0, value);
+        Ok(Some(Expr::Call { function, args, ty }))
     }
 
     /// A coercion that resolution has already found possible.
@@ -217,6 +240,11 @@ impl Binder<'_> {
         let exprs = exprs.into_iter().enumerate().map(|(n, e)| self.coerce(e, ty, span(n))).collect::<Result<Vec<_>>>()?;
         Ok((exprs, ty))
     }
+}
+
+/// Whether COLLATE can be applied to a value of this type.
+pub(super) fn takes_collate(ty: DataType) -> bool {
+    ty == DataType::UNKNOWN || ty.base().element().unwrap_or(ty).category() == 'S'
 }
 
 /// A composite value as a `record`, whose fields are compared by position. An array of them becomes a `record[]`.

@@ -26,7 +26,10 @@ impl Binder<'_> {
             stacker::maybe_grow(1 << 20, 8 << 20, || self.expr_inner(e))
         };
         self.expr_depth -= 1;
-        result.inspect(|bound| self.record_row(e, bound))
+        result.inspect(|bound| {
+            self.record_row(e, bound);
+            self.collated = self.collated || self.has_fields_ordered_by_icu(bound.ty());
+        })
     }
 
     fn expr_inner(&mut self, e: &ast::Expr) -> Result<Expr> {

@@ -159,11 +159,11 @@ impl Binder<'_> {
             if self.modifiers().common(&args) == -1 {
                 args = args.into_iter().map(|arg| self.written_cast(arg, ty, -1, span)).collect::<Result<_>>()?;
             }
-            let plain = |side: usize| matches!(args[side], Expr::Column { .. });
+            let plain = |side: usize| matches!(args[side], Expr::Column { ordinal, ty } if ty == self.cols[ordinal].ty);
             let right = swapped || kind == JoinKind::Inner && plain(1) && !plain(0);
             let value = if kind == JoinKind::Full { Expr::Coalesce { args, ty } } else { args.swap_remove(usize::from(right)) };
             let id = match value {
-                Expr::Column { ordinal, .. } => ordinal,
+                Expr::Column { ordinal, ty } if ty == self.cols[ordinal].ty => ordinal,
                 // The merged column is computed: it has another type than its source, or comes from both sides.
                 value => {
                     let id = self.column_for(name.clone(), &value);

@@ -304,10 +304,17 @@ impl Binder<'_> {
         }
     }
 
+    /// Whether `e` is a domain's column that is converted implicitly, and `group` is the same conversion as a written cast.
+    fn is_same_relabeling(&self, group: &Expr, e: &Expr) -> bool {
+        let (Expr::Cast { input, to, typmod: -1, .. }, Expr::Column { ordinal, ty }) = (group, e) else { return false };
+        to == ty && *ty != self.cols[*ordinal].ty && same(input, e)
+    }
+
     /// Rewrites an expression over FROM into one over the groups.
     fn regroup(&mut self, e: &mut Expr, grouping: &mut Grouping, local: &ColSet) -> Result<()> {
-        if let Some((id, g)) = grouping.groups.iter().find(|g| same(&g.1, e) && !is_constant(e)) {
-            *e = Expr::Column { ordinal: *id, ty: g.ty() };
+        let is_group = |group: &&(ColId, Expr)| same(&group.1, e) || self.is_same_relabeling(&group.1, e);
+        if let Some((id, _)) = grouping.groups.iter().find(is_group).filter(|_| !is_constant(e)) {
+            *e = Expr::Column { ordinal: *id, ty: e.ty() };
             return Ok(());
         }
         if !grouping.sets.is_empty() && self.regroup_whole_row(e, grouping)? {

@@ -93,6 +93,7 @@ use crate::front::Source;
 use crate::front::variables::{TransitionNames, Variables};
 use crate::plan::asked::{Asked, Asking};
 use crate::types::DataType;
+use crate::types::own::{OwnKind, attributes};
 
 pub use names::name_of;
 pub(super) use once::first_free_slot;
@@ -371,7 +372,31 @@ impl<'a> Binder<'a> {
     pub(super) fn is_collated(&self) -> bool {
         let catalog = self.cx.catalog;
         let is_ordered = |id: &Oid| catalog.relations.get(id).is_some_and(|relation| is_ordered_by_icu(catalog, relation));
-        self.collated || self.has_case || self.relations.iter().any(is_ordered)
+        let has_fields = |col: &ColInfo| self.has_fields_ordered_by_icu(col.ty);
+        self.collated || self.has_case || self.relations.iter().any(is_ordered) || self.cols.iter().any(has_fields)
+    }
+
+    /// Whether values of a type are or contain rows of a table with a column that ICU orders.
+    pub(super) fn has_fields_ordered_by_icu(&self, ty: DataType) -> bool {
+        if !ty.is_own() {
+            return false;
+        }
+        let (catalog, mut types, mut next) = (self.cx.catalog, vec![ty], 0);
+        while let Some(&ty) = types.get(next) {
+            let row = ty.base().element().unwrap_or(ty).base();
+            if let Some(OwnKind::Row(id)) = row.own_kind()
+                && catalog.relations.get(&id).is_some_and(|table| is_ordered_by_icu(catalog, table))
+            {
+                return true;
+            }
+            for attribute in attributes(row).unwrap_or_default().iter().flatten() {
+                if attribute.ty.is_own() && !types.contains(&attribute.ty) {
+                    types.push(attribute.ty);
+                }
+            }
+            next += 1;
+        }
+        false
     }
 
     /// Whether the plan will be another one at cluster version 8, where patterns and stored expressions follow their collations.

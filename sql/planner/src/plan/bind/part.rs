@@ -97,7 +97,7 @@ impl Binder<'_> {
             let (_, inner) = self.target_field(&holder, field)?;
             return self.part_type(&inner, behind, span);
         }
-        if column.ty == DataType::JSONB {
+        if column.ty.base() == DataType::JSONB {
             return Ok(DataType::JSONB);
         }
         match column.ty.base().element() {
@@ -165,7 +165,7 @@ impl Binder<'_> {
         let (ty, typmod) = (value.ty(), column.ty.base_with(column.typmod).1);
         let value = if typmod == NO_TYPMOD { value } else { self.assign(value, &column.name, ty, typmod, span)? };
         let (function, mut args) = (FunctionRef, vec![base, value]);
-        if column.ty == DataType::JSONB {
+        if column.ty.base() == DataType::JSONB {
             let number = match steps.first() {
                 Some(Step::Element { index }) => {
                     self.expr(index)?.ty() != DataType::UNKNOWN && !matches!(self.expr(index)?.ty(), DataType::TEXT)

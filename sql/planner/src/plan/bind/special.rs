@@ -84,7 +84,6 @@ impl Binder<'_> {
 
     pub(super) fn collate(&mut self, expr: &ast::Expr, named: &ast::ObjectName) -> Result<Expr> {
         let input = self.expr(expr)?;
-        let input = self.settle(input)?;
         let names = super::scope::idents(named);
         let Some(name) = names.last().map(|i| i.value.as_str()) else { return self.unsupported(expr.span(), "this collation") };
         let by_bytes = matches!(name, "C" | "POSIX" | "default" | "ucs_basic" | "C.utf8" | "C.UTF-8");
@@ -92,7 +91,7 @@ impl Binder<'_> {
             let message = format!("collation \"{name}\" for encoding \"UTF8\" does not exist");
             return self.fail(expr.span(), SqlState::UNDEFINED_OBJECT, message);
         }
-        if input.ty().element().unwrap_or(input.ty()).category() != 'S' {
+        if !super::coerce::takes_collate(input.ty()) {
             let message = format!("collations are not supported by type {}", input.ty().name());
             return self.fail(expr.span(), SqlState::DATATYPE_MISMATCH, message);
         }
@@ -339,7 +338,7 @@ impl Binder<'_> {
         let r = self.expr(right)?;
         let element = match r.ty() {
             DataType::UNKNOWN => DataType::UNKNOWN,
-            ty => match ty.element() {
+            ty => match ty.base().element() {
                 Some(element) => element,
                 None => return self.fail(right.span(), SqlState::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires array on right side"),
             },

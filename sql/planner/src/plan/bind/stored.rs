@@ -272,6 +272,10 @@ pub(super) fn bind_scalar(
     }
     if let Some(message) = purpose.immutability_error() {
         let changing = any(&bound, &|e| match e {
+            // PostgreSQL inlines `text || x` as a cast of `x` to text.
+            Expr::Call { function, args, .. } if matches!(function.0.name, "textanycat" | "anytextcat") => {
+                args.iter().any(|arg| !is_immutable_cast(arg.ty(), DataType::TEXT))
+            }
             Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => function.0.volatility != Volatility::Immutable,
             _ => false,
         });

@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 
 use super::{Pass, is_collatable, is_row, scalar_type};
 use crate::catalog::collation::{Order, order};
-use crate::catalog::descriptor::RelationDescriptor;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::collation::COLLATED;
 use crate::functions::records::{NAMED_ROW, WITHOUT_DROPPED};
@@ -16,6 +16,9 @@ use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::*;
 use crate::types::DataType;
 use crate::types::own::{OwnKind, attributes};
+
+/// PostgreSQL's catalog tables have OIDs below this, and its system views have higher ones.
+const FIRST_SYSTEM_VIEW_OID: Oid = 10_000;
 
 /// What an expression's texts are ordered by.
 #[derive(Clone, Default, PartialEq)]
@@ -134,8 +137,8 @@ impl<'a> Pass<'a> {
 
     /// The fields of a table's row type have the collations of its columns.
     pub(super) fn of_row_type(&self, ty: DataType) -> Collated {
-        let (Some(OwnKind::Row(relation)), Some(attributes)) = (ty.own_kind(), attributes(ty)) else { return Collated::default() };
-        let columns = self.cx.catalog.relations.get(&relation).and_then(|relation| relation.table()).map_or(&[][..], |t| &t.columns[..]);
+        let Some(attributes) = attributes(ty) else { return Collated::default() };
+        let columns = self.relation_of(ty).and_then(|relation| relation.table()).map_or(&[][..], |t| &t.columns[..]);
         let field = |attribute: &Option<crate::types::own::Attribute>| {
             let Some(attribute) = attribute else { return (DataType::TEXT, Collated::default()) };
             let name = columns.iter().find(|column| *column.name == *attribute.name).and_then(|column| column.collation.as_deref());
@@ -144,9 +147,21 @@ impl<'a> Pass<'a> {
         Collated::of_fields(attributes.iter().map(field).collect())
     }
 
+    /// The relation whose row type this is.
+    fn relation_of(&self, ty: DataType) -> Option<&RelationDescriptor> {
+        let OwnKind::Row(id) = ty.base().own_kind()? else { return None };
+        self.cx.catalog.relations.get(&id).map(|relation| &**relation)
+    }
+
+    /// Whether the type itself says which collations the fields have: it is a composite type or a table's row type.
+    fn declares_collations(&self, ty: DataType) -> bool {
+        matches!(ty.own_kind(), Some(OwnKind::Composite)) || self.relation_of(ty).is_some_and(|relation| relation.table().is_some())
+    }
+
     /// The collation of an expression's value.
     pub(super) fn of(&self, e: &Expr) -> Collated {
-        let part = scalar_type(e.ty());
+        // COLLATE can stand over an untyped literal that a function of any type takes.
+        let part = if e.ty() == DataType::UNKNOWN { DataType::TEXT } else { scalar_type(e.ty()) };
         if !is_collatable(part) && !is_row(part) {
             return Collated::default();
         }
@@ -207,7 +222,7 @@ impl<'a> Pass<'a> {
                 Collated { fields: None, order, ..found }
             }
             _ if is_collatable(ty) => Collated { fields: None, ..found },
-            Some(fields) if is_row(ty) => Collated { fields: Some(fields), ..Collated::default() },
+            Some(fields) if is_row(ty) && !self.declares_collations(ty) => Collated { fields: Some(fields), ..Collated::default() },
             _ => self.of_row_type(ty),
         }
     }
@@ -258,8 +273,20 @@ impl<'a> Pass<'a> {
         match name {
             Some(name) => self.named(name, false),
             None if scalar_type(ty) == DataType::NAME => Collated { name: Some("C".into()), of_type: true, ..Collated::default() },
-            None => self.of_row_type(ty),
+            None => self.of_row_type(scalar_type(ty)),
         }
+    }
+
+    /// The texts of catalog tables are under `C`, and so are those of `information_schema`, which are `varchar`.
+    fn note_system_column(&mut self, id: ColId) {
+        let (ty, origin) = (scalar_type(self.infos[id].ty), self.infos[id].origin);
+        let is_of_table = origin.is_some_and(|(table, _)| table < FIRST_SYSTEM_VIEW_OID);
+        let is_c = ty == DataType::VARCHAR || ty == DataType::TEXT && is_of_table;
+        self.note(id, self.declared(if is_c { DataType::NAME } else { ty }, None));
+    }
+
+    fn note_returning(&mut self, returning: Option<&[(ColId, Expr)]>) {
+        returning.into_iter().flatten().for_each(|(id, e)| self.note(*id, self.of(e)));
     }
 
     /// The collation of a value of this type that is computed from `inputs`. Without texts among them it is that of the type.
@@ -293,7 +320,7 @@ impl<'a> Pass<'a> {
                     self.note(*id, self.of_all(rows.iter().filter_map(|row| row.get(n))));
                 }
             }
-            Rel::System { cols, .. } => cols.iter().for_each(|(id, _)| self.note_declared(*id, None)),
+            Rel::System { cols, .. } => cols.iter().for_each(|(id, _)| self.note_system_column(*id)),
             Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_result(self.infos[*id].ty, args))),
             Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e))),
             Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note_call(*id, self.of_all(args))),
@@ -319,8 +346,13 @@ impl<'a> Pass<'a> {
             Rel::Insert(i) => {
                 self.note_row(&i.table, &i.new_row);
                 self.note_row(&i.table, &i.existing);
+                self.note_returning(i.returning.as_deref());
             }
-            Rel::Update(u) => self.note_row(&u.table, &u.new_row),
+            Rel::Update(u) => {
+                self.note_row(&u.table, &u.new_row);
+                self.note_returning(u.returning.as_deref());
+            }
+            Rel::Delete(d) => self.note_returning(d.returning.as_deref()),
             Rel::Merge(m) => self.note_row(&m.table, &m.new_row),
             _ => {}
         }

@@ -29,7 +29,7 @@ use super::bind::{Bound, Finished};
 use super::expr::{Expr, FunctionRef, SubqueryKind};
 use super::grouping_keys::Rewriter;
 use super::logical::*;
-use super::node::{MergeAction, OnConflict, SetOpKind, SortKey};
+use super::node::{FrameBound, MergeAction, OnConflict, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::collation::COLLATED;
@@ -56,6 +56,8 @@ const ORDERING: [&str; 10] = [
 const ARRAY_SEARCHES: [&str; 5] = ["array_position", "array_positions", "arraycontained", "arraycontains", "arrayoverlap"];
 /// Those that yield elements.
 const ARRAY_EDITS: [&str; 2] = ["array_remove", "array_replace"];
+/// Functions that hash the bytes of a text, and must give equal texts the same hash.
+const HASHES: [&str; 4] = ["hashbpchar", "hashbpcharextended", "hashtext", "hashtextextended"];
 
 /// Rewrites a bound statement.
 ///
@@ -86,8 +88,13 @@ pub fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -
             let message = format!("no collation was derived for column \"{column}\" with collatable type {}", pass.infos[*id].ty.name());
             SqlError::new(SqlState::of("42P22"), message).hint(SET_COLLATION)
         })?;
-        let is_of_own_type = collated.of_type && scalar_type(pass.infos[*id].ty) == DataType::NAME;
-        Ok(collated.name.filter(|_| !is_of_own_type).map(|name| name.to_string()))
+        let name = collated.name.map(|name| name.to_string());
+        // A `name` column that records no collation has `C`, so it has to record the default one.
+        Ok(match scalar_type(pass.infos[*id].ty) {
+            DataType::NAME if collated.of_type => None,
+            DataType::NAME => name.or_else(|| Some("default".to_owned())),
+            _ => name,
+        })
     };
     bound.output.iter().map(of).collect()
 }
@@ -174,6 +181,11 @@ impl Pass<'_> {
                     let collated = self.of_all(&call.args);
                     self.all(&mut call.args)?;
                     self.all(&mut call.filter)?;
+                    for bound in [&mut call.frame.start, &mut call.frame.end] {
+                        if let FrameBound::Preceding(offset) | FrameBound::Following(offset) = bound {
+                            self.expr(offset)?;
+                        }
+                    }
                     firsts.extend(self.extreme(id, (&mut call.function, &mut call.args, &mut call.ty), collated)?);
                 }
             }
@@ -301,6 +313,9 @@ impl Pass<'_> {
                     call.order = args.map(|arg| SortKey { expr: arg.clone(), descending: false, nulls_first: false }).collect();
                 }
                 self.must_be_bytes(collated.clone(), "DISTINCT in this aggregate")?;
+            }
+            if call.function.0.name == "mode" {
+                self.must_be_bytes(self.of_all(call.order.iter().map(|key| &key.expr)), "mode()")?;
             }
             if counts_distinct {
                 self.equality_keys(&mut call.args)?;
@@ -468,6 +483,9 @@ impl Pass<'_> {
                     let name = function.0.name;
                     if ORDERING.contains(&name) && self.of_all(args).has_order() {
                         return refuse(&format!("{name}() of texts that a language orders"));
+                    }
+                    if HASHES.contains(&name) {
+                        self.must_be_bytes(self.of_all(args), &format!("{name}()"))?;
                     }
                     if ARRAY_SEARCHES.contains(&name) {
                         return Ok(Some(self.of_all(args)).filter(Collated::is_nondeterministic));
