@@ -295,6 +295,13 @@ impl Generator<'_> {
         format!("select a, a is null as missing from {kind}_to_{function}({}) as r (a {})", quoted(&document), of.name).into()
     }
 
+    /// Whether a definition may compare `citext` values by a syntax that cannot name the operator's schema. A dump is restored with an empty
+    /// search path, so PostgreSQL then compares them as `text`, also in its own dump (`tests/differential/KNOWN.txt`).
+    fn loses_its_operator(&self, definition: &str) -> bool {
+        let has_citext = definition.contains("citext") || self.schema.types.iter().any(|of| of.name == "citext");
+        has_citext && ["distinct from", "nullif("].iter().any(|syntax| definition.contains(syntax))
+    }
+
     /// More objects, then each server restores the other's dump. What either dump or restore loses shows as a difference.
     pub fn dump(&self) -> Case {
         let table = self.small_table();
@@ -312,6 +319,7 @@ impl Generator<'_> {
             format!("create table counter (n int8 generated always as identity (start 5), m serial, up int4 references {name})").into(),
         ];
         objects.retain(|_| self.dice.chance(0.7));
+        objects.retain(|object| !self.loses_its_operator(&object.text()));
         objects.push("create sequence q increment -2 minvalue -9 cycle\nselect nextval('q')".into());
         let mut checks: Vec<Piece> =
             CATALOG_QUERIES.into_iter().chain(["table v", "table m", "select nextval('q')"]).map(Piece::from).collect();

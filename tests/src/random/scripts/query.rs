@@ -27,6 +27,12 @@ pub fn checksum(query: impl Into<Piece>) -> Piece {
     all!["select count(*), sum(('x' || left(md5(whole::text), 7))::bit(28)::int4) from (", query.into(), ") whole"]
 }
 
+/// A key that constant folding cannot turn into another key. PostgreSQL 15 confuses such keys in grouping sets (`tests/random/KNOWN.txt`).
+fn distinct_when_folded(key: Piece, position: u64) -> Piece {
+    let may_fold = ["case ", "coalesce(", " and ", " or "].iter().any(|word| key.text().contains(word));
+    if may_fold { all![format!("(case when pg_backend_pid() <> -{position} then "), key, " end)"] } else { key }
+}
+
 impl Generator<'_> {
     /// A query as a statement.
     pub fn statement(&self, outer: &Scope, depth: u32) -> Piece {
@@ -162,11 +168,15 @@ impl Generator<'_> {
         let scope = Scope { size: scope.size.saturating_mul(outer.size), ..scope };
         let (mut items, mut columns, mut keys) = (Vec::new(), Vec::new(), Vec::new());
         let mut grouped = Scope::default().without_subqueries();
-        for _ in 0..self.dice.below(3) + u64::from(constant_keys) {
+        let key_count = self.dice.below(3) + u64::from(constant_keys);
+        for position in 0..key_count {
             let (name, value) = (self.name("o"), self.comparable_value(&scope));
             let (piece, class, key) = match self.dice.below(5) {
                 0 | 1 if constant_keys => (self.literal(value.class).text.into(), value.class, name.clone()),
-                2 => (self.expression(value.class, &scope.without_subqueries(), 1), value.class, name.clone()),
+                2 => {
+                    let expression = self.expression(value.class, &scope.without_subqueries(), 1);
+                    (if key_count > 1 { distinct_when_folded(expression, position) } else { expression }, value.class, name.clone())
+                }
                 _ => {
                     grouped.values.extend(value.class.is_exact().then(|| value.clone()));
                     (Piece::from(value.text.as_str()), value.class, value.text)
