@@ -38,7 +38,7 @@ fn every_kind_of_object_is_dumped_and_restored() -> Result<()> {
         .output()?;
     let steps = String::from_utf8_lossy(&told.stdout);
     ensure!(told.status.success(), "{steps}{}", String::from_utf8_lossy(&told.stderr));
-    ensure!(steps.lines().count() == 6, "the program stopped early: {steps}");
+    ensure!(steps.lines().count() == 8, "the program stopped early: {steps}");
     Ok(())
 }
 

@@ -36,4 +36,16 @@ nothing_lost() {
     diff <(grep -v "$comparable" "$work/dump.sql") <(dump "$REFERENCE_URL/original" | grep -v "$comparable")
 }
 step 'the dump is the one that PostgreSQL writes of the same statements' nothing_lost
+
+# The text of these views is not the one that PostgreSQL prints, so their rows are compared.
+make_views() {
+  sql "$SOURCE_URL/postgres" -c 'CREATE DATABASE views' && sql "$SOURCE_URL/views" -f views.sql && dump "$SOURCE_URL/views" >"$work/views.sql"
+}
+views_restore() {
+  local rows='TABLE framed; TABLE cycled; TABLE locked; TABLE sourced; TABLE nested_sets'
+  { [ -f "$work/views.sql" ] || make_views; } && sql "$1/postgres" -c 'CREATE DATABASE views' && sql "$1/views" -f "$work/views.sql" &&
+    diff <(psql -XAt "$SOURCE_URL/views" -c "$rows") <(psql -XAt "$1/views" -c "$rows")
+}
+step 'PostgreSQL restores views that are printed as they are stored' views_restore "$REFERENCE_URL"
+step 'Meridian restores them' views_restore "$COPY_URL"
 exit "$failed"

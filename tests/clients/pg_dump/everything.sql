@@ -231,6 +231,14 @@ CREATE TRIGGER instead INSTEAD OF INSERT ON app.watched_notes FOR EACH ROW EXECU
 ALTER TABLE app.watched_low DISABLE TRIGGER each_row, ENABLE ALWAYS TRIGGER late;
 COMMENT ON TRIGGER whole ON app.watched IS 'a trigger';
 
+-- Options that the catalog only keeps.
+CREATE DOMAIN app.sorted_code AS text COLLATE "C";
+CREATE TYPE app.code_range AS RANGE (subtype = text, subtype_opclass = text_pattern_ops, collation = "POSIX");
+CREATE TABLE app.tuned (k integer, code app.sorted_code, note text) PARTITION BY LIST (k);
+CREATE TABLE app.tuned_1 PARTITION OF app.tuned FOR VALUES IN (1) WITH (toast.autovacuum_enabled = false);
+ALTER TABLE app.tuned ALTER k SET STATISTICS 10, ALTER note SET (n_distinct_inherited = -0.5);
+ALTER TABLE app.tuned_1 ALTER note SET STATISTICS 20, ALTER note SET (n_distinct = 7), ALTER note SET STORAGE MAIN;
+
 -- Privileges and row security.
 GRANT USAGE ON SCHEMA app TO dump_reader;
 REVOKE ALL ON SCHEMA public FROM PUBLIC;

@@ -283,6 +283,11 @@ impl CatalogChanges {
 
     /// Removes a type (what is of it must be gone).
     pub fn drop_type(&mut self, ty: DataType) {
+        let database = self.snapshot.types.get(&ty.0).and_then(|ty| self.snapshot.databases.get(&ty.database));
+        if let Some(mut database) = database.filter(|database| database.type_options.contains_key(&ty.0)).map(|found| (**found).clone()) {
+            database.type_options.remove(&ty.0);
+            self.put(Descriptor::Database(database));
+        }
         self.delete(Kind::Type, ty.0);
     }
 

@@ -20,7 +20,7 @@ use meridian_storage::grown::{self, Fields, TooEarly, Writer};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::advice::{ColumnAdvice, ReplicaIdentity};
+use super::advice::{ColumnAdvice, OPTIONS_SINCE, ReplicaIdentity};
 use super::collation::CollationDescriptor;
 use super::descriptor::*;
 use super::locality::{Regions, TableLocality, Zone};
@@ -42,6 +42,9 @@ const TRIGGERS_FIELD: u32 = 4;
 
 /// The number of the field with the ids of a table's damaged indexes, since [`Version::GATEWAY_LEASES`].
 const DAMAGED_INDEXES_FIELD: u32 = 12;
+
+/// The number of the field with the options of a relation's columns, or of a database's types, since [`OPTIONS_SINCE`].
+const OPTIONS_FIELD: u32 = 9;
 
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
 /// Transient fields are in neither head nor tail. A field of the descriptor that is in none of the three lists is a compile error.
@@ -111,6 +114,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
+    transient { type_options }
 }
 
 stored_form! {
@@ -212,6 +216,7 @@ stored_form! {
         statistics_target: Option<u16>,
         advice: ColumnAdvice,
     }
+    transient { options }
 }
 
 stored_form! {
@@ -288,6 +293,18 @@ impl RelationTails {
     }
 }
 
+/// The options of the columns that have any, by id.
+type ColumnOptions = BTreeMap<u32, Vec<StorageOption>>;
+
+fn column_options(relation: &RelationDescriptor) -> ColumnOptions {
+    let columns = match &relation.kind {
+        RelationKind::Table(table) => &table.columns[..],
+        RelationKind::View(view) => &view.columns[..],
+        RelationKind::Sequence(_) => &[],
+    };
+    columns.iter().filter(|column| !column.options.is_empty()).map(|column| (column.id, column.options.clone())).collect()
+}
+
 impl Descriptor {
     /// The version since which this kind exists.
     fn since(&self) -> Version {
@@ -321,13 +338,17 @@ impl Descriptor {
     fn write_tail(&self, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
         let since = Version::NEGOTIATED;
         match self {
-            Descriptor::Database(database) => writer.field(since, TAIL_FIELD, &DatabaseTail::of(database)),
+            Descriptor::Database(database) => {
+                writer.field(since, TAIL_FIELD, &DatabaseTail::of(database))?;
+                writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)
+            }
             Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
             Descriptor::Role(role) => writer.field(since, TAIL_FIELD, &RoleTail::of(role)),
             Descriptor::Relation(relation) => {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
                 writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
+                writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &column_options(relation))?;
                 let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
                 let damaged: Vec<u32> = indexes.filter(|index| index.damaged).map(|index| index.id).collect();
                 writer.field(Version::GATEWAY_LEASES, DAMAGED_INDEXES_FIELD, &damaged)
@@ -338,11 +359,16 @@ impl Descriptor {
 
     fn read_tail(&mut self, fields: &mut Fields) -> postcard::Result<()> {
         match self {
-            Descriptor::Database(database) => fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database),
+            Descriptor::Database(database) => {
+                fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database);
+                database.type_options = fields.take(OPTIONS_FIELD)?;
+            }
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),
             Descriptor::Role(role) => fields.take::<RoleTail>(TAIL_FIELD)?.apply(role),
             Descriptor::Relation(relation) => {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
+                let mut options: ColumnOptions = fields.take(OPTIONS_FIELD)?;
+                relation.own_columns_mut().iter_mut().for_each(|column| column.options = options.remove(&column.id).unwrap_or_default());
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;
                 relation.triggers = fields.take(TRIGGERS_FIELD)?;
                 let damaged: Vec<u32> = fields.take(DAMAGED_INDEXES_FIELD)?;
@@ -479,6 +505,14 @@ mod tests {
         let table = Descriptor::Relation(Box::new(table));
         assert_eq!(Descriptor::from_stored(&table.to_stored(TRIGGERS).unwrap()).unwrap(), table);
         assert_eq!(table.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+    }
+
+    #[test]
+    fn options_of_types_are_stored_only_once_every_node_reads_them() {
+        let options = crate::catalog::types::TypeOptions { collation: Some("C".into()), operator_class: None };
+        let database = Descriptor::Database(DatabaseDescriptor { type_options: [(7, options)].into(), ..DatabaseDescriptor::default() });
+        assert_eq!(Descriptor::from_stored(&database.to_stored(OPTIONS_SINCE).unwrap()).unwrap(), database);
+        assert_eq!(database.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
     }
 
     #[test]

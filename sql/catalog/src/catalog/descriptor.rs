@@ -75,6 +75,8 @@ pub struct DatabaseDescriptor {
     pub system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
     /// `CREATE COLLATION`
     pub collations: Vec<CollationDescriptor>,
+    /// Collations and operator classes of its types, by the types' OIDs.
+    pub type_options: BTreeMap<Oid, super::types::TypeOptions>,
 }
 
 /// An extension. What it brings is built in.
@@ -410,6 +412,8 @@ pub struct ColumnDescriptor {
     pub statistics_target: Option<u16>,
     /// `SET STORAGE` and the like: only shown.
     pub advice: ColumnAdvice,
+    /// `SET (n_distinct = …, n_distinct_inherited = …)`
+    pub options: Vec<StorageOption>,
 }
 
 impl Default for ColumnDescriptor {
@@ -436,6 +440,7 @@ impl Default for ColumnDescriptor {
             unlisted: false,
             statistics_target: None,
             advice: ColumnAdvice::default(),
+            options: Vec::new(),
         }
     }
 }

@@ -8,6 +8,7 @@
 
 mod in_list;
 pub mod scope;
+pub mod standard;
 mod typing;
 
 use std::cell::Cell;
@@ -21,7 +22,8 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::functions::quote_ident;
 use crate::grammar::ast_extensions::FrameEnd;
-use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed};
+use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed, parse_text, to_text};
+use crate::value::neutral_session;
 use scope::Scope;
 use typing::{is_null, is_untyped, signed_number};
 
@@ -74,7 +76,7 @@ pub trait Queries {
 pub trait Objects {
     /// The descriptors.
     fn catalog(&self) -> &CatalogSnapshot;
-    /// The text of a value of a `reg…` type, or of an array of them.
+    /// The text of a value that depends on the session: on its search path, time zone or output styles.
     fn object_text(&self, value: &Datum, ty: DataType) -> String;
 }
 
@@ -209,7 +211,7 @@ impl Printer<'_> {
                 };
                 atom(format!("EXTRACT({} FROM {})", field.to_lowercase(), self.argument(expr, None)))
             }
-            Expr::Value(value) => atom(literal(&value.value, expected)),
+            Expr::Value(value) => atom(self.styled(&value.value, expected).unwrap_or_else(|| literal(&value.value, expected))),
             Expr::TypedString(typed) => match &typed.value.value {
                 Value::SingleQuotedString(s) => atom(format!("{}::{}", string_constant(s), type_name(&typed.data_type))),
                 _ => self.as_written(expr),
@@ -299,6 +301,15 @@ impl Printer<'_> {
         }
     }
 
+    /// An untyped literal that is a date or a timestamp, in the session's time zone and style. The bounds of partitions are such literals.
+    fn styled(&self, value: &Value, expected: Option<DataType>) -> Option<String> {
+        let ty = expected.filter(|ty| matches!(*ty, DataType::DATE | DataType::TIMESTAMP | DataType::TIMESTAMPTZ))?;
+        let Value::SingleQuotedString(text) = value else { return None };
+        let value = parse_text(ty, NO_TYPMOD, text, neutral_session()).ok()?;
+        // Any other spelling may mean something else in the session that wrote it.
+        (to_text(&value, ty, neutral_session()) == *text).then_some(typed_literal(&self.objects?.object_text(&value, ty), ty))
+    }
+
     fn as_written(&self, expr: &Expr) -> Printed {
         self.unsure.set(true);
         atom(self.named(expr.clone()))
@@ -312,7 +323,7 @@ impl Printer<'_> {
         if let Some(objects) = self.objects() {
             name_relations(&mut tree, objects.catalog());
         }
-        tree.to_string()
+        standard::standard_sql(&mut tree)
     }
 
     fn query(&self, query: &ast::Query) -> String {
@@ -488,7 +499,10 @@ impl Printer<'_> {
         }
         let common = if upper.is_some() && name != "row" { self.common_type(plain.iter().copied()) } else { None };
         let taken = if upper.is_some() { None } else { self.resolved(name, &plain) }.map(|call| call.arg_types);
-        let argument = |(at, e): (usize, &&Expr)| self.taken(e, taken.as_ref().and_then(|t| t.get(at)).copied(), common);
+        let argument = |(at, e): (usize, &&Expr)| match unknown_literal(e) {
+            Some(literal) if name == "row" || takes_any(name, at) => literal,
+            _ => self.taken(e, taken.as_ref().and_then(|t| t.get(at)).copied(), common),
+        };
         // With DISTINCT, the keys of ORDER BY must be the same expressions as the arguments.
         let is_matched = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct) && !list.clauses.is_empty();
         let matched = |e: &&Expr| self.unchanged(e);
@@ -685,6 +699,22 @@ fn collation_name(name: &ast::ObjectName) -> String {
     crate::catalog::collation::shown_name(last)
 }
 
+/// Whether a function has a parameter of type `"any"` at this position, which gives a literal no type.
+fn takes_any(function: &str, at: usize) -> bool {
+    let is_any =
+        |def: &crate::functions::FunctionDef| def.args.get(at).or(def.args.last().filter(|_| def.variadic)) == Some(&DataType::ANY);
+    crate::functions::functions_named(function).iter().any(is_any)
+}
+
+/// The text of a literal of type `unknown`.
+fn unknown_literal(expr: &Expr) -> Option<String> {
+    match unnest(expr) {
+        Expr::Cast { expr, data_type, .. } if parse_type(data_type) == Some(DataType::UNKNOWN) => unknown_literal(expr),
+        null if is_null(null) => Some("NULL::unknown".into()),
+        other => string_of(other).map(|text| string_constant(&text)),
+    }
+}
+
 fn plain_argument(arg: &ast::FunctionArg) -> Option<&Expr> {
     match arg {
         ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(e)) => Some(e),
@@ -742,7 +772,7 @@ fn literal(value: &Value, expected: Option<DataType>) -> String {
         Value::Number(n, _) if number_type(n) == DataType::INT8 => format!("'{n}'::bigint"),
         Value::Number(n, _) => n.clone(),
         Value::Boolean(b) => b.to_string(),
-        Value::Null => expected.map_or_else(|| "NULL".to_owned(), |t| format!("NULL::{}", format_type(t, NO_TYPMOD))),
+        Value::Null => expected.map_or_else(|| "NULL".to_owned(), |t| format!("NULL::{}", format_typed(t, NO_TYPMOD))),
         Value::SingleQuotedString(s) => typed_literal(s, expected.unwrap_or(DataType::TEXT)),
         Value::SingleQuotedByteStringLiteral(digits) => typed_literal(digits, DataType::BIT),
         other => other.to_string(),

@@ -1,6 +1,6 @@
 //! What names mean in a query that is printed, and what its relations are called there.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use sqlparser::ast::{self, Expr, Ident, VisitMut};
 
@@ -106,7 +106,20 @@ impl ScopeRelation {
     }
 }
 
-impl Scope<'_> {
+impl<'s> Scope<'s> {
+    /// The scope of a part of the query that sees only the relations at these positions. The names of the others stay taken.
+    pub fn seeing(&self, positions: Range<usize>) -> Scope<'s> {
+        let relation = |(at, relation): (usize, &ScopeRelation)| match positions.contains(&at) {
+            true => relation.clone(),
+            false => ScopeRelation { name: String::new(), shown: relation.shown.clone(), columns: vec![], listed: false },
+        };
+        let relations: Vec<ScopeRelation> = self.relations.iter().enumerate().map(relation).collect();
+        let columns = || relations.iter().flat_map(|relation| &relation.columns);
+        let is_merged = |merged: &&ScopeColumn| columns().filter(|column| column.name == merged.name).count() > 1;
+        let merged = self.merged.iter().filter(is_merged).cloned().collect();
+        Scope { relations, merged, queries: self.queries.clone(), outer: self.outer }
+    }
+
     /// A column, and the relation that is shown with it.
     pub fn find(&self, parts: &[Ident]) -> Option<(Option<&str>, &ScopeColumn)> {
         let (column, table) = parts.split_last()?;
@@ -118,7 +131,7 @@ impl Scope<'_> {
     }
 
     /// Whether a name is a column of this query, as opposed to one around it.
-    pub(super) fn owns(&self, parts: &[Ident]) -> bool {
+    pub fn owns(&self, parts: &[Ident]) -> bool {
         let Some((_, found)) = self.find(parts) else { return false };
         self.merged.iter().chain(self.relations.iter().flat_map(|relation| &relation.columns)).any(|column| std::ptr::eq(column, found))
     }

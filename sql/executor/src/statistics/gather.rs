@@ -10,7 +10,7 @@ use meridian_txn::api::{Kv, KvTxn};
 use super::sample::Reader;
 use super::{DEFAULT_TARGET, column, together};
 use crate::cancel::CancelToken;
-use crate::catalog::descriptor::{PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
+use crate::catalog::descriptor::{ColumnDescriptor, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
 use crate::catalog::distribution::Detail;
 use crate::catalog::keys::index_prefix;
 use crate::catalog::snapshot::ColumnStatistics;
@@ -100,7 +100,8 @@ impl Gatherer<'_> {
             if internal || wanted == 0 {
                 continue;
             }
-            let (numbers, mut distribution) = column::describe(&sample, at, descriptor.ty, wanted)?;
+            let (mut numbers, mut distribution) = column::describe(&sample, at, descriptor.ty, wanted)?;
+            numbers.distinct = declared_distinct(relation, descriptor, sample.total).unwrap_or(numbers.distinct);
             if self.confined {
                 (distribution.common, distribution.bounds) = (vec![], vec![]);
             }
@@ -114,6 +115,18 @@ impl Gatherer<'_> {
         let detail = postcard::to_stdvec(&detail).map_err(|e| SqlError::internal(format!("statistics do not serialize: {e}")))?;
         Ok(TableStatistics { table: relation.id, rows, columns, detail: detail.into() })
     }
+}
+
+/// The option of a column that replaces the estimate of its different values. The rows of a partitioned table are those of its partitions.
+pub fn distinct_option(relation: &RelationDescriptor) -> &'static str {
+    if relation.partitioned.is_some() { "n_distinct_inherited" } else { "n_distinct" }
+}
+
+/// The number of different values that a column's option declares. A negative option is a share of the rows, and zero declares nothing.
+fn declared_distinct(relation: &RelationDescriptor, column: &ColumnDescriptor, rows: f64) -> Option<u64> {
+    let (_, value) = column.options.iter().find(|(name, _)| name == distinct_option(relation))?;
+    let declared = value.parse::<f64>().ok().filter(|declared| *declared != 0.0)?;
+    Some(if declared < 0.0 { -declared * rows } else { declared }.round().max(1.0) as u64)
 }
 
 /// Expressions that indexes have as keys, by the place of the column that stands for each.

@@ -58,6 +58,7 @@ pub(super) struct Attribute<'a> {
     local: bool,
     acl: Datum,
     advice: ColumnAdvice,
+    options: &'a [StorageOption],
 }
 
 /// The row of a number that no shown column has. Clients rely on `attnum` counting from 1 without gaps, so a hidden column is shown like a dropped one.
@@ -94,10 +95,15 @@ impl<'a> Attribute<'a> {
             local: true,
             acl: Datum::Null,
             advice: ColumnAdvice::default(),
+            options: &[],
         }
     }
+    /// The same with a collation that is not the default one.
+    pub(super) fn collated(self, collation: Option<Oid>) -> Self {
+        Attribute { collation, ..self }
+    }
     pub(super) fn row(self) -> Row {
-        let info = self.ty.info();
+        let (info, type_collation) = (self.ty.info(), user_types::base_collation(self.ty));
         row![
             self.relation,
             self.name,
@@ -120,9 +126,9 @@ impl<'a> Attribute<'a> {
             false,
             self.local,
             self.inherited,
-            info.map_or(0, |i| self.collation.filter(|_| i.collation != 0).unwrap_or(i.collation)),
+            self.collation.filter(|_| type_collation != 0).unwrap_or(type_collation),
             self.acl,
-            (),
+            super::classes::options(self.options),
             (),
             self.missing
         ]
@@ -153,6 +159,7 @@ fn of_column<'a>(relation: Oid, number: u32, c: &'a ColumnDescriptor) -> Attribu
         local: true,
         acl: Datum::Null,
         advice: c.advice.clone(),
+        options: &c.options,
     }
 }
 
@@ -179,6 +186,7 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
                 local: true,
                 acl: granted.and_then(|granted| granted.get(&(relation.oid, number))).map_or(Datum::Null, |items| cx.view.acl(items)),
                 advice: ColumnAdvice::default(),
+                options: &[],
             };
             out.push(attribute.row());
         }
@@ -207,6 +215,7 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
                     target: target.map_or(-1, i32::from),
                     advice: ColumnAdvice { compression: None, ..column.advice.clone() },
                     name: column.shown_name(),
+                    options: &[],
                     not_null: false,
                     has_default: false,
                     has_missing: false,

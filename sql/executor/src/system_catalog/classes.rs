@@ -5,6 +5,7 @@ use super::cells::{Row, array, row, vector};
 use super::definitions::{index_definition, stored_query, view_definition};
 use super::extras::SequenceInfo;
 use super::operator_classes::{class_oid, default_class};
+use super::toast;
 use super::view::{shown_columns, shown_indexes};
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::collation;
@@ -46,6 +47,8 @@ struct ClassRow<'a> {
     kind: char,
     method: Oid,
     storage: Oid,
+    /// `reltoastrelid`
+    toast: Oid,
     columns: usize,
     checks: usize,
     rows: Option<u64>,
@@ -81,6 +84,7 @@ impl Default for ClassRow<'_> {
             kind: 'r',
             method: 0,
             storage: 0,
+            toast: 0,
             columns: 0,
             checks: 0,
             rows: Some(0),
@@ -109,8 +113,8 @@ fn method_oid(index: &IndexDescriptor) -> Oid {
 }
 
 /// `{fillfactor=70,…}`
-fn options(options: &[StorageOption]) -> Datum {
-    // PostgreSQL shows `toast.…` on the TOAST table, and there is none. Listed here, `pg_dump` would quote it into a name that no server takes.
+pub(super) fn options(options: &[StorageOption]) -> Datum {
+    // The row of the TOAST table has these.
     let own = options.iter().filter(|(name, _)| !name.starts_with("toast."));
     let shown: Vec<String> = own.map(|(name, value)| format!("{name}={value}")).collect();
     if shown.is_empty() { Datum::Null } else { array(DataType::TEXT, shown) }
@@ -141,7 +145,7 @@ impl ClassRow<'_> {
             pages,
             tuples,
             0,
-            0_u32,
+            self.toast,
             self.has_index,
             self.shared,
             self.persistence,
@@ -223,6 +227,7 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
     }));
     for relation in cx.relations() {
         out.push(relation_row(cx, relation).row());
+        out.extend(toast_row(cx, relation));
         let Some(table) = relation.table() else { continue };
         for index in shown_indexes(table) {
             let row = ClassRow {
@@ -246,6 +251,22 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
         }
     }
     out
+}
+
+fn toast_row(cx: &Cx<'_>, relation: &RelationDescriptor) -> Option<Row> {
+    let (oid, name) = (toast::oid(relation)?, toast::name(relation.id));
+    let row = ClassRow {
+        oid,
+        name: &name,
+        schema: toast::SCHEMA.0,
+        owner: relation.owner,
+        kind: 't',
+        method: HEAP,
+        persistence: persistence(cx, relation),
+        options: options(&toast::options(relation)),
+        ..ClassRow::default()
+    };
+    Some(row.row())
 }
 
 /// The unit of `relpages`: `block_size`.
@@ -279,6 +300,7 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
         kind: 'r',
         method: HEAP,
         storage: relation.id,
+        toast: toast::oid(relation).unwrap_or(0),
         columns: shown_columns(relation).iter().map(|c| c.id as usize).max().unwrap_or(0),
         checks: 0,
         rows: cx.view.catalog.row_counts.get(&relation.id).copied(),

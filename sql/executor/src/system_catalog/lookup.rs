@@ -50,13 +50,20 @@ impl Lookup {
     /// At one moment, in one database, with the default search path and no user.
     pub fn new(catalog: Arc<CatalogSnapshot>, database: Oid) -> Self {
         let search_path = vec!["pg_catalog".to_owned(), "public".to_owned()];
-        let view = View { catalog, database, search_path, constraints: Arc::default(), divided: Arc::default() };
+        let view = View { catalog, database, search_path, output: None, constraints: Arc::default(), divided: Arc::default() };
         Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None, channels: None }
     }
 
     /// As a session sees it: its search path decides what is visible, its user is the one whose privileges are asked for.
     pub fn for_session(mut self, session: &SessionView) -> Self {
         self.view.search_path.clone_from(&session.search_path);
+        self.view.output = Some(Arc::new(SessionView {
+            timezone: session.timezone.clone(),
+            datestyle: session.datestyle.clone(),
+            intervalstyle: session.intervalstyle.clone(),
+            bytea_escape: session.bytea_escape,
+            ..crate::value::neutral_session().clone()
+        }));
         self.user.clone_from(&session.user);
         self
     }

@@ -12,6 +12,7 @@
 //!   partitions          partitioned tables and their trees
 //!   operator_classes extension_classes   those of PostgreSQL, and those that extensions bring
 //!   dependencies extensions text_search  pg_depend; extensions and their members; configurations and dictionaries
+//!   toast               the rows that show `toast.…` parameters
 //!   extended            extended statistics
 //!   view_usage          the columns and keys that a view's query needs
 //!   updatable           what can be written through views
@@ -61,6 +62,7 @@ mod statistics;
 #[cfg(test)]
 mod tests;
 mod text_search;
+mod toast;
 mod triggers;
 mod types;
 mod updatable;
@@ -74,7 +76,7 @@ use std::sync::Arc;
 
 pub use extras::SystemExtras;
 pub use lookup::Lookup;
-pub use operator_classes::{btree_class_input, default_family, has_default_class};
+pub use operator_classes::{btree_class_input, default_family, has_default_class, is_default_btree_class};
 
 use crate::cancel;
 use crate::catalog::descriptor::{

@@ -30,7 +30,8 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
                 Some(schema) => cx.view.shown_acl(&schema.grants, ObjectKind::Schema, schema.owner),
                 None => cx.view.acl(&system_schema_items()),
             };
-            cx.view.schemas().into_iter().map(|(oid, name, owner, _)| row![oid, name, owner, granted(oid)]).collect()
+            let schemas = cx.view.schemas().into_iter().map(|(oid, name, owner, _)| row![oid, name, owner, granted(oid)]);
+            schemas.chain([row![super::toast::SCHEMA.0, super::toast::SCHEMA.1, ROOT_ROLE_OID, ()]]).collect()
         }
         "pg_init_privs" => {
             let (relations, schemas) = (class("pg_class"), class("pg_namespace"));

@@ -40,6 +40,11 @@ pub(super) fn class_oid(method: Oid, name: &str) -> Option<Oid> {
     named(method, name).and_then(|row| row.first()?.as_oid()).or_else(|| of_extension().map(|class| class.oid))
 }
 
+/// Whether `btree` orders values of a type by the class of this name if none is given.
+pub fn is_default_btree_class(name: &str, ty: DataType) -> bool {
+    class_oid(BTREE, name) == Some(default_class(BTREE, ty))
+}
+
 /// Whether `hash` or `btree` takes values of a type without being told how.
 pub fn has_default_class(method: &str, ty: DataType) -> bool {
     default_class(if method == "hash" { HASH } else { BTREE }, ty) != 0

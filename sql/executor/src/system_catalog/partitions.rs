@@ -90,7 +90,7 @@ impl View {
     pub fn partition_bound(&self, oid: Oid) -> Option<String> {
         let table = self.table_of(oid)?;
         let (division, part) = table.partitioned.as_ref()?.path(oid).pop()?;
-        Some(partition::bound_definition(table.table()?, division, &part.bound))
+        Some(partition::bound_definition_in(table.table()?, division, &part.bound, self.output()))
     }
 
     /// What the rows of a partition have in common.

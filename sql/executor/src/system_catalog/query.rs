@@ -19,12 +19,12 @@ use crate::catalog::pinned::{self, Definition, Tree};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
+use crate::deparse::standard::{cte_clauses, standard_sql};
 use crate::deparse::{Objects, Printer, Queries, column_parts, direction};
 use crate::functions::{SessionView, quote_ident, select_common_type};
-use crate::grammar::ast_extensions::{Cycle, ExprNode, MarkValues, Search, SearchOrder};
+use crate::grammar::ast_extensions::{Cycle, ExprNode, Search};
 use crate::plan::bind::name_of;
 use crate::types::{DataType, Datum, Io, to_text};
-use crate::value::neutral_session;
 
 /// The name of a column that has none.
 const NAMELESS: &str = "?column?";
@@ -44,10 +44,10 @@ pub fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Optio
     QueryPrinter { view, pretty }.query(&query, None, Some(names), true)
 }
 
-/// The stored text of a query, with the present names of objects. `names` are its columns'.
+/// The stored text of a query in PostgreSQL's syntax, with the present names of objects. `names` are its columns'.
 pub fn as_written(view: &View, text: &str, names: &[String]) -> Option<String> {
-    let mut has_names = false;
-    let text = pinned::rewritten(Definition::Query, text, |tree| {
+    let (mut has_names, mut standard) = (false, String::new());
+    pinned::rewritten(Definition::Query, text, |tree| {
         references::show_with(tree, &|value, ty| view.object_text(value, ty));
         name_relations(tree, &view.catalog);
         if let Tree::Query(statement) = tree
@@ -55,8 +55,10 @@ pub fn as_written(view: &View, text: &str, names: &[String]) -> Option<String> {
         {
             has_names = name_columns(query, names);
         }
-    });
-    let (text, list) = (text.ok()?, names.iter().map(|name| quote_ident(name)).collect::<Vec<_>>().join(", "));
+        standard = standard_sql(tree);
+    })
+    .ok()?;
+    let (text, list) = (standard, names.iter().map(|name| quote_ident(name)).collect::<Vec<_>>().join(", "));
     Some(if has_names { format!(" {text}") } else { format!(" SELECT {list} FROM ({text}) AS query ({list})") })
 }
 
@@ -116,7 +118,7 @@ impl Objects for View {
     }
 
     fn object_text(&self, value: &Datum, ty: DataType) -> String {
-        let session = SessionView { search_path: self.search_path.clone(), ..neutral_session().clone() };
+        let session = SessionView { search_path: self.search_path.clone(), ..self.output().clone() };
         let lookup = Lookup::new(self.catalog.clone(), self.database).for_session(&session);
         to_text(value, ty, Io { session: &session, now: None, catalog: Some(&lookup) })
     }
@@ -203,7 +205,7 @@ impl QueryPrinter<'_> {
         };
         // The names in WITH keep clear of those in FROM.
         let with = match &query.with {
-            Some(with) => self.with(with, &from)?,
+            Some(with) => self.with(with, &from.seeing(0..0))?,
             None => String::new(),
         };
         Some(with + &text)
@@ -241,20 +243,7 @@ impl QueryPrinter<'_> {
             };
             let query = ast::Query { settings: None, ..(*cte.query).clone() };
             text += &format!("\n        {}\n        )", self.relation(&query, scope)?);
-            if let Some(search) = Search::of(&cte.query) {
-                let how = match search.order {
-                    SearchOrder::BreadthFirst => "BREADTH",
-                    SearchOrder::DepthFirst => "DEPTH",
-                };
-                text += &format!(" SEARCH {how} FIRST BY {} SET {}", list(&search.by), quote_ident(&search.set.value));
-            }
-            if let Some(cycle) = Cycle::of(&cte.query) {
-                text += &format!(" CYCLE {} SET {}", list(&cycle.columns), quote_ident(&cycle.mark.value));
-                if let Some(MarkValues { cycle, default }) = &cycle.values {
-                    text += &format!(" TO {} DEFAULT {}", self.expression(cycle, scope)?, self.expression(default, scope)?);
-                }
-                text += &format!(" USING {}", quote_ident(&cycle.path.value));
-            }
+            text += &cte_clauses(&cte.query);
             defined.push(text);
         }
         let recursive = if with.recursive { "RECURSIVE " } else { "" };
@@ -543,7 +532,7 @@ fn meant<'e>(expr: &'e Expr, names: &[String], items: &'e [Expr], scope: &Scope<
         },
         Expr::Identifier(name) => {
             let result = names.iter().position(|n| *n == name.value).and_then(|at| items.get(at));
-            let column = scope.find(std::slice::from_ref(name)).is_some();
+            let column = scope.owns(std::slice::from_ref(name));
             if column && grouping { expr } else { result.unwrap_or(expr) }
         }
         _ => expr,

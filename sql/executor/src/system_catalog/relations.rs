@@ -74,8 +74,9 @@ impl QueryPrinter<'_> {
                 let (own_name, columns) = self.table_columns(name, scope)?;
                 (alias.as_ref(), own_name, columns)
             }
-            TableFactor::Derived { subquery, alias, sample: None, .. } => {
-                (alias.as_ref(), String::new(), self.columns(subquery, Some(scope))?)
+            TableFactor::Derived { lateral, subquery, alias, sample: None } => {
+                let seen = scope.seeing(0..if *lateral { scope.relations.len() } else { 0 });
+                (alias.as_ref(), String::new(), self.columns(subquery, Some(&seen))?)
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let inner = self.scope(std::slice::from_ref(&**table_with_joins), Some(scope))?;
@@ -213,7 +214,8 @@ impl QueryPrinter<'_> {
             };
             let on = match constraint(&join.join_operator)? {
                 JoinConstraint::On(condition) => {
-                    let condition = self.expression(condition, scope)?;
+                    let joined = scope.relations.len() - all.len()..scope.relations.len() - relations.len();
+                    let condition = self.expression(condition, &scope.seeing(joined))?;
                     if self.pretty { format!(" ON {condition}") } else { format!(" ON ({condition})") }
                 }
                 JoinConstraint::None if word == "CROSS JOIN" => String::new(),
@@ -244,6 +246,7 @@ impl QueryPrinter<'_> {
         if let TableFactor::NestedJoin { table_with_joins, alias: None } = factor {
             return self.joined(table_with_joins, scope, relations);
         }
+        let before = 0..scope.relations.len() - relations.len();
         let relation = relations.next()?;
         let shown = quote_ident(&relation.shown);
         let columns: Vec<String> = relation.columns.iter().map(|column| quote_ident(&column.shown)).collect();
@@ -264,12 +267,13 @@ impl QueryPrinter<'_> {
                 format!("{only}{table}{called}{}", self.sample(sample.as_ref(), scope)?)
             }
             TableFactor::Derived { lateral, subquery, .. } => {
-                let lateral = if *lateral { "LATERAL " } else { "" };
-                let query = self.relation(subquery, scope)?;
+                let (lateral, seen) = if *lateral { ("LATERAL ", before) } else { ("", 0..0) };
+                let query = self.relation(subquery, &scope.seeing(seen))?;
                 format!("{lateral}({query}) {shown}{listed}")
             }
             TableFactor::NestedJoin { table_with_joins, .. } => {
-                let inner = self.scope(std::slice::from_ref(&**table_with_joins), Some(scope))?;
+                let outer = scope.seeing(before);
+                let inner = self.scope(std::slice::from_ref(&**table_with_joins), Some(&outer))?;
                 let text = self.joined(table_with_joins, &inner, &mut inner.relations.iter())?;
                 let text = if self.pretty { format!("({text})") } else { text };
                 format!("{text} {shown}{listed}")
@@ -277,7 +281,7 @@ impl QueryPrinter<'_> {
             _ => {
                 let lateral = if matches!(factor, TableFactor::Function { lateral: true, .. }) { "LATERAL " } else { "" };
                 let (call, ordinality, _) = call_of(factor)?;
-                let call = self.expression(&Expr::Function(call), scope)?;
+                let call = self.expression(&Expr::Function(call), &scope.seeing(before))?;
                 format!("{lateral}{call}{} {shown}{columns}", if ordinality { " WITH ORDINALITY" } else { "" })
             }
         })

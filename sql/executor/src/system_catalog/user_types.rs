@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use super::attributes::{Attribute, dropped};
 use super::cells::{Row, row};
-use super::operator_classes::{BTREE, default_class};
+use super::operator_classes::{BTREE, class_oid, default_class};
 use super::view::{View, shown_columns};
 use super::{Cx, Lookup, fixed};
 use crate::catalog::collation;
@@ -51,6 +51,11 @@ impl View {
     /// Domains.
     pub fn domains(&self) -> impl Iterator<Item = (&TypeDescriptor, &DomainDescriptor)> {
         self.types().filter_map(|ty| Some((ty, ty.domain()?)))
+    }
+
+    /// The OID of the collation of a domain, or of an array of a domain, unless it is the default one.
+    fn domain_collation(&self, ty: DataType) -> Option<Oid> {
+        self.catalog.domain_collation(ty).and_then(collation::built_in)
     }
 
     /// Schema and name of a type, as `pg_type` has them.
@@ -192,6 +197,12 @@ fn functions(ty: DataType) -> [Oid; 6] {
     }
 }
 
+/// The collation that a type has unless a domain names another; 0 if it takes none. An array has that of its elements.
+pub(super) fn base_collation(ty: DataType) -> Oid {
+    let ty = ty.element().filter(|element| element.is_domain()).unwrap_or(ty);
+    ty.info().map_or(0, |info| info.collation)
+}
+
 /// Tables and views, whose rows have a type: an OID and a name like theirs.
 fn with_row_types<'c>(cx: &'c Cx<'_>) -> impl Iterator<Item = &'c RelationDescriptor> {
     cx.relations().filter(|r| !matches!(r.kind, RelationKind::Sequence(_)))
@@ -209,7 +220,7 @@ struct TypeRow {
 }
 
 impl TypeRow {
-    fn row(self) -> Option<Row> {
+    fn row(self, view: &View) -> Option<Row> {
         let info = self.ty.own_layout()?;
         let [subscript, input, output, receive, send, analyze] = functions(self.ty);
         let (base, typmod, not_null, default) = self.domain.unwrap_or((DataType(0), NO_TYPMOD, false, None));
@@ -242,7 +253,7 @@ impl TypeRow {
             base,
             typmod,
             i32::from(base.0 != 0 && base.is_array()),
-            info.collation,
+            view.domain_collation(self.ty).unwrap_or_else(|| base_collation(self.ty)),
             default.clone(),
             default,
             self.acl
@@ -297,7 +308,7 @@ pub fn pg_type(cx: &Cx<'_>) -> Vec<Row> {
         domain: None,
         acl: Datum::Null,
     }));
-    all.into_iter().flat_map(|row| [row.array(), Some(row)]).flatten().filter_map(TypeRow::row).collect()
+    all.into_iter().flat_map(|row| [row.array(), Some(row)]).flatten().filter_map(|row| row.row(&cx.view)).collect()
 }
 
 /// Labels have no OIDs of their own: they are made from the type's and the label's number.
@@ -317,7 +328,12 @@ fn pg_range(cx: &Cx<'_>) -> Vec<Row> {
     for ty in cx.view.types() {
         if let (TypeKind::Range(range), Some(multirange)) = (&ty.kind, ty.ty.multirange_of()) {
             let difference = range.difference.as_deref().and_then(|name| fixed::procs_named(name).first().copied());
-            out.push(row![ty.ty, range.subtype, multirange, 0_u32, default_class(BTREE, range.subtype), 0_u32, difference.unwrap_or(0)]);
+            let options = cx.view.catalog.type_options(ty.ty);
+            let named = options.and_then(|options| collation::built_in(options.collation.as_ref()?));
+            let collation = named.or_else(|| cx.view.domain_collation(range.subtype)).or_else(|| Some(range.subtype.info()?.collation));
+            let class = options.and_then(|options| class_oid(BTREE, options.operator_class.as_ref()?));
+            let class = class.unwrap_or_else(|| default_class(BTREE, range.subtype));
+            out.push(row![ty.ty, range.subtype, multirange, collation.unwrap_or(0), class, 0_u32, difference.unwrap_or(0)]);
         }
     }
     out
@@ -329,7 +345,9 @@ pub(super) fn attributes(cx: &Cx<'_>) -> Vec<Row> {
     for (_, composite) in cx.view.composites() {
         for (attribute, number) in composite.attributes.iter().zip(1_u32..) {
             out.push(match attribute {
-                Some(a) => Attribute::plain(composite.relation, number, &a.name, a.ty, a.typmod).row(),
+                Some(a) => {
+                    Attribute::plain(composite.relation, number, &a.name, a.ty, a.typmod).collated(cx.view.domain_collation(a.ty)).row()
+                }
                 None => dropped(composite.relation, number),
             });
         }

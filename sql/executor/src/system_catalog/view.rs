@@ -12,12 +12,14 @@ use crate::catalog::types::TypeKind;
 use crate::catalog::uses;
 use crate::deparse::scope::Scope;
 use crate::deparse::{Printer, Queries};
-use crate::functions::quote_ident;
+use crate::functions::{SessionView, quote_ident};
 pub use crate::types::split_name;
 use crate::types::{DataType, NO_TYPMOD};
+use crate::value::neutral_session;
 
 use super::fixed::{self, SystemRelation};
 use super::partitions::Shown;
+use super::toast;
 
 /// Shared by [`super::Lookup`] and the tables.
 #[derive(Clone, Debug)]
@@ -28,6 +30,8 @@ pub struct View {
     pub database: Oid,
     /// The effective search path, `pg_catalog` included.
     pub search_path: Vec<String>,
+    /// The session's time zone and output styles, in which constants are printed. `None`: the default ones.
+    pub(super) output: Option<Arc<SessionView>>,
     /// Partitioned tables and partitions as they are shown: see [`View::shown`].
     pub(super) divided: Arc<Shown>,
     /// The tables of constraints, by the constraints' OIDs. Made when it is first asked for.
@@ -96,7 +100,9 @@ pub fn shown_columns(relation: &RelationDescriptor) -> Vec<ColumnDescriptor> {
 
 /// Whether a column is shown with a `DEFAULT`. An identity column's sequence is none. Nor is a plain NULL, unless it overrides that of a domain.
 pub fn has_default(column: &ColumnDescriptor) -> bool {
-    let is_null = |text: &String| text == "NULL" && column.typmod == NO_TYPMOD && !column.ty.is_domain();
+    // A constant of type `interval` takes its modifier without a cast.
+    let needs_cast = column.typmod != NO_TYPMOD && column.ty != DataType::INTERVAL;
+    let is_null = |text: &String| text == "NULL" && !needs_cast && !column.ty.is_domain();
     column.identity.is_none() && column.default.as_ref().is_some_and(|text| !is_null(text))
 }
 
@@ -106,6 +112,11 @@ pub fn column_name(table: &TableDescriptor, id: u32) -> String {
 }
 
 impl View {
+    /// The settings with which constants are printed.
+    pub(super) fn output(&self) -> &SessionView {
+        self.output.as_deref().unwrap_or(neutral_session())
+    }
+
     /// Relations of this database, by OID.
     pub fn relations(&self) -> impl Iterator<Item = &RelationDescriptor> {
         self.catalog.relations.values().map(|r| self.shown(r)).filter(|r| r.database == self.database)
@@ -140,6 +151,7 @@ impl View {
         match oid {
             PG_CATALOG_OID => Some("pg_catalog"),
             INFORMATION_SCHEMA_OID => Some("information_schema"),
+            _ if oid == toast::SCHEMA.0 => Some(toast::SCHEMA.1),
             _ => self.catalog.schemas.get(&oid).map(|s| s.name.as_str()),
         }
     }
@@ -199,7 +211,7 @@ impl View {
         if self.catalog.relations.contains_key(&oid) {
             return Some(oid);
         }
-        self.catalog.index_owners.get(&oid).copied().or_else(|| self.table_of_constraint(oid))
+        self.catalog.index_owners.get(&oid).copied().or_else(|| self.table_of_toast(oid)).or_else(|| self.table_of_constraint(oid))
     }
 
     fn table_of_constraint(&self, oid: Oid) -> Option<Oid> {
@@ -218,7 +230,7 @@ impl View {
 
     /// Adds the relations of a name in any schema, and the tables of indexes of that name.
     pub fn relations_named(&self, name: &str, found: &mut BTreeSet<Oid>) {
-        found.extend(fixed::relation_named(name).map(|r| r.oid));
+        found.extend(fixed::relation_named(name).map(|r| r.oid).or_else(|| self.table_of_toast_named(name)));
         let schemas = self.catalog.schemas.values().filter(|s| s.database == self.database);
         found.extend(schemas.filter_map(|s| self.catalog.by_name.find(s.id, name).copied()));
     }
@@ -226,7 +238,8 @@ impl View {
     /// Adds the relations of some schemas.
     pub fn relations_in(&self, is_wanted: impl Fn(Oid) -> bool, found: &mut BTreeSet<Oid>) {
         found.extend(fixed::relations().iter().filter(|r| is_wanted(r.schema)).map(|r| r.oid));
-        found.extend(self.relations().filter(|r| is_wanted(r.schema)).map(|r| r.id));
+        let wants_toast = is_wanted(toast::SCHEMA.0);
+        found.extend(self.relations().filter(|r| is_wanted(r.schema) || (wants_toast && toast::oid(r).is_some())).map(|r| r.id));
     }
 
     /// What an OID of `pg_class` is, in this database.
@@ -268,6 +281,9 @@ impl View {
     /// The name that finds the object: qualified only where it must be.
     pub fn shown_name(&self, oid: Oid) -> Option<String> {
         let Some(class) = self.class(oid) else {
+            if let Some(table) = self.table_of_toast(oid) {
+                return Some(format!("{}.{}", toast::SCHEMA.1, toast::name(table)));
+            }
             return self.composites().find(|(_, composite)| composite.relation == oid).map(|(ty, _)| self.name_in(ty.schema, &ty.name));
         };
         if self.is_visible(&class, oid) { Some(quote_ident(class.name())) } else { Some(self.qualified_name(&class)) }

@@ -2,10 +2,13 @@
 
 use super::DdlRun;
 use super::constraint::undefined_column;
-use crate::catalog::advice::ReplicaIdentity;
+use super::storage::check_column_options;
+use crate::catalog::advice::{OPTIONS_SINCE, ReplicaIdentity};
 use crate::catalog::descriptor::*;
+use crate::catalog::partition::{division, parts};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Advice, Identifying, Kept};
+use crate::statistics::gather::distinct_option;
 use crate::types::{DataType, format_type};
 
 /// Values that are remembered of a column at most.
@@ -34,22 +37,75 @@ impl DdlRun<'_> {
 
     /// Advice about a column, and about the same one of those that inherit it.
     pub(super) fn advise_column(&mut self, id: Oid, name: &str, advice: &Advice) -> Result<()> {
+        if matches!(advice.kept, Kept::Options(_) | Kept::ResetOptions(_)) {
+            return self.set_column_options(id, name, advice);
+        }
         let follows = matches!(advice.kept, Kept::Storage(_)) && !self.only;
-        let heirs = if follows { self.heirs_below(id) } else { vec![] };
+        let heirs = if follows { [self.heirs_below(id), self.partitions_below(id)?].concat() } else { vec![] };
         for relation in std::iter::once(id).chain(heirs) {
-            let mut relation = self.current(relation)?;
-            let columns = match &mut relation.kind {
-                RelationKind::Table(table) => &mut table.columns,
-                RelationKind::View(view) => &mut view.columns,
-                RelationKind::Sequence(_) => return Ok(()),
-            };
-            let Some(column) = columns.iter_mut().find(|c| c.name == name && !c.hidden) else {
-                return Err(undefined_column(name, &relation.name));
-            };
-            note(column, &advice.kept)?;
-            self.changes.put_relation(relation);
+            self.change_column(relation, name, |column| note(column, &advice.kept))?;
         }
         self.no_effect(&advice.words);
+        Ok(())
+    }
+
+    /// `SET (n_distinct = …)` and `RESET (…)` of a column.
+    fn set_column_options(&mut self, id: Oid, name: &str, advice: &Advice) -> Result<()> {
+        let relation = self.current(id)?;
+        if relation.table().is_none() && relation.partition.is_none() {
+            return Err(super::alter::not_a_table(&relation.name));
+        }
+        let (added, removed) = match &advice.kept {
+            Kept::Options(options) => (&options[..], &[][..]),
+            Kept::ResetOptions(names) => (&[][..], &names[..]),
+            _ => return Ok(()),
+        };
+        let is_stored = self.catalog().forms.allows(OPTIONS_SINCE);
+        self.change_column(id, name, |column| {
+            check_column_options(added)?;
+            column.options.retain(|(name, _)| !removed.contains(name) && added.iter().all(|(other, _)| other != name));
+            column.options.extend(added.iter().filter(|_| is_stored).cloned());
+            Ok(())
+        })?;
+        // ANALYZE reads a partition as a part of its table.
+        let is_used = |option: &str| is_stored && relation.partition.is_none() && option == distinct_option(&relation);
+        for (option, _) in added.iter().filter(|(option, _)| !is_used(option)) {
+            self.no_effect(&format!("option \"{option}\" of this column"));
+        }
+        Ok(())
+    }
+
+    /// `SET STATISTICS` of a column, which also applies to the partitions below the relation.
+    pub(super) fn set_statistics(&mut self, id: Oid, name: &str, target: i64) -> Result<()> {
+        let target = self.statistics_target(target)?;
+        let partitions = if self.only { vec![] } else { self.partitions_below(id)? };
+        for relation in std::iter::once(id).chain(partitions) {
+            self.change_column(relation, name, |column| {
+                column.statistics_target = target;
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// The partitions of a relation, at all depths.
+    fn partitions_below(&self, id: Oid) -> Result<Vec<Oid>> {
+        let table = self.current(self.current(id)?.partition.map_or(id, |of| of.table))?;
+        Ok(division(&table, id).map(parts).unwrap_or_default().iter().map(|part| part.relation).collect())
+    }
+
+    fn change_column(&mut self, id: Oid, name: &str, change: impl FnOnce(&mut ColumnDescriptor) -> Result<()>) -> Result<()> {
+        let mut relation = self.current(id)?;
+        let columns = match &mut relation.kind {
+            RelationKind::Table(table) => &mut table.columns,
+            RelationKind::View(view) => &mut view.columns,
+            RelationKind::Sequence(_) => return Ok(()),
+        };
+        let Some(column) = columns.iter_mut().find(|c| c.name == name && c.has_name()) else {
+            return Err(undefined_column(name, &relation.name));
+        };
+        change(column)?;
+        self.changes.put_relation(relation);
         Ok(())
     }
 

@@ -35,7 +35,7 @@ impl DdlRun<'_> {
     ) -> Result<u32> {
         let name = definition.name.clone();
         let mut column = plain_column(name.clone(), ty, typmod);
-        column.collation = definition.collation.as_ref().map(|c| self.collation(c, ty)).transpose()?.flatten();
+        column.collation = self.column_collation(definition.collation.as_ref(), ty)?;
         let (mut sequence_options, mut null, mut not_null) = (None, false, false);
         let twice = |what: &str| {
             let message = format!("multiple {what} specified for column \"{name}\" of table \"{}\"", relation.name);

@@ -235,7 +235,7 @@ pub(super) fn discard(changes: &mut CatalogChanges, storage: Oid, index: &IndexD
 }
 
 /// A name that no other key of the index has: PostgreSQL numbers those that would be the same.
-fn unused(name: &str, taken: &[String]) -> String {
+pub(super) fn unused(name: &str, taken: &[String]) -> String {
     let free = |name: &String| !taken.contains(name);
     let numbered = (1_u32..).map(|n| format!("{name}{n}"));
     std::iter::once(name.to_owned()).chain(numbered).find(free).unwrap_or_default()

@@ -50,6 +50,9 @@ const TOAST: &[(&str, Values)] = &[
     ("vacuum_truncate", Flag),
 ];
 
+/// Options of columns.
+const COLUMN: [&str; 2] = ["n_distinct", "n_distinct_inherited"];
+
 /// Parameters of indexes, by access method.
 const INDEX: &[(&str, &[(&str, Values)])] = &[
     ("btree", &[("fillfactor", FILL), ("deduplicate_items", Flag), ("vacuum_cleanup_index_scale_factor", Real(0.0, 1e10))]),
@@ -115,6 +118,23 @@ fn check_all(with: &[Parameter], method: Option<&str>) -> Result<()> {
             return Err(invalid(format!("unrecognized parameter \"{name}\"")));
         };
         check(name, value, may)?;
+    }
+    Ok(())
+}
+
+/// Refuses the options of a column that PostgreSQL would refuse.
+pub(super) fn check_column_options(options: &[Parameter]) -> Result<()> {
+    for (at, (name, value)) in options.iter().enumerate() {
+        if let Some((space, _)) = name.split_once('.') {
+            return Err(invalid(format!("unrecognized parameter namespace \"{space}\"")));
+        }
+        if !COLUMN.contains(&name.as_str()) {
+            return Err(invalid(format!("unrecognized parameter \"{name}\"")));
+        }
+        if options[..at].iter().any(|before| before.0 == *name) {
+            return Err(invalid(format!("parameter \"{name}\" specified more than once")));
+        }
+        check(name, value, &Real(-1.0, f64::MAX))?;
     }
     Ok(())
 }

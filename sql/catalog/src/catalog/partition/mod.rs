@@ -37,7 +37,7 @@ mod shown;
 pub use bounds::{compare, conflict, in_order, position, read};
 pub use column_order::{COLUMN_ORDER, column_order, renumber_references, renumbered};
 pub use route::{condition, constraint, route};
-pub use shown::{as_declared, as_table, bound_definition, reference_name, with_rows};
+pub use shown::{as_declared, as_table, bound_definition, bound_definition_in, reference_name, with_rows};
 
 use super::descriptor::*;
 use super::locality::TableLocality;

@@ -6,7 +6,9 @@ use super::{bounds, division, has_index, unlead};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::object_name;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::types::references::is_printed_by_settings;
 use crate::deparse::string_constant;
+use crate::functions::SessionView;
 use crate::types::{DataType, to_text};
 use crate::value;
 
@@ -125,8 +127,13 @@ pub fn reference_name(table: &RelationDescriptor, partition: Oid, child: &Relati
 
 /// `FOR VALUES …` or `DEFAULT`
 pub fn bound_definition(table: &TableDescriptor, division: &Division, bound: &PartitionBound) -> String {
+    bound_definition_in(table, division, bound, value::neutral_session())
+}
+
+/// The same in the time zone and the output styles of a session.
+pub fn bound_definition_in(table: &TableDescriptor, division: &Division, bound: &PartitionBound, session: &SessionView) -> String {
     let key = division.columns(table);
-    let one = |text: &str, place: usize| key.get(place).map_or_else(|| string_constant(text), |column| shown_value(text, column));
+    let one = |text: &str, place: usize| key.get(place).map_or_else(|| string_constant(text), |column| shown_value(text, column, session));
     let side = |bounds: &[RangeBound]| {
         let bound = |(place, bound): (usize, &RangeBound)| match bound {
             RangeBound::Min => "MINVALUE".to_owned(),
@@ -147,15 +154,15 @@ pub fn bound_definition(table: &TableDescriptor, division: &Division, bound: &Pa
 }
 
 /// A value of a bound as PostgreSQL prints constants: with quotes where it would not read as one without.
-fn shown_value(text: &str, column: &ColumnDescriptor) -> String {
+fn shown_value(text: &str, column: &ColumnDescriptor, session: &SessionView) -> String {
     let bare = text.starts_with(|c: char| c.is_ascii_digit());
     match column.ty {
         DataType::INT4 if bare => text.to_owned(),
         DataType::NUMERIC if bare && text.contains(['.', 'e', 'E']) => text.to_owned(),
         DataType::BOOL => if text.starts_with('t') { "true" } else { "false" }.to_owned(),
-        // Stored texts name labels of enums by position.
-        ty if ty.is_own() => match bounds::read(text, column) {
-            Ok(value) => string_constant(&to_text(&value, ty, value::neutral_session())),
+        // Stored texts name labels of enums by position, and have dates in one style.
+        ty if is_printed_by_settings(ty) => match bounds::read(text, column) {
+            Ok(value) => string_constant(&to_text(&value, ty, session)),
             Err(_) => string_constant(text),
         },
         _ => string_constant(text),

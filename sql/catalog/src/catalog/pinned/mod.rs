@@ -176,14 +176,20 @@ impl VisitMut for Tree {
     }
 }
 
+impl std::fmt::Display for Tree {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Tree::Query(query) => query.fmt(f),
+            Tree::Expression(expr) => expr.fmt(f),
+        }
+    }
+}
+
 /// Parses a definition, lets `change` work on it, and prints it again.
 pub fn rewritten(definition: Definition, text: &str, change: impl FnOnce(&mut Tree)) -> Result<String> {
     let finish = |mut tree: Tree| {
         change(&mut tree);
-        match tree {
-            Tree::Query(query) => query.to_string(),
-            Tree::Expression(expr) => expr.to_string(),
-        }
+        tree.to_string()
     };
     if definition != Definition::Query {
         return Ok(finish(Tree::Expression(Box::new(parse_expression(text)?.1))));

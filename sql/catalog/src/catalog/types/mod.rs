@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   descriptor    what a type is: enum, domain, composite, range
+//!   options       collations and operator classes of types
 //!   syntax        how SQL names types
 //!   references    types and labels in expressions and queries that are stored as text
 //! ```
@@ -9,7 +10,9 @@
 
 pub mod constants;
 mod descriptor;
+mod options;
 pub mod references;
 pub mod syntax;
 
 pub use descriptor::*;
+pub use options::TypeOptions;

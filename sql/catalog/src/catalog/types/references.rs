@@ -130,6 +130,13 @@ fn own_type(ty: &ast::DataType) -> Option<DataType> {
     syntax::resolve(ty).ok().map(|(ty, _)| ty).filter(|ty| ty.is_own())
 }
 
+/// Replaces the name of a user's type by a reference.
+fn pin_type(data_type: &mut ast::DataType) {
+    if let Some(ty) = own_type(data_type) {
+        *data_type = reference(ty);
+    }
+}
+
 /// The literal and the type of an expression that [`Literals::literal`] has built.
 fn typed_literal(expr: &Expr) -> Option<(&Expr, DataType)> {
     let Expr::Cast { expr: literal, data_type: ast::DataType::Custom(name, _), .. } = expr else { return None };
@@ -177,13 +184,7 @@ impl<'a> Literals<'a> {
             }
             ControlFlow::<()>::Continue(())
         });
-        each_factor(tree, |factor| {
-            for data_type in defined_types(factor) {
-                if let Some(ty) = own_type(data_type) {
-                    *data_type = reference(ty);
-                }
-            }
-        });
+        each_factor(tree, |factor| defined_types(factor).for_each(pin_type));
     }
 
     /// The replacement of an expression whose operands are rewritten already.
@@ -296,12 +297,15 @@ pub fn show(tree: &mut impl VisitMut) {
     show_with(tree, &|value, ty| to_text(value, ty, neutral_session()));
 }
 
-/// The same; `object_text` prints a value of a `reg…` type, or an array of them.
+/// The same; `object_text` prints a value whose text depends on the session: on its search path, time zone or output styles.
 pub fn show_with(tree: &mut impl VisitMut, object_text: &dyn Fn(&Datum, DataType) -> String) {
     let _ = ast::visit_expressions_mut(tree, |expr| {
         match expr {
             Expr::Cast { expr: inner, data_type, .. } => {
-                if let (Some(ty), Expr::Value(literal)) = (show_type(data_type), &mut **inner) {
+                let referenced = show_type(data_type);
+                if let Expr::Value(literal) = &mut **inner
+                    && let Some(ty) = referenced.or_else(|| date_type(data_type))
+                {
                     show_literal(&mut literal.value, ty, object_text);
                 }
             }
@@ -352,13 +356,23 @@ fn show_type(data_type: &mut ast::DataType) -> Option<DataType> {
     Some(ty)
 }
 
+/// The type of a date or timestamp that stored text names, as it does if the type has a modifier.
+fn date_type(data_type: &ast::DataType) -> Option<DataType> {
+    let (ty, _) = syntax::resolve(data_type).ok()?;
+    matches!(ty.element().unwrap_or(ty), DataType::DATE | DataType::TIMESTAMP | DataType::TIMESTAMPTZ).then_some(ty)
+}
+
+/// Whether the text of a value of this type can depend on the settings of the session that prints it.
+pub fn is_printed_by_settings(ty: DataType) -> bool {
+    ty.is_own() || is_read_by_settings(ty) || ty.element().unwrap_or(ty) == DataType::BYTEA
+}
+
 fn show_literal(literal: &mut Value, ty: DataType, object_text: &dyn Fn(&Datum, DataType) -> String) {
-    let names_objects = ty.element().unwrap_or(ty).is_reg();
-    if (names_objects || ty.is_own())
+    if (ty.element().unwrap_or(ty).is_reg() || is_printed_by_settings(ty))
         && let Some(text) = literal.clone().into_string()
         && let Ok(value) = parse_text(ty, NO_TYPMOD, &text, Io::from(neutral_session()))
     {
-        *literal = string(if names_objects { object_text(&value, ty) } else { to_text(&value, ty, neutral_session()) });
+        *literal = string(object_text(&value, ty));
     }
 }
 

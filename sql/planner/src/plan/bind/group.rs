@@ -40,6 +40,8 @@ fn is_constant(expr: &Expr) -> bool {
     !any(expr, &|e| match e {
         Expr::Column { .. } | Expr::Subquery { .. } => true,
         Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => function.0.volatility != Volatility::Immutable,
+        // The constraints of a domain can change, so PostgreSQL checks them at run time.
+        Expr::Domain { checks, .. } => checks.not_null || !checks.conditions.is_empty(),
         _ => false,
     })
 }

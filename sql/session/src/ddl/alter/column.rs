@@ -265,7 +265,7 @@ impl DdlRun<'_> {
             ColumnChange::AddIdentity { always, options } => return self.add_identity(relation, name, *always, options).await,
             ColumnChange::SetIdentity { always, options } => return self.set_identity(id, name, *always, options),
             ColumnChange::DropIdentity { if_exists } => return self.drop_identity(id, name, *if_exists),
-            ColumnChange::Statistics(target) => column.statistics_target = self.statistics_target(*target)?,
+            ColumnChange::Statistics(target) => return self.set_statistics(id, name, *target),
             ColumnChange::Harmless(advice) => return self.advise_column(id, name, advice),
         }
         self.changes.put_relation(relation);
@@ -355,7 +355,7 @@ impl DdlRun<'_> {
         self.refuse_retype_under_policy(old, name)?;
         self.refuse_retype_under_routine(old, name)?;
         self.refuse_retype_under_trigger(old.id, name)?;
-        let collation = collation.map(|c| self.collation(c, ty)).transpose()?.flatten();
+        let collation = self.column_collation(collation, ty)?;
         let RelationKind::Table(table) = &mut new.kind else { return Err(not_a_table(&old.name)) };
         let frozen = table.clone();
         let column = visible_column(table, name, &old.name)?;

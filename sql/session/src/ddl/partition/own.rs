@@ -154,10 +154,14 @@ impl DdlRun<'_> {
             ColumnChange::AddIdentity { .. } | ColumnChange::SetIdentity { .. } | ColumnChange::DropIdentity { .. } => {
                 return Err(SqlError::unsupported("an identity that only a partition has"));
             }
-            // Its rows are looked at with all others.
-            ColumnChange::Statistics(_) => self.no_effect("ALTER COLUMN … SET STATISTICS of a partition"),
-            // Its relation has them.
-            ColumnChange::Default(_) | ColumnChange::Harmless(_) => return Ok(false),
+            ColumnChange::Statistics(target) => {
+                self.set_statistics(partition.id, name, *target)?;
+                // ANALYZE reads its rows with all others. The target is kept for dumps, and for after DETACH.
+                self.no_effect("ALTER COLUMN … SET STATISTICS of a partition");
+            }
+            ColumnChange::Harmless(advice) => self.advise_column(partition.id, name, advice)?,
+            // Its relation has it.
+            ColumnChange::Default(_) => return Ok(false),
         }
         Ok(true)
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::{division, has_index, parts};
 use crate::ddl::DdlRun;
+use crate::ddl::index::unused;
 use crate::error::Result;
 
 impl DdlRun<'_> {
@@ -120,11 +121,14 @@ impl DdlRun<'_> {
     /// The name that PostgreSQL gives an index in a partition.
     fn name_in(&self, schema: Oid, partition: &str, table: &TableDescriptor, index: &IndexDescriptor, taken: &[String]) -> String {
         let columns = index.declared().iter().map(|k| k.column).chain(index.include.iter().copied());
-        let columns: Vec<&str> = columns.filter_map(|id| table.column(id)).map(ColumnDescriptor::shown_name).collect();
+        let mut names: Vec<String> = vec![];
+        for column in columns.filter_map(|id| table.column(id)) {
+            names.push(unused(column.shown_name(), &names));
+        }
         let (columns, label) = match index.constraint {
             Some(ConstraintKind::Primary(_)) => (String::new(), "pkey"),
-            Some(ConstraintKind::Unique(_)) => (columns.join("_"), "key"),
-            None => (columns.join("_"), "idx"),
+            Some(ConstraintKind::Unique(_)) => (names.join("_"), "key"),
+            None => (names.join("_"), "idx"),
         };
         self.choose_name(schema, partition, &columns, label, taken)
     }
@@ -144,7 +148,7 @@ fn follow_columns(order: &mut Vec<u32>, columns: &mut [ColumnDescriptor]) {
     columns.sort_by_cached_key(|column| order.iter().position(|id| *id == column.id));
 }
 
-/// A table's column as a partition has it: with a default and a comment of its own. The table's identity is not inherited; one that the partition had
+/// A table's column as a partition has it: with its own default, comment, statistics options and storage advice. The table's identity is not inherited; one that the partition had
 /// before it was attached stays.
 fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Division, &Part)]) -> ColumnDescriptor {
     let known = own.iter().find(|c| c.id == column.id);
@@ -156,6 +160,9 @@ fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Divi
         identity: known.and_then(|c| c.identity),
         owned_sequence: known.and_then(|c| c.owned_sequence),
         missing_value: None,
+        statistics_target: known.and_then(|c| c.statistics_target),
+        options: known.map(|c| c.options.clone()).unwrap_or_default(),
+        advice: known.filter(|c| c.ty == column.ty).unwrap_or(column).advice.clone(),
         not_null: column.not_null || path.iter().any(|(_, part)| part.not_null.contains(&column.id)),
         grants,
         ..column.clone()

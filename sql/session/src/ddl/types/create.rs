@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use sqlparser::ast;
 
-use crate::catalog::types::{CompositeDescriptor, RangeDescriptor, TypeKind};
+use crate::catalog::types::{CompositeDescriptor, RangeDescriptor, TypeKind, TypeOptions};
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::MAX_IDENTIFIER;
 use crate::front::statement::{AttributeDefinition, Persistence};
+use crate::system_catalog::is_default_btree_class;
 use crate::types::own::{Attribute, Label, OwnKind};
 use crate::types::{DataType, Position, enums};
 
@@ -93,6 +94,7 @@ impl DdlRun<'_> {
         let (schema, name) = self.creation_target(name, Persistence::Permanent).await?;
         self.no_type_named(schema, &name)?;
         let (mut subtype, mut multirange, mut difference) = (None, None, None);
+        let (mut collation, mut class) = (None, None);
         for (option, value) in options {
             match option.as_str() {
                 "subtype" => subtype = Some(self.analyzer.data_type(self.catalog(), value)?.0),
@@ -102,7 +104,10 @@ impl DdlRun<'_> {
                 "collation" if !matches!(last_name(value).trim_matches('"'), "C" | "POSIX" | "default" | "ucs_basic") => {
                     return Err(SqlError::unsupported("a range type whose bounds a language orders"));
                 }
-                "subtype_opclass" | "collation" => {}
+                "collation" => {
+                    collation = Some(ast::ObjectName::from(vec![ast::Ident::with_quote('"', last_name(value).trim_matches('"'))]))
+                }
+                "subtype_opclass" => class = Some(last_name(value)),
                 "canonical" => return Err(SqlError::unsupported("a range type with a canonical function of its own")),
                 _ => {
                     let message = format!("type attribute \"{option}\" not recognized");
@@ -115,13 +120,27 @@ impl DdlRun<'_> {
             let message = format!("range subtype cannot be {}", subtype.name());
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
+        let options = self.range_options(subtype, collation.as_ref(), class)?;
         let multirange = multirange.unwrap_or_else(|| multirange_name(&name));
         self.no_type_named(schema, &multirange)?;
         let ty = self.new_type(OwnKind::Range).await?;
         let range = RangeDescriptor { subtype, multirange, difference };
         let descriptor = self.described_type(ty, schema, name, TypeKind::Range(range));
+        self.put_type_options(&descriptor, options)?;
         self.put_type(descriptor);
         Ok(())
+    }
+
+    /// Checks `COLLATION` and `SUBTYPE_OPCLASS`. An index takes the same classes: those that order as the type's default class does.
+    fn range_options(&self, subtype: DataType, collation: Option<&ast::ObjectName>, class: Option<String>) -> Result<TypeOptions> {
+        let operator_class = class.filter(|class| !is_default_btree_class(class, subtype));
+        if let Some(class) = &operator_class {
+            crate::ddl::index::operator_class(class, subtype.base())?;
+        }
+        if collation.is_some() && subtype.info().is_some_and(|info| info.collation == 0) {
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, "range collation specified but subtype does not support collation"));
+        }
+        Ok(TypeOptions { collation: collation.map(|name| self.collation(name, subtype)).transpose()?.flatten(), operator_class })
     }
 }
 

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast;
 
 use crate::catalog::descriptor::*;
-use crate::catalog::types::{DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind};
+use crate::catalog::types::{DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, TypeOptions};
 use crate::ddl::column::plain_column;
 use crate::ddl::names::{object_name, quote};
 use crate::ddl::{DdlRun, Job, JobError};
@@ -24,7 +24,7 @@ impl DdlRun<'_> {
         let mut domain = DomainDescriptor { base, typmod, not_null: false, default: None, checks: vec![] };
         // A domain over a domain begins with its default.
         domain.default = self.catalog().types.get(&base.0).and_then(|below| below.domain()?.default.clone());
-        let (mut null, mut defaults) = (false, 0);
+        let (mut null, mut defaults, mut collation) = (false, 0, None);
         for clause in clauses {
             match clause {
                 DomainClause::Default(value) => {
@@ -33,6 +33,11 @@ impl DdlRun<'_> {
                 }
                 DomainClause::NotNull => domain.not_null = true,
                 DomainClause::Null => null = true,
+                DomainClause::Collation(name) => {
+                    if collation.replace(name).is_some() {
+                        return Err(SqlError::new(SqlState::SYNTAX_ERROR, "multiple COLLATE clauses not allowed"));
+                    }
+                }
                 DomainClause::Check { .. } => {
                     let check = self.domain_check(&name, &domain, clause).await?;
                     domain.checks.push(check);
@@ -45,8 +50,10 @@ impl DdlRun<'_> {
         if defaults > 1 {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "multiple default expressions"));
         }
+        let options = TypeOptions { collation: self.column_collation(collation, base)?, operator_class: None };
         let ty = self.new_type(OwnKind::Domain).await?;
         let descriptor = self.described_type(ty, schema, name, TypeKind::Domain(domain));
+        self.put_type_options(&descriptor, options)?;
         self.put_type(descriptor);
         Ok(())
     }

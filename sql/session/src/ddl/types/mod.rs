@@ -18,9 +18,10 @@ use sqlparser::ast;
 
 use super::DdlRun;
 use super::names::{display, parts};
+use crate::catalog::advice::OPTIONS_SINCE;
 use crate::catalog::descriptor::*;
 use crate::catalog::store::Descriptor;
-use crate::catalog::types::{TypeDescriptor, TypeKind};
+use crate::catalog::types::{TypeDescriptor, TypeKind, TypeOptions};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::TypeStatement;
 use crate::rights::ObjectKind;
@@ -54,6 +55,30 @@ impl DdlRun<'_> {
     /// Adds or replaces a type.
     pub(super) fn put_type(&mut self, ty: TypeDescriptor) {
         self.changes.put(Descriptor::Type(Box::new(ty)));
+    }
+
+    /// Records the collation and the operator class of a new type.
+    fn put_type_options(&mut self, ty: &TypeDescriptor, options: TypeOptions) -> Result<()> {
+        if options == TypeOptions::default() {
+            return Ok(());
+        }
+        let is_temporary = self.catalog().temporary().schema().is_some_and(|schema| schema.id == ty.schema);
+        if is_temporary || !self.catalog().forms.allows(OPTIONS_SINCE) {
+            self.no_effect(&format!("the collation or operator class of type \"{}\"", ty.name));
+            return Ok(());
+        }
+        let mut database = self.current_database()?;
+        database.type_options.insert(ty.ty.0, options);
+        self.changes.put(Descriptor::Database(database));
+        Ok(())
+    }
+
+    /// The collation of a column or a domain of type `ty`: the one that is named, or that of the type if it is a domain.
+    pub(super) fn column_collation(&self, named: Option<&ast::ObjectName>, ty: DataType) -> Result<Option<String>> {
+        match named {
+            Some(name) => self.collation(name, ty),
+            None => Ok(self.catalog().domain_collation(ty).map(str::to_owned)),
+        }
     }
 
     /// The OID of a new type.

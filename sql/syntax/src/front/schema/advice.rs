@@ -31,6 +31,10 @@ pub enum Kept {
     Cluster(Option<String>),
     /// `REPLICA IDENTITY`
     ReplicaIdentity(Identifying),
+    /// `SET (name = value, …)` of a column.
+    Options(Vec<(String, String)>),
+    /// `RESET (name, …)` of a column.
+    ResetOptions(Vec<String>),
 }
 
 /// By what a subscriber would know a row.
@@ -93,8 +97,7 @@ pub(super) fn of_index_column(r: &mut Reader<'_>, column: i64) -> Result<Advice>
 /// `SET STORAGE`, `SET COMPRESSION`, `SET (…)`, after the word SET; `None`: it says something else.
 pub(super) fn of_column(r: &mut Reader<'_>) -> Result<Option<Advice>> {
     if r.peek() == Some(&Token::LParen) {
-        parameters(r)?;
-        return Ok(Some(Advice::idle("ALTER COLUMN … SET")));
+        return Ok(Some(Advice::of("ALTER COLUMN … SET", Kept::Options(parameters(r)?))));
     }
     Ok(Some(if r.accept(&["storage"]) {
         Advice::of("ALTER COLUMN … SET STORAGE", Kept::Storage(r.name()?))
@@ -107,6 +110,5 @@ pub(super) fn of_column(r: &mut Reader<'_>) -> Result<Option<Advice>> {
 
 /// What stands after `ALTER COLUMN … RESET`.
 pub(super) fn reset_of_column(r: &mut Reader<'_>) -> Result<Advice> {
-    name_list(r)?;
-    Ok(Advice::idle("ALTER COLUMN … RESET"))
+    Ok(Advice::of("ALTER COLUMN … RESET", Kept::ResetOptions(name_list(r)?)))
 }

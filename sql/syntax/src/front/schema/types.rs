@@ -102,6 +102,8 @@ pub enum DomainClause {
         /// NOT VALID.
         not_valid: bool,
     },
+    /// COLLATE, with a collation that orders by bytes.
+    Collation(ast::ObjectName),
 }
 
 /// What ALTER TYPE or ALTER DOMAIN does.
@@ -256,7 +258,7 @@ fn create_domain(r: &mut Reader<'_>) -> Result<TypeStatement> {
     let mut clauses = vec![];
     while !r.done() {
         if r.accept(&["collate"]) {
-            collation(r)?;
+            clauses.push(DomainClause::Collation(collation(r)?));
             continue;
         }
         clauses.push(clause(r)?);
@@ -264,10 +266,10 @@ fn create_domain(r: &mut Reader<'_>) -> Result<TypeStatement> {
     Ok(TypeStatement::CreateDomain { name, ty, clauses })
 }
 
-fn collation(r: &mut Reader<'_>) -> Result<()> {
-    let name = r.object_name()?.0.last().map(|part| part.to_string()).unwrap_or_default();
-    match name.trim_matches('"') {
-        "C" | "POSIX" | "default" | "ucs_basic" => Ok(()),
+fn collation(r: &mut Reader<'_>) -> Result<ast::ObjectName> {
+    let name = r.object_name()?;
+    match name.0.last().map(|part| part.to_string()).unwrap_or_default().trim_matches('"') {
+        "C" | "POSIX" | "default" | "ucs_basic" => Ok(name),
         other => Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("collation \"{other}\" is not supported"))),
     }
 }
