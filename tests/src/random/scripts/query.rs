@@ -33,6 +33,19 @@ fn distinct_when_folded(key: Piece, position: u64) -> Piece {
     if may_fold { all![format!("(case when pg_backend_pid() <> -{position} then "), key, " end)"] } else { key }
 }
 
+/// Whether two keys are different outputs of subqueries that select one column. PostgreSQL 15 confuses those in grouping sets too.
+fn repeats_a_column(keys: &[String], from: &str) -> bool {
+    let words: Vec<&str> = from.split([' ', ',']).collect();
+    let source = |key: &str| {
+        let mut column = key.replace(['(', ')'], "");
+        while let Some([selected, ..]) = words.windows(3).find(|item| item[1] == "as" && column.ends_with(&format!(".{}", item[2]))) {
+            column = selected.replace(['(', ')'], "");
+        }
+        column
+    };
+    keys.iter().any(|key| keys.iter().any(|other| key != other && source(key) == source(other)))
+}
+
 impl Generator<'_> {
     /// A query as a statement.
     pub fn statement(&self, outer: &Scope, depth: u32) -> Piece {
@@ -198,15 +211,17 @@ impl Generator<'_> {
         }
         let having = self.perhaps(0.2, || all![" having ", self.condition(&grouped, 1)]);
         let filter = self.filter(&scope.with(&Scope { size: 1, ..outer.clone() }), depth);
-        let piece = all!["select ", Piece::List(items, ", "), " from ", from, filter, self.group_by(&keys), having];
+        let group_by = self.group_by(&keys, repeats_a_column(&keys, &from.text()));
+        let piece = all!["select ", Piece::List(items, ", "), " from ", from, filter, group_by, having];
         let size = if keys.is_empty() { 1 } else { 2 * scope.size / outer.size + 1 };
         self.canonical_query(Query { piece, columns, size })
     }
 
-    fn group_by(&self, keys: &[String]) -> Piece {
+    fn group_by(&self, keys: &[String], without_sets: bool) -> Piece {
         let list = || Piece::List(keys.iter().map(|key| key.as_str().into()).collect(), ", ");
         match (keys, self.dice.below(8)) {
             ([], _) => "".into(),
+            _ if without_sets => all![" group by ", list()],
             (_, 0 | 1) => all![" group by rollup (", list(), ")"],
             (_, 2) => all![" group by cube (", list(), ")"],
             ([first, ..], 3) => all![" group by grouping sets ((", list(), format!("), ({first}), ())")],
