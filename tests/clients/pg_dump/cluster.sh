@@ -42,7 +42,7 @@ make_views() {
   sql "$SOURCE_URL/postgres" -c 'CREATE DATABASE views' && sql "$SOURCE_URL/views" -f views.sql && dump "$SOURCE_URL/views" >"$work/views.sql"
 }
 views_restore() {
-  local rows='TABLE framed; TABLE cycled; TABLE locked; TABLE sourced; TABLE nested_sets'
+  local rows='TABLE framed; TABLE cycled; TABLE locked; TABLE sourced; TABLE nested_sets; TABLE extended; TABLE extended_printed'
   { [ -f "$work/views.sql" ] || make_views; } && sql "$1/postgres" -c 'CREATE DATABASE views' && sql "$1/views" -f "$work/views.sql" &&
     diff <(psql -XAt "$SOURCE_URL/views" -c "$rows") <(psql -XAt "$1/views" -c "$rows")
 }

@@ -20,3 +20,12 @@ CREATE VIEW sourced AS
     ROWS FROM (unnest('{sad}'::mood[]), generate_series(1, 2)) AS r (m, n)
   ORDER BY 1, 3;
 CREATE VIEW nested_sets AS SELECT id, next FROM link GROUP BY GROUPING SETS (ROLLUP (id, next), GROUPING SETS ((next), ())) ORDER BY 1, 2;
+CREATE EXTENSION citext;
+CREATE EXTENSION hstore;
+CREATE TABLE tagged (name citext CHECK (name IN ('A', 'B')), tags hstore);
+INSERT INTO tagged VALUES ('a', 'k=>1');
+CREATE VIEW extended AS
+  SELECT (akeys(tags))[1] AS key, tags -> 'k' || '!' AS value, (tags || 'l=>2') @> 'l=>2' AS contains, name = 'A' AS equal, name LIKE 'A%' AS alike,
+    name IN ('A', 'C') AS listed, name NOT IN (SELECT 'A'::citext) AS absent, name BETWEEN 'A' AND 'B' AS within, strpos(name, 'A'), skeys
+  FROM tagged, skeys(tags);
+CREATE VIEW extended_printed AS SELECT name IN (SELECT 'A'::citext) AS present, name = ANY (ARRAY['A'::citext]) AS listed FROM tagged;

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, Expr};
 
 use super::typing::is_untyped;
-use super::{Binding, Printed, Printer, column_parts, string_of};
+use super::{Binding, Printed, Printer, column_parts, operator_name, string_of};
 use crate::functions::resolve_operator;
 use crate::types::{DataType, NO_TYPMOD, format_typed};
 
@@ -61,8 +61,10 @@ impl Printer<'_> {
         if common == DataType::VARCHAR {
             array = if self.pretty { format!("{array}::text[]") } else { format!("({array})::text[]") };
         }
+        let (symbol, quantifier) = if negated { ("<>", "ALL") } else { ("=", "ANY") };
+        let operator = operator_name(symbol, self.type_of(left), Some(common));
         let left = self.side(left, Some(common), call.arg_types.first().copied(), Binding::Comparison);
-        Some(Printed { text: format!("{left} {} ({array})", if negated { "<> ALL" } else { "= ANY" }), binding: Binding::Any })
+        Some(Printed { text: format!("{left} {operator} {quantifier} ({array})"), binding: Binding::Any })
     }
 
     /// Whether an item has columns of the innermost query. `None`: it has a subquery, or a name that may belong to an outer query.

@@ -475,6 +475,8 @@ impl Printer<'_> {
             return atom(format!("({} {how} ({}))", self.operand(left, None, Binding::Comparison), self.query(query)));
         }
         let own = self.type_of(left);
+        let element = if let Expr::Array(array) = unnest(right) { self.common_type(array.elem.iter()) } else { None };
+        let op = operator_name(&op.to_string(), own, element.or_else(|| self.type_of(right)?.element()));
         let right = self.argument(right, own.and_then(DataType::array_type));
         Printed { text: format!("{} {op} {word} ({right})", self.operand(left, None, Binding::Comparison)), binding: Binding::Any }
     }
@@ -682,7 +684,6 @@ fn distance(ty: DataType) -> DataType {
     }
 }
 
-/// A collation's name as it is always shown: without its schema, in quotes.
 /// An operator between two types: `OPERATOR(schema.%)` for that of an extension outside the search path.
 fn operator_name(written: &str, left: Option<DataType>, right: Option<DataType>) -> String {
     let symbol = written.strip_prefix("OPERATOR(pg_catalog.").and_then(|rest| rest.strip_suffix(')')).unwrap_or(written);
@@ -694,6 +695,7 @@ fn operator_name(written: &str, left: Option<DataType>, right: Option<DataType>)
     }
 }
 
+/// A collation's name as it is always shown: without its schema, in quotes.
 fn collation_name(name: &ast::ObjectName) -> String {
     let last = name.0.last().and_then(ast::ObjectNamePart::as_ident).map(|ident| ident.value.as_str()).unwrap_or_default();
     crate::catalog::collation::shown_name(last)

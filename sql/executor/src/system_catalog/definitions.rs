@@ -54,7 +54,10 @@ pub fn view_definition(view: &View, relation: &RelationDescriptor, pretty: bool)
         _ => return None,
     };
     let names: Vec<String> = shown_columns(relation).into_iter().map(|c| c.name).collect();
-    let printed = query::printed(view, query, &names, pretty).or_else(|| query::as_written(view, query, &names));
+    let calls = super::view_usage::extension_calls(view, query);
+    // The printer finds the operator of an extension only where it knows the types of the operands.
+    let printed = query::printed(view, query, &names, pretty).filter(|text| text.matches("OPERATOR(").count() >= calls.operators());
+    let printed = printed.or_else(|| query::as_written(view, query, &names, &calls));
     Some(printed.map_or_else(|| stored_query(query), |text| text + ";"))
 }
 

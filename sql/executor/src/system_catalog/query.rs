@@ -23,6 +23,7 @@ use crate::deparse::standard::{cte_clauses, standard_sql};
 use crate::deparse::{Objects, Printer, Queries, column_parts, direction};
 use crate::functions::{SessionView, quote_ident, select_common_type};
 use crate::grammar::ast_extensions::{Cycle, ExprNode, Search};
+use crate::plan::bind::extension_calls::ExtensionCalls;
 use crate::plan::bind::name_of;
 use crate::types::{DataType, Datum, Io, to_text};
 
@@ -45,9 +46,10 @@ pub fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Optio
 }
 
 /// The stored text of a query in PostgreSQL's syntax, with the present names of objects. `names` are its columns'.
-pub fn as_written(view: &View, text: &str, names: &[String]) -> Option<String> {
+pub fn as_written(view: &View, text: &str, names: &[String], calls: &ExtensionCalls) -> Option<String> {
     let (mut has_names, mut standard) = (false, String::new());
     pinned::rewritten(Definition::Query, text, |tree| {
+        calls.qualify(tree);
         references::show_with(tree, &|value, ty| view.object_text(value, ty));
         name_relations(tree, &view.catalog);
         if let Tree::Query(statement) = tree

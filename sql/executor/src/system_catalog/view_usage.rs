@@ -1,4 +1,4 @@
-//! What a view needs beyond the relations that its descriptor lists. Both are found by binding its query.
+//! What a view needs beyond the relations that its descriptor lists. It is found by binding its query.
 
 use std::sync::Arc;
 
@@ -10,24 +10,34 @@ use crate::catalog::routine::Routine;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlState};
 use crate::plan::PlanContext;
+use crate::plan::bind::extension_calls::ExtensionCalls;
 use crate::plan::bind::view_reads::{columns_read, columns_read_by};
 use crate::value::neutral_session;
 
 fn bind(catalog: &Arc<CatalogSnapshot>, database: Oid, query: &str) -> Result<Vec<(Oid, u32)>> {
-    planning(catalog, database, |cx| columns_read(cx, query))
+    with_context(catalog, database, |cx| columns_read(cx, query))
 }
 
-fn planning<T>(catalog: &Arc<CatalogSnapshot>, database: Oid, plan: impl FnOnce(&PlanContext<'_>) -> T) -> T {
+fn with_context<T>(catalog: &Arc<CatalogSnapshot>, database: Oid, work: impl FnOnce(&PlanContext<'_>) -> T) -> T {
     let lookup = Lookup::new(catalog.clone(), database);
     let system = crate::catalog::system::find;
     let cx =
         PlanContext { catalog, database, session: neutral_session(), lookup: Some(&lookup), now: None, system, role: None, values: &[] };
-    plan(&cx)
+    work(&cx)
+}
+
+/// The calls of extensions in a query that must be printed with a schema.
+pub fn extension_calls(view: &View, query: &str) -> ExtensionCalls {
+    let mut extensions = view.catalog.databases.get(&view.database).into_iter().flat_map(|database| &database.extensions);
+    if extensions.all(|extension| view.is_in_path(extension.schema)) {
+        return ExtensionCalls::default();
+    }
+    with_context(&view.catalog, view.database, |cx| ExtensionCalls::of(cx, query)).unwrap_or_default()
 }
 
 /// The columns that a body in standard SQL names, each by relation and number.
 pub fn routine_columns(view: &View, routine: &Routine) -> Vec<(Oid, u32)> {
-    planning(&view.catalog, view.database, |cx| columns_read_by(cx, routine)).unwrap_or_default()
+    with_context(&view.catalog, view.database, |cx| columns_read_by(cx, routine)).unwrap_or_default()
 }
 
 /// The columns that a query names, each by relation and number.

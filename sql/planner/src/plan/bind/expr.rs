@@ -28,6 +28,7 @@ impl Binder<'_> {
         self.expr_depth -= 1;
         result.inspect(|bound| {
             self.record_row(e, bound);
+            self.record_extension_call(e, bound);
             self.collated = self.collated || self.has_fields_ordered_by_icu(bound.ty());
         })
     }

@@ -24,6 +24,7 @@
 //!   variables  what a procedural block around the statement declares
 //!   table_expressions       generated columns, index expressions and predicates outside a statement
 //!   stored     expressions and queries that the catalog stores as text; recording, recorded_rows: what is resolved in them; pinned: binds that by id
+//!   extension_calls   the schemas of extensions' operators in a stored query, for display
 //! ```
 //! A [`Binder`] serves one statement. Scopes form a stack, innermost last; a column found in an outer one is just its number.
 
@@ -34,6 +35,7 @@ mod call;
 mod coerce;
 pub mod cursor_key;
 mod expr;
+pub mod extension_calls;
 mod from;
 mod group;
 mod heirs;

@@ -48,6 +48,8 @@ pub(crate) struct Recording {
     /// A relation with all its columns, and the numbers that each of them got. Syntax can be bound more than once.
     relations: BTreeMap<Location, (PinnedRelation, Vec<Vec<ColId>>)>,
     used: BTreeSet<ColId>,
+    /// Only recorded for display.
+    pub extension_calls: Option<super::extension_calls::ExtensionCalls>,
     /// The columns of each `*` and `t.*`.
     stars: BTreeMap<Location, Vec<Reference>>,
     /// The columns of each NATURAL join.
