@@ -225,8 +225,9 @@ impl Dependencies<'_> {
 
     fn trigger(&mut self, relation: &RelationDescriptor, trigger: &Trigger) {
         let this = Object("pg_trigger", trigger.id, 0);
-        let functions = trigger.condition.iter().flat_map(|text| routine::pinned_in(text)).chain([trigger.function]);
-        functions.filter(|oid| *oid >= routine::FIRST_OID).for_each(|oid| self.add(this, Object("pg_proc", oid, 0), NORMAL));
+        if trigger.function >= routine::FIRST_OID {
+            self.add(this, Object("pg_proc", trigger.function, 0), NORMAL);
+        }
         self.add(this, class(relation.id), AUTOMATIC);
         if let Some(own) = &trigger.constraint {
             own.referenced.iter().for_each(|table| self.add(this, class(*table), AUTOMATIC));
@@ -237,7 +238,8 @@ impl Dependencies<'_> {
             self.add(this, Object("pg_trigger", parent, 0), PARTITION_PRIMARY);
             self.add(this, class(relation.id), PARTITION_SECONDARY);
         }
-        for number in super::triggers::column_numbers(relation, &trigger.used_columns()) {
+        let of_condition = Trigger { columns: vec![], ..trigger.clone() }.used_columns();
+        for number in [&trigger.columns, &of_condition].into_iter().flat_map(|names| super::triggers::column_numbers(relation, names)) {
             self.add(this, column(relation.id, number), NORMAL);
         }
         if let Some(text) = &trigger.condition {

@@ -251,7 +251,7 @@ impl Binder<'_> {
         let place = Some("CALL arguments");
         self.scopes.push(Scope { no_aggregates: place, no_windows: place, no_sets: place, ..Scope::default() });
         let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
-        if bound.iter().any(|arg| crate::plan::logical::has_subquery(arg)) {
+        if bound.iter().any(crate::plan::logical::has_subquery) {
             return self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, "cannot use subquery in CALL argument");
         }
         let found = self.procedure(f, &args, &bound, span)?;

@@ -42,7 +42,7 @@ impl Rewriter<'_> {
     /// A join with `above` as its filter, and the columns of its sides that can fail computed after both.
     pub(super) fn join_then_compute(&self, mut left: Rel, mut right: Rel, kind: JoinKind, mut on: Vec<Expr>, above: Vec<Expr>) -> Rel {
         let is_output = !matches!(kind, JoinKind::Semi | JoinKind::Anti);
-        if !has_deferrable(&left) && !(is_output && has_deferrable(&right)) {
+        if !(has_deferrable(&left) || is_output && has_deferrable(&right)) {
             return self.filter(Rel::Join { left: Box::new(left), right: Box::new(right), kind, on }, above);
         }
         let mut outputs = left.outputs();

@@ -23,6 +23,7 @@ impl Session {
             Statement::Deallocate(_) => "DEALLOCATE",
             Statement::Declare(declare) if declare.hold => "DECLARE WITH HOLD",
             Statement::Close(_) => "CLOSE",
+            Statement::Notification(front::statement::NotificationStatement::Listen(_)) => "LISTEN",
             Statement::Session(front::Session::Discard(_)) => "DISCARD",
             _ => return Ok(()),
         };
