@@ -307,7 +307,7 @@ impl Printer<'_> {
         let Value::SingleQuotedString(text) = value else { return None };
         let value = parse_text(ty, NO_TYPMOD, text, neutral_session()).ok()?;
         // Any other spelling may mean something else in the session that wrote it.
-        (to_text(&value, ty, neutral_session()) == *text).then_some(typed_literal(&self.objects?.object_text(&value, ty), ty))
+        (to_text(&value, ty, neutral_session()) == *text).then_some(typed_literal(&self.objects()?.object_text(&value, ty), ty))
     }
 
     fn as_written(&self, expr: &Expr) -> Printed {

@@ -66,11 +66,13 @@ pub fn as_written(view: &View, text: &str, names: &[String], calls: &ExtensionCa
 
 /// A stored query with the present names of objects.
 pub fn with_present_names(view: &View, text: &str) -> Option<String> {
+    let mut standard = None;
     let named = pinned::rewritten(Definition::Query, text, |tree| {
         references::show_with(tree, &|value, ty| view.object_text(value, ty));
         name_relations(tree, &view.catalog);
+        standard = Some(standard_sql(tree));
     });
-    named.ok()
+    named.ok().and(standard)
 }
 
 /// The expression of a stored `SELECT expression AS name`, with the present names of objects.
