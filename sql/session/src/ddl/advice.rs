@@ -5,7 +5,6 @@ use super::constraint::undefined_column;
 use super::storage::check_column_options;
 use crate::catalog::advice::{OPTIONS_SINCE, ReplicaIdentity};
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::{division, parts};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Advice, Identifying, Kept};
 use crate::statistics::gather::distinct_option;
@@ -86,12 +85,6 @@ impl DdlRun<'_> {
             })?;
         }
         Ok(())
-    }
-
-    /// The partitions of a relation, at all depths.
-    fn partitions_below(&self, id: Oid) -> Result<Vec<Oid>> {
-        let table = self.current(self.current(id)?.partition.map_or(id, |of| of.table))?;
-        Ok(division(&table, id).map(parts).unwrap_or_default().iter().map(|part| part.relation).collect())
     }
 
     fn change_column(&mut self, id: Oid, name: &str, change: impl FnOnce(&mut ColumnDescriptor) -> Result<()>) -> Result<()> {

@@ -22,7 +22,7 @@ impl DdlRun<'_> {
     }
 
     /// The partitions of a table or of a partition, at all depths, each after its parent.
-    pub(super) fn partitions_below(&self, id: Oid) -> Result<Vec<Oid>> {
+    pub(in crate::ddl) fn partitions_below(&self, id: Oid) -> Result<Vec<Oid>> {
         let relations = &self.catalog().relations;
         let table = relations.get(&id).and_then(|relation| relations.get(&relation.partition.as_ref().map_or(id, |of| of.table)));
         let table = table.ok_or_else(|| SqlError::internal("the relation vanished"))?;
