@@ -83,7 +83,7 @@ async fn unpin_views(database: &Database) -> SqlResult<()> {
     let mut txn = database.kv().begin(TxnOptions::default());
     let catalog = database.catalog.snapshot(txn.as_mut()).await?;
     let mut changes = CatalogChanges::new(&catalog);
-    for relation in catalog.relations.values() {
+    for relation in catalog.relations.values().filter(|relation| relation.partition.is_none()) {
         let mut relation = relation.as_ref().clone();
         if let RelationKind::View(view) = &mut relation.kind {
             view.query = format!("SELECT id FROM public.{}", relation.name.trim_end_matches("_view"));
@@ -139,7 +139,8 @@ fn progress(cluster: &Cluster) -> Result<Progress, String> {
     let is_unpinned = |kind: &RelationKind| matches!(kind, RelationKind::View(view) if !view.query.contains("\"@"));
     let indexes = catalog.relations.values().filter_map(|relation| relation.table()).flat_map(|table| &table.indexes);
     Ok(Progress {
-        unpinned_views: catalog.relations.values().filter(|relation| is_unpinned(&relation.kind)).count(),
+        // A partition is stored as a view of its table, and has no query of a user.
+        unpinned_views: catalog.relations.values().filter(|relation| relation.partition.is_none() && is_unpinned(&relation.kind)).count(),
         indexes: indexes.map(|index| (index.id, index.state)).collect(),
     })
 }
