@@ -385,6 +385,7 @@ impl Descriptor {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::catalog::routine;
     use crate::catalog::types::TypeKind;
 
     #[test]
@@ -399,6 +400,10 @@ mod tests {
             .with::<Commented>()
             .with::<TypeKind>()
             .with::<Grants>()
+            .with::<routine::RoutineKind>()
+            .with::<routine::Language>()
+            .with::<routine::Body>()
+            .with::<routine::Mode>()
             .with::<crate::catalog::snapshot::ColumnStatistics>()
             .check(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/catalog/forms.txt"));
     }
