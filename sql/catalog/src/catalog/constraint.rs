@@ -35,7 +35,7 @@ impl<'a> Constraint<'a> {
         match self {
             Constraint::Key(_, index, _) => &index.name,
             Constraint::Check(c) => &c.name,
-            Constraint::Foreign(f) => &f.name,
+            Constraint::Foreign(f) => f.shown_name(),
         }
     }
 }

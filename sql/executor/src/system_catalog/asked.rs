@@ -169,6 +169,7 @@ fn dependents(view: &View, on: Oid, found: &mut BTreeSet<Oid>) {
         match &relation.kind {
             RelationKind::Table(table) => {
                 found.extend(&table.referenced_by);
+                found.extend(crate::catalog::partition::referring_relations(&view.catalog, relation));
                 found.extend(table.columns.iter().filter_map(|c| c.owned_sequence));
             }
             RelationKind::Sequence(_) => {

@@ -4,7 +4,7 @@ use sqlparser::ast;
 
 use super::inherit::note_private;
 use super::names::quote;
-use super::partition::must_have_partition_key;
+use super::partition::{merge_foreign_keys, must_have_partition_key};
 use super::regions::beside_regions;
 use super::{DdlRun, Job, JobError, MAX_INDEX_COLUMNS, VALUES};
 use crate::catalog::descriptor::*;
@@ -172,7 +172,8 @@ impl DdlRun<'_> {
     ) -> Result<()> {
         let oid = self.store.allocate_oid().await?;
         let Some(relation) = self.catalog().relations.get(&table) else { return Err(SqlError::internal("a key of no table")) };
-        let mut relation = relation.as_ref().clone();
+        let partition = relation.partition.as_ref().map(|of| (table, of.table));
+        let relation = if partition.is_some() { self.as_shown(relation.as_ref().clone()) } else { relation.as_ref().clone() };
         let (target, target_table) = self.table(&key.target)?;
         if target.partition.is_some() {
             return Err(SqlError::unsupported(format!("a foreign key that refers to a partition, as \"{}\" is,", target.name)));
@@ -206,7 +207,7 @@ impl DdlRun<'_> {
         comparable(&own, &ids, &target_table, &referenced, &name)?;
         refuse_writing_generated(&own, &ids, action(key.on_delete), action(key.on_update))?;
         let set_on_delete = set_on_delete(&own, &ids, &key.set_on_delete)?;
-        let descriptor = ForeignKeyDescriptor {
+        let mut descriptor = ForeignKeyDescriptor {
             oid,
             name,
             columns: ids,
@@ -223,16 +224,26 @@ impl DdlRun<'_> {
             let jobs = self.foreign_key_checks(&relation, &own, &target, &target_table, &descriptor);
             self.jobs.extend(jobs);
         }
+        descriptor.set_partition(partition.map(|(partition, _)| partition));
+        let stored_in = match partition {
+            Some((_, table)) => self.current(table)?,
+            None => relation,
+        };
+        self.store_foreign_key(stored_in, descriptor, set_on_delete);
+        Ok(())
+    }
+
+    fn store_foreign_key(&mut self, mut relation: RelationDescriptor, key: ForeignKeyDescriptor, set_on_delete: Vec<u32>) {
+        let (id, target) = (relation.id, key.referenced_table);
+        merge_foreign_keys(&mut relation, &key);
         if !set_on_delete.is_empty() {
-            relation.set_on_delete.insert(oid, set_on_delete);
+            relation.set_on_delete.insert(key.oid, set_on_delete);
         }
         if let RelationKind::Table(table) = &mut relation.kind {
-            table.foreign_keys.push(descriptor);
+            table.foreign_keys.push(key);
         }
-        let own_id = relation.id;
         self.changes.put_relation(relation);
-        self.note_reference(target.id, own_id);
-        Ok(())
+        self.note_reference(target, id);
     }
 
     /// Records in the referenced table that `by` refers to it.
@@ -294,6 +305,7 @@ impl DdlRun<'_> {
         target_table: &TableDescriptor,
         key: &ForeignKeyDescriptor,
     ) -> Vec<Job> {
+        let relation = key.relation(self.catalog(), relation);
         let name = |table: &TableDescriptor, id: u32| table.column(id).map(|c| quote(&c.name)).unwrap_or_default();
         let pairs: Vec<(String, String)> =
             key.columns.iter().zip(&key.referenced_columns).map(|(a, b)| (name(own, *a), name(target_table, *b))).collect();
@@ -308,7 +320,7 @@ impl DdlRun<'_> {
             qualified(target),
             equal.join(" AND ")
         );
-        let message = format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", relation.name, key.name);
+        let message = format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", relation.name, key.shown_name());
         let job = |query: String, detail: String| Job::MustBeEmpty {
             query,
             error: Box::new(JobError {
@@ -316,7 +328,7 @@ impl DdlRun<'_> {
                 message: message.clone(),
                 detail: Some(detail),
                 table: relation.id,
-                constraint: Some(key.name.clone()),
+                constraint: Some(key.shown_name().to_owned()),
                 column: None,
             }),
         };
@@ -336,13 +348,13 @@ impl DdlRun<'_> {
         for key in &table.foreign_keys {
             let target = current(key.referenced_table)?;
             let Some(target) = target.table() else { continue };
-            comparable(table, &key.columns, target, &key.referenced_columns, &key.name)?;
+            comparable(table, &key.columns, target, &key.referenced_columns, key.shown_name())?;
         }
         for child in &table.referenced_by {
             let Ok(child) = current(*child) else { continue };
             let Some(own) = child.table() else { continue };
             for key in own.foreign_keys.iter().filter(|key| key.referenced_table == relation.id) {
-                comparable(own, &key.columns, table, &key.referenced_columns, &key.name)?;
+                comparable(own, &key.columns, table, &key.referenced_columns, key.shown_name())?;
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use super::names::display;
 use super::rename::{StoredName, sequence_text, stored_query, without_place};
 use super::{DdlRun, Job};
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::division;
+use crate::catalog::partition::{division, is_covered_by, referring_relations};
 use crate::catalog::pinned::{self, Definition};
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::references;
@@ -151,7 +151,10 @@ impl DdlRun<'_> {
                 }
                 RelationKind::Table(table) if !found.roots.contains(&user) => {
                     for key in table.foreign_keys.iter().rev().filter(|f| f.referenced_table == referenced) {
-                        found.lines.push((format!("constraint {} on table {}", key.name, self.shown(other)), own.clone()));
+                        let referring = key.relation(self.catalog(), other);
+                        if !is_covered_by(self.catalog(), referring.id, &found.roots) {
+                            found.lines.push((format!("constraint {} on table {}", key.shown_name(), self.shown(referring)), own.clone()));
+                        }
                     }
                 }
                 _ => {}
@@ -415,22 +418,22 @@ impl DdlRun<'_> {
         affected: &dyn Fn(&ForeignKeyDescriptor) -> bool,
     ) -> Result<()> {
         let Some(relation) = self.catalog().relations.get(&other) else { return Ok(()) };
+        let described = |key: &ForeignKeyDescriptor| format!("{} on table {}", key.shown_name(), key.relation(self.catalog(), relation).name);
+        let keys = relation.table().into_iter().flat_map(|table| &table.foreign_keys);
+        let gone: Vec<String> = keys.filter(|f| f.referenced_table == target && affected(f)).map(described).collect();
         let mut relation = relation.as_ref().clone();
-        let name = relation.name.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
-        let gone: Vec<String> =
-            table.foreign_keys.iter().filter(|f| f.referenced_table == target && affected(f)).map(|f| f.name.clone()).collect();
         if gone.is_empty() {
             return Ok(());
         }
         if !cascade {
-            let detail = gone.iter().map(|g| format!("constraint {g} on table {name} depends on {what}")).collect::<Vec<_>>().join("\n");
+            let detail = gone.iter().map(|g| format!("constraint {g} depends on {what}")).collect::<Vec<_>>().join("\n");
             return Err(dependents(what, &detail));
         }
         table.foreign_keys.retain(|f| !(f.referenced_table == target && affected(f)));
         self.changes.put_relation(relation);
         for key in gone {
-            self.notice(SqlState::SUCCESS, format!("drop cascades to constraint {key} on table {name}"));
+            self.notice(SqlState::SUCCESS, format!("drop cascades to constraint {key}"));
         }
         Ok(())
     }
@@ -533,14 +536,15 @@ impl DdlRun<'_> {
                 ids.extend(self.heirs_below(relation.id));
             }
         }
-        for (partition, of) in &partitions {
-            self.truncate_referring(of.table, &partition.name, truncate.cascade, &mut ids)?;
-        }
-        let mut at = 0;
-        while at < ids.len() {
-            let Some(relation) = self.catalog().relations.get(&ids[at]).cloned() else { break };
-            self.truncate_referring(relation.id, &relation.name, truncate.cascade, &mut ids)?;
-            at += 1;
+        let mut all: Vec<Oid> = partitions.iter().map(|(partition, _)| partition.id).chain(ids.iter().copied()).collect();
+        let named = all.len();
+        self.add_referring(truncate.cascade, &mut all)?;
+        for id in &all[named..] {
+            let relation = self.current(*id)?;
+            match relation.partition.clone() {
+                Some(of) => partitions.push((relation, of)),
+                None => ids.push(*id),
+            }
         }
         for (partition, of) in partitions.iter().filter(|(_, of)| !ids.contains(&of.table)) {
             self.truncate_partition(partition.id, of)?;
@@ -572,23 +576,25 @@ impl DdlRun<'_> {
 }
 
 impl DdlRun<'_> {
-    /// Tables with foreign keys to one that is truncated, `called` so, are truncated with it, or keep it from that.
-    fn truncate_referring(&mut self, table: Oid, called: &str, cascade: bool, ids: &mut Vec<Oid>) -> Result<()> {
-        let referring = self.catalog().relations.get(&table).and_then(|r| r.table()).map(|t| t.referenced_by.clone()).unwrap_or_default();
-        for other in referring {
-            let refers = |r: &RelationDescriptor| r.table().is_some_and(|t| t.foreign_keys.iter().any(|key| key.referenced_table == table));
-            let Some(name) = self.catalog().relations.get(&other).filter(|r| refers(r)).map(|r| r.name.clone()) else { continue };
-            if ids.contains(&other) {
-                continue;
+    /// Adds the tables and partitions with foreign keys to those that are truncated. Without `cascade`, the first of them is an error.
+    fn add_referring(&mut self, cascade: bool, all: &mut Vec<Oid>) -> Result<()> {
+        let mut at = 0;
+        while let Some(relation) = all.get(at).and_then(|id| self.catalog().relations.get(id)).cloned() {
+            at += 1;
+            for other in referring_relations(self.catalog(), &relation) {
+                if is_covered_by(self.catalog(), other, all) {
+                    continue;
+                }
+                let Some(name) = self.catalog().relations.get(&other).map(|r| r.name.clone()) else { continue };
+                if !cascade {
+                    let message = "cannot truncate a table referenced in a foreign key constraint";
+                    return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                        .detail(format!("Table \"{name}\" references \"{}\".", relation.name))
+                        .hint(format!("Truncate table \"{name}\" at the same time, or use TRUNCATE ... CASCADE.")));
+                }
+                self.notice(SqlState::SUCCESS, format!("truncate cascades to table \"{name}\""));
+                all.push(other);
             }
-            if !cascade {
-                let message = "cannot truncate a table referenced in a foreign key constraint";
-                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                    .detail(format!("Table \"{name}\" references \"{called}\"."))
-                    .hint(format!("Truncate table \"{name}\" at the same time, or use TRUNCATE ... CASCADE.")));
-            }
-            self.notice(SqlState::SUCCESS, format!("truncate cascades to table \"{name}\""));
-            ids.push(other);
         }
         Ok(())
     }

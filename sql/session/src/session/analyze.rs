@@ -11,7 +11,7 @@ use sqlparser::ast;
 use super::Session;
 use super::api::ResultSink;
 use super::environment::Names;
-use crate::catalog::constraint::constraints;
+use crate::catalog::constraint::{Constraint, constraints};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys;
 use crate::catalog::pinned;
@@ -407,9 +407,12 @@ impl Session {
             // From the first schema that has such a constraint: its OID, and whether it can be deferred.
             let of_schema = |schema: &String| {
                 let schema = catalog.schema_named(database, schema)?;
-                let tables = catalog.relations.values().filter(|r| r.schema == schema).filter_map(|r| r.table());
-                let named = tables.flat_map(constraints).filter(|c| c.name() == wanted);
-                let mut keys: Vec<(Oid, bool)> = named.map(|c| (c.oid(), c.is_deferrable())).collect();
+                let all = catalog.relations.values().flat_map(|r| r.table().into_iter().flat_map(constraints).map(move |c| (r, c)));
+                let named = all.filter(|(table, c)| match c {
+                    Constraint::Foreign(key) => key.shown_name() == wanted && key.relation(&catalog, table).schema == schema,
+                    _ => table.schema == schema && c.name() == wanted,
+                });
+                let mut keys: Vec<(Oid, bool)> = named.map(|(_, c)| (c.oid(), c.is_deferrable())).collect();
                 // The clones of a trigger may be in partitions of other schemas.
                 let table_of =
                     |r: &RelationDescriptor| r.partition.as_ref().and_then(|of| catalog.relations.get(&of.table)).map(|table| table.schema);

@@ -29,9 +29,10 @@ pub(super) fn redact_row_values(mut error: SqlError, catalog: &CatalogSnapshot, 
     };
     // The key of a violated foreign key may be that of a row in the other table.
     let other = |relation: &RelationDescriptor| {
-        let keys = relation.table().map_or(&[][..], |table| &table.foreign_keys);
-        let key = keys.iter().find(|key| Some(&key.name) == more.constraint.as_ref());
-        key.and_then(|key| catalog.relations.get(&key.referenced_table)).is_some_and(|relation| hidden(relation))
+        let stored_in = relation.partition.as_ref().and_then(|of| catalog.relations.get(&of.table)).map_or(relation, |table| table);
+        let keys = stored_in.table().map_or(&[][..], |table| &table.foreign_keys);
+        let named = keys.iter().filter(|key| Some(key.shown_name()) == more.constraint.as_deref());
+        named.filter_map(|key| catalog.relations.get(&key.referenced_table)).any(|relation| hidden(relation))
     };
     if catalog.relations.values().map(|relation| &**relation).filter(named).any(|relation| hidden(relation) || other(relation)) {
         more.detail = None;

@@ -47,12 +47,8 @@ impl Session {
         }
         let mut at = 0;
         while let Some(relation) = found.get(at).filter(|_| truncate.cascade).and_then(|id| catalog.relations.get(id)) {
-            let id = relation.partition.as_ref().map_or(relation.id, |of| of.table);
-            for child in catalog.relations.get(&id).and_then(|table| table.table()).iter().flat_map(|table| &table.referenced_by) {
-                let keys = catalog.relations.get(child).and_then(|child| child.table()).map_or(&[][..], |child| &child.foreign_keys);
-                if keys.iter().any(|key| key.referenced_table == id) {
-                    add_with_descendants(&catalog, *child, true, &mut found);
-                }
+            for child in crate::catalog::partition::referring_relations(&catalog, relation) {
+                add_with_descendants(&catalog, child, true, &mut found);
             }
             at += 1;
         }

@@ -74,6 +74,7 @@ pub fn renumbered(mut relation: RelationDescriptor) -> RelationDescriptor {
         index.keys.iter_mut().map(|key| &mut key.column).chain(&mut index.include).chain(&mut index.beside).for_each(renumber);
     }
     table.foreign_keys.iter_mut().flat_map(|key| &mut key.columns).for_each(renumber);
+    relation.set_on_delete.values_mut().flatten().for_each(renumber);
     if let Some(partitioned) = &mut relation.partitioned {
         partitioned.division.key.iter_mut().for_each(renumber);
         each_part(&mut partitioned.division, &mut |part| {

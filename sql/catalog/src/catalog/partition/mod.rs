@@ -25,17 +25,20 @@
 //!   route         which partition a row is in, as SQL
 //!   bounds        the values of bounds: reading, comparing, overlaps
 //!   column_order  partitions whose columns are in another order than their table's
+//!   foreign_key   foreign keys that only one partition has
 //!   shown         partitions as tables, and definitions in words
 //! ```
 
 mod bounds;
 mod column_order;
 pub(super) mod descriptor;
+mod foreign_key;
 mod route;
 mod shown;
 
 pub use bounds::{compare, conflict, in_order, position, read};
 pub use column_order::{COLUMN_ORDER, column_order, renumber_references, renumbered};
+pub use foreign_key::{OWN_FOREIGN_KEYS, is_covered_by, lineage, referring_relations};
 pub use route::{condition, constraint, route};
 pub use shown::{as_declared, as_table, bound_definition, bound_definition_in, reference_name, with_rows};
 

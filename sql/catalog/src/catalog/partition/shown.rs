@@ -1,5 +1,6 @@
 //! Partitions as tables, and what is said of them in words.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{bounds, division, has_index, unlead};
@@ -12,12 +13,13 @@ use crate::functions::SessionView;
 use crate::types::{DataType, to_text};
 use crate::value;
 
-/// A partitioned table as it was declared, without the indexes of single partitions.
+/// A partitioned table as it was declared, without the indexes and foreign keys of single partitions.
 pub fn as_declared(relation: &RelationDescriptor) -> RelationDescriptor {
     let mut shown = relation.clone();
     unlead(&mut shown);
     if let RelationKind::Table(table) = &mut shown.kind {
         table.indexes.retain(|index| index.only.is_none());
+        table.foreign_keys.retain(|key| key.partition().is_none());
     }
     shown
 }
@@ -60,9 +62,16 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
     shown.checks.extend(path.iter().flat_map(|(_, part)| part.checks.iter().cloned()));
     let here = |oid: &mut Oid| *oid = of.constraints.get(oid).copied().unwrap_or(*oid);
     shown.checks.iter_mut().for_each(|check| here(&mut check.oid));
-    shown.foreign_keys.iter_mut().for_each(|key| here(&mut key.oid));
+    shown.foreign_keys.retain(|key| key.partition().is_none_or(|only| path.iter().any(|(_, part)| part.relation == only)));
+    let mut set_on_delete = BTreeMap::new();
+    for key in &mut shown.foreign_keys {
+        let columns = table.set_on_delete.get(&key.oid);
+        here(&mut key.oid);
+        key.set_partition(None);
+        set_on_delete.extend(columns.map(|columns| (key.oid, columns.clone())));
+    }
     (shown.referenced_by, shown.storage_id) = (vec![], partition.id);
-    let mut out = RelationDescriptor { kind: RelationKind::Table(shown), ..partition.clone() };
+    let mut out = RelationDescriptor { kind: RelationKind::Table(shown), set_on_delete, ..partition.clone() };
     out.partitioned = division(table, partition.id).map(|division| Partitioned { division: division.clone(), next: partitioned.next });
     if out.partitioned.is_none()
         && let RelationKind::Table(table) = &mut out.kind
@@ -114,15 +123,15 @@ pub fn reference_name(table: &RelationDescriptor, partition: Oid, child: &Relati
         }
     }
     let (Some(own), Some(partitioned), Some(from)) = (table.table(), &table.partitioned, child.table()) else {
-        return key.name.clone();
+        return key.shown_name().to_owned();
     };
     let mut all = vec![];
     walk(own, &partitioned.division, &mut all);
-    let Some(place) = all.iter().position(|relation| *relation == partition) else { return key.name.clone() };
+    let Some(place) = all.iter().position(|relation| *relation == partition) else { return key.shown_name().to_owned() };
     let columns: Vec<&str> = key.columns.iter().filter_map(|id| from.column(*id)).map(|c| c.name.as_str()).collect();
     let numbered = |n: usize| object_name(&child.name, &columns.join("_"), &if n == 0 { "fkey".to_owned() } else { format!("fkey{n}") });
     // The first number is that of the constraint itself, if it was not named otherwise.
-    numbered(place + usize::from(numbered(0) == key.name))
+    numbered(place + usize::from(numbered(0) == key.shown_name()))
 }
 
 /// `FOR VALUES …` or `DEFAULT`

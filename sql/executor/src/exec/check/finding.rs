@@ -204,7 +204,7 @@ impl Describer<'_> {
         let key = &self.table.descriptor().foreign_keys[at];
         let (values, parent) = (self.values_of(&self.row.values, key.columns.iter().copied()), cx.relation(key.referenced_table)?);
         let detail = format!("Key {values} is not present in table {}.", qualified(&parent, &parent.name, cx));
-        Ok(("orphan", key.name.clone(), detail, repair::orphan(self.table, key, &self.row, cx)?))
+        Ok(("orphan", key.shown_name().to_owned(), detail, repair::orphan(self.table, key, &self.row, cx)?))
     }
 
     fn null(&self, column: &ColumnDescriptor, cx: &mut ExecContext<'_>) -> Result<(&'static str, String, String, Repair)> {

@@ -31,6 +31,8 @@ pub(super) struct ForeignKeyPass {
     /// The position of the foreign key in the child's list.
     at: usize,
     match_full: bool,
+    /// The partition numbers of the rows that have the key, if not all have it.
+    partitions: Option<Vec<i32>>,
     /// The key columns of the table that is being read.
     columns: KeyColumns,
     /// The referenced table, until the pass turns to it.
@@ -50,7 +52,7 @@ impl ForeignKeyPass {
         let parent = CheckedTable::new(&cx.relation(key.referenced_table)?, cx)?;
         let (columns, referenced) = (key_columns(child, &key.columns)?, key_columns(&parent, &key.referenced_columns)?);
         let parent = Some((parent, referenced));
-        Ok(ForeignKeyPass { at, match_full: key.match_full, columns, parent, has_children: false, last_parent: None })
+        Ok(ForeignKeyPass { at, match_full: key.match_full, partitions: key.partition_numbers(&child.relation), columns, parent, has_children: false, last_parent: None })
     }
 }
 
@@ -58,6 +60,11 @@ impl ForeignKeyPass {
 impl Pass for ForeignKeyPass {
     fn read_row(&mut self, key: &Key, row: &mut [Datum], out: Output<'_>, _: &mut ExecContext<'_>) -> Result<()> {
         let is_child = self.parent.is_some();
+        if let (true, Some(numbers), Some(Datum::Int4(number))) = (is_child, &self.partitions, row.first())
+            && !numbers.contains(number)
+        {
+            return Ok(());
+        }
         let nulls = self.columns.iter().filter(|(at, _)| row[*at].is_null()).count();
         if nulls > 0 {
             if is_child && self.match_full && nulls < self.columns.len() {

@@ -90,10 +90,10 @@ impl TableFindings {
 
     fn progress_row(&self, cx: &ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
         let (Some(running), table) = (&self.check.running, &self.check.table) else { return Ok(None) };
-        let object = match running.task {
+        let object: &str = match running.task {
             Task::Readable | Task::Rows => &table.relation.name,
             Task::Entries(index) | Task::Unique(index) | Task::Exclusion(index) => &table.index(index)?.name,
-            Task::ForeignKey(at) => &table.descriptor().foreign_keys[at].name,
+            Task::ForeignKey(at) => table.descriptor().foreign_keys[at].shown_name(),
         };
         let phase = if matches!(running.phase, Phase::Comparing(_)) { ", comparing" } else { "" };
         let detail = format!("{} rows read{phase}; passes left after this one: {}", running.rows_read, self.check.tasks.len());

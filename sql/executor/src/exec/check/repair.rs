@@ -141,7 +141,8 @@ pub(super) fn delete_duplicate(table: &CheckedTable, index: &IndexDescriptor, ro
     let (mut drops, mut adds) = (String::new(), String::new());
     for reference in references_to(table, index, cx)? {
         let key = reference.descriptor()?;
-        let (child, name) = (qualified(&reference.child, &reference.child.name, cx), quote_ident(&key.name));
+        let child = key.relation(&cx.catalog, &reference.child);
+        let (child, name) = (qualified(child, &child.name, cx), quote_ident(key.shown_name()));
         let definition = cx.lookup.definition("pg_get_constraintdef", key.oid, 0);
         let definition = definition.ok_or_else(|| SqlError::internal("a foreign key has no definition"))?;
         drops += &format!("ALTER TABLE {child} DROP CONSTRAINT {name}; ");
@@ -159,11 +160,12 @@ pub(super) fn revalidations(table: &CheckedTable, index: &IndexDescriptor, cx: &
     for reference in references_to(table, index, cx)? {
         let key = reference.descriptor()?;
         if key.validated {
-            let relation = qualified(&reference.child, &reference.child.name, cx);
-            let sql = format!("ALTER TABLE {relation} VALIDATE CONSTRAINT {};", quote_ident(&key.name));
+            let child = key.relation(&cx.catalog, &reference.child);
+            let relation = qualified(child, &child.name, cx);
+            let sql = format!("ALTER TABLE {relation} VALIDATE CONSTRAINT {};", quote_ident(key.shown_name()));
             let detail = format!("The foreign key refers to {}, which has duplicates.", quote_ident(&index.name));
             let repair = Repair { step: Step::Validate, sql };
-            findings.push(Finding { kind: "ambiguous reference", relation, object: key.name.clone(), row: None, detail, repair });
+            findings.push(Finding { kind: "ambiguous reference", relation, object: key.shown_name().to_owned(), row: None, detail, repair });
         }
     }
     Ok(findings)

@@ -11,6 +11,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{BATCH_KEYS, ForeignKey, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::catalog::locality::TableLocality;
+use crate::catalog::partition::lineage;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::scan::ScanOperator;
@@ -18,7 +19,7 @@ use crate::exec::scan::layout::IndexLayout;
 use crate::exec::{Operator, value};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, IndexRange, Node, OutputColumn, Plan, RowLock, Scan, within_partitions};
-use crate::types::Datum;
+use crate::types::{DataType, Datum};
 
 /// Entries of a page of the child's index.
 const PAGE_ROWS: u64 = 1024;
@@ -50,7 +51,7 @@ fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
 async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     let table = table_of(&key.child)?;
     let columns = &key.descriptor()?.columns;
-    let index = best_index(table, columns);
+    let index = best_index(key, table, columns);
     let mut found = match index {
         Some((index, leading)) if leading == columns.len() && key.child.divided().is_none() => {
             let layout = IndexLayout::new(table, index)?;
@@ -159,24 +160,40 @@ pub async fn rows(key: &ForeignKey, keys: &[Vec<Datum>], lock: Option<LockStreng
 }
 
 /// The index with the most leading columns among `columns`.
-fn best_index<'t>(table: &'t TableDescriptor, columns: &[u32]) -> Option<(&'t IndexDescriptor, usize)> {
+fn best_index<'t>(key: &ForeignKey, table: &'t TableDescriptor, columns: &[u32]) -> Option<(&'t IndexDescriptor, usize)> {
+    let partitions = key.descriptor().ok().and_then(|key| key.partition()).map(|only| lineage(&key.child, only)).unwrap_or_default();
+    let has_all_rows = |index: &IndexDescriptor| match &index.only {
+        Some(only) => only.predicate.is_none() && partitions.contains(&only.relation),
+        None => index.predicate.is_none(),
+    };
     table
         .ordered_indexes()
         // The keys of an exclusion constraint are stored in another order.
-        .filter(|i| i.state == IndexState::Public && i.predicate.is_none() && i.exclusion.is_none())
+        .filter(|i| i.state == IndexState::Public && has_all_rows(i) && i.exclusion.is_none())
         .map(|i| (i, i.declared().iter().take_while(|k| columns.contains(&k.column)).count()))
         .filter(|(_, leading)| *leading > 0)
         .max_by_key(|(_, leading)| *leading)
+}
+
+/// The ranges in each partition whose rows the foreign key constrains.
+fn constrained_ranges(key: &ForeignKey, ranges: Vec<IndexRange>) -> Vec<IndexRange> {
+    let Some(numbers) = key.descriptor().ok().and_then(|descriptor| descriptor.partition_numbers(&key.child)) else {
+        return within_partitions(&key.child, ranges);
+    };
+    // Without partitions there are no rows, and NULL equals no number.
+    let numbers = if numbers.is_empty() { vec![Datum::Null] } else { numbers.into_iter().map(Datum::Int4).collect() };
+    let numbers: Vec<Expr> = numbers.into_iter().map(|value| Expr::Const { value, ty: DataType::INT4 }).collect();
+    numbers.iter().flat_map(|number| ranges.iter().map(|range| range.within(number))).collect()
 }
 
 fn scan_plan(key: &ForeignKey, table: &TableDescriptor, columns: &[u32], keys: &[Vec<Datum>], lock: Option<LockStrength>) -> Plan {
     let all: Vec<u32> = table.columns.iter().map(|c| c.id).collect();
     let constant = |column: u32, values: &[Datum]| {
         let at = columns.iter().position(|c| *c == column).unwrap_or(0);
-        let ty = table.column(column).map_or(crate::types::DataType::UNKNOWN, |c| c.ty);
+        let ty = table.column(column).map_or(DataType::UNKNOWN, |c| c.ty);
         Expr::Const { value: values[at].clone(), ty }
     };
-    let (index, ranges) = match best_index(table, columns) {
+    let (index, ranges) = match best_index(key, table, columns) {
         Some((index, leading)) => {
             let ranges = keys
                 .iter()
@@ -185,9 +202,9 @@ fn scan_plan(key: &ForeignKey, table: &TableDescriptor, columns: &[u32], keys: &
                     ..IndexRange::default()
                 })
                 .collect();
-            (index.id, within_partitions(&key.child, ranges))
+            (index.id, constrained_ranges(key, ranges))
         }
-        None => (table.primary.id, within_partitions(&key.child, Vec::new())),
+        None => (table.primary.id, constrained_ranges(key, vec![IndexRange::default()])),
     };
     // Few keys: the leaseholder can do the comparing, and locks no other rows. More: here, against a set.
     let is_one = |values: &Vec<Datum>| {

@@ -35,7 +35,7 @@ use super::eval::eval;
 use super::trigger::{self, TransactionTriggers};
 use super::value;
 use crate::catalog::descriptor::{Deferrable, ForeignKeyDescriptor, Oid, ReferentialAction, RelationDescriptor, TableDescriptor};
-use crate::catalog::partition::{holder, reference_name};
+use crate::catalog::partition::{holder, lineage, reference_name};
 use crate::catalog::trigger::TriggerConstraint;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
@@ -198,13 +198,31 @@ async fn run_deferred_checks(only_immediate: bool, cx: &mut ExecContext<'_>) -> 
 /// Notes a new row.
 pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
-    for index in 0..table.foreign_keys.len() {
-        note_child(relation, table, index, row, cx)?;
+    let mut partitions = RowPartitions::default();
+    for (index, key) in table.foreign_keys.iter().enumerate() {
+        if partitions.has_key(relation, row, key) {
+            note_child(relation, table, index, row, cx)?;
+        }
     }
     unique::note(relation, table, None, row, cx);
     regional::note(relation, table, None, row, cx)?;
     note_excluding(relation, table, None, row, cx);
     Ok(())
+}
+
+/// The partitions that one row is in, looked up when the first foreign key of a single partition asks.
+#[derive(Default)]
+struct RowPartitions(Option<Vec<Oid>>);
+
+impl RowPartitions {
+    /// Whether `key` constrains `row`.
+    fn has_key(&mut self, relation: &RelationDescriptor, row: &[Datum], key: &ForeignKeyDescriptor) -> bool {
+        let find = || match (&relation.partitioned, row.first()) {
+            (Some(partitioned), Some(Datum::Int4(number))) => partitioned.leaf(*number).map(|leaf| lineage(relation, leaf.relation)),
+            _ => None,
+        };
+        key.partition().is_none_or(|only| self.0.get_or_insert_with(|| find().unwrap_or_default()).contains(&only))
+    }
 }
 
 fn note_excluding(
@@ -255,8 +273,13 @@ fn note_child(
 /// Notes a changed row.
 pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
+    let (mut before, mut after) = (RowPartitions::default(), RowPartitions::default());
     for (index, key) in table.foreign_keys.iter().enumerate() {
-        if !value::equal_rows(&values_of(table, &key.columns, old), &values_of(table, &key.columns, new)) {
+        if !after.has_key(relation, new, key) {
+            continue;
+        }
+        let is_same = value::equal_rows(&values_of(table, &key.columns, old), &values_of(table, &key.columns, new));
+        if !is_same || !before.has_key(relation, old, key) {
             note_child(relation, table, index, new, cx)?;
         }
     }
@@ -423,9 +446,9 @@ async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: boo
 fn violates(child: &RelationDescriptor, key: &ForeignKeyDescriptor) -> SqlError {
     SqlError::new(
         SqlState::FOREIGN_KEY_VIOLATION,
-        format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", child.name, key.name),
+        format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", child.name, key.shown_name()),
     )
-    .constraint(&key.name)
+    .constraint(key.shown_name())
 }
 
 /// The number of the partition that a child row with these values is in, for the error that it gets.
@@ -458,13 +481,14 @@ async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecConte
     let text = columns_text(table_of(&parent)?, &descriptor.referenced_columns, &values);
     let number = number_of_parent(key, &parent, &values, cx)?;
     let holder = holder(&cx.catalog, &parent, number.as_ref());
-    let name = if holder.id == parent.id { descriptor.name.clone() } else { reference_name(&parent, holder.id, &key.child, descriptor) };
+    let child = descriptor.relation(&cx.catalog, &key.child);
+    let name = if holder.id == parent.id { descriptor.shown_name().to_owned() } else { reference_name(&parent, holder.id, &key.child, descriptor) };
     Ok(SqlError::new(
         SqlState::FOREIGN_KEY_VIOLATION,
-        format!("update or delete on table \"{}\" violates foreign key constraint \"{name}\" on table \"{}\"", holder.name, key.child.name),
+        format!("update or delete on table \"{}\" violates foreign key constraint \"{name}\" on table \"{}\"", holder.name, child.name),
     )
-    .detail(format!("Key {text} is still referenced from table \"{}\".", key.child.name))
-    .of_relation(&cx.catalog, &key.child)
+    .detail(format!("Key {text} is still referenced from table \"{}\".", child.name))
+    .of_relation(&cx.catalog, child)
     .constraint(name))
 }
 

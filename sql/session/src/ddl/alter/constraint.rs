@@ -124,7 +124,7 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    pub(super) async fn drop_constraint(&mut self, id: Oid, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
+    pub(in crate::ddl) async fn drop_constraint(&mut self, id: Oid, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
         let old = self.current(id)?;
         let mut relation = old.clone();
         let table_name = relation.name.clone();
@@ -170,7 +170,7 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    pub(super) fn validate_constraint(&mut self, id: Oid, name: &str) -> Result<()> {
+    pub(in crate::ddl) fn validate_constraint(&mut self, id: Oid, name: &str) -> Result<()> {
         let mut relation = self.current(id)?;
         let frozen = relation.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Err(not_a_table(&frozen.name)) };
@@ -196,7 +196,7 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    pub(super) fn alter_constraint(&mut self, id: Oid, name: &str, deferrable: bool, initially_deferred: bool) -> Result<()> {
+    pub(in crate::ddl) fn alter_constraint(&mut self, id: Oid, name: &str, deferrable: bool, initially_deferred: bool) -> Result<()> {
         let mut relation = self.current(id)?;
         let table_name = relation.name.clone();
         let others: Vec<String> = super::super::constraint::constraint_names(&relation);

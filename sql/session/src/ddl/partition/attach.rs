@@ -12,7 +12,7 @@ use super::settle::{is_declared, is_own};
 use super::{must_be_empty, must_have_partition_key, next_number, window_on};
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::{
-    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, parts, reference_name, renumber_references,
+    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, lineage, parts, reference_name, renumber_references,
     renumbered,
 };
 use crate::ddl::column::{expression_column, forget_unused_expressions};
@@ -54,6 +54,9 @@ impl DdlRun<'_> {
         let columns = columns.iter().map(|c| quote(c)).collect::<Vec<_>>().join(", ");
         let (to, from, table_id) = (self.qualified(&table), self.qualified(&child), table.id);
         self.changes.put_relation(table);
+        for key in child.table().iter().flat_map(|own| &own.foreign_keys) {
+            self.note_reference(key.referenced_table, table_id);
+        }
         self.jobs.push(Job::Run(format!("INSERT INTO {to} ({columns}) OVERRIDING SYSTEM VALUE SELECT {columns} FROM {from}")));
         self.jobs.push(Job::BecomePartition { table: child.id, parent: table_id });
         Ok(())
@@ -111,11 +114,9 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, problem));
         }
         for key in &own.foreign_keys {
-            if !shown.foreign_keys.iter().any(|other| same_key((own, key), (shown, other))) {
-                return Err(SqlError::unsupported("a foreign key that only a partition has").hint(format!(
-                    "Drop constraint \"{}\" of \"{}\" first, or create it on the partitioned table.",
-                    key.name, child.name
-                )));
+            if key.partition().is_some() || !shown.foreign_keys.iter().any(|other| same_key((own, key), (shown, other))) {
+                self.must_allow_own_foreign_keys()?;
+                keep_foreign_key(table, child, own, key)?;
             }
         }
         let id_there = |id: u32| own.column(id).and_then(|c| shown.column_named(&c.name)).map(|c| c.id);
@@ -159,8 +160,10 @@ impl DdlRun<'_> {
             of.indexes.insert(index.oid, OwnIndex { oid: known.oid, name: known.name.clone(), constraint, loose: false });
         }
         let checks = own.checks.iter().filter_map(|c| Some((c.oid, old.checks.iter().find(|o| o.name == c.name)?.oid)));
-        let same = |key: &ForeignKeyDescriptor| old.foreign_keys.iter().find(|o| same_key((&old, *o), (own, key))).map(|o| o.oid);
-        of.constraints = checks.chain(own.foreign_keys.iter().filter_map(|key| Some((key.oid, same(key)?)))).collect();
+        let same = |key: &ForeignKeyDescriptor| old.foreign_keys.iter().find(|o| o.partition().is_none() && same_key((&old, *o), (own, key))).map(|o| o.oid);
+        let above = lineage(&whole, parent);
+        let inherited = own.foreign_keys.iter().filter(|key| key.partition().is_none_or(|only| above.contains(&only)));
+        of.constraints = checks.chain(inherited.filter_map(|key| Some((key.oid, same(key)?)))).collect();
         moved.constraints = of.constraints.iter().map(|(there, here)| (*here, *there)).collect();
         moved.columns = old.columns.iter().filter_map(|c| Some((c.id, own.column_named(&c.name)?.id))).collect();
         let mut window = window_on(&whole, parent);
@@ -170,6 +173,7 @@ impl DdlRun<'_> {
             self.forget_reference(target, id);
         }
         relation.kind = RelationKind::View(window);
+        relation.set_on_delete.clear();
         (relation.partitioned, relation.partition) = (None, Some(of));
         self.move_columns(&mut relation, &moved)?;
         self.changes.put_relation(relation);
@@ -268,7 +272,8 @@ impl DdlRun<'_> {
                     key.columns.iter().zip(&key.referenced_columns).map(|(a, b)| (name(from, *a), name(own, *b))).collect();
                 let equal: Vec<String> = pairs.iter().map(|(a, b)| format!("c.{a} = p.{b}")).collect();
                 let values: Vec<String> = pairs.iter().map(|(_, b)| format!("p.{b}::text")).collect();
-                let (rows, here) = (self.qualified(&child), self.qualified(partition));
+                let referring = key.relation(self.catalog(), &child).clone();
+                let (rows, here) = (self.qualified(&referring), self.qualified(partition));
                 let query = format!("SELECT {} FROM {rows} c JOIN {here} p ON {} LIMIT 1", values.join(", "), equal.join(" AND "));
                 let constraint = reference_name(table, partition.id, &child, key);
                 let message = format!("removing partition \"{}\" violates foreign key constraint \"{constraint}\"", partition.name);
@@ -276,8 +281,8 @@ impl DdlRun<'_> {
                 let error = JobError {
                     code: SqlState::FOREIGN_KEY_VIOLATION,
                     message,
-                    detail: Some(format!("Key ({})=({VALUES}) is still referenced from table \"{}\".", names.join(", "), child.name)),
-                    table: child.id,
+                    detail: Some(format!("Key ({})=({VALUES}) is still referenced from table \"{}\".", names.join(", "), referring.name)),
+                    table: referring.id,
                     constraint: Some(constraint),
                     column: None,
                 };
@@ -300,6 +305,7 @@ impl DdlRun<'_> {
         let columns = relation.column_order.iter().copied().zip(1..).filter(|(id, _)| *id != 0).collect();
         (relation.kind, relation.partitioned, relation.partition) = (new.kind, new.partitioned, None);
         (relation.policies, relation.statistics, relation.column_order) = (new.policies, new.statistics, Vec::new());
+        relation.set_on_delete = new.set_on_delete;
         relation.triggers.list.retain(|trigger| trigger.parent.is_none());
         self.changes.put_relation(relation);
         targets.into_iter().for_each(|target| self.note_reference(target, id));
@@ -344,6 +350,9 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
     let is_below = |only: &OnlyOf| below.iter().any(|part| part.relation == only.relation);
     let of_below = table.table().into_iter().flat_map(|t| &t.indexes).filter(|i| i.only.as_ref().is_some_and(is_below)).cloned();
     let key = table.table().map_or(&[][..], |t| t.primary.declared());
+    let is_key_below = |key: &&ForeignKeyDescriptor| below.iter().any(|part| key.partition() == Some(part.relation));
+    let keys_below: Vec<_> = table.table().iter().flat_map(|t| &t.foreign_keys).filter(is_key_below).cloned().collect();
+    new.set_on_delete.extend(keys_below.iter().filter_map(|key| Some((key.oid, table.set_on_delete.get(&key.oid)?.clone()))));
     new.partition = None;
     if let RelationKind::Table(table) = &mut new.kind {
         table.storage_id = storage;
@@ -352,6 +361,7 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
             table.primary.name = format!("{}_rows", partition.name);
         }
         table.indexes.extend(of_below);
+        table.foreign_keys.extend(keys_below);
         table.columns.iter_mut().for_each(|c| c.partition_key &= own.contains(&c.id));
         forget_unused_expressions(table);
     }
@@ -410,6 +420,22 @@ fn keep_index(table: &mut RelationDescriptor, own: &TableDescriptor, index: &Ind
     if index.unique { must_have_partition_key(table, id) } else { Ok(()) }
 }
 
+/// Keeps a foreign key that the partitioned table does not have, for the one partition that it is of.
+fn keep_foreign_key(table: &mut RelationDescriptor, child: &RelationDescriptor, own: &TableDescriptor, key: &ForeignKeyDescriptor) -> Result<()> {
+    if key.referenced_table == child.id {
+        return Err(SqlError::unsupported("ATTACH PARTITION of a table that foreign keys refer to"));
+    }
+    let mut there = |ids: &[u32]| ids.iter().map(|id| column_there(table, own, *id)).collect::<Result<Vec<u32>>>();
+    let mut kept = ForeignKeyDescriptor { columns: there(&key.columns)?, ..key.clone() };
+    kept.set_partition(key.partition().or(Some(child.id)));
+    let set_on_delete = child.set_on_delete.get(&key.oid).map(|ids| there(ids)).transpose()?;
+    table.set_on_delete.extend(set_on_delete.map(|ids| (key.oid, ids)));
+    if let RelationKind::Table(there) = &mut table.kind {
+        there.foreign_keys.push(kept);
+    }
+    Ok(())
+}
+
 type InTable<'t, T> = (&'t TableDescriptor, &'t T);
 
 fn names(table: &TableDescriptor, ids: impl IntoIterator<Item = u32>) -> Vec<&str> {
@@ -438,7 +464,8 @@ pub(super) fn same_index((own, a): InTable<'_, IndexDescriptor>, (other, b): InT
 /// Whether two foreign keys are alike, each over the columns of its own table.
 fn same_key((own, a): InTable<'_, ForeignKeyDescriptor>, (other, b): InTable<'_, ForeignKeyDescriptor>) -> bool {
     let rest = |k: &ForeignKeyDescriptor| (k.referenced_table, k.referenced_columns.clone(), k.on_delete, k.on_update, k.match_full);
-    rest(a) == rest(b) && names(own, a.columns.clone()) == names(other, b.columns.clone())
+    let timing = |k: &ForeignKeyDescriptor| (k.deferrable, k.initially_deferred);
+    rest(a) == rest(b) && timing(a) == timing(b) && names(own, a.columns.clone()) == names(other, b.columns.clone())
 }
 
 /// Nodes of the previous release would take a partition's columns to be in the order of its table.

@@ -7,11 +7,13 @@
 //!   attach    ATTACH and DETACH
 //!   own       ALTER TABLE of a partition
 //!   index     indexes of partitions, attached and not
+//!   foreign_key  foreign keys that only a partition has
 //!   remove    DROP and TRUNCATE of a partition
 //! ```
 
 mod attach;
 mod bound;
+mod foreign_key;
 mod index;
 mod key;
 mod own;
@@ -20,6 +22,7 @@ mod settle;
 
 use std::collections::BTreeMap;
 
+pub(super) use foreign_key::merge_foreign_keys;
 pub(super) use index::OfPartition;
 pub(super) use key::must_have_partition_key;
 

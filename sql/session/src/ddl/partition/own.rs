@@ -17,6 +17,9 @@ impl DdlRun<'_> {
         if partition.partition.is_none() {
             return Ok(false);
         }
+        if self.alter_own_foreign_key(&partition, action).await? {
+            return Ok(true);
+        }
         let inherited = |verb: &str, what: &str, name: &str| {
             let message = format!("cannot {verb} inherited {what} \"{name}\"");
             Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message))
@@ -178,8 +181,10 @@ impl DdlRun<'_> {
                 }
                 self.change_part(partition, |part| part.checks.push(check))
             }
-            Rule::Foreign(_) => Err(SqlError::unsupported("a foreign key that only a partition has")
-                .hint("Create it on the partitioned table: rows of all partitions are looked at then.")),
+            Rule::Foreign(key) => {
+                self.must_allow_own_foreign_keys()?;
+                self.add_foreign_key(partition.id, constraint, key, true).await
+            }
             Rule::UsingIndex { .. } => Err(SqlError::unsupported("a constraint USING INDEX that only a partition has")),
             Rule::Exclude(_) => Err(SqlError::unsupported("an exclusion constraint that only a partition has")),
         }

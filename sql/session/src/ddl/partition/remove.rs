@@ -13,13 +13,13 @@ impl DdlRun<'_> {
         let Ok(mut table) = self.current(table) else { return };
         let Some(part) = table.partitioned.as_mut().and_then(|p| p.division.take_part(partition)) else { return };
         self.discard_numbers(&table, &part.numbers());
+        let below = part.division().map(parts).unwrap_or_default();
+        let gone = |relation: Oid| relation == partition || below.iter().any(|part| part.relation == relation);
         if let RelationKind::Table(own) = &mut table.kind {
             // Indexes that it alone had have nothing left, nor have those of its partitions.
-            let below = part.division().map(parts).unwrap_or_default();
-            let gone = |relation: Oid| relation == partition || below.iter().any(|part| part.relation == relation);
             own.indexes.retain(|i| !i.only.as_ref().is_some_and(|only| gone(only.relation)));
         }
-        self.changes.put_relation(table);
+        self.put_without_keys_of(table, gone);
     }
 
     /// Leaves what all indexes have under these numbers to the garbage job.

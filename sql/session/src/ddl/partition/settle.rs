@@ -66,8 +66,9 @@ impl DdlRun<'_> {
             of.indexes.insert(index.oid, here);
         }
         let above = path.iter().rev().skip(1).flat_map(|(_, part)| part.checks.iter().map(|check| check.oid));
-        let constraints: Vec<Oid> =
-            own.checks.iter().map(|check| check.oid).chain(own.foreign_keys.iter().map(|key| key.oid)).chain(above).collect();
+        let is_above = |relation: Oid| path.iter().rev().skip(1).any(|(_, part)| part.relation == relation);
+        let keys = own.foreign_keys.iter().filter(|key| key.partition().is_none_or(is_above)).map(|key| key.oid);
+        let constraints: Vec<Oid> = own.checks.iter().map(|check| check.oid).chain(keys).chain(above).collect();
         let mut mapped = BTreeMap::new();
         for oid in constraints {
             let here = match of.constraints.get(&oid) {

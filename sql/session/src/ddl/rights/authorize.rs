@@ -287,10 +287,10 @@ impl DdlRun<'_> {
             for sequence in self.sequences_owned_by(relation.id).iter().filter(|_| restart) {
                 self.catalog().relations.get(sequence).map_or(Ok(()), |sequence| self.rights().own(sequence))?;
             }
-            let others = relation.table().filter(|_| cascade).map_or(&[][..], |table| &table.referenced_by);
+            let others = if cascade { crate::catalog::partition::referring_relations(self.catalog(), relation) } else { Vec::new() };
             for other in others {
-                if !all.contains(other) {
-                    all.push(*other);
+                if !all.contains(&other) {
+                    all.push(other);
                 }
             }
         }
