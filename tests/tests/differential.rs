@@ -105,8 +105,9 @@ fn files(directory: &Path, kind: &str) -> anyhow::Result<Vec<PathBuf>> {
 fn run_file(file: &Path, name: &str, ports: [u16; 2], known: &mut BTreeMap<String, String>, tally: &mut Tally) -> anyhow::Result<()> {
     let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
     let database = format!("d_{name}");
+    let options = text.lines().find_map(|line| line.strip_prefix("-- database:")).unwrap_or_default();
     for port in ports {
-        let answer = Client::connect(port, USER, DATABASE)?.simple(&format!("CREATE DATABASE {database}"))?;
+        let answer = Client::connect(port, USER, DATABASE)?.simple(&format!("CREATE DATABASE {database}{options}"))?;
         ensure!(answer.error.is_none(), "creating {database} on port {port}: {:?}", answer.error);
     }
     let mut sides = ports.map(|port| Side { port, database: database.clone(), sessions: BTreeMap::new() });

@@ -8,6 +8,8 @@
 //!   -- session: b                run in another session of the same database
 //! ```
 //!
+//! A line `-- database: TEMPLATE template0 LOCALE 'C'` gives the options with which the file's database is created.
+//!
 //! `KNOWN.txt` lists differences: a block is a `reason:` line, then statements in the same form as in the files.
 
 use std::collections::BTreeMap;

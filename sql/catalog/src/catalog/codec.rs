@@ -46,6 +46,9 @@ const DAMAGED_INDEXES_FIELD: u32 = 12;
 /// The number of the field with the options of a relation's columns, or of a database's types, since [`OPTIONS_SINCE`].
 const OPTIONS_FIELD: u32 = 9;
 
+/// The number of the field with a database's locale, since [`super::locale::SINCE`].
+const LOCALE_FIELD: u32 = 20;
+
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
 /// Transient fields are in neither head nor tail. A field of the descriptor that is in none of the three lists is a compile error.
 macro_rules! stored_form {
@@ -114,7 +117,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options }
+    transient { type_options, locale }
 }
 
 stored_form! {
@@ -340,7 +343,8 @@ impl Descriptor {
         match self {
             Descriptor::Database(database) => {
                 writer.field(since, TAIL_FIELD, &DatabaseTail::of(database))?;
-                writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)
+                writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)?;
+                writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)
             }
             Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
             Descriptor::Role(role) => writer.field(since, TAIL_FIELD, &RoleTail::of(role)),
@@ -362,6 +366,7 @@ impl Descriptor {
             Descriptor::Database(database) => {
                 fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database);
                 database.type_options = fields.take(OPTIONS_FIELD)?;
+                database.locale = fields.take(LOCALE_FIELD)?;
             }
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),
             Descriptor::Role(role) => fields.take::<RoleTail>(TAIL_FIELD)?.apply(role),

@@ -115,6 +115,9 @@ pub fn shown_name(name: &str) -> String {
 
 /// How a collation orders texts, if that is not by their bytes.
 pub fn order(catalog: &CatalogSnapshot, database: Oid, name: &str) -> Option<Arc<Order>> {
+    if name == "default" {
+        return super::locale::of(catalog, database)?.order().map(Arc::new);
+    }
     if built_in(name).is_some() {
         return Some(Arc::new(Order { locale: name.strip_suffix("-x-icu")?.to_owned(), deterministic: true }));
     }

@@ -77,6 +77,8 @@ pub struct DatabaseDescriptor {
     pub collations: Vec<CollationDescriptor>,
     /// Collations and operator classes of its types, by the types' OIDs.
     pub type_options: BTreeMap<Oid, super::types::TypeOptions>,
+    /// Its locale, unless that is the default one.
+    pub locale: Option<super::locale::DatabaseLocale>,
 }
 
 /// An extension. What it brings is built in.

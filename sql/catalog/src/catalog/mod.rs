@@ -45,6 +45,7 @@ pub mod extension;
 mod follow;
 pub mod garbage;
 pub mod keys;
+pub mod locale;
 pub mod locality;
 mod log;
 pub mod login_secret;

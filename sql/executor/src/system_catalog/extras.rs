@@ -194,6 +194,14 @@ pub trait SystemExtras: Send + Sync {
     fn transactions(&self) -> (u64, u64) {
         (0, 0)
     }
+    /// The same for one database.
+    fn transactions_in(&self, _database: Oid) -> (u64, u64) {
+        self.transactions()
+    }
+    /// When this gateway began to count, in microseconds since 2000-01-01 UTC.
+    fn counting_since(&self) -> Option<i64> {
+        None
+    }
     /// Where a sequence stands, `None` if it was never used.
     async fn sequence(&self, sequence: Oid) -> Result<Option<SequenceInfo>>;
 }

@@ -23,7 +23,13 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "user_sequences" | "all_sequences" => {
             cx.sequences().map(|(r, _)| counted(table, row![r.id, cx.view.schema_name(r.schema), &r.name])).collect()
         }
-        "bgwriter" | "archiver" | "wal" | "recovery_prefetch" => vec![counted(table, vec![])],
+        "bgwriter" | "archiver" | "wal" | "recovery_prefetch" => {
+            // The last column of each is `stats_reset`, but for `pg_stat_recovery_prefetch`, where it is the first.
+            let mut row = counted(table, vec![]);
+            let reset = if topic == "recovery_prefetch" { row.first_mut() } else { row.last_mut() };
+            reset.into_iter().for_each(|cell| *cell = cx.extras.counting_since().map_or(Datum::Null, Datum::TimestampTz));
+            vec![row]
+        }
         "database_conflicts" => cx.view.catalog.databases.values().map(|d| counted(table, row![d.id, &d.name])).collect(),
         _ => return None,
     })
@@ -73,12 +79,10 @@ fn indexes(cx: &Cx<'_>, table: &str) -> Vec<Row> {
 /// `pg_stat_database`.
 pub async fn databases(cx: &Cx<'_>) -> Vec<Row> {
     let sessions = cx.extras.activity(cx.session.backend_pid).await;
-    let (commits, rollbacks) = cx.extras.transactions();
     let row = |d: &Arc<DatabaseDescriptor>| {
         let connected = sessions.iter().filter(|a| a.database == d.name).count() as i32;
-        // Transactions are counted by gateway, not by database: the database asked from shows them.
-        let here = d.id == cx.view.database;
-        let count = |n: u64| if here { i64::try_from(n).unwrap_or(i64::MAX) } else { 0 };
+        let (commits, rollbacks) = cx.extras.transactions_in(d.id);
+        let count = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
         let mut row = counted("pg_stat_database", row![d.id, &d.name, connected, count(commits), count(rollbacks)]);
         // Pages have checksums of the store, which is not counted by database.
         if let Some(failures) = row.get_mut(16) {

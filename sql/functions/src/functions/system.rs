@@ -398,6 +398,7 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("pg_tablespace_size_name"),
     executor("pg_sequence_last_value"),
     executor("pg_postmaster_start_time"),
+    executor("pg_current_wal_lsn"),
 ];
 
 /// Evaluated by the window operator under their SQL name.

@@ -55,6 +55,7 @@ mod extension;
 mod index;
 mod inherit;
 mod like;
+mod locale;
 mod method;
 mod names;
 mod object;

@@ -109,16 +109,13 @@ impl DdlRun<'_> {
                 ("owner", _) => owner = self.role_oid(value)?,
                 ("encoding", "utf8" | "utf-8" | "unicode" | "default") => {}
                 ("template", "template0" | "template1" | "default") => {}
-                // All of these order texts by their bytes.
-                ("lc_collate" | "lc_ctype" | "locale", "c" | "posix" | "c.utf-8" | "c.utf8" | "default") => {}
-                ("locale_provider", "libc" | "default") => {}
+                (option, _) if super::locale::OPTIONS.contains(&option) => {}
                 // Once the database is there.
                 ("primary region" | "region" | "survive" | "placement", _) => {}
                 ("connection limit" | "connection_limit", limit) => connection_limit = limit.parse().ok().filter(|limit: &i32| *limit >= 0),
                 _ => return Err(SqlError::unsupported(format!("CREATE DATABASE … {} = {value}", option.to_ascii_uppercase()))),
             }
         }
-        self.notices.extend(ascii_ctype_warning(options).map(|warning| ("WARNING", warning)));
         if self.catalog().database_named(name).is_some() {
             if if_not_exists {
                 self.notice(SqlState::DUPLICATE_DATABASE, format!("database \"{name}\" already exists, skipping"));
@@ -126,6 +123,7 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
         }
+        let locale = self.database_locale(options)?;
         let (id, public) = (self.store.allocate_oid().await?, self.store.allocate_oid().await?);
         // Some node may know no privileges yet.
         let rights = self.catalog().forms.allows(Version::NEGOTIATED);
@@ -138,6 +136,7 @@ impl DdlRun<'_> {
             comment: None,
             grants,
             connection_limit,
+            locale,
             ..DatabaseDescriptor::default()
         }));
         self.changes.put(Descriptor::Schema(SchemaDescriptor {
@@ -253,17 +252,6 @@ impl DdlRun<'_> {
         }
         Ok(())
     }
-}
-
-/// `upper`, `ILIKE` and `\w` know all of Unicode in every database. Earlier releases accepted a locale in which only ASCII has letters, so
-/// it is still accepted, and the client is told what it gets.
-fn ascii_ctype_warning(options: &[(String, String)]) -> Option<SqlError> {
-    let given = |name: &str| options.iter().find(|(option, _)| option == name);
-    let (_, value) = given("lc_ctype").or_else(|| given("locale"))?;
-    matches!(value.to_ascii_lowercase().as_str(), "c" | "posix").then(|| {
-        SqlError::new(SqlState::of("01000"), format!("the database gets LC_CTYPE \"C.UTF-8\" instead of \"{value}\""))
-            .detail("Letters outside ASCII have cases in every database. Texts sort by their bytes, as requested.")
-    })
 }
 
 /// When something is created in a new schema: views and indexes may stand before the tables that they are on.

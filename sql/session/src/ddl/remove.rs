@@ -418,7 +418,8 @@ impl DdlRun<'_> {
         affected: &dyn Fn(&ForeignKeyDescriptor) -> bool,
     ) -> Result<()> {
         let Some(relation) = self.catalog().relations.get(&other) else { return Ok(()) };
-        let described = |key: &ForeignKeyDescriptor| format!("{} on table {}", key.shown_name(), key.relation(self.catalog(), relation).name);
+        let described =
+            |key: &ForeignKeyDescriptor| format!("{} on table {}", key.shown_name(), key.relation(self.catalog(), relation).name);
         let keys = relation.table().into_iter().flat_map(|table| &table.foreign_keys);
         let gone: Vec<String> = keys.filter(|f| f.referenced_table == target && affected(f)).map(described).collect();
         let mut relation = relation.as_ref().clone();

@@ -52,6 +52,13 @@ pub struct SqlCounters {
     pub rollbacks: AtomicU64,
 }
 
+/// The transactions that this node's sessions have ended in one database.
+#[derive(Debug, Default)]
+pub(super) struct TransactionCounts {
+    pub commits: AtomicU64,
+    pub rollbacks: AtomicU64,
+}
+
 /// One counter for each cause of a retry, and one for deadlocks.
 #[derive(Debug, Default)]
 pub struct CauseCounters([AtomicU64; RetryCause::ALL.len() + 1]);

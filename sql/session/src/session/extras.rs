@@ -1,5 +1,6 @@
 //! What the system catalog shows of sessions, settings and sequences.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
@@ -42,6 +43,15 @@ impl SystemExtras for Extras {
 
     async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {
         self.roster.encryption().await
+    }
+
+    fn transactions_in(&self, database: Oid) -> (u64, u64) {
+        let counts = self.roster.transactions.lock().get(&database).cloned().unwrap_or_default();
+        (counts.commits.load(Ordering::Relaxed), counts.rollbacks.load(Ordering::Relaxed))
+    }
+
+    fn counting_since(&self) -> Option<i64> {
+        Some(self.roster.counting_since)
     }
 
     fn settings(&self) -> Vec<SettingInfo> {

@@ -146,6 +146,8 @@ pub struct Session {
     in_pipeline: bool,
     /// `deadlock_timeout` as the key-value layer knows it.
     deadlock_timeout: Duration,
+    /// Shared by this node's sessions in the same database.
+    transactions: Arc<database::TransactionCounts>,
 }
 
 /// Cancels what a session is doing, from another connection.
@@ -191,7 +193,11 @@ impl Session {
         let mut settings = admission::settings_of(&snapshot, role, database, &start)?;
         settings.force("node_id", &db.kv.node().0.to_string());
         settings.force(LOCALITY_SETTING, &regions::own_locality(&*db.kv));
+        let (collate, ctype) = database.locale_names();
+        settings.force("lc_collate", collate);
+        settings.force("lc_ctype", ctype);
         let database_id = database.id;
+        let transactions = db.roster.transactions.lock().entry(database_id).or_default().clone();
         let cancel = CancelToken::default();
         let env = Environment::new(&db, cancel.clone(), settings, &start, pid, database_id);
         let entry = SessionEntry {
@@ -229,6 +235,7 @@ impl Session {
             cancel,
             in_pipeline: false,
             deadlock_timeout: DEADLOCK_TIMEOUT,
+            transactions,
         })
     }
 

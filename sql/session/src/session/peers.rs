@@ -138,13 +138,25 @@ pub struct Roster {
     /// Those of this node.
     pub(super) sessions: Arc<Mutex<SessionTable>>,
     pub(super) details: Mutex<BTreeMap<i32, SessionDetails>>,
+    /// By database.
+    pub(super) transactions: Mutex<BTreeMap<u32, Arc<super::database::TransactionCounts>>>,
+    /// When the counts began, in microseconds since 2000-01-01 UTC.
+    pub(super) counting_since: i64,
     others: OnceLock<Arc<dyn OtherNodes>>,
 }
 
 impl Roster {
     /// No sessions yet, and no other nodes.
     pub fn new(kv: Arc<dyn Kv>) -> Self {
-        Roster { kv, sessions: Arc::default(), details: Mutex::default(), others: OnceLock::new() }
+        let counting_since = super::environment::kv_micros(&*kv);
+        Roster {
+            kv,
+            sessions: Arc::default(),
+            details: Mutex::default(),
+            transactions: Mutex::default(),
+            counting_since,
+            others: OnceLock::new(),
+        }
     }
 
     /// Tells how other nodes are reached. Once.

@@ -479,6 +479,9 @@ impl Session {
 
     /// After a commit or rollback: settings, cursors.
     pub(super) fn finish_transaction(&mut self, committed: bool) {
+        if self.txn.is_some() {
+            SqlCounters::add(if committed { &self.transactions.commits } else { &self.transactions.rollbacks });
+        }
         if let Some(txn) = self.txn.take()
             && committed
         {

@@ -52,7 +52,15 @@ impl ForeignKeyPass {
         let parent = CheckedTable::new(&cx.relation(key.referenced_table)?, cx)?;
         let (columns, referenced) = (key_columns(child, &key.columns)?, key_columns(&parent, &key.referenced_columns)?);
         let parent = Some((parent, referenced));
-        Ok(ForeignKeyPass { at, match_full: key.match_full, partitions: key.partition_numbers(&child.relation), columns, parent, has_children: false, last_parent: None })
+        Ok(ForeignKeyPass {
+            at,
+            match_full: key.match_full,
+            partitions: key.partition_numbers(&child.relation),
+            columns,
+            parent,
+            has_children: false,
+            last_parent: None,
+        })
     }
 }
 

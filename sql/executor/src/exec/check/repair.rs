@@ -165,7 +165,14 @@ pub(super) fn revalidations(table: &CheckedTable, index: &IndexDescriptor, cx: &
             let sql = format!("ALTER TABLE {relation} VALIDATE CONSTRAINT {};", quote_ident(key.shown_name()));
             let detail = format!("The foreign key refers to {}, which has duplicates.", quote_ident(&index.name));
             let repair = Repair { step: Step::Validate, sql };
-            findings.push(Finding { kind: "ambiguous reference", relation, object: key.shown_name().to_owned(), row: None, detail, repair });
+            findings.push(Finding {
+                kind: "ambiguous reference",
+                relation,
+                object: key.shown_name().to_owned(),
+                row: None,
+                detail,
+                repair,
+            });
         }
     }
     Ok(findings)

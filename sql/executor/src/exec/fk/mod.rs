@@ -482,7 +482,11 @@ async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecConte
     let number = number_of_parent(key, &parent, &values, cx)?;
     let holder = holder(&cx.catalog, &parent, number.as_ref());
     let child = descriptor.relation(&cx.catalog, &key.child);
-    let name = if holder.id == parent.id { descriptor.shown_name().to_owned() } else { reference_name(&parent, holder.id, &key.child, descriptor) };
+    let name = if holder.id == parent.id {
+        descriptor.shown_name().to_owned()
+    } else {
+        reference_name(&parent, holder.id, &key.child, descriptor)
+    };
     Ok(SqlError::new(
         SqlState::FOREIGN_KEY_VIOLATION,
         format!("update or delete on table \"{}\" violates foreign key constraint \"{name}\" on table \"{}\"", holder.name, child.name),

@@ -67,6 +67,19 @@ impl Binder<'_> {
         Ok(Expr::Array { elements: out, element, nested })
     }
 
+    /// Gives `ARRAY[…]::oidvector` its type. The text form refuses NULL elements, as the vector types do. Other arrays stay as they are.
+    pub(super) fn array_as_vector(&mut self, array: Expr, to: DataType, span: Span) -> Result<Expr> {
+        if !matches!(to, DataType::INT2VECTOR | DataType::OIDVECTOR) {
+            return Ok(array);
+        }
+        if matches!(array, Expr::Array { nested: true, .. }) {
+            return self.fail(span, SqlState::DATATYPE_MISMATCH, format!("array is not a valid {}", to.name()));
+        }
+        let text = |text: &str| Expr::Const { value: crate::types::Datum::text(text), ty: DataType::TEXT };
+        let joined = self.call_bound("array_to_string", vec![array, text(" "), text("NULL")], span)?;
+        self.cast(joined, to, crate::types::NO_TYPMOD, span)
+    }
+
     /// A row; `t.*` and `(r).*` in it are their columns.
     pub(super) fn row(&mut self, items: &[&ast::Expr]) -> Result<Expr> {
         let mut fields = Vec::with_capacity(items.len());

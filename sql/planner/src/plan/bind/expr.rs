@@ -77,7 +77,8 @@ impl Binder<'_> {
                 let span = expr.span();
                 // `ARRAY[]::int[]`: the elements take the type from outside.
                 if let (E::Array(array), Some(element)) = (&**expr, to.element()) {
-                    return self.array_of_type(&array.elem, to, element, typmod, span);
+                    let array = self.array_of_type(&array.elem, to, element, typmod, span)?;
+                    return self.array_as_vector(array, to, span);
                 }
                 let input = self.expr(expr)?;
                 self.written_cast(input, to, typmod, span)

@@ -375,7 +375,8 @@ impl<'a> Binder<'a> {
         let catalog = self.cx.catalog;
         let is_ordered = |id: &Oid| catalog.relations.get(id).is_some_and(|relation| is_ordered_by_icu(catalog, relation));
         let has_fields = |col: &ColInfo| self.has_fields_ordered_by_icu(col.ty);
-        self.collated || self.has_case || self.relations.iter().any(is_ordered) || self.cols.iter().any(has_fields)
+        let has_locale = crate::catalog::locale::of(catalog, self.cx.database).is_some_and(|locale| locale.order().is_some());
+        has_locale || self.collated || self.has_case || self.relations.iter().any(is_ordered) || self.cols.iter().any(has_fields)
     }
 
     /// Whether values of a type are or contain rows of a table with a column that ICU orders.

@@ -2,7 +2,7 @@
 
 use super::derive::Collated;
 use super::{Pass, is_text};
-use crate::catalog::pinned;
+use crate::catalog::{locale, pinned};
 use crate::functions::collation::{ASCII_CASE, ICU_CASE, PATTERN_LOCALE, TURKIC, is_turkic};
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::subquery_ref;
@@ -73,7 +73,7 @@ impl Pass<'_> {
     /// Under `C` and `POSIX`, only the letters of ASCII have a case. Under ICU, a letter can become several.
     fn change_case(&self, function: &mut FunctionRef, args: &mut Vec<Expr>) {
         let collated = match &args[..] {
-            [value] if is_text(value.ty()) => self.of(value),
+            [value] if is_text(value.ty()) => self.for_letters(self.of(value)),
             _ => return,
         };
         if let Some(order) = &collated.order {
@@ -89,7 +89,7 @@ impl Pass<'_> {
         if !takes_pattern(function) {
             return;
         }
-        let collated = self.of_all(&*args);
+        let collated = self.for_letters(self.of_all(&*args));
         if let (Some(locale), Some(pattern)) = (self.locale_of_pattern(&collated), args.get_mut(1)) {
             *pattern = marked(pattern.clone(), &locale);
         } else if is_ilike(function.0.name) && collated.order.is_some_and(|order| is_turkic(&order.locale)) {
@@ -99,8 +99,18 @@ impl Pass<'_> {
         }
     }
 
+    /// Replaces the default collation by one that has the database's `LC_CTYPE`, which need not be the language of its order.
+    fn for_letters(&self, collated: Collated) -> Collated {
+        match locale::of(self.cx.catalog, self.cx.database).filter(|_| collated.name.is_none()) {
+            Some(locale) if locale.has_ascii_letters() => self.named("C", false),
+            Some(locale) if locale.icu.is_none() => Collated::default(),
+            _ => collated,
+        }
+    }
+
     /// The name to mark a pattern with; `None` if it gets no mark.
     fn locale_of_pattern(&self, collated: &Collated) -> Option<String> {
+        let collated = self.for_letters(collated.clone());
         match &collated.order {
             // Marks began with pinned definitions. An older node, which may run the pattern in a scan, would not understand one.
             _ if !pinned::is_active(self.cx.catalog) => None,

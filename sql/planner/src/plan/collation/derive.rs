@@ -46,6 +46,7 @@ impl Collated {
             (Some(_), Some(_)) if other.of_type => self,
             (Some(a), Some(b)) if a != b && other.is_nondeterministic() => Collated { conflict: self.name, ..other },
             (Some(a), Some(b)) if a != b => Collated { conflict: other.name, ..self },
+            (None, None) if self.order.is_some() && other.fields.is_none() => self,
             (None, _) if self.fields.is_none() => other,
             _ => Collated { conflict: self.conflict.or(other.conflict), ..self },
         }
@@ -106,6 +107,7 @@ impl<'a> Pass<'a> {
         let outputs = subqueries.iter().map(|s| s.cols.clone()).collect();
         let mut pass = Pass {
             cx,
+            default_order: order(cx.catalog, cx.database, "default"),
             infos,
             of_columns: FxHashMap::default(),
             shared: RefCell::default(),
@@ -214,7 +216,10 @@ impl<'a> Pass<'a> {
     }
 
     /// What holds of a collation for values, or elements, of this type.
-    pub(super) fn as_type(&self, found: Collated, ty: DataType) -> Collated {
+    pub(super) fn as_type(&self, mut found: Collated, ty: DataType) -> Collated {
+        if found.name.is_none() {
+            found.order.clone_from(&self.default_order);
+        }
         match found.fields {
             // Only the same bytes, in lower case, are equal.
             _ if ty.stored() == DataType::CITEXT => {
@@ -273,6 +278,7 @@ impl<'a> Pass<'a> {
         match name {
             Some(name) => self.named(name, false),
             None if scalar_type(ty) == DataType::NAME => Collated { name: Some("C".into()), of_type: true, ..Collated::default() },
+            None if is_collatable(scalar_type(ty)) => self.as_type(Collated::default(), scalar_type(ty)),
             None => self.of_row_type(scalar_type(ty)),
         }
     }

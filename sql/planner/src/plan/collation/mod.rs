@@ -101,6 +101,8 @@ pub fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -
 
 struct Pass<'a> {
     cx: &'a PlanContext<'a>,
+    /// The order of the database's default collation, unless that is byte order.
+    default_order: Option<std::sync::Arc<crate::catalog::collation::Order>>,
     infos: &'a mut Vec<ColInfo>,
     of_columns: FxHashMap<ColId, Collated>,
     /// The values of the enclosing `Let`s, by slot; the nearest last.

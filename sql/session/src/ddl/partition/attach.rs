@@ -12,8 +12,8 @@ use super::settle::{is_declared, is_own};
 use super::{must_be_empty, must_have_partition_key, next_number, window_on};
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::{
-    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, lineage, parts, reference_name, renumber_references,
-    renumbered,
+    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, lineage, parts, reference_name,
+    renumber_references, renumbered,
 };
 use crate::ddl::column::{expression_column, forget_unused_expressions};
 use crate::ddl::names::quote;
@@ -160,7 +160,9 @@ impl DdlRun<'_> {
             of.indexes.insert(index.oid, OwnIndex { oid: known.oid, name: known.name.clone(), constraint, loose: false });
         }
         let checks = own.checks.iter().filter_map(|c| Some((c.oid, old.checks.iter().find(|o| o.name == c.name)?.oid)));
-        let same = |key: &ForeignKeyDescriptor| old.foreign_keys.iter().find(|o| o.partition().is_none() && same_key((&old, *o), (own, key))).map(|o| o.oid);
+        let same = |key: &ForeignKeyDescriptor| {
+            old.foreign_keys.iter().find(|o| o.partition().is_none() && same_key((&old, *o), (own, key))).map(|o| o.oid)
+        };
         let above = lineage(&whole, parent);
         let inherited = own.foreign_keys.iter().filter(|key| key.partition().is_none_or(|only| above.contains(&only)));
         of.constraints = checks.chain(inherited.filter_map(|key| Some((key.oid, same(key)?)))).collect();
@@ -421,7 +423,12 @@ fn keep_index(table: &mut RelationDescriptor, own: &TableDescriptor, index: &Ind
 }
 
 /// Keeps a foreign key that the partitioned table does not have, for the one partition that it is of.
-fn keep_foreign_key(table: &mut RelationDescriptor, child: &RelationDescriptor, own: &TableDescriptor, key: &ForeignKeyDescriptor) -> Result<()> {
+fn keep_foreign_key(
+    table: &mut RelationDescriptor,
+    child: &RelationDescriptor,
+    own: &TableDescriptor,
+    key: &ForeignKeyDescriptor,
+) -> Result<()> {
     if key.referenced_table == child.id {
         return Err(SqlError::unsupported("ATTACH PARTITION of a table that foreign keys refer to"));
     }

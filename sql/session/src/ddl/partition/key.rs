@@ -74,13 +74,23 @@ impl DdlRun<'_> {
         let Some(table) = relation.table() else { return Ok(()) };
         let own = match table.column(key).and_then(|column| column.generated.as_deref()) {
             Some(text) => self.analyzer.collation_effect(self.catalog(), table, text)?.order,
-            None => None,
+            None => self.default_order_of(table, key),
         };
         let named = named.and_then(|name| collation::order(self.catalog(), self.database, name));
         if own.iter().chain(named.as_deref()).any(|order| by == PartitionBy::Range || !order.deterministic) {
-            return Err(SqlError::unsupported("PARTITION BY over texts that a language orders"));
+            return Err(
+                SqlError::unsupported("PARTITION BY over texts that a language orders").hint("Declare the column with COLLATE \"C\".")
+            );
         }
         Ok(())
+    }
+
+    /// The order that a column of texts has from the database's locale.
+    fn default_order_of(&self, table: &TableDescriptor, column: u32) -> Option<collation::Order> {
+        let column = table.column(column).filter(|column| column.collation.is_none())?;
+        let is_text =
+            column.ty.base().element().unwrap_or(column.ty).base().is_string() && column.ty.base() != crate::types::DataType::NAME;
+        crate::catalog::locale::of(self.catalog(), self.database).filter(|_| is_text)?.order()
     }
 
     /// Refuses a new key expression that depends on a collation, in a table that routes its rows without collations.

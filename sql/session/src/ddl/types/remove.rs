@@ -193,7 +193,11 @@ impl DdlRun<'_> {
             let keys = other.table().map(|t| &t.foreign_keys[..]).unwrap_or_default();
             let referring = keys.iter().filter(|key| key.referenced_table == *id && key.referenced_columns.contains(&column.id));
             referring.map(|key| {
-                told((key.oid, 0, 0), format!("constraint {} on table {}", key.shown_name(), self.shown(key.relation(self.catalog(), other))), Part::Key(other.id, key.oid))
+                told(
+                    (key.oid, 0, 0),
+                    format!("constraint {} on table {}", key.shown_name(), self.shown(key.relation(self.catalog(), other))),
+                    Part::Key(other.id, key.oid),
+                )
             })
         });
         made.chain(keys).collect()

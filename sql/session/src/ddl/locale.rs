@@ -1,0 +1,75 @@
+//! The locale options of CREATE DATABASE.
+
+use super::DdlRun;
+use crate::catalog::locale::{DEFAULT_COLLATE, DEFAULT_CTYPE, DatabaseLocale, SINCE, SystemLocale};
+use crate::error::{Result, SqlError, SqlState};
+use crate::functions::collation::{is_turkic, open};
+
+/// The options that [`DdlRun::database_locale`] reads.
+pub(super) const OPTIONS: [&str; 5] = ["locale", "lc_collate", "lc_ctype", "locale_provider", "icu_locale"];
+
+impl DdlRun<'_> {
+    /// The locale to store for a new database. `None` is the default one.
+    pub(super) fn database_locale(&mut self, options: &[(String, String)]) -> Result<Option<DatabaseLocale>> {
+        let given = |name: &str| {
+            let value = options.iter().find(|(option, _)| option == name).map(|(_, value)| value.as_str());
+            value.filter(|value| !value.eq_ignore_ascii_case("default"))
+        };
+        let collate = given("lc_collate").or(given("locale")).unwrap_or(DEFAULT_COLLATE).to_owned();
+        let ctype = given("lc_ctype").or(given("locale")).unwrap_or(DEFAULT_CTYPE).to_owned();
+        let locale = DatabaseLocale { collate, ctype, icu: icu_locale(given("locale_provider"), given("icu_locale"))? };
+        check_names(&locale)?;
+        if (locale.collate.as_str(), locale.ctype.as_str(), &locale.icu) == (DEFAULT_COLLATE, DEFAULT_CTYPE, &None) {
+            return Ok(None);
+        }
+        if !self.catalog().forms.allows(SINCE) {
+            return self.default_locale_instead_of(&locale).map(|()| None);
+        }
+        if locale.has_ascii_letters() {
+            let message = "text search, trigrams and the equality of citext use the letter cases of Unicode in every database";
+            self.notice(SqlState::SUCCESS, message.to_owned());
+        }
+        Ok(Some(locale))
+    }
+
+    /// Nodes of the previous release know one locale only. They accept the other names of byte order for it.
+    fn default_locale_instead_of(&mut self, locale: &DatabaseLocale) -> Result<()> {
+        if locale.order().is_some() || matches!(SystemLocale::named(&locale.ctype), Some(SystemLocale::Language(_))) {
+            return Err(SqlError::unsupported("a database with the locale of a language")
+                .detail(format!("A database can have one from cluster version {SINCE} on."))
+                .hint("Finish the upgrade."));
+        }
+        if locale.has_ascii_letters() {
+            let message = format!("the database gets LC_CTYPE \"{DEFAULT_CTYPE}\" instead of \"{}\"", locale.ctype);
+            let detail = format!("A database can have a locale of its own from cluster version {SINCE} on.");
+            self.notices.push(("WARNING", SqlError::new(SqlState::of("01000"), message).detail(detail)));
+        }
+        Ok(())
+    }
+}
+
+fn icu_locale(provider: Option<&str>, locale: Option<&str>) -> Result<Option<String>> {
+    let invalid = |message: String| Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
+    match (provider.map(str::to_ascii_lowercase).as_deref(), locale) {
+        (None | Some("libc"), None) => Ok(None),
+        (None | Some("libc"), Some(_)) => invalid("ICU locale cannot be specified unless locale provider is ICU".into()),
+        (Some("icu"), None) => Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "ICU locale must be specified")),
+        (Some("icu"), Some(locale)) => open(locale).map(|_| Some(locale.to_owned())),
+        (Some(other), _) => invalid(format!("unrecognized locale provider: {other}")),
+    }
+}
+
+fn check_names(locale: &DatabaseLocale) -> Result<()> {
+    for name in [&locale.collate, &locale.ctype] {
+        if SystemLocale::named(name).is_none() {
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("invalid locale name: \"{name}\"")));
+        }
+    }
+    match SystemLocale::named(&locale.ctype) {
+        Some(SystemLocale::Language(language)) if locale.icu.is_none() && is_turkic(&language) => {
+            Err(SqlError::unsupported(format!("LC_CTYPE \"{}\", with its own cases of i,", locale.ctype))
+                .hint(format!("Use LOCALE_PROVIDER icu ICU_LOCALE '{language}'.")))
+        }
+        _ => Ok(()),
+    }
+}
