@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::query::Output;
 use super::scope::{RelEntry, Scope, ScopeCol, name_span};
-use super::target::is_default;
+use super::values_item::ValuesItem;
 use super::view_target::{Access, Target, not_updatable};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
@@ -154,7 +154,7 @@ impl Binder<'_> {
             && query.order_by.is_none()
             && query.limit_clause.is_none()
         {
-            gives(self, values.rows.first().map_or(0, |row| row.content.len()));
+            let mut width = None;
             let mut defaults: Vec<Option<Expr>> = vec![None; table.columns.len()];
             let mut rows = Vec::with_capacity(values.rows.len());
             self.scopes.push(Scope {
@@ -165,29 +165,35 @@ impl Binder<'_> {
                 ..Scope::default()
             });
             for row in &values.rows {
-                if row.content.len() != values.rows[0].content.len() {
+                let items = self.values_items(&row.content)?;
+                if width.is_none() {
+                    gives(self, items.len());
+                }
+                if *width.get_or_insert(items.len()) != items.len() {
                     let span = row.content.first().map_or_else(Span::empty, Spanned::span);
                     return self.fail(span, SqlState::SYNTAX_ERROR, "VALUES lists must all be the same length");
                 }
-                let span = row.content.get(targets.columns.len()).or(row.content.first()).map_or_else(Span::empty, Spanned::span);
-                too_many(self, row.content.len(), span)?;
+                too_many(self, items.len(), items.get(targets.columns.len()).or(items.first()).map_or_else(Span::empty, ValuesItem::span))?;
                 let mut out: Vec<Expr> = Vec::with_capacity(stored.len());
                 for n in &stored {
                     let column = &table.columns[*n];
                     if targets.has_parts(*n) {
                         let mut whole = Self::null(column.ty);
-                        for (steps, e) in targets.parts(*n).filter_map(|(at, steps)| Some((steps, row.content.get(at)?))) {
+                        for (steps, e) in targets.parts(*n).filter_map(|(at, steps)| Some((steps, items.get(at)?))) {
                             always(self, *n, e.span())?;
+                            let ValuesItem::Written(e) = e else {
+                                return self.unsupported(e.span(), "a field of x.* as the value of a part of a column");
+                            };
                             whole = self.with_part(column, steps, whole, e)?;
                         }
                         out.push(self.put_together(whole, column.ty)?);
                         continue;
                     }
-                    let given = targets.columns.iter().position(|t| t == n).and_then(|at| row.content.get(at));
+                    let given = targets.columns.iter().position(|t| t == n).and_then(|at| items.get(at));
                     let value = match given {
-                        Some(e) if !(is_default(e) || user && column.identity.is_some()) => {
+                        Some(e) if !(e.is_default() || user && column.identity.is_some()) => {
                             always(self, *n, e.span())?;
-                            let bound = self.expr(e)?;
+                            let bound = self.values_item(e)?;
                             Some(self.assign(bound, &column.name, column.ty, column.typmod, e.span())?)
                         }
                         _ => None,
@@ -203,9 +209,9 @@ impl Binder<'_> {
                         },
                     });
                 }
-                for (at, e) in row.content.iter().enumerate() {
+                for (at, e) in items.iter().enumerate() {
                     let n = targets.columns[at];
-                    if table.columns[n].generated.is_some() && !is_default(e) {
+                    if table.columns[n].generated.is_some() && !e.is_default() {
                         always(self, n, e.span())?;
                     }
                 }

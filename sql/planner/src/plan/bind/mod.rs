@@ -72,6 +72,7 @@ mod table_function;
 mod target;
 pub use crate::catalog::types::syntax as types;
 pub mod trigger;
+mod values_item;
 mod variables;
 pub mod view_reads;
 mod view_target;
