@@ -76,6 +76,9 @@ impl Binder<'_> {
     pub(super) fn inlined(&mut self, call: &Call) -> Option<Expr> {
         let routine = &call.routine;
         let mut body = self.simple_body(call)?;
+        if self.would_change_collation(call, &body) {
+            return None;
+        }
         let mut once = Once::among(call.args.iter().chain([&body]));
         // As in PostgreSQL, an argument that the body of a non-strict function names once runs only if the body reaches it.
         let is_lazy = |at: usize| !routine.options.strict && uses_of(&body, at) <= 1;
@@ -89,7 +92,18 @@ impl Binder<'_> {
             body = Expr::Case { branches: vec![(Expr::Or(nulls), Self::null(ty))], otherwise: Some(Box::new(body)), ty };
         }
         self.has_inlined = true;
-        Some(once.around(body))
+        // A call has no type modifier, and is not the same grouping expression as its body. Constant folding removes this cast.
+        let ty = body.ty();
+        Some(Expr::Cast { input: Box::new(once.around(body)), from: ty, to: ty, typmod: NO_TYPMOD, explicit: true })
+    }
+
+    /// The parameters and the result of a call all have the common collation of its arguments. An inlined body derives its own, which is the
+    /// same if it uses its only text argument. A stored expression has to be inlined anyway.
+    fn would_change_collation(&self, call: &Call, body: &Expr) -> bool {
+        let has_texts = |ty: DataType| ty.base().element().unwrap_or(ty).base().is_string();
+        let texts: Vec<usize> = (0..call.args.len()).filter(|at| has_texts(call.args[*at].ty())).collect();
+        let derives_the_same = texts.len() <= 1 && texts.iter().all(|at| uses_of(body, *at) > 0);
+        !derives_the_same && (self.collated || self.has_column_collations) && !self.options.is_persistent
     }
 
     /// The bound body. Its parameters are the inputs of the function.
@@ -130,6 +144,11 @@ impl Binder<'_> {
         self.inlinings_left = inner.inlinings_left;
         let mut body = inner.try_coerce(body.ok()?, call.callee.returns, NO_TYPMOD, CastContext::Assignment, Span::empty()).ok()??;
         renumber(&mut body, &variables.used().iter().map(|used| used.slot).collect::<Vec<_>>());
+        // COLLATE in the body says nothing about the result of the call.
+        let names_collation = inner.collated || inner.wanted.explicit_collations;
+        if names_collation && body.ty().base().element().unwrap_or(body.ty()).base().is_string() && !self.options.is_persistent {
+            return None;
+        }
         self.cacheable &= inner.cacheable;
         self.collated |= inner.collated;
         self.has_case |= inner.has_case;

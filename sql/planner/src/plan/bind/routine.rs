@@ -221,6 +221,16 @@ impl Binder<'_> {
             );
         };
         let callee = callee(&found.routine, &given.types, &found.types()).map_err(|error| self.at(span, error))?;
+        // DISTINCT has compared the values before their conversion.
+        let keeps_values = |(from, to): (&DataType, &DataType)| {
+            let is_exact = |ty: DataType| matches!(ty.base(), DataType::INT2 | DataType::INT4 | DataType::INT8 | DataType::NUMERIC);
+            let is_text = |ty: DataType| matches!(ty.base(), DataType::TEXT | DataType::VARCHAR);
+            from.base() == to.base() || *from == DataType::UNKNOWN || is_exact(*from) && is_exact(*to) || is_text(*from) && is_text(*to)
+        };
+        if args.distinct && !given.types.iter().zip(&callee.parameters).all(keeps_values) {
+            let error = SqlError::unsupported("DISTINCT in a user-defined aggregate whose arguments need a conversion");
+            return Err(self.at(span, error.hint("Cast the arguments to the types of the aggregate's parameters.")));
+        }
         self.asked.calls(found.routine.id);
         self.record_routine(span, found.routine.id);
         let function = routine::function(Volatility::Stable, false);
