@@ -68,6 +68,11 @@ pub trait ExecutorFunctions: Send {
         Err(SqlError::unsupported("a call of a user-defined function here"))
     }
 
+    /// The settings as the calls so far have left them, if they are others than `seen`.
+    fn changed_settings(&mut self, _seen: &Arc<SessionView>) -> Option<Arc<SessionView>> {
+        None
+    }
+
     /// The newest catalog, if the statement runs with that of an older snapshot. Privileges are checked against it.
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         None
@@ -239,6 +244,14 @@ impl ExecContext<'_> {
             &self.params,
             &self.state.outer,
         )
+    }
+
+    /// Has the rest of the statement see the settings that a call has changed.
+    pub(crate) fn refresh_settings(&mut self) {
+        if let Some(changed) = self.functions.changed_settings(&self.session) {
+            self.session = changed;
+            self.state.triggers.forget_settings();
+        }
     }
 
     /// The catalog that decides the privileges on `relation`, and the relation as that catalog has it.

@@ -74,7 +74,9 @@ pub enum Returned {
 async fn run(call: RoutineCall<'_>, cx: &mut ExecContext<'_>) -> Result<Returned> {
     cx.state.routine_calls += 1;
     let borrowed = Borrowed { txn: &mut *cx.txn, sequences: cx.sequences, deferred: cx.deferred, rng: cx.rng, role: cx.state.routine_role };
-    cx.functions.call_routine(call, borrowed).await
+    let returned = cx.functions.call_routine(call, borrowed).await;
+    cx.refresh_settings();
+    returned
 }
 
 async fn run_function(args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Returned> {

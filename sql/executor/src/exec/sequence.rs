@@ -143,6 +143,9 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         _ => {
             let cancel = cx.cancel.clone();
             let value = cancel.run(cx.functions.call(function, args)).await??;
+            if function.name == "set_config" {
+                cx.refresh_settings();
+            }
             if matches!(
                 function.name,
                 "pg_advisory_lock" | "pg_advisory_lock_shared" | "pg_advisory_xact_lock" | "pg_advisory_xact_lock_shared"

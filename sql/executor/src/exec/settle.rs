@@ -12,9 +12,10 @@ use super::context::ExecContext;
 use super::eval::{EvalCx, eval};
 use super::{walk, weight};
 use crate::functions::{FunctionBody, Volatility};
-use crate::plan::expr::Expr;
+use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::children_mut;
 use crate::plan::node::{AggregateCall, Node, Plan, Scan};
+use crate::plan::routine::Callee;
 
 /// Plans that cost less are run as they are: they have few rows, and a copy would cost more than it spares.
 const COST_MIN: f64 = if cfg!(test) { 0.0 } else { 10.0 };
@@ -83,12 +84,38 @@ fn look(expr: &Expr) -> Look {
     all
 }
 
+/// Whether a call can change the settings that stable functions read.
+fn may_change_settings(expr: &Expr) -> bool {
+    match expr {
+        Expr::ExecutorCall { function, args, .. } => function.0.name == "set_config" || is_volatile_routine(*function, args),
+        Expr::Subquery { volatile, .. } => *volatile,
+        _ => false,
+    }
+}
+
+fn is_volatile_routine(function: FunctionRef, args: &[Expr]) -> bool {
+    function.0.volatility == Volatility::Volatile && Callee::of_call(function, args).is_some()
+}
+
+/// Whether a node runs a volatile routine that is none of its expressions: a trigger, or a function in FROM.
+fn may_run_routine(node: &Node) -> bool {
+    let table = match node {
+        Node::FunctionScan { function, args, .. } => return is_volatile_routine(*function, args),
+        Node::Insert(insert) => &insert.table,
+        Node::Update(update) => &update.table,
+        Node::Delete(delete) => &delete.table,
+        Node::Merge(merge) => &merge.table,
+        _ => return false,
+    };
+    !table.triggers.list.is_empty()
+}
+
 /// A plan for one run, if something in `plan` can be settled for it.
 pub fn settled(plan: &Arc<Plan>, cx: &mut ExecContext<'_>) -> Option<Arc<Plan>> {
     if plan.cost < COST_MIN {
         return None;
     }
-    let (mut found, mut depth) = (false, 0);
+    let (mut found, mut depth, mut changes_settings) = (false, 0, false);
     walk::any_node(plan, &mut |node| {
         // Their own expressions are not settled.
         let stays = matches!(node.node, Node::Values { .. } | Node::Insert(_) | Node::Update(_) | Node::Delete(_) | Node::Merge(_));
@@ -96,10 +123,12 @@ pub fn settled(plan: &Arc<Plan>, cx: &mut ExecContext<'_>) -> Option<Arc<Plan>> 
             let of = look(expr);
             found |= of.has_fixed && !stays;
             depth = depth.max(of.depth);
+            changes_settings |= walk::any(expr, &mut may_change_settings);
         });
+        changes_settings |= may_run_routine(&node.node);
         false
     });
-    if !found || depth > DEPTH_MAX || plan.depth() > DEPTH_MAX {
+    if !found || changes_settings || depth > DEPTH_MAX || plan.depth() > DEPTH_MAX {
         return None;
     }
     let mut copy = Plan::clone(plan);

@@ -204,7 +204,7 @@ pub(super) fn kv_micros(kv: &dyn Kv) -> i64 {
 }
 
 /// What functions see, but for the table of all settings.
-fn view(settings: &Settings, database: &str, pid: i32) -> SessionView {
+pub(super) fn view(settings: &Settings, database: &str, pid: i32) -> SessionView {
     let get = |name: &str| settings.get(name).unwrap_or_default();
     let user = &settings.identity().current().name;
     SessionView {

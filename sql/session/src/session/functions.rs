@@ -19,7 +19,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::ExecutorFunctions;
-use crate::functions::FunctionDef;
+use crate::functions::{FunctionDef, SessionView};
 use crate::types::{DataType, Datum};
 
 /// What such functions are lent for one batch.
@@ -31,6 +31,8 @@ pub struct SessionFunctions {
     pub role: Oid,
     /// `set_config` calls: name, value (`None`: reset), local. Applied by the session after the batch.
     changes: Vec<(String, Option<String>, bool)>,
+    /// The last value in `changes` of each setting, by its name in lower case.
+    pending: std::collections::BTreeMap<String, Option<String>>,
     /// The session's settings, as of their last change.
     pub(super) settings: Arc<Mutex<Settings>>,
     /// Warnings to send after the batch.
@@ -58,6 +60,7 @@ impl SessionFunctions {
             pid,
             role,
             changes: vec![],
+            pending: Default::default(),
             settings: Arc::default(),
             warnings: vec![],
             database,
@@ -81,18 +84,43 @@ impl SessionFunctions {
 
     /// Settings that the batch changed.
     pub fn take_changes(&mut self) -> Vec<(String, Option<String>, bool)> {
+        self.pending.clear();
         std::mem::take(&mut self.changes)
     }
 
     /// `set_config`: answers the new value as SHOW will print it. A value that is refused fails the statement when the change is applied.
     fn set_config(&mut self, name: &str, value: Option<&str>, local: bool) -> Datum {
         self.changes.push((name.to_owned(), value.map(str::to_owned), local));
+        self.pending.insert(name.to_ascii_lowercase(), value.map(str::to_owned));
         let mut after = self.settings.lock().clone();
         let changed = match value {
             Some(value) => after.set(name, value),
             None => after.reset(name),
         };
         Datum::text(changed.and_then(|name| after.get(&name)).unwrap_or_else(|_| value.unwrap_or_default().to_owned()))
+    }
+
+    /// `view` with the `set_config` calls that the session has not applied yet. A value that is refused is left out.
+    pub(in crate::session) fn with_pending_changes(&self, view: &SessionView) -> Option<Arc<SessionView>> {
+        if self.changes.is_empty() {
+            return None;
+        }
+        let mut after = self.settings.lock().clone();
+        let mut shown = view.settings.clone();
+        // Only the last value of each setting counts, and a statement can make a call for each of its rows.
+        for (name, value) in &self.pending {
+            let changed = match value {
+                Some(value) => after.set(name, value),
+                None => after.reset(name),
+            };
+            if let Ok((name, value)) = changed.and_then(|name| after.get(&name).map(|value| (name, value))) {
+                shown.insert(name.to_ascii_lowercase(), value);
+            }
+        }
+        let changed = super::environment::view(&after, &view.database, self.pid);
+        let moves_path = self.pending.contains_key("search_path");
+        let search_path = if moves_path { changed.search_path } else { view.search_path.clone() };
+        Some(Arc::new(SessionView { settings: shown, search_path, seeded: view.seeded.clone(), client: view.client.clone(), ..changed }))
     }
 
     /// `pg_cancel_backend` and `pg_terminate_backend`: whether there was somebody to tell.
@@ -153,6 +181,10 @@ impl SessionFunctions {
 
 #[async_trait]
 impl ExecutorFunctions for SessionFunctions {
+    fn changed_settings(&mut self, seen: &Arc<SessionView>) -> Option<Arc<SessionView>> {
+        self.with_pending_changes(seen)
+    }
+
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.newer_catalog.as_ref()
     }

@@ -48,6 +48,14 @@ pub struct StatementTriggers {
     begun: Vec<(Oid, TriggerEvent)>,
     queue: Option<Box<EventQueue>>,
     captures: Vec<TransitionCapture>,
+    transitions: transition::Transitions,
+}
+
+impl StatementTriggers {
+    /// The session's settings have changed.
+    pub(crate) fn forget_settings(&mut self) {
+        self.is_replica = None;
+    }
 }
 
 /// The trigger state of a transaction, which nested statements share. A savepoint keeps a copy.

@@ -17,7 +17,7 @@ use crate::exec::dml::key_changes::KeyChanges;
 use crate::exec::fk::DeferredChecks;
 use crate::exec::routine::{Borrowed, Returned, RoutineCall};
 use crate::exec::sequence::Sequences;
-use crate::functions::FunctionDef;
+use crate::functions::{FunctionDef, SessionView};
 use crate::session::Session;
 use crate::session::block::on_enough_stack;
 use crate::types::Datum;
@@ -94,6 +94,11 @@ impl ExecutorFunctions for Caller<'_> {
 
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {
         self.session.env.functions.call(function, args).await
+    }
+
+    fn changed_settings(&mut self, seen: &Arc<SessionView>) -> Option<Arc<SessionView>> {
+        let env = &self.session.env;
+        env.functions.with_pending_changes(&env.view).or_else(|| (!Arc::ptr_eq(&env.view, seen)).then(|| env.view.clone()))
     }
 
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {

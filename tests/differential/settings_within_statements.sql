@@ -1,0 +1,45 @@
+-- A setting that a statement changes is visible to the rest of that statement.
+SET my.tenant = 'old';
+CREATE TABLE item (id int, tenant text DEFAULT current_setting('my.tenant'));
+INSERT INTO item VALUES (1, 'x'), (2, 'y'), (3, 'x');
+SELECT set_config('my.tenant', 'x', true), current_setting('my.tenant');
+SELECT current_setting('my.tenant'), set_config('my.tenant', 'x', true), current_setting('my.tenant'), set_config('my.tenant', 'y', true), current_setting('my.tenant');
+SELECT current_setting('my.tenant');
+WITH c AS (SELECT set_config('my.tenant', 'x', true)) SELECT id FROM c, item WHERE tenant = current_setting('my.tenant') ORDER BY 1;
+WITH c AS MATERIALIZED (SELECT set_config('my.tenant', 'y', true)) SELECT (SELECT array_agg(id) FROM item WHERE tenant = current_setting('my.tenant')) FROM c;
+WITH c AS (SELECT set_config('my.tenant', 'z', true)) INSERT INTO item (id) SELECT 4 FROM c RETURNING tenant;
+SELECT set_config('TimeZone', 'Asia/Tokyo', true), timestamptz '2024-01-01 00:00+00'::text;
+CREATE FUNCTION enter(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN set_config('my.tenant', t, true); END $$;
+SELECT enter(id::text), current_setting('my.tenant') FROM item ORDER BY id;
+SELECT set_config('my.tenant', id::text, true), current_setting('my.tenant') FROM generate_series(1, 3) AS id;
+SELECT e, current_setting('my.tenant') FROM enter('from') AS e;
+UPDATE item SET tenant = enter('u') WHERE id = 4 RETURNING current_setting('my.tenant');
+-- The same for what its triggers change.
+CREATE TABLE memo (id int, author text DEFAULT current_setting('my.author', true));
+CREATE TABLE log (id int);
+CREATE FUNCTION name_author() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM set_config('my.author', 'bob', true); RETURN NULL; END $$;
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO log VALUES (NEW.id); RETURN NULL; END $$;
+CREATE TRIGGER name_author BEFORE INSERT ON memo EXECUTE FUNCTION name_author();
+CREATE TRIGGER audit AFTER INSERT ON memo FOR EACH ROW WHEN (current_setting('my.author', true) = 'bob') EXECUTE FUNCTION audit();
+INSERT INTO memo VALUES (1) RETURNING author;
+SELECT * FROM log;
+CREATE FUNCTION become_replica() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN SET LOCAL session_replication_role = replica; RETURN NEW; END $$;
+CREATE TRIGGER become_replica BEFORE INSERT ON memo FOR EACH ROW EXECUTE FUNCTION become_replica();
+INSERT INTO memo VALUES (2);
+SELECT * FROM log;
+-- An inlined function has neither the modifier nor the collation of its body.
+CREATE FUNCTION cents(x numeric) RETURNS numeric LANGUAGE sql IMMUTABLE AS 'SELECT x::numeric(10,2)';
+CREATE TABLE price AS SELECT cents(1.234) AS n;
+INSERT INTO price VALUES (1.2345) RETURNING n;
+CREATE FUNCTION english(x text) RETURNS text LANGUAGE sql AS 'SELECT x COLLATE "en-x-icu"';
+CREATE FUNCTION fixed(x text) RETURNS text LANGUAGE sql AS 'SELECT ''a''::text';
+CREATE FUNCTION ascii_only(x text) RETURNS text LANGUAGE sql AS 'SELECT x COLLATE "C"';
+CREATE FUNCTION second_first(x text, y text) RETURNS boolean LANGUAGE sql AS 'SELECT y < ''B''';
+SELECT english('a') < 'B', fixed('z' COLLATE "en-x-icu") < 'B', lower(ascii_only('É')), second_first('x' COLLATE "en-x-icu", 'a');
+CREATE FUNCTION same(x int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT x';
+SELECT id FROM item GROUP BY same(id);
+SELECT DISTINCT id FROM item ORDER BY same(id);
+SELECT same(id) FROM item GROUP BY same(id) ORDER BY same(id);
+CREATE UNIQUE INDEX ON item (same(id));
+INSERT INTO item VALUES (1, 'n');
+SELECT tenant FROM item WHERE same(id) = 1;
