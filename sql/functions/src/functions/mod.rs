@@ -59,6 +59,7 @@ pub use registry::{
 };
 pub use resolve::{ResolvedCall, ResolvedOperator, cast_by_function_name, packed_type, resolve_function, resolve_operator};
 pub use search::token_dictionaries;
+pub use search::vector_of_texts;
 pub use sets::{LazyRows, ORDINALITY, lazy as lazy_rows};
 pub use strings::{quote_ident, quote_literal};
 pub use system::information_schema::TypeFacts;

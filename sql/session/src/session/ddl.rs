@@ -58,6 +58,7 @@ impl Session {
     pub(super) async fn ddl(&mut self, ddl: &Ddl, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
         let prepared = self.with_prepared_query(ddl).await?;
         let ddl = prepared.as_ref().unwrap_or(ddl);
+        self.refuse_transition_tables(ddl)?;
         if let Ddl::SplitAt { relation, index, change, rows } = ddl {
             if !self.is_superuser() {
                 return Err(refused("must be superuser to split ranges"));

@@ -550,9 +550,11 @@ impl Session {
     }
 
     /// Sync: the end of an implicit transaction.
-    pub async fn sync(&mut self, _sink: &mut dyn ResultSink) -> Result<()> {
+    pub async fn sync(&mut self, sink: &mut dyn ResultSink) -> Result<()> {
         let types = self.env.types.clone();
-        own::within(&types, pin!(self.sync_message())).await
+        let outcome = own::within(&types, pin!(self.sync_message())).await;
+        // Deferred triggers have run at the commit.
+        if self.env.routines.notices.is_empty() { outcome } else { Box::pin(self.send_queued_notices(sink)).await.and(outcome) }
     }
 
     async fn sync_message(&mut self) -> Result<()> {

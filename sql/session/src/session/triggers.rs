@@ -1,5 +1,6 @@
 //! Triggers around schema changes: those of TRUNCATE, and the changes that a table refuses while triggers work on it.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -35,6 +36,23 @@ fn changes_rows(old: &RelationDescriptor, new: Option<&Arc<RelationDescriptor>>)
 }
 
 impl Session {
+    /// The query of CREATE TABLE AS runs without the transition tables, and would read a table of the same name in place of one.
+    pub(super) fn refuse_transition_tables(&self, ddl: &Ddl) -> Result<()> {
+        let (Some(names), Ddl::CreateTableAs(create)) = (&self.env.routines.transition, ddl) else { return Ok(()) };
+        let crate::front::Statement::Query { ast: query, .. } = &create.query.statement else { return Ok(()) };
+        let is_transition = |name: &sqlparser::ast::ObjectName| match &name.0[..] {
+            [only] => only.as_ident().is_some_and(|only| [&names.old, &names.new].into_iter().flatten().any(|name| *name == only.value)),
+            _ => false,
+        };
+        let find = |name: &sqlparser::ast::ObjectName| if is_transition(name) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+        if crate::front::with_stack(create.query.depth, || sqlparser::ast::visit_relations(&**query, find)).is_break() {
+            return Err(
+                SqlError::unsupported("CREATE TABLE AS over a transition table").hint("Create the table, then use INSERT ... SELECT.")
+            );
+        }
+        Ok(())
+    }
+
     /// The relations with TRUNCATE triggers that a statement empties, in the order in which those fire.
     pub(super) async fn truncate_triggers(&mut self, ddl: &Ddl) -> Result<Vec<Oid>> {
         let Ddl::Truncate(truncate) = ddl else { return Ok(Vec::new()) };

@@ -113,12 +113,19 @@ pub struct StatementChecks {
     parents: Parents,
     changes: Vec<ParentChange>,
     known: regional::Known,
+    /// Rounds of actions that have changed keys.
+    rounds: usize,
 }
 
 impl StatementChecks {
     /// Whether the statement has left no work.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty() && self.checks.is_empty() && self.parents.is_empty()
+    }
+
+    /// Whether parent keys have changed whose actions have not run.
+    pub(crate) fn has_actions(&self) -> bool {
+        !self.changes.is_empty()
     }
 }
 
@@ -160,6 +167,10 @@ impl DeferredChecks {
     pub fn is_empty(&self) -> bool {
         self.checks.is_empty() && !self.triggers.has_deferred()
     }
+    /// How many checks of keys and exclusion constraints are put off.
+    pub(crate) fn key_checks(&self) -> usize {
+        self.checks.len()
+    }
     /// Forgets the checks, and keeps what SET CONSTRAINTS has said.
     pub fn forget_checks(&mut self) {
         self.checks.clear();
@@ -174,7 +185,11 @@ impl DeferredChecks {
 /// Makes all deferred checks (`only_immediate`: those of constraints that are no longer deferred). Called before commit and by SET CONSTRAINTS … IMMEDIATE.
 pub async fn run_deferred(only_immediate: bool, cx: &mut ExecContext<'_>) -> Result<()> {
     while !cx.deferred.is_empty() {
-        run_deferred_checks(only_immediate, cx).await?;
+        if only_immediate || !cx.deferred.triggers.has_deferred() {
+            run_deferred_checks(only_immediate, cx).await?;
+        } else {
+            cx.txn.begin_statement();
+        }
         // Triggers may defer more checks and events.
         let triggers: futures::future::BoxFuture<'_, Result<()>> = Box::pin(trigger::fire_deferred(!only_immediate, cx));
         triggers.await?;
@@ -193,6 +208,31 @@ async fn run_deferred_checks(only_immediate: bool, cx: &mut ExecContext<'_>) -> 
     // A child that vanished in the meantime needs no parent: what is checked is the state now.
     let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(make_checks(now, Parents::default(), true, cx));
     checks.await
+}
+
+/// The deferred checks of a transaction that commits, which deferred triggers take turns with.
+#[derive(Default)]
+pub(crate) struct DueChecks {
+    rest: imbl::Vector<Check>,
+    made: usize,
+}
+
+impl DueChecks {
+    pub fn take(cx: &mut ExecContext<'_>) -> Self {
+        DueChecks { rest: std::mem::take(&mut cx.deferred.checks), made: 0 }
+    }
+
+    /// Makes those of the first `count` checks that are not made yet.
+    pub async fn make_first(&mut self, count: usize, cx: &mut ExecContext<'_>) -> Result<()> {
+        let due = count.saturating_sub(self.made).min(self.rest.len());
+        if due == 0 {
+            return Ok(());
+        }
+        self.made += due;
+        let checks = self.rest.slice(..due).into_iter().collect();
+        cx.txn.begin_statement();
+        make_checks(checks, Parents::default(), true, cx).await
+    }
 }
 
 /// Notes a new row.
@@ -356,24 +396,41 @@ pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
 }
 
 async fn finish_checks(cx: &mut ExecContext<'_>) -> Result<()> {
-    // Actions are statements of their own: they also reach the rows that this one has written.
-    cx.state.written = Default::default();
-    let mut rounds = 0;
-    while rounds < ROUNDS_MAX && !cx.state.checks.changes.is_empty() {
-        cx.cancel.go_on().await?;
-        let changes = std::mem::take(&mut cx.state.checks.changes);
-        rounds += usize::from(changes.iter().any(|change| change.new.is_some()));
-        // The children are read by plain reads, which must see what the statement wrote.
-        cx.txn.begin_statement();
-        let affected = cx.state.affected;
-        actions::run(changes, cx).await?;
-        cx.state.affected = affected;
+    while cx.state.checks.has_actions() {
+        run_actions(cx).await?;
     }
-    if !cx.state.checks.changes.is_empty() {
+    cx.state.checks.rounds = 0;
+    run_checks(cx).await
+}
+
+/// Runs one round of actions: those of the parent keys that have changed so far.
+pub(crate) async fn run_actions(cx: &mut ExecContext<'_>) -> Result<()> {
+    let changes = std::mem::take(&mut cx.state.checks.changes);
+    if changes.is_empty() {
+        return Ok(());
+    }
+    if cx.state.checks.rounds == ROUNDS_MAX {
         return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("foreign key actions did not end within {ROUNDS_MAX} rounds")));
     }
-    let StatementChecks { checks, mut parents, known, .. } = std::mem::take(&mut cx.state.checks);
-    cx.state.checks.known = known;
+    cx.state.checks.rounds += usize::from(changes.iter().any(|change| change.new.is_some()));
+    cx.cancel.go_on().await?;
+    // Actions are statements of their own: they also reach the rows that this one has written.
+    cx.state.written = Default::default();
+    // The children are read by plain reads, which must see what the statement wrote.
+    cx.txn.begin_statement();
+    let affected = cx.state.affected;
+    actions::run(changes, cx).await?;
+    cx.state.affected = affected;
+    Ok(())
+}
+
+/// Makes the checks that are noted so far, or hands them to the transaction.
+pub(crate) async fn run_checks(cx: &mut ExecContext<'_>) -> Result<()> {
+    let (checks, mut parents) = (std::mem::take(&mut cx.state.checks.checks), std::mem::take(&mut cx.state.checks.parents));
+    if checks.is_empty() && parents.is_empty() {
+        return Ok(());
+    }
+    cx.state.written = Default::default();
     let put_off = parents.put_off(cx);
     cx.deferred.checks.extend(put_off.into_iter().map(|(key, values)| Check::ParentExists { key, values }));
     let (deferred, now): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| cx.deferred.is_deferred(check));

@@ -1,16 +1,14 @@
 //! The trigger functions of `pg_catalog`.
 
 use super::Firing;
-use crate::catalog::descriptor::{ColumnDescriptor, Oid};
+use crate::catalog::descriptor::ColumnDescriptor;
 use crate::catalog::trigger::{BuiltinTrigger, TriggerEvent, TriggerTiming, row_columns};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::ExecContext;
 use crate::exec::value;
-use crate::functions::{FunctionBody, function_by_oid};
+use crate::functions::vector_of_texts;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
-/// `to_tsvector(regconfig, text)`
-const TO_TSVECTOR: Oid = 3745;
 const TSVECTOR: DataType = DataType(3614);
 const REGCONFIG: DataType = DataType(3734);
 
@@ -70,10 +68,7 @@ fn update_tsvector(firing: &Firing<'_>, by_column: bool, assigned: &[String], cx
     }
     let mut row = new.to_vec();
     if firing.event == TriggerEvent::Insert || sources.iter().any(|source| assigned.contains(source)) {
-        let Some(FunctionBody::Scalar(to_tsvector)) = function_by_oid(TO_TSVECTOR).map(|function| function.body) else {
-            return Err(SqlError::internal("to_tsvector is missing"));
-        };
-        row[target] = to_tsvector(&mut cx.eval().functions, &[configuration, Datum::text(texts.join(" "))])?;
+        row[target] = vector_of_texts(&configuration, &texts)?;
     }
     Ok(row)
 }

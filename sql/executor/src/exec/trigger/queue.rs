@@ -2,14 +2,16 @@
 //!
 //! An event is a row of a log that spills. It names its relation and its trigger by OID, and has its own copies of `OLD` and `NEW`.
 //!
-//! In PostgreSQL foreign keys are triggers too, whose names begin with `RI_ConstraintTrigger`. Here their work is done for all rows at once: after the row
-//! triggers whose names sort before theirs, and before all others.
+//! In PostgreSQL foreign keys are triggers too, whose names begin with `RI_ConstraintTrigger`. Here their work is done for all rows of one level at once:
+//! after the row triggers whose names sort before theirs, and before all others. The rows that their actions change are the next level.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+
 use super::row_log::RowLog;
-use super::transition::{TransitionTables, Transitions};
+use super::transition::{self, TransitionTables};
 use super::{Firing, TableInUse};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::trigger::{Trigger, TriggerEvent};
@@ -19,17 +21,17 @@ use crate::exec::fk;
 use crate::exec::spill::BatchLog;
 use crate::types::Datum;
 
-/// Relation, trigger, event, number in the statement, OLD, NEW.
-const EVENT_WIDTH: usize = 6;
+/// Relation, trigger, event, number in the statement, generation of its transition tables, OLD, NEW.
+const EVENT_WIDTH: usize = 7;
 const FOREIGN_KEY_TRIGGERS: &str = "RI_ConstraintTrigger";
 
 /// The AFTER events of a running statement.
 pub(super) struct EventQueue {
-    /// `None` while the triggers that precede the foreign keys fire.
+    /// The events of the next level.
     log: Option<RowLog>,
     count: i64,
-    /// The number of the last event of each statement trigger. Foreign key actions and CTEs may queue several, and only that one fires.
-    last: BTreeMap<(Oid, TriggerEvent), i64>,
+    /// The number of the last event of each statement trigger and generation. Foreign key actions and CTEs may queue several, and only that one fires.
+    last: BTreeMap<(Oid, TriggerEvent, i64), i64>,
     /// An event's trigger precedes the foreign keys.
     has_early: bool,
 }
@@ -39,6 +41,8 @@ pub(super) struct DeferredEvents {
     log: BatchLog,
     /// Their relations, and the partitioned tables of those.
     pub relations: Vec<Oid>,
+    /// How many key checks the transaction had deferred before them.
+    checks_before: usize,
 }
 
 /// [`DeferredEvents`] that are being collected.
@@ -61,8 +65,6 @@ enum Pass {
 /// One run through event logs.
 #[derive(Default)]
 struct Dispatch {
-    last: BTreeMap<(Oid, TriggerEvent), i64>,
-    transitions: Transitions,
     deferring: Deferring,
     /// The transaction commits, so no event is deferred again.
     is_commit: bool,
@@ -78,12 +80,21 @@ pub(super) fn push(firing: &Firing<'_>, cx: &mut ExecContext<'_>) -> Result<()> 
     let mut queue = cx.state.triggers.queue.take().unwrap_or_else(new);
     queue.count += 1;
     queue.has_early |= precedes_foreign_keys(firing.trigger);
+    let generation = cx.state.triggers.transitions.generation(firing.relation.id, firing.event) as i64;
     if !firing.trigger.for_each_row {
-        queue.last.insert((firing.trigger.id, firing.event), queue.count);
+        queue.last.insert((firing.trigger.id, firing.event, generation), queue.count);
     }
     let record = |row: Option<&[Datum]>| row.map_or(Datum::Null, |row| Datum::Record(row.into()));
     let (relation, trigger) = (Datum::Oid(firing.relation.id), Datum::Oid(firing.trigger.id));
-    let event = [relation, trigger, Datum::Char(firing.event as u8), Datum::Int8(queue.count), record(firing.old), record(firing.new)];
+    let event = [
+        relation,
+        trigger,
+        Datum::Char(firing.event as u8),
+        Datum::Int8(queue.count),
+        Datum::Int8(generation),
+        record(firing.old),
+        record(firing.new),
+    ];
     let pushed = queue.log.get_or_insert_with(|| RowLog::new(EVENT_WIDTH, cx)).push(event);
     cx.state.triggers.queue = Some(queue);
     pushed
@@ -91,36 +102,29 @@ pub(super) fn push(firing: &Firing<'_>, cx: &mut ExecContext<'_>) -> Result<()> 
 
 /// Ends a statement that has written rows: foreign key actions, constraint checks and AFTER triggers.
 pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
-    let mut early = None;
-    if cx.state.triggers.queue.as_ref().is_some_and(|queue| queue.has_early) && !cx.state.checks.is_empty() {
-        early = Box::pin(fire_early(cx)).await?;
+    if cx.state.triggers.queue.is_none() && !cx.state.checks.has_actions() {
+        return fk::finish_statement(cx).await;
+    }
+    let levels: BoxFuture<'_, Result<()>> = Box::pin(finish_levels(cx));
+    levels.await
+}
+
+async fn finish_levels(cx: &mut ExecContext<'_>) -> Result<()> {
+    let mut dispatch = Dispatch::default();
+    loop {
+        let queue = cx.state.triggers.queue.as_mut();
+        match queue.and_then(|queue| Some((queue.log.take()?, std::mem::take(&mut queue.has_early)))) {
+            Some((log, has_early)) => dispatch.run_level(&log.finish()?, has_early, cx).await?,
+            // No trigger can see the state in between, so the checks wait for the last action.
+            None if cx.state.checks.has_actions() => fk::run_actions(cx).await?,
+            None => break,
+        }
     }
     fk::finish_statement(cx).await?;
-    match cx.state.triggers.queue.take() {
-        Some(queue) => Box::pin(fire_rest(early, queue, cx)).await,
-        None => Ok(()),
-    }
-}
-
-/// Fires the events that precede the foreign keys, and returns the log that has them.
-async fn fire_early(cx: &mut ExecContext<'_>) -> Result<Option<BatchLog>> {
-    let Some(log) = cx.state.triggers.queue.as_mut().and_then(|queue| queue.log.take()) else { return Ok(None) };
-    let (log, mut dispatch) = (log.finish()?, Dispatch::default());
-    dispatch.run(&log, Pass::Early, cx).await?;
-    dispatch.finish(cx)?;
-    Ok(Some(log))
-}
-
-async fn fire_rest(early: Option<BatchLog>, queue: Box<EventQueue>, cx: &mut ExecContext<'_>) -> Result<()> {
-    let transitions = Transitions::of(std::mem::take(&mut cx.state.triggers.captures))?;
-    let mut dispatch = Dispatch { last: queue.last, transitions, ..Dispatch::default() };
-    if let Some(log) = early {
-        dispatch.run(&log, Pass::Late, cx).await?;
-    }
-    if let Some(log) = queue.log {
-        dispatch.run(&log.finish()?, Pass::All, cx).await?;
-    }
-    dispatch.finish(cx)
+    cx.state.triggers.queue = None;
+    cx.state.triggers.captures.clear();
+    cx.state.triggers.transitions = Default::default();
+    Ok(())
 }
 
 /// Fires the deferred events: all of them at a commit, else those whose constraints have become immediate.
@@ -132,18 +136,36 @@ pub(crate) async fn fire_deferred(is_commit: bool, cx: &mut ExecContext<'_>) -> 
             cx.deferred.triggers.in_use.push(TableInUse { table: *relation, is_batched: false });
         }
     }
-    let mut outcome = Ok(());
-    for events in deferred.into_iter().collect::<Vec<_>>() {
-        outcome = dispatch.run(&events.log, Pass::All, cx).await;
-        if outcome.is_err() {
-            break;
-        }
-    }
+    let outcome = dispatch.run_deferred(deferred.into_iter().collect(), cx).await;
     cx.deferred.triggers.in_use.truncate(in_use);
     outcome.and_then(|()| dispatch.finish(cx))
 }
 
 impl Dispatch {
+    /// Fires the events of one level, with one round of foreign key work in its place among them.
+    async fn run_level(&mut self, log: &BatchLog, has_early: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+        let mut rest = Pass::All;
+        if has_early && !cx.state.checks.is_empty() {
+            self.run(log, Pass::Early, cx).await?;
+            self.finish(cx)?;
+            rest = Pass::Late;
+        }
+        fk::run_actions(cx).await?;
+        fk::run_checks(cx).await?;
+        self.run(log, rest, cx).await?;
+        self.finish(cx)
+    }
+
+    /// At a commit, the deferred key checks and the events take turns in the order in which their statements ran.
+    async fn run_deferred(&mut self, deferred: Vec<Arc<DeferredEvents>>, cx: &mut ExecContext<'_>) -> Result<()> {
+        let mut checks = if self.is_commit { fk::DueChecks::take(cx) } else { fk::DueChecks::default() };
+        for events in deferred {
+            checks.make_first(events.checks_before, cx).await?;
+            self.run(&events.log, Pass::All, cx).await?;
+        }
+        checks.make_first(usize::MAX, cx).await
+    }
+
     async fn run(&mut self, log: &BatchLog, pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
         for index in 0..log.len() {
             let Some(batch) = log.get(index)? else { break };
@@ -156,14 +178,17 @@ impl Dispatch {
     }
 
     async fn fire(&mut self, stored: &[Datum], pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
-        let [Datum::Oid(relation), Datum::Oid(trigger), Datum::Char(event), Datum::Int8(number), old, new] = stored else {
+        let [Datum::Oid(relation), Datum::Oid(trigger), Datum::Char(event), Datum::Int8(number), Datum::Int8(generation), old, new] =
+            stored
+        else {
             return Err(SqlError::internal("a damaged trigger event"));
         };
         let event = *TriggerEvent::ALL.get(usize::from(*event)).ok_or_else(|| SqlError::internal("an unknown trigger event"))?;
         // The events of a dropped trigger are dropped with it.
         let Some(relation) = cx.catalog.relations.get(relation).cloned() else { return Ok(()) };
         let Some(trigger) = relation.triggers.list.iter().find(|candidate| candidate.id == *trigger) else { return Ok(()) };
-        let is_superseded = self.last.get(&(trigger.id, event)).is_some_and(|last| last != number);
+        let last = cx.state.triggers.queue.as_ref().and_then(|queue| queue.last.get(&(trigger.id, event, *generation)));
+        let is_superseded = last.is_some_and(|last| last != number);
         if is_superseded || (pass != Pass::All && (pass == Pass::Early) != precedes_foreign_keys(trigger)) {
             return Ok(());
         }
@@ -176,7 +201,7 @@ impl Dispatch {
             return self.deferring.log.get_or_insert_with(|| RowLog::new(EVENT_WIDTH, cx)).push(stored.iter().cloned());
         }
         let transition = match trigger.has_transition_table() {
-            true => self.transitions.get(relation.id, event, cx),
+            true => transition::tables(relation.id, event, *generation as usize, cx)?,
             false => TransitionTables::default(),
         };
         let firing = Firing { relation: &relation, trigger, event, old: fields(old), new: fields(new) };
@@ -184,9 +209,10 @@ impl Dispatch {
     }
 
     /// Hands the events that were deferred to the transaction.
-    fn finish(self, cx: &mut ExecContext<'_>) -> Result<()> {
-        if let Some(log) = self.deferring.log {
-            cx.deferred.triggers.deferred.push_back(Arc::new(DeferredEvents { log: log.finish()?, relations: self.deferring.relations }));
+    fn finish(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        if let Deferring { log: Some(log), relations } = std::mem::take(&mut self.deferring) {
+            let events = DeferredEvents { log: log.finish()?, relations, checks_before: cx.deferred.key_checks() };
+            cx.deferred.triggers.deferred.push_back(Arc::new(events));
         }
         Ok(())
     }

@@ -180,13 +180,13 @@ impl TableTriggers {
         if triggers.peek().is_none() {
             return Ok(Verdict::Proceed(None));
         }
-        if let Some(new) = &mut new {
-            // Generated columns are computed after the triggers.
-            let columns = table_of(&self.table)?.columns.iter().zip(new.iter_mut());
-            columns.filter(|(column, _)| column.generated.is_some() && !column.hidden).for_each(|(_, value)| *value = Datum::Null);
-        }
         let (old, mut last) = (old.map(|row| holder.visible(row)), None);
-        for trigger in triggers {
+        for (at, trigger) in triggers.enumerate() {
+            if let Some(new) = new.as_mut().filter(|_| at == 0 || event == TriggerEvent::Update) {
+                // Generated columns are computed after the triggers. In an UPDATE, no trigger sees what another has put there.
+                let columns = table_of(&self.table)?.columns.iter().zip(new.iter_mut());
+                columns.filter(|(column, _)| column.generated.is_some() && !column.hidden).for_each(|(_, value)| *value = Datum::Null);
+            }
             let proposed = new.as_deref().map(|row| holder.visible(row));
             let firing = Firing { relation: &holder.relation, trigger, event, old: old.as_deref(), new: proposed.as_deref() };
             if !firing.is_due(cx).await? {

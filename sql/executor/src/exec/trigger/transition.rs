@@ -3,6 +3,7 @@
 //! The rows have the columns of the relation that the statement names, also those of its partitions and inheritance children. A plan reads a transition
 //! table as a CTE with a reserved id.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::row_log::RowLog;
@@ -27,9 +28,9 @@ pub(super) struct TransitionCapture {
 #[derive(Clone, Default)]
 pub(super) struct TransitionTables(Option<Arc<(BatchLog, BatchLog)>>);
 
-/// The transition tables of a finished statement.
+/// The transition tables that the triggers of a statement have asked for, by generation.
 #[derive(Default)]
-pub(super) struct Transitions(Vec<(Oid, TriggerEvent, TransitionTables)>);
+pub(super) struct Transitions(BTreeMap<(Oid, TriggerEvent), Vec<TransitionTables>>);
 
 /// Adds a changed row of `relation` to its transition tables.
 pub(super) fn capture(relation: Oid, event: TriggerEvent, rows: [Option<Vec<Datum>>; 2], cx: &mut ExecContext<'_>) -> Result<()> {
@@ -46,20 +47,31 @@ pub(super) fn capture(relation: Oid, event: TriggerEvent, rows: [Option<Vec<Datu
 }
 
 impl Transitions {
-    pub fn of(captures: Vec<TransitionCapture>) -> Result<Self> {
-        let finish = |capture: TransitionCapture| {
-            let tables = TransitionTables(Some(Arc::new((capture.old.finish()?, capture.new.finish()?))));
-            Ok((capture.relation, capture.event, tables))
-        };
-        captures.into_iter().map(finish).collect::<Result<_>>().map(Transitions)
+    /// The generation of the tables that changes of this relation and event go to now.
+    pub fn generation(&self, relation: Oid, event: TriggerEvent) -> usize {
+        self.0.get(&(relation, event)).map_or(0, Vec::len)
     }
+}
 
-    /// Those of a relation and event. They are empty if the statement has changed no such row.
-    pub fn get(&self, relation: Oid, event: TriggerEvent, cx: &ExecContext<'_>) -> TransitionTables {
-        let empty = || BatchLog::new(0, &cx.memory, &cx.spill);
-        let found = self.0.iter().find(|(of, by, _)| (*of, *by) == (relation, event));
-        found.map_or_else(|| TransitionTables(Some(Arc::new((empty(), empty())))), |(.., tables)| tables.clone())
+/// The transition tables of an event. They are empty if the statement has changed no such row. As in PostgreSQL, the first trigger that gets
+/// them ends their capture: the rows that later foreign key actions change go to the next generation.
+pub(super) fn tables(relation: Oid, event: TriggerEvent, generation: usize, cx: &mut ExecContext<'_>) -> Result<TransitionTables> {
+    let triggers = &mut cx.state.triggers;
+    let finished = triggers.transitions.0.entry((relation, event)).or_default();
+    if let Some(tables) = finished.get(generation) {
+        return Ok(tables.clone());
     }
+    let empty = || BatchLog::new(0, &cx.memory, &cx.spill);
+    let logs = match triggers.captures.iter().position(|capture| (capture.relation, capture.event) == (relation, event)) {
+        Some(at) => {
+            let capture = triggers.captures.swap_remove(at);
+            (capture.old.finish()?, capture.new.finish()?)
+        }
+        None => (empty(), empty()),
+    };
+    let tables = TransitionTables(Some(Arc::new(logs)));
+    finished.push(tables.clone());
+    Ok(tables)
 }
 
 /// A batch of the running trigger's transition table that has the CTE id `table`.

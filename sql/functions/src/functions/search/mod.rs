@@ -76,6 +76,13 @@ fn add_lexemes(config: Config, document: &str, mut place: u32, out: &mut Vec<Lex
     Ok(place)
 }
 
+/// One `tsvector` of several texts. Each is parsed by itself, and the positions run on.
+pub fn vector_of_texts(config: &Datum, texts: &[&str]) -> Result<Datum> {
+    let (config, mut lexemes) = (Config::of(oid(config)?)?, Vec::new());
+    texts.iter().try_fold(0, |place, text| add_lexemes(config, text, place, &mut lexemes))?;
+    Ok(made(TsVector::of(lexemes)))
+}
+
 fn to_vector(config: Config, document: &str) -> Result<Datum> {
     let mut lexemes = Vec::new();
     add_lexemes(config, document, 0, &mut lexemes)?;

@@ -506,7 +506,10 @@ impl Host for BlockHost<'_> {
         });
         (self.again, self.session.env.routines.retries_outside) = (false, false);
         if commit {
-            self.session.commit().await?;
+            let committed = self.session.commit().await;
+            // Deferred triggers have run.
+            self.session.send_queued_notices(&mut *self.client).await?;
+            committed?;
         } else {
             self.session.abandon().await;
         }

@@ -66,6 +66,7 @@ impl Session {
         if commit == Commit::WithStatement {
             self.commit().await?;
         }
+        self.send_queued_notices(sink).await?;
         sink.complete(&format!("COPY {rows}")).await
     }
 
