@@ -74,10 +74,10 @@ pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
 fn advice(cause: RetryCause) -> &'static str {
     match cause {
         RetryCause::ReadChanged | RetryCause::ChangedBeforeLock => {
-            "To avoid the conflict, lock what will be changed when it is read (SELECT … FOR UPDATE), read only what is needed, or use READ COMMITTED."
+            "To avoid the conflict, lock what will be changed when it is read (SELECT … FOR UPDATE), read only what is needed, or use READ COMMITTED (ALTER DATABASE name SET default_transaction_isolation = 'read committed')."
         }
         RetryCause::WriteConflict => {
-            "To avoid the conflict, lock the row before it is read for the first time (SELECT … FOR UPDATE), or use READ COMMITTED."
+            "To avoid the conflict, lock the row before it is read for the first time (SELECT … FOR UPDATE), or use READ COMMITTED (ALTER DATABASE name SET default_transaction_isolation = 'read committed')."
         }
         RetryCause::TooManyReads => "To avoid the conflict, read less in one transaction that writes, or lock first what it changes.",
         RetryCause::RangeSplit => "Ranges are split rarely; there is nothing to avoid.",
