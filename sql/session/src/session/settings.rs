@@ -196,6 +196,7 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Bool,
         "Begins new transactions read-only and in the past, so that the nearest replica can answer.",
     ),
+    s("default_with_oids", "off", Kind::Fixed, "Always off. Dumps of PostgreSQL 11 and earlier set it."),
     // It warns of backslashes only where they escape, and in plain strings they never do.
     s("escape_string_warning", "on", Kind::Bool, "Warns of backslashes in ordinary strings."),
     s(
@@ -255,6 +256,7 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Enum(&["origin", "replica", "local"]),
         "Under replica, which only superusers may set, foreign keys are not enforced, and only REPLICA and ALWAYS triggers fire.",
     ),
+    s("ssl_renegotiation_limit", "0", Kind::Int(0, 0), "Always 0: TLS sessions are not renegotiated. Older drivers set it."),
     r("standard_conforming_strings", "on", Kind::Fixed, "Always on: a backslash escapes only in E'...' strings."),
     s("statement_timeout", "0", Kind::Millis, "Cancels a statement that has run this long."),
     s("superuser_reserved_connections", "3", Kind::ReadOnly, "How many of max_connections only superusers may use."),
@@ -717,6 +719,9 @@ fn normalise(def: &Setting, value: &str) -> Result<String> {
 }
 
 fn not_supported(def: &Setting, value: &str) -> SqlError {
+    if def.name == "default_with_oids" {
+        return SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "tables declared WITH OIDS are not supported");
+    }
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{} = \"{value}\" is not supported", def.name))
         .hint(format!("Only \"{}\" is true of this server.", def.default))
 }

@@ -1,0 +1,21 @@
+-- What dumps of old servers set, and 'now' and 'today' in definitions, which are evaluated once.
+set default_with_oids = false;
+show default_with_oids;
+set default_with_oids = true;
+set ssl_renegotiation_limit = 0;
+create table stamped (id int, at timestamptz default 'now', day date default 'today', due date check (due < 'tomorrow')) without oids;
+insert into stamped (id) values (1);
+insert into stamped (id) values (2);
+select count(distinct at), bool_and(at < now()), bool_and(day = at::date) from stamped;
+select pg_get_expr(adbin, adrelid) ~ '^''\d{4}-' from pg_attrdef where adrelid = 'stamped'::regclass;
+insert into stamped (due) values (current_date - 1) returning due < day;
+create view created as select 'now'::timestamptz as at;
+select at < now() from created;
+alter table stamped add later timestamptz default 'now', alter at set default 'now'::text::timestamptz;
+insert into stamped (id) values (3) returning at = now(), later < now();
+create index on stamped (id) where day >= 'yesterday';
+create domain past as timestamptz default 'now' check (value <= 'now');
+select now()::past;
+create table daily (day date) partition by range (day);
+create table recent partition of daily for values from ('yesterday') to ('tomorrow');
+insert into daily select day from stamped where id = 1;
