@@ -495,6 +495,68 @@ fn a_waiter_knows_the_types_of_the_row_that_it_gets() {
 }
 
 #[test]
+fn the_first_use_of_xmin_waits_for_writers_and_outlives_a_rollback() {
+    for level in LEVELS {
+        passes(&format!(
+            "{TABLE}
+            A: begin; update t set v = 1 where id = 1
+            B: begin isolation level {level}; select count(*) from log
+            B: select v from t where id = 1 and xmin is not null => waits
+            A: commit
+            B: ... => 1
+            B: rollback
+            A: begin; update t set v = 2 where id = 1
+            B: select v from t where id = 1 and xmin is not null => 1"
+        ));
+    }
+}
+
+#[test]
+fn of_two_updates_with_one_xmin_only_the_first_finds_its_row() {
+    for id in ["id = 1", "v = 0 and id < 2"] {
+        let update = format!("update t set v = 0 where {id} and xmin = (select version from seen) returning id");
+        passes(&format!(
+            "{TABLE}
+            S: create table seen (version xid)
+            S: insert into seen select xmin from t where id = 1
+            A: begin
+            A: {update} => 1
+            B: with changed as ({update}) select count(*) from changed => waits
+            A: commit
+            B: ... => 0"
+        ));
+    }
+}
+
+#[test]
+fn a_writer_with_an_older_snapshot_records_xmin() {
+    for level in LEVELS {
+        passes(&format!(
+            "{TABLE}
+            A: begin isolation level {level}; select * from t
+            S: select count(distinct xmin::text) from t => 1
+            A: update t set v = v where id = 1
+            A: commit
+            S: select count(distinct xmin::text) from t => 2"
+        ));
+    }
+}
+
+#[test]
+fn a_row_that_was_found_by_ctid_is_not_changed_after_another_update() {
+    for found in ["in (select ctid from t where v = 0)", "= any (array(select ctid from t where v = 0))"] {
+        passes(&format!(
+            "{TABLE}
+            A: begin; update t set v = 1 where id = 1
+            B: delete from t where ctid {found} => waits
+            A: commit
+            B: ...
+            S: select id from t => 1"
+        ));
+    }
+}
+
+#[test]
 fn a_write_through_a_view_locks_the_view() {
     for write in ["insert into v values (7, 7)", "update v set v = 7", "delete from v where v = 0"] {
         passes(&format!(

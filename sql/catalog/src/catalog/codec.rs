@@ -43,6 +43,9 @@ const TRIGGERS_FIELD: u32 = 4;
 /// The number of the field with the ids of a table's damaged indexes, since [`Version::GATEWAY_LEASES`].
 const DAMAGED_INDEXES_FIELD: u32 = 12;
 
+/// The number of the field with the mark of a table that records `xmin`, since [`super::xmin::SINCE`].
+const XMIN_FIELD: u32 = 17;
+
 /// The number of the field with the options of a relation's columns, or of a database's types, since [`OPTIONS_SINCE`].
 const OPTIONS_FIELD: u32 = 9;
 
@@ -187,7 +190,7 @@ stored_form! {
         zone: Option<Box<Zone>>,
         replica_identity: ReplicaIdentity,
     }
-    transient { column_order, triggers, within, on_commit }
+    transient { column_order, triggers, within, xmin_tracking, on_commit }
 }
 
 stored_form! {
@@ -348,6 +351,7 @@ impl Descriptor {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
                 writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
+                writer.field(super::xmin::SINCE, XMIN_FIELD, &relation.xmin_tracking)?;
                 writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &column_options(relation))?;
                 let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
                 let damaged: Vec<u32> = indexes.filter(|index| index.damaged).map(|index| index.id).collect();
@@ -371,6 +375,7 @@ impl Descriptor {
                 relation.own_columns_mut().iter_mut().for_each(|column| column.options = options.remove(&column.id).unwrap_or_default());
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;
                 relation.triggers = fields.take(TRIGGERS_FIELD)?;
+                relation.xmin_tracking = fields.take(XMIN_FIELD)?;
                 let damaged: Vec<u32> = fields.take(DAMAGED_INDEXES_FIELD)?;
                 if let RelationKind::Table(table) = &mut relation.kind {
                     table.indexes.iter_mut().for_each(|index| index.damaged = damaged.contains(&index.id));
@@ -488,6 +493,15 @@ mod tests {
             &[5, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
         ];
         assert_tail(Descriptor::Relation(Box::new(table)), &tail.concat());
+    }
+
+    #[test]
+    fn the_xmin_mark_is_stored_only_once_every_node_reads_it() {
+        let xmin_tracking = Some(crate::catalog::xmin::XminTracking { storage: 16_400, initial: 7 });
+        let marked = RelationDescriptor { xmin_tracking, ..relation(RelationKind::View(ViewDescriptor::default())) };
+        let marked = Descriptor::Relation(Box::new(marked));
+        assert_eq!(marked.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+        assert_eq!(Descriptor::from_stored(&marked.to_stored(crate::catalog::xmin::SINCE).unwrap()).unwrap(), marked);
     }
 
     #[test]

@@ -258,6 +258,8 @@ pub struct RelationDescriptor {
     pub zone: Option<Box<Zone>>,
     /// `REPLICA IDENTITY`: only shown.
     pub replica_identity: ReplicaIdentity,
+    /// See [`RelationDescriptor::initial_xmin`].
+    pub xmin_tracking: Option<super::xmin::XminTracking>,
     /// `ON COMMIT` of a temporary table. Never stored, like the table itself.
     pub on_commit: OnCommit,
 }
@@ -295,6 +297,7 @@ impl Default for RelationDescriptor {
             replica_identity: ReplicaIdentity::default(),
             column_order: Vec::new(),
             within: Vec::new(),
+            xmin_tracking: None,
             on_commit: OnCommit::default(),
         }
     }

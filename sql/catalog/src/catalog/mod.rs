@@ -28,6 +28,7 @@
 //!   locality       where data lives: regions, localities of tables, zones
 //!   collation      orders of texts
 //!   trigger        triggers of tables and views
+//!   xmin           tables that record which transaction wrote each row
 //!   types          types that users make
 //!   routine        functions and procedures of users
 //! ```
@@ -67,6 +68,7 @@ pub mod terms;
 pub mod trigger;
 pub mod types;
 pub mod uses;
+pub mod xmin;
 
 /// The former module of some descriptor types.
 #[deprecated(note = "moved to `descriptor`")]

@@ -87,6 +87,7 @@ impl BulkWriter {
 
     /// Writes what is buffered, of a load that goes on.
     pub async fn flush(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        self.writer.prepare(cx).await?;
         if !self.laying && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
             self.laying = true;
             for row in std::mem::take(&mut self.rows) {
@@ -117,6 +118,7 @@ impl BulkWriter {
             entries.push(of_row);
         }
         let mut known = UniqueKeys::default();
+        self.writer.prepare(cx).await?;
         self.writer.learn(keys, &mut known, cx).await?;
         for ((line, row), entries) in lines.into_iter().zip(rows).zip(entries) {
             self.writer.insert(&row, entries, &mut known, cx).map_err(|e| self.at_line(e, line))?;

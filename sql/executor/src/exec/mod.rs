@@ -13,6 +13,7 @@
 //!   fk             foreign keys: checks, actions, deferral
 //!   trigger        triggers: firing, the queue of AFTER events, transition tables
 //!   sequence       nextval and friends
+//!   transaction_id transaction IDs, and the xmin of written rows
 //!   routine        calls of users' functions, which the session runs
 //!   snapshot       snapshots that sessions share
 //!   backfill copy  index building and validation; bulk loading
@@ -43,6 +44,7 @@ mod sizes;
 pub mod snapshot;
 pub mod spill;
 pub mod subquery;
+pub mod transaction_id;
 pub mod trigger;
 
 #[cfg(test)]

@@ -15,6 +15,7 @@
 //! [`Kv::count`]: meridian_txn::api::Kv::count
 
 use bytes::Bytes;
+use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Version};
 use meridian_txn::api::{
     Columns, CountRule, CountState, Expect, Get, Got, Grant, KvError, LockStrength, LockWait, Locking, Numbers, SessionId, TxnOptions,
@@ -22,7 +23,7 @@ use meridian_txn::api::{
 use rustc_hash::FxHashMap;
 
 use super::context::{ExecContext, kv_error};
-use super::{snapshot, walk};
+use super::{snapshot, transaction_id, walk};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind, SequenceDescriptor};
 use crate::catalog::keys::sequence_key;
 use crate::error::{Result, SqlError, SqlState};
@@ -45,6 +46,8 @@ pub struct Sequences {
     allowed: Allowed,
     /// Sequences from which more numbers were taken than CACHE says, for the rows that are being computed.
     ahead: Vec<Oid>,
+    /// The last transaction ID that the session has taken, and the attempt that has it.
+    pub(super) transaction_id: Option<(AttemptId, u64)>,
 }
 
 /// Numbers that a session has taken.
@@ -77,7 +80,7 @@ impl Cached {
 impl Sequences {
     /// Forgets everything (`DISCARD SEQUENCES`).
     pub fn discard(&mut self) {
-        *self = Sequences::default();
+        *self = Sequences { transaction_id: self.transaction_id, ..Sequences::default() };
     }
 
     /// Forgets the values that were taken of a sequence and not given out. `currval` stays.
@@ -135,6 +138,7 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         ("bt_index_check" | "bt_index_parent_check", [Datum::Oid(index), ..]) => super::check::functions::verify_index(*index, cx).await,
         ("pg_sequence_last_value", [Datum::Oid(oid)]) => last_value(*oid, cx).await,
         (name, [object, rest @ ..]) if super::sizes::is_size_function(name) => super::sizes::call(name, object, rest.first(), cx).await,
+        _ if transaction_id::computes(function) => transaction_id::call(function, args, cx).await,
         ("pg_trigger_depth", []) => Ok(Datum::Int4(cx.deferred.triggers.depth)),
         ("pg_export_snapshot", []) => {
             cx.txn.pin_snapshot();

@@ -11,6 +11,7 @@ mod bits;
 pub mod coerce;
 pub mod collation;
 mod compare;
+pub mod ctid;
 mod datetime;
 mod enums;
 mod extension;

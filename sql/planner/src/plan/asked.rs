@@ -236,6 +236,8 @@ pub struct Asked {
     pub object_locks: Arc<[ObjectLock]>,
     /// Output columns whose rows have a modifier that the statement as it is written does not show: position and modifier.
     pub folded_modifiers: Vec<(usize, i32)>,
+    /// The tables whose `xmin` it names and that do not record it yet.
+    pub untracked_xmin: Vec<Oid>,
 }
 
 impl Asked {

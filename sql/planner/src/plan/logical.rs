@@ -113,7 +113,8 @@ pub struct InsertRel {
     pub source_cols: Vec<ColId>,
     /// Target column ids.
     pub columns: Vec<u32>,
-    /// The new row, all columns in descriptor order: what checks and RETURNING see, and `excluded`.
+    /// The new row, all columns in descriptor order: what checks and RETURNING see, and `excluded`. With both `DO UPDATE` and RETURNING, one
+    /// more column tells whether the row was updated.
     pub new_row: Vec<ColId>,
     /// The row in the way, for ON CONFLICT.
     pub existing: Vec<ColId>,

@@ -38,6 +38,7 @@ pub mod routine;
 pub mod same;
 pub mod sequence;
 mod size;
+pub mod system_column;
 pub mod walk;
 pub mod weight;
 

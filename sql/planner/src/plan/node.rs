@@ -597,7 +597,7 @@ pub struct Insert {
     pub checks: RowChecks,
     /// ON CONFLICT.
     pub conflict: Option<OnConflict>,
-    /// RETURNING over the full new row.
+    /// RETURNING over the full new row. With `DO UPDATE`, a boolean behind the row tells whether it was updated.
     pub returning: Option<Vec<Expr>>,
     /// The executor's.
     pub derived: Derived,

@@ -28,6 +28,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::{CatalogChanges, Descriptor};
 use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
+use crate::catalog::xmin::XminTracking;
 use crate::catalog::{keys, object_locks};
 use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_stand_at, pass};
 use crate::error::{Result, SqlError, SqlState};
@@ -651,12 +652,22 @@ impl DdlRun<'_> {
                 Some(other) => self.changes.put(other),
                 None => {}
             },
+            Change::TrackXmin { table, initial } => self.track_xmin(table, initial),
             Change::Publish { table, index } => self.publish_index(table, index),
             Change::Invalidate { table, index } => self.invalidate_index(table, index),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
             Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
         }
         Ok(String::new())
+    }
+
+    fn track_xmin(&mut self, table: Oid, initial: u32) {
+        let Some(relation) = self.changes.snapshot().relations.get(&table).filter(|relation| relation.initial_xmin().is_none()) else {
+            return;
+        };
+        let mut relation = (**relation).clone();
+        relation.xmin_tracking = relation.table().map(|table| XminTracking { storage: table.storage_id, initial });
+        self.changes.put_relation(relation);
     }
 }
 
@@ -677,6 +688,8 @@ pub(super) enum Change<'a> {
     Invalidate { table: Oid, index: u32 },
     /// Filling an index has failed.
     RemoveUnfilled { table: Oid, index: u32 },
+    /// A statement has named the `xmin` of a table. `initial`: that of its present rows.
+    TrackXmin { table: Oid, initial: u32 },
     /// These go without a word, and what depends on them.
     Discard(Vec<Oid>),
     /// Pins the definitions of an earlier release, under these settings.

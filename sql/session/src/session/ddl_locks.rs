@@ -129,6 +129,9 @@ impl Session {
             let catalog = self.catalog().await?;
             let planned = self.plan_anew(&catalog, &parsed, &[], role, &[]).await?;
             planned.prepared.allowed()?;
+            if !planned.prepared.asked.untracked_xmin.is_empty() && self.track_xmin(&planned.prepared).await? {
+                continue;
+            }
             let txn = self.transaction();
             let (locking, all_rows) = (txn.ddl, role.is_none() && txn.ddl.excludes_writers());
             let mut locks = planned.prepared.object_locks().to_vec();

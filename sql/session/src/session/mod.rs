@@ -85,6 +85,7 @@ mod temporary;
 mod transaction;
 mod triggers;
 pub mod upkeep;
+mod xmin;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -36,6 +36,8 @@ use crate::types::{DataType, Datum, Io, own};
 const MAX_STATEMENT_RETRIES: u32 = 50;
 /// Runs of the first statement of a block before a deadlock is shown.
 const MAX_DEADLOCK_RETRIES: u32 = 3;
+/// Times that one statement marks tables to record `xmin`. A concurrent rewrite undoes a mark.
+const MAX_XMIN_MARKS: u32 = 3;
 /// Rows a statement of ours may give.
 const INTERNAL_ROWS: usize = 10_000;
 
@@ -86,6 +88,17 @@ pub struct Running {
 impl Session {
     /// Plans a query or DML statement, or finds its plan. `cache`: the text is worth remembering.
     pub(super) async fn plan(&mut self, parsed: &Parsed, declared: &[Option<DataType>], cache: bool) -> Result<Arc<Planned>> {
+        let mut marks = 0;
+        loop {
+            let planned = self.plan_with_present(parsed, declared, cache).await?;
+            if planned.prepared.asked.untracked_xmin.is_empty() || marks == MAX_XMIN_MARKS || !self.track_xmin(&planned.prepared).await? {
+                return Ok(planned);
+            }
+            marks += 1;
+        }
+    }
+
+    async fn plan_with_present(&mut self, parsed: &Parsed, declared: &[Option<DataType>], cache: bool) -> Result<Arc<Planned>> {
         let planned = self.plan_in_snapshot(parsed, declared, cache).await;
         let Some(present) = self.newer_catalog().filter(|_| planned.is_err()) else { return planned };
         // It may name an object that is newer than the snapshot.

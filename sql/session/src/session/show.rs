@@ -135,7 +135,7 @@ impl Session {
                     entry.prepared.clear();
                     entry.cursors.clear();
                 }
-                self.env.sequences = Default::default();
+                self.env.sequences.discard();
                 self.discard_temporary().await?;
                 self.env.functions.advisory.unlock_all().await?;
                 self.unlisten(None)?;
@@ -145,7 +145,7 @@ impl Session {
                 self.env.settings.reset_all();
                 self.env.refresh();
             }
-            "sequences" => self.env.sequences = Default::default(),
+            "sequences" => self.env.sequences.discard(),
             "temp" => self.discard_temporary().await?,
             // Plans are checked against the catalog at each use: nothing is held that could be stale.
             _ => {}

@@ -125,7 +125,17 @@ pub fn reserve_text_form(value: &Datum) -> Result<Claim> {
 pub fn reserve_binary_form(value: &Datum) -> Result<Claim> {
     match value {
         Datum::Jsonb(_) => reserve_text_form(value),
+        // Clients expect the six bytes of a block and an offset.
+        _ if has_row_key(value) => Err(SqlError::unsupported("ctid in binary format").hint("Select ctid::text instead.")),
         _ => reserve_string(value.size().min(VALUE_BYTES_MAX)),
+    }
+}
+
+fn has_row_key(value: &Datum) -> bool {
+    match value {
+        Datum::Other(other) => matches!(**other, Other::RowKey(_)),
+        Datum::Array(array) => array.element == super::DataType::TID && array.elements.iter().any(has_row_key),
+        _ => false,
     }
 }
 

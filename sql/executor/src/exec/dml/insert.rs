@@ -72,6 +72,7 @@ impl InsertOperator {
 
     async fn start(&mut self, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<State> {
         let writer = insert.derived.get(|| TableWriter::new(&insert.table))?;
+        writer.prepare(cx).await?;
         // Only if the statement has a single writer: a second one would take the values of the first for fresh ones.
         if cx.state.writes_once {
             fk::regional::note_fresh(&insert.table, &insert.source, &insert.columns, &mut cx.state.checks);
@@ -161,7 +162,7 @@ impl Operator for InsertOperator {
         written.rows().try_for_each(|row| cx.state.written.record(&state.writer, row))?;
         if has_view_checks(&insert.checks) {
             for at in 0..written.len {
-                check_views(&insert.table, &insert.checks, written.row(at), cx).await?;
+                check_views(&insert.table, &insert.checks, &written.row(at)[..state.writer.reader.width], cx).await?;
             }
         }
         cx.state.affected += written.len as u64;
@@ -174,6 +175,11 @@ impl Operator for InsertOperator {
             }
         }
     }
+}
+
+/// Whether RETURNING sees, behind each row, whether `DO UPDATE` has written it.
+pub(super) fn returns_update_flag(insert: &Insert) -> bool {
+    insert.returning.is_some() && insert.conflict.as_ref().is_some_and(|conflict| conflict.update.is_some())
 }
 
 /// The position of each source column in the table's row.
@@ -223,7 +229,8 @@ impl State {
                     cx.txn.mark_if_replaced(&entry.key)?;
                 }
                 let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
-                if let Err(error) = cx.txn.write(entry.key.clone(), Some(entry.value.clone()), expect) {
+                let value = self.writer.stored_value(entry.layout, entry.value.clone(), cx)?;
+                if let Err(error) = cx.txn.write(entry.key.clone(), Some(value), expect) {
                     return Err(match error {
                         meridian_txn::api::KvError::KeyExists { .. } => self.writer.violation(&entry, &row, cx),
                         other => crate::exec::context::kv_error(other),
@@ -266,14 +273,15 @@ impl State {
         let (writer, touched) = (&*self.writer, &mut self.touched);
         let upsert = Upsert { writer, insert, conflict };
         let mut locked = upsert.lock(&mut rows, cx).await?;
-        let mut written = RowBatch::new(writer.reader.width);
+        let has_flag = returns_update_flag(insert);
+        let mut written = RowBatch::new(writer.reader.width + usize::from(has_flag));
         for (row, entries) in rows.into_iter().zip(std::mem::take(&mut locked.entries)) {
             let (update, old) = match upsert.met(&row, &entries, &locked, cx).await? {
                 Met::Nothing => {
                     touched.insert(writer.primary_key(&row)?);
                     writer.insert(&row, entries, &mut locked.known, cx)?;
                     fk::note_insert(&insert.table, &row, cx)?;
-                    written.push_owned(row);
+                    written.push_owned(row.into_iter().chain(has_flag.then_some(Datum::Bool(false))));
                     continue;
                 }
                 Met::Skip => continue,
@@ -292,7 +300,7 @@ impl State {
             writer.change(&before, &new, after, &mut locked.known, cx)?;
             touched.extend([key, writer.primary_key(&new)?]);
             fk::note_update(&insert.table, &old, &new, cx)?;
-            written.push_owned(new);
+            written.push_owned(new.into_iter().chain(has_flag.then_some(Datum::Bool(true))));
         }
         Ok(written)
     }

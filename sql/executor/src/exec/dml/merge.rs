@@ -183,6 +183,7 @@ impl Operator for MergeOperator {
         let writer: Arc<TableWriter> = merge.derived.get(|| TableWriter::new(&merge.table))?;
         let Some(batch) = self.source.next(&merge.source, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
+        writer.prepare(cx).await?;
         let chosen = choose(merge, &writer, &batch, &mut self.changed, cx).await?;
         let (mut changes, mut keys) = (Vec::with_capacity(batch.len), Vec::new());
         for (row, action) in batch.rows().zip(chosen) {

@@ -14,7 +14,7 @@ use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
 use super::conflict::{Met, Upsert, affected_twice};
-use super::insert::{fill_row, source_ordinals};
+use super::insert::{fill_row, returns_update_flag, source_ordinals};
 use super::reentry::{calls_volatile, must_be_unchanged, target_of};
 use super::row_writer::{RowWriter, UpdatedBy, is_view};
 use super::writer::TableWriter;
@@ -246,8 +246,11 @@ impl Running {
         let entries = locked.entries.pop().unwrap_or_default();
         let (update, old) = match upsert.met(row, &entries, &locked, cx).await? {
             Met::Nothing => {
+                table.prepare(cx).await?;
                 table.insert(row, entries, &mut locked.known, cx)?;
-                return self.writer.inserted(row, &insert.checks, cx).await.map(|()| true);
+                self.writer.inserted(row, &insert.checks, cx).await?;
+                row.extend(returns_update_flag(insert).then_some(Datum::Bool(false)));
+                return Ok(true);
             }
             Met::Skip => return Ok(false),
             Met::Update(update, old) => (update, old),
@@ -257,7 +260,9 @@ impl Running {
         }
         let Some(new) = upsert.updated(update, &old, row, cx).await? else { return Ok(false) };
         *row = new;
-        self.writer.update(&old, row, UpdatedBy::Conflict, &insert.checks, cx).await
+        let is_updated = self.writer.update(&old, row, UpdatedBy::Conflict, &insert.checks, cx).await?;
+        row.extend(returns_update_flag(insert).then_some(Datum::Bool(true)));
+        Ok(is_updated)
     }
 
     async fn merge(&mut self, merge: &Merge, source: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {

@@ -127,6 +127,7 @@ impl RowWriter {
                 |key: &Bytes| self.locked.get(key).map(|then| (key.clone(), cx.txn.own_write(key).unwrap_or_else(|| then.clone())));
             let mut known: UniqueKeys = keys.iter().filter_map(present).collect();
             KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
+            writer.prepare(cx).await?;
             writer.insert(row, entries, &mut known, cx)?;
         }
         self.inserted(row, checks, cx).await
@@ -231,6 +232,7 @@ impl RowWriter {
         lock_for_key_change(&before, &after, cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
+        writer.prepare(cx).await?;
         writer.change(&before, new, after, &mut known, cx)?;
         cx.state.written.record(writer, old)?;
         cx.state.written.record(writer, new)?;

@@ -141,6 +141,7 @@ impl Operator for UpdateOperator {
         let Writing { writer, ordinals, touched, moves } = &*writing;
         let Some(mut batch) = self.next_source(update, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
+        writer.prepare(cx).await?;
         let table = table_of(&update.table)?;
         let width = table.columns.len();
         self.first_meetings(writer, width, &mut batch)?;

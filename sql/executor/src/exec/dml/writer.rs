@@ -15,6 +15,7 @@ use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::eval::{eval, eval_bool};
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
+use crate::exec::transaction_id;
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
@@ -32,6 +33,8 @@ pub struct TableWriter {
     expressions: Vec<usize>,
     /// Places among the layouts of the unique indexes that are still being built.
     building: Vec<usize>,
+    /// Rows are stored with the ID of their transaction.
+    records_xmin: bool,
 }
 
 /// One index entry of a row.
@@ -138,7 +141,23 @@ impl TableWriter {
         let is_building =
             |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !controls::off(Control::IndexEntryOwner);
         let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();
-        Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions, building })
+        let records_xmin = relation.initial_xmin().is_some();
+        Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions, building, records_xmin })
+    }
+
+    /// Takes the transaction's ID if the table records `xmin`. Must be called before a row is written.
+    pub async fn prepare(&self, cx: &mut ExecContext<'_>) -> Result<()> {
+        if self.records_xmin { transaction_id::current(cx).await.map(drop) } else { Ok(()) }
+    }
+
+    /// The value of an entry as it is stored.
+    pub fn stored_value(&self, layout: usize, value: Bytes, cx: &ExecContext<'_>) -> Result<Bytes> {
+        if layout != 0 || !self.records_xmin {
+            return Ok(value);
+        }
+        let mut row = Vec::from(value);
+        transaction_id::append_xmin(&mut row, 0, cx)?;
+        Ok(row.into())
     }
 
     /// A row with its expressions computed: one that was read has none.
@@ -190,6 +209,9 @@ impl TableWriter {
             layout.put_key(row, &mut pack.bytes)?;
             let key_end = pack.bytes.len();
             layout.put_value(row, &mut pack.bytes);
+            if self.records_xmin && layout.primary {
+                transaction_id::append_xmin(&mut pack.bytes, key_end, cx)?;
+            }
             pack.ends.push((key_end, pack.bytes.len()));
         }
         Ok(())
@@ -296,7 +318,8 @@ impl TableWriter {
                 cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
             }
             becomes(known, &entry.key, Some(&entry.value));
-            cx.put(entry.key, entry.value, Expect::AsRead)?;
+            let value = self.stored_value(entry.layout, entry.value, cx)?;
+            cx.put(entry.key, value, Expect::AsRead)?;
         }
         Ok(())
     }
@@ -348,7 +371,8 @@ impl TableWriter {
                 cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
             }
             becomes(known, &entry.key, Some(&entry.value));
-            cx.put(entry.key, entry.value, Expect::AsRead)?;
+            let value = self.stored_value(entry.layout, entry.value, cx)?;
+            cx.put(entry.key, value, Expect::AsRead)?;
         }
         Ok(())
     }

@@ -18,6 +18,7 @@ use smallvec::SmallVec;
 use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
 use crate::catalog::terms::{TermKey, ordinal_of};
+use crate::catalog::xmin::XMIN_COLUMN;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::columns::Builder;
 use crate::exec::columns::column::Kind;
@@ -234,6 +235,11 @@ impl IndexLayout {
                 if !self.unique {
                     continue;
                 }
+            }
+            if *column == XMIN_COLUMN {
+                reader.values.push((slot, Missing(Datum::Null)));
+                reader.wanted.push((XMIN_COLUMN, DataType::XID));
+                continue;
             }
             let ordinal = ordinal_of(table, *column)?;
             let descriptor = &table.columns[ordinal];

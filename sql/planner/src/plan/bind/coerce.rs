@@ -215,6 +215,7 @@ impl Binder<'_> {
     pub(super) fn boolean(&mut self, expr: Expr, what: &str, span: Span) -> Result<Expr> {
         let from = expr.ty();
         match self.try_coerce(expr, DataType::BOOL, NO_TYPMOD, CastContext::Assignment, span)? {
+            Some(expr) if from == DataType::BOOL && self.has_ctid && matches!(what, "WHERE" | "JOIN/ON") => Ok(self.with_key_lookups(expr)),
             Some(expr) if from.base() == DataType::BOOL || from == DataType::UNKNOWN => Ok(expr),
             _ => self.fail(span, SqlState::DATATYPE_MISMATCH, format!("argument of {what} must be type boolean, not type {}", from.name())),
         }

@@ -381,7 +381,7 @@ impl Binder<'_> {
                     let first = self.cols.len();
                     let called = alias.map_or(&relation.name, |alias| &alias.name.value);
                     let (rel, entry, members) = if only || relation.heirs.is_empty() {
-                        let (rel, entry) = self.table(&relation, &schema);
+                        let (rel, entry) = self.table_in_from(&relation, &schema);
                         (rel, entry, Vec::new())
                     } else {
                         self.rows_of_all(&relation, &schema, called)
@@ -394,7 +394,7 @@ impl Binder<'_> {
                 }
                 RelationKind::View(_) if relation.partition.is_some() => {
                     let first = self.cols.len();
-                    let (rel, mut entry) = self.table(&self.with_rows(&relation), &schema);
+                    let (rel, mut entry) = self.table_in_from(&self.with_rows(&relation), &schema);
                     entry.oid = Some(relation.id);
                     self.reads(relation.id, first);
                     let commands = self.commands_in_from(&relation, alias);

@@ -6,6 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::query::Output;
 use super::scope::{RelEntry, Scope, ScopeCol, name_span};
+use super::system_columns::{RowVersion, simplify_xmax_tests};
 use super::target::is_default;
 use super::view_target::{Access, Target, not_updatable};
 use crate::catalog::descriptor::*;
@@ -279,7 +280,7 @@ impl Binder<'_> {
     ) -> Result<(Rel, Output)> {
         let relation = target.relation.clone();
         let alias = insert.table_alias.as_ref().map_or_else(|| target.named().name.clone(), |a| a.alias.value.clone());
-        let (new_row, mut entry) = self.row_entry(&relation, &alias);
+        let (mut new_row, mut entry) = self.row_entry(&relation, &alias);
         self.are_columns_of(target.place, &new_row);
         entry.schema = insert.table_alias.is_none().then(|| target.schema.clone());
         let mut checks = self.row_checks(&table, &new_row, &entry)?;
@@ -293,11 +294,15 @@ impl Binder<'_> {
         let (returning, output) = match &insert.returning {
             None => (None, Vec::new()),
             Some(items) => {
+                let updated = conflict.as_ref().and_then(|on| on.update.as_ref()).map(|_| self.column("?updated?", DataType::BOOL, -1));
+                self.add_system_columns(&entry, &relation, &new_row, RowVersion::Inserted(updated));
+                new_row.extend(updated);
                 let star = entry.cols.clone();
                 self.scopes.push(Scope { entries: vec![entry], star, ..Scope::default() });
                 let result = self.returning(items);
                 self.scopes.pop();
-                let (exprs, output) = result?;
+                let (mut exprs, output) = result?;
+                exprs.iter_mut().for_each(|(_, expr)| simplify_xmax_tests(expr));
                 (Some(exprs), output)
             }
         };
@@ -354,6 +359,7 @@ impl Binder<'_> {
         let (existing, target) = self.row_entry(relation, alias);
         self.are_columns_of(named.place, &existing);
         let target = self.entry_as_named(named, &target)?;
+        self.add_system_columns(&target, relation, &existing, RowVersion::Matched);
         let excluded = RelEntry { name: "excluded".into(), cols: proposed.cols.clone(), ..target.clone() };
         // Unqualified names mean the target, as in PostgreSQL.
         let star = target.cols.clone();

@@ -13,6 +13,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::query::Output;
 use super::scope::{Scope, name_span};
+use super::system_columns::RowVersion;
 use super::target::is_default;
 use super::view_target::Access;
 use crate::catalog::descriptor::*;
@@ -54,6 +55,8 @@ impl Binder<'_> {
             return self.unsupported(merge.table.span(), "MERGE into a table that others inherit from");
         }
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
+        let entry = self.target_entry()?;
+        self.add_system_columns(&entry, &relation, &target, RowVersion::Matched);
         let scope = self.scope()?;
         let name = scope.entries.last().map(|e| e.name.clone()).unwrap_or_default();
         if scope.entries.iter().filter(|e| e.name == name).count() > 1 {

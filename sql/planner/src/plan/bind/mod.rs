@@ -7,6 +7,7 @@
 //!   from       FROM: tables, views, subqueries, joins; table_function, records: functions there
 //!   query      WITH, set operations, VALUES, ORDER BY, LIMIT, locking; search: SEARCH and CYCLE
 //!   select     one SELECT: windows, DISTINCT, the select list; output names are in `names`
+//!   system_columns   ctid, xmin, xmax; ctid_lookup: conditions on ctid as conditions on the key
 //!   group      GROUP BY, grouping sets
 //!   locking    FOR UPDATE and its kin; cursor_key: the keys of a cursor's rows
 //!   expr       expressions
@@ -33,6 +34,7 @@ mod arbiters;
 mod arguments;
 mod call;
 mod coerce;
+mod ctid_lookup;
 pub mod cursor_key;
 mod expr;
 pub mod extension_calls;
@@ -67,6 +69,7 @@ mod search;
 mod select;
 mod special;
 pub mod stored;
+mod system_columns;
 pub mod table_expressions;
 mod table_function;
 mod target;
@@ -220,6 +223,12 @@ pub struct Binder<'a> {
     pub(super) oids_of_heirs: FxHashMap<ColId, ColId>,
     /// A column that `*` leaves out and that can be named all the same, by the first column that its table shows.
     pub(super) unlisted: FxHashMap<ColId, scope::ScopeCol>,
+    /// The system columns of a relation, by the first column that it shows.
+    pub(super) system_rows: FxHashMap<ColId, system_columns::SystemRow>,
+    /// The statement names a `ctid`.
+    pub(super) has_ctid: bool,
+    /// See [`Asked::untracked_xmin`].
+    pub(super) untracked_xmin: Vec<Oid>,
     /// The table that UPDATE or DELETE has found last.
     pub(super) changed: Option<Arc<RelationDescriptor>>,
     /// The heir that is changed in the place of its parent.
@@ -283,6 +292,9 @@ impl<'a> Binder<'a> {
             wanted: Options::default(),
             oids_of_heirs: FxHashMap::default(),
             unlisted: FxHashMap::default(),
+            system_rows: FxHashMap::default(),
+            has_ctid: false,
+            untracked_xmin: Vec::new(),
             changed: None,
             heir: None,
             shared_from: heirs::SharedFrom::No,
@@ -357,6 +369,9 @@ impl<'a> Binder<'a> {
         self.cacheable &= !self.changes_with_upgrade();
         let mut asked = self.asked.finish(&self.cols);
         asked.lock_targets = self.lock_targets;
+        self.untracked_xmin.sort_unstable();
+        self.untracked_xmin.dedup();
+        asked.untracked_xmin = self.untracked_xmin;
         Ok(Finished {
             cols: self.cols,
             subqueries: self.subqueries,

@@ -6,14 +6,16 @@ use sqlparser::tokenizer::Span;
 
 use super::query::Output;
 use super::rights::row_of;
-use super::scope::{Scope, name_span};
+use super::scope::{RelEntry, Scope, name_span};
 use super::select::filter;
+use super::system_columns::RowVersion;
 use super::view_target::{Access, Target};
 use super::{Binder, partition};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
 use crate::catalog::table_locks::Wanted;
 use crate::catalog::trigger::TriggerEvent;
+use crate::catalog::xmin::XMIN_COLUMN;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
@@ -43,7 +45,9 @@ impl Binder<'_> {
     }
 
     fn update_inner(&mut self, update: &ast::Update, from: &[TableWithJoins]) -> Result<(Rel, Output)> {
-        let (written, target_rel, target) = self.modified(&update.table, Access::Update)?;
+        let (written, mut target_rel, target) = self.modified(&update.table, Access::Update)?;
+        let entry = self.target_entry()?;
+        let xmin = self.add_scanned_system_columns(&mut target_rel, &entry);
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         let from = self.others(from)?;
@@ -52,13 +56,13 @@ impl Binder<'_> {
         self.asked.written(written.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
         let condition = self.modify_where(update.selection.as_ref(), &written, &target)?;
         // The new row, under the target's names, for checks and RETURNING.
-        let entry = self.scopes.last().and_then(|s| s.entries.first().cloned()).ok_or_else(|| SqlError::internal("no target"))?;
         let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name);
         self.are_columns_of(written.place, &new_row);
         new_entry.schema = entry.schema.clone();
         let mut checks = self.row_checks(&table, &new_row, &new_entry)?;
         checks.checks.extend(self.view_checks(&written, &new_entry)?);
         let new_entry = self.entry_as_named(&written, &new_entry)?;
+        self.add_system_columns(&new_entry, &relation, &new_row, RowVersion::Updated);
         let (returning, output) = self.modify_returning(update.returning.as_deref(), Some(new_entry))?;
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
@@ -69,7 +73,9 @@ impl Binder<'_> {
                 || relation.divided().is_some_and(|p| p.rests_on(&table, *id))
         });
         let strength = if changes_key { LockStrength::Update } else { LockStrength::NoKeyUpdate };
-        let mut source = lock(rel, &relation, &target, &table, strength, TriggerEvent::Update);
+        others.extend(xmin);
+        let source = lock(rel, &relation, &target, xmin, &table, strength, TriggerEvent::Update);
+        let mut source = self.unchanged_if_found_by_ctid(source, &entry);
         if relation.triggers.may_change_rows(TriggerEvent::Update) {
             checks.checks.extend(self.policy_checks(&written, &new_row, PolicyCommand::Update, shown)?);
         } else {
@@ -95,18 +101,23 @@ impl Binder<'_> {
     }
 
     fn delete_inner(&mut self, delete: &ast::Delete, from: &TableWithJoins) -> Result<(Rel, Output)> {
-        let (written, target_rel, target) = self.modified(from, Access::Delete)?;
+        let (written, mut target_rel, target) = self.modified(from, Access::Delete)?;
+        let entry = self.target_entry()?;
+        let xmin = self.add_scanned_system_columns(&mut target_rel, &entry);
         self.asked.needs(written.place, Privileges::DELETE);
         self.lock_targets.push(object_locks::Target::written(written.relation.id, false, true));
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         let using = self.others(delete.using.as_deref().unwrap_or(&[]))?;
         let condition = self.modify_where(delete.selection.as_ref(), &written, &target)?;
+        self.set_row_version(&entry, RowVersion::Deleted(xmin));
         let (returning, output) = self.modify_returning(delete.returning.as_deref(), None)?;
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Delete, shown)?;
-        let (rel, others) = joined(target_rel, using, condition);
-        let source = lock(rel, &relation, &target, &table, LockStrength::Update, TriggerEvent::Delete);
+        let (rel, mut others) = joined(target_rel, using, condition);
+        others.extend(xmin);
+        let source = lock(rel, &relation, &target, xmin, &table, LockStrength::Update, TriggerEvent::Delete);
+        let source = self.unchanged_if_found_by_ctid(source, &entry);
         Ok((Rel::Delete(Box::new(DeleteRel { table: relation, source, target, others, returning })), output))
     }
 
@@ -146,6 +157,11 @@ impl Binder<'_> {
             scope.entries.push(entry);
         }
         Ok((written, rel, target))
+    }
+
+    /// The target that [`Self::modified`] has just put into the scope.
+    pub(super) fn target_entry(&self) -> Result<RelEntry> {
+        self.scopes.last().and_then(|scope| scope.entries.last().cloned()).ok_or_else(|| SqlError::internal("no target"))
     }
 
     /// The target's rows that policies let the statement change. `shown`: it also reads them.
@@ -252,7 +268,7 @@ impl Binder<'_> {
     fn modify_returning(
         &mut self,
         items: Option<&[ast::SelectItem]>,
-        new_entry: Option<super::scope::RelEntry>,
+        new_entry: Option<RelEntry>,
     ) -> Result<(Option<Vec<Computed>>, Output)> {
         let Some(items) = items else { return Ok((None, Vec::new())) };
         if let Some(entry) = new_entry
@@ -305,6 +321,7 @@ fn lock(
     rel: Rel,
     relation: &std::sync::Arc<RelationDescriptor>,
     target: &[ColId],
+    xmin: Option<ColId>,
     table: &TableDescriptor,
     strength: LockStrength,
     event: TriggerEvent,
@@ -312,7 +329,7 @@ fn lock(
     if relation.triggers.replaces(event) {
         return rel;
     }
-    let cols = target.iter().copied().zip(table.columns.iter().map(|c| c.id)).collect();
+    let cols = target.iter().copied().zip(table.columns.iter().map(|c| c.id)).chain(xmin.map(|id| (id, XMIN_COLUMN))).collect();
     let lock = RowLock { strength, wait: LockWait::Block(None) };
     Rel::Lock { input: Box::new(rel), targets: vec![LockRel { table: relation.clone(), cols, lock, pushed: false }] }
 }

@@ -119,7 +119,8 @@ pub(crate) struct Scope {
 impl Scope {
     /// Whether a column is of this query's FROM. One that a join has merged is in `star` alone.
     pub fn owns(&self, id: ColId) -> bool {
-        self.entries.iter().flat_map(|entry| &entry.cols).chain(&self.star).any(|col| col.id == id)
+        let is_hidden = || self.entries.iter().flat_map(|entry| &entry.table).flat_map(|(_, cols)| cols).any(|col| col.0 == id);
+        self.entries.iter().flat_map(|entry| &entry.cols).chain(&self.star).any(|col| col.id == id) || is_hidden()
     }
 
     /// The operands of the call that a column stands for.
@@ -349,8 +350,10 @@ impl Binder<'_> {
                     _ => self.fail(span, SqlState::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous")),
                 }
             }
-            "ctid" | "xmin" | "xmax" | "cmin" | "cmax" if self.scopes[level].entries.iter().any(|e| e.oid.is_some()) => {
-                self.unsupported(span, format!("system column {name}"))
+            "ctid" | "xmin" | "xmax" | "cmin" | "cmax" => {
+                let entries = &self.scopes[level].entries;
+                let entries = relation.map_or(&entries[..], |n| &entries[n..=n]).to_vec();
+                self.tuple_column(name, &entries, span)
             }
             _ => Ok(None),
         }

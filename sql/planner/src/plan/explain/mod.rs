@@ -389,7 +389,8 @@ fn within_each(ranges: &[IndexRange]) -> Vec<IndexRange> {
 }
 
 fn column_names(table: &TableDescriptor, ids: &[u32]) -> Vec<String> {
-    ids.iter().map(|id| table.column(*id).map_or_else(|| "?".to_owned(), |c| c.name.clone())).collect()
+    let unlisted = |id: u32| if id == crate::catalog::xmin::XMIN_COLUMN { "xmin" } else { "?" };
+    ids.iter().map(|id| table.column(*id).map_or(unlisted(*id), |c| c.name.as_str()).to_owned()).collect()
 }
 
 fn lock_name(lock: &RowLock) -> String {

@@ -5,6 +5,8 @@ pub(super) mod pin;
 mod upgrade;
 mod verify_indexes;
 
+pub(super) use upgrade::open_session;
+
 use std::sync::Arc;
 use std::time::Duration;
 

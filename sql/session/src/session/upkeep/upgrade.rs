@@ -73,7 +73,7 @@ pub(super) async fn present_catalog(database: &Database) -> Result<Arc<CatalogSn
 }
 
 /// A session of the superuser in the database `oid`, without the stored settings that would stop a migration.
-pub(super) async fn open_session(database: &Arc<Database>, catalog: &CatalogSnapshot, oid: Oid) -> Result<Session> {
+pub(in crate::session) async fn open_session(database: &Arc<Database>, catalog: &CatalogSnapshot, oid: Oid) -> Result<Session> {
     let user = catalog.role(ROOT_ROLE_OID).map(|root| root.name.clone()).unwrap_or_default();
     let name = catalog.databases.get(&oid).map(|database| database.name.clone()).unwrap_or_default();
     let settings = [("default_transaction_read_only", "off"), ("statement_timeout", "0"), ("lock_timeout", "0")];

@@ -116,6 +116,8 @@ pub enum Other {
     Hstore(Hstore),
     /// The geometric types
     Shape(Shape),
+    /// `tid`: the `ctid` of a row, which is its encoded primary key. Never empty.
+    RowKey(Box<[u8]>),
 }
 
 impl From<Other> for Datum {
@@ -135,7 +137,7 @@ impl Other {
             Other::Money(_) => DataType::MONEY,
             Other::Lsn(_) => DataType::PG_LSN,
             Other::Xid8(_) => DataType::XID8,
-            Other::Tid(..) => DataType::TID,
+            Other::Tid(..) | Other::RowKey(_) => DataType::TID,
             Other::Snapshot(_) => DataType::PG_SNAPSHOT,
             Other::JsonPath(_) => DataType::JSONPATH,
             Other::TsVector(_) => DataType::TSVECTOR,
@@ -156,6 +158,7 @@ impl Other {
             Other::Lsn(v) => out.push_str(&format!("{:X}/{:X}", v >> 32, *v as u32)),
             Other::Xid8(v) => out.push_str(&v.to_string()),
             Other::Tid(block, place) => out.push_str(&format!("({block},{place})")),
+            Other::RowKey(key) => write_row_key(key, out),
             Other::Snapshot(v) => v.write(out),
             Other::JsonPath(v) => v.write(out),
             Other::TsVector(v) => v.write(out),
@@ -177,6 +180,10 @@ impl Other {
             Other::Tid(block, place) => {
                 out.extend_from_slice(&block.to_be_bytes());
                 out.extend_from_slice(&place.to_be_bytes());
+            }
+            Other::RowKey(key) => {
+                out.extend_from_slice(&ROW_KEY_PREFIX);
+                out.extend_from_slice(key);
             }
             Other::Snapshot(v) => v.write_binary(out),
             Other::JsonPath(v) => {
@@ -202,6 +209,7 @@ impl Other {
             Other::Money(v) => (v ^ i64::MIN).to_be_bytes().to_vec(),
             Other::Lsn(v) | Other::Xid8(v) => v.to_be_bytes().to_vec(),
             Other::Tid(block, place) => [&block.to_be_bytes()[..], &place.to_be_bytes()].concat(),
+            Other::RowKey(_) => self.stored(),
             Other::TsVector(v) => v.sort_key(),
             Other::TsQuery(v) => v.sort_key(),
             Other::CiText(v) => v.to_lowercase().into_bytes(),
@@ -223,6 +231,9 @@ impl Other {
             (Other::Money(a), Other::Money(b)) => a.cmp(b),
             (Other::Lsn(a), Other::Lsn(b)) | (Other::Xid8(a), Other::Xid8(b)) => a.cmp(b),
             (Other::Tid(a, b), Other::Tid(c, d)) => (a, b).cmp(&(c, d)),
+            (Other::RowKey(a), Other::RowKey(b)) => a.cmp(b),
+            (Other::Tid(..), Other::RowKey(_)) => Ordering::Less,
+            (Other::RowKey(_), Other::Tid(..)) => Ordering::Greater,
             (Other::Snapshot(a), Other::Snapshot(b)) => a.cmp(b),
             (Other::TsVector(a), Other::TsVector(b)) => a.cmp(b),
             (Other::TsQuery(a), Other::TsQuery(b)) => a.cmp(b),
@@ -242,6 +253,7 @@ impl Other {
             Other::Money(v) => v.hash(&mut state),
             Other::Lsn(v) | Other::Xid8(v) => v.hash(&mut state),
             Other::Tid(block, place) => (block, place).hash(&mut state),
+            Other::RowKey(key) => key.hash(&mut state),
             Other::Snapshot(v) => v.hash(&mut state),
             Other::TsVector(v) => v.hash(&mut state),
             Other::TsQuery(v) => v.hash(&mut state),
@@ -255,6 +267,7 @@ impl Other {
         size_of::<Other>()
             + match self {
                 Other::Bits(v) => v.bytes().len(),
+                Other::RowKey(key) => key.len(),
                 Other::Snapshot(v) => v.running.len() * size_of::<u64>(),
                 Other::JsonPath(v) => v.size(),
                 Other::TsVector(v) => v.size(),
@@ -288,8 +301,32 @@ fn parse_lsn(text: &str) -> Result<u64> {
     parts.map(|(high, low)| u64::from(high) << 32 | u64::from(low)).ok_or_else(|| bad_syntax("pg_lsn", text))
 }
 
+/// The stored form of a row key begins with the highest block and offset, so it sorts above all of those.
+const ROW_KEY_PREFIX: [u8; 6] = [0xff; 6];
+
+/// The row key in a stored form. `None`: that is a block and an offset.
+fn stored_row_key(bytes: &[u8]) -> Option<Other> {
+    bytes.strip_prefix(&ROW_KEY_PREFIX).filter(|key| !key.is_empty()).map(|key| Other::RowKey(key.into()))
+}
+
+/// `(0x8901)`. It is no pair of numbers, so a client cannot take it for a position.
+fn write_row_key(key: &[u8], out: &mut String) {
+    out.push_str("(0x");
+    out.extend(key.iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(|digit| char::from_digit(digit.into(), 16)));
+    out.push(')');
+}
+
+fn parse_row_key(hex: &str) -> Option<Other> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    let byte = |pair: &[u8]| u8::try_from((digit(pair.first()?)? << 4) | digit(pair.get(1)?)?).ok();
+    hex.as_bytes().chunks(2).map(byte).collect::<Option<Box<[u8]>>>().filter(|key| !key.is_empty()).map(Other::RowKey)
+}
+
 fn parse_tid(text: &str) -> Result<Other> {
     let read = || {
+        if let Some(hex) = text.trim().strip_prefix("(0x") {
+            return parse_row_key(hex.strip_suffix(')')?);
+        }
         let (block, place) = text.trim().strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
         Some(Other::Tid(parse_integer::<i64>(block, "tid").ok()?.try_into().ok()?, place.trim().parse().ok()?))
     };
@@ -347,6 +384,7 @@ fn read_binary(ty: DataType, c: &mut Cursor<'_>) -> Option<Result<Other>> {
         DataType::MONEY => c.i64().map(Other::Money),
         DataType::PG_LSN => c.i64().map(|n| Other::Lsn(n as u64)),
         DataType::XID8 => c.i64().map(|n| Other::Xid8(n as u64)),
+        DataType::TID if let Some(key) = stored_row_key(c.0) => c.take(c.0.len()).map(|_| key),
         DataType::TID => c.u32().and_then(|block| Ok(Other::Tid(block, c.i16()? as u16))),
         DataType::PG_SNAPSHOT | DataType::TXID_SNAPSHOT => Snapshot::read_binary(c).map(Other::Snapshot),
         DataType::JSONPATH => c.array::<1>().and_then(|[version]| {
@@ -387,6 +425,7 @@ fn from_sort_key(ty: DataType, key: &[u8]) -> Option<Other> {
         DataType::MONEY => Other::Money(number()? as i64 ^ i64::MIN),
         DataType::PG_LSN => Other::Lsn(number()?),
         DataType::XID8 => Other::Xid8(number()?),
+        DataType::TID if let Some(key) = stored_row_key(key) => key,
         DataType::TID => {
             let (block, place) = key.split_first_chunk::<4>()?;
             Other::Tid(u32::from_be_bytes(*block), u16::from_be_bytes(place.try_into().ok()?))

@@ -1,0 +1,108 @@
+//! Transaction IDs: `pg_current_xact_id()`, and the `xmin` of the rows that a transaction writes.
+//!
+//! IDs come from one counter of the cluster, so they are unique and a later request gets a higher one. A transaction takes its ID when it first
+//! needs one: when it is asked for it, or writes a table that records `xmin` (`catalog::xmin`). A new attempt takes a new ID.
+
+use meridian_storage::row::{ColumnValue, RowReader, RowWriter};
+use meridian_txn::api::{CountRule, Kv, KvTxn, RetryCause, SessionId};
+
+use super::context::{ExecContext, kv_error, table_of};
+use super::sequence::Sequences;
+use super::value;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::keys::{index_prefix, sequence_key};
+use crate::catalog::xmin::{SINCE, XMIN_COLUMN};
+use crate::error::{Result, SqlError, SqlState};
+use crate::functions::FunctionDef;
+use crate::plan::system_column::untracked_xmin;
+use crate::types::{Datum, Other};
+
+/// The counter is stored like a sequence with this OID, which no relation has.
+const COUNTER: Oid = 1;
+/// PostgreSQL reserves the values of `xid` below this.
+const FIRST_NORMAL_XID: u32 = 3;
+const RULE: CountRule = CountRule { start: FIRST_NORMAL_XID as i64, increment: 1, min: 0, max: i64::MAX, cycle: false };
+
+/// The ID that the present attempt of `txn` has taken.
+fn assigned(sequences: &Sequences, txn: &dyn KvTxn) -> Option<u64> {
+    sequences.transaction_id.filter(|(attempt, _)| *attempt == txn.attempt()).map(|(_, id)| id)
+}
+
+/// The ID of `txn`, which takes one if it has none. `sequences` are those of its session.
+///
+/// # Errors
+/// `0A000` before cluster version 8.
+pub async fn assign(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn, sequences: &mut Sequences) -> Result<u64> {
+    if let Some(id) = assigned(sequences, txn) {
+        return Ok(id);
+    }
+    if !kv.version().allows(SINCE) {
+        return Err(SqlError::unsupported(format!("a transaction ID before cluster version {}", SINCE.0)));
+    }
+    loop {
+        let grant = kv.count(session, &sequence_key(COUNTER), &RULE, 1).await.map_err(kv_error)?;
+        let grant = grant.ok_or_else(|| SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "transaction IDs are exhausted"))?;
+        txn.also_waited(grant.trips);
+        let id = grant.numbers.first.unsigned_abs();
+        if id as u32 >= FIRST_NORMAL_XID {
+            sequences.transaction_id = Some((txn.attempt(), id));
+            return Ok(id);
+        }
+    }
+}
+
+/// [`assign`] for the running statement, given up on cancellation.
+pub(super) async fn current(cx: &mut ExecContext<'_>) -> Result<u64> {
+    match assigned(cx.sequences, cx.txn) {
+        Some(id) => Ok(id),
+        None => Box::pin(cx.cancel.run(assign(&*cx.kv, SessionId(cx.session.backend_pid), cx.txn, cx.sequences))).await?,
+    }
+}
+
+/// Appends the transaction's ID to the encoded row that begins at `start`. [`current`] must have been called.
+pub(super) fn append_xmin(bytes: &mut Vec<u8>, start: usize, cx: &ExecContext<'_>) -> Result<()> {
+    let id = assigned(cx.sequences, cx.txn).ok_or_else(|| SqlError::internal("a row is written before its transaction has an ID"))?;
+    let last_column = RowReader::new(&bytes[start..]).iter().map_while(Result::ok).last().map_or(0, |(column, _)| column);
+    // A row has the differences between column ids, and a new writer counts from 0.
+    let mut writer = RowWriter::behind(std::mem::take(bytes));
+    writer.push(XMIN_COLUMN - last_column, ColumnValue::Int(i64::from(id as u32)));
+    *bytes = writer.finish();
+    Ok(())
+}
+
+/// Whether [`call`] computes the function.
+pub(super) fn computes(function: &FunctionDef) -> bool {
+    match function.name {
+        "txid_current" | "txid_current_if_assigned" | "pg_current_xact_id" | "pg_current_xact_id_if_assigned" => true,
+        "current_xid" | "untracked_xmin" | "require_unchanged" => function.oid == 0,
+        _ => false,
+    }
+}
+
+/// Calls a function of transaction IDs, or one of `plan::system_column`.
+pub(super) async fn call(function: &FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+    match (function.name, args) {
+        ("untracked_xmin", [Datum::Text(table)]) => Err(untracked_xmin(table)),
+        ("require_unchanged", [Datum::Oid(table), key @ ..]) => require_unchanged(*table, key, cx).map(|()| Datum::Bool(true)),
+        ("current_xid", _) => Ok(Datum::Oid(current(cx).await? as u32)),
+        // In PostgreSQL a transaction has an ID from its first write.
+        (name, _) if name.ends_with("_if_assigned") && assigned(cx.sequences, cx.txn).is_none() && !cx.txn.has_writes() => Ok(Datum::Null),
+        (name, _) if name.starts_with("txid_") => Ok(Datum::Int8(current(cx).await? as i64)),
+        _ => Ok(Other::Xid8(current(cx).await?).into()),
+    }
+}
+
+fn require_unchanged(table: Oid, values: &[Datum], cx: &ExecContext<'_>) -> Result<()> {
+    if cx.txn.is_strict() {
+        return Ok(());
+    }
+    let relation = cx.relation(table)?;
+    let table = table_of(&relation)?;
+    let mut key = index_prefix(table.storage_id, table.primary.id);
+    for (part, datum) in table.primary.stored_keys().iter().zip(values) {
+        let column = table.column(part.column).ok_or_else(|| SqlError::internal("a key without its column"))?;
+        value::encode_key(datum, column.ty.stored(), part.descending, part.nulls_first, &mut key)?;
+    }
+    let key = key.into();
+    if cx.txn.is_newer_than_snapshot(&key) { Err(RetryCause::ChangedBeforeLock.at(key).into()) } else { Ok(()) }
+}
