@@ -6,13 +6,13 @@
 use sqlparser::ast::{self, FunctionArgumentClause, FunctionArguments, Spanned};
 use sqlparser::tokenizer::Span;
 
-use super::Binder;
 use super::arguments::Args;
 use super::expr::call_expr;
 use super::overloads::Candidates;
 use super::scope::{PendingWindow, Scope, SetCall, idents, name_span};
 use super::special::in_pg_catalog;
 use super::whole_row::RecordFields;
+use super::{Binder, sort_operator};
 use crate::catalog::routine::{Routine, RoutineKind};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::functions_named;
@@ -449,8 +449,8 @@ impl Binder<'_> {
         if within {
             // The sort keys see the coerced values.
             let direct = bound.len() - order.len();
-            for (key, arg) in order.iter_mut().zip(&bound[direct..]) {
-                key.expr = arg.clone();
+            for ((key, arg), written) in order.iter_mut().zip(&bound[direct..]).zip(&order_asts) {
+                key.expr = sort_operator::sorted_value(arg.clone(), &written.options);
             }
         }
         if args.distinct {
@@ -753,15 +753,11 @@ impl Binder<'_> {
 
     /// A sort key from an expression and its options.
     pub(super) fn sort_key(&mut self, expr: Expr, options: &ast::OrderByOptions, span: Span) -> Result<SortKey> {
-        let descending = match &options.sort {
-            None | Some(ast::OrderBySort::Asc) => false,
-            Some(ast::OrderBySort::Desc) => true,
-            Some(ast::OrderBySort::Using(name)) => match name.to_string().as_str() {
-                "<" => false,
-                ">" => true,
-                _ => return self.unsupported(span, "ORDER BY … USING"),
-            },
-        };
+        if let Some(ast::OrderBySort::Using(operator)) = &options.sort {
+            self.check_sort_operator(operator, expr.ty())?;
+        }
+        let descending = sort_operator::is_descending(options);
+        let expr = sort_operator::sorted_value(expr, options);
         if matches!(expr.ty(), DataType::JSON) {
             let error = SqlError::new(
                 SqlState::UNDEFINED_FUNCTION,

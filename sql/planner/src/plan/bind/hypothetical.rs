@@ -6,11 +6,12 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Ident, OrderBySort};
+use sqlparser::ast::{self, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::arguments::Args;
+use super::sort_operator::{is_descending, sort_operator};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::parse_expression;
 use crate::plan::expr::Expr;
@@ -46,12 +47,7 @@ fn conditions(order: &[ast::OrderByExpr]) -> (String, String) {
         // Both get their common type, and rows are compared as values.
         let either = |is_key: bool| format!("CASE WHEN {is_key} THEN {} ELSE {} END", place('k', at), place('a', at));
         let (own, asked) = (either(true), either(false));
-        let descending = match &key.options.sort {
-            Some(OrderBySort::Desc) => true,
-            Some(OrderBySort::Using(operator)) => operator.to_string() == ">",
-            _ => false,
-        };
-        let smaller = if descending { ">" } else { "<" };
+        let (descending, smaller) = (is_descending(&key.options), sort_operator(&key.options));
         let (first, last) = if key.options.nulls_first.unwrap_or(descending) { (&own, &asked) } else { (&asked, &own) };
         let equal = format!("{own} IS NOT DISTINCT FROM {asked}");
         before = format!("(coalesce({own} {smaller} {asked}, {first} IS NULL AND {last} IS NOT NULL) OR {equal} AND {before})");

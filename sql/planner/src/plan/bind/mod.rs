@@ -8,6 +8,7 @@
 //!   query      WITH, set operations, VALUES, ORDER BY, LIMIT, locking; search: SEARCH and CYCLE
 //!   select     one SELECT: windows, DISTINCT, the select list; output names are in `names`
 //!   system_columns   ctid, xmin, xmax; ctid_lookup: conditions on ctid as conditions on the key
+//!   sort_operator    ORDER BY … USING
 //!   group      GROUP BY, grouping sets
 //!   locking    FOR UPDATE and its kin; cursor_key: the keys of a cursor's rows
 //!   expr       expressions
@@ -67,6 +68,7 @@ mod row_subquery;
 mod scope;
 mod search;
 mod select;
+mod sort_operator;
 mod special;
 pub mod stored;
 mod system_columns;

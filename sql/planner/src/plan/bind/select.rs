@@ -59,11 +59,13 @@ struct OrderKey {
     key: Key,
     descending: bool,
     nulls_first: bool,
+    bytewise: bool,
     span: Span,
 }
 
 impl OrderKey {
     fn by(&self, expr: Expr) -> SortKey {
+        let expr = if self.bytewise { super::sort_operator::bytes_of(expr) } else { expr };
         SortKey { expr, descending: self.descending, nulls_first: self.nulls_first }
     }
 }
@@ -510,7 +512,7 @@ impl Binder<'_> {
             let span = element.expr.span();
             let key = self.key(&element.expr, items, "ORDER BY")?;
             let SortKey { descending, nulls_first, .. } = self.sort_key(key.expr(items).clone(), &element.options, span)?;
-            out.push(OrderKey { key, descending, nulls_first, span });
+            out.push(OrderKey { key, descending, nulls_first, bytewise: super::sort_operator::is_bytewise(&element.options), span });
         }
         Ok(out)
     }

@@ -1,0 +1,23 @@
+-- ORDER BY … USING.
+create table word (n int, t text collate "en-x-icu", v varchar(5), c char(3), b box);
+insert into word values (1, 'a', 'a', 'a'), (2, 'B', 'B', 'B'), (3, 'é', 'é', 'a b'), (null, null, null, null);
+select n from word order by n using operator(pg_catalog.>);
+select n from word order by n using < nulls first;
+select t from word order by t using <;
+select t from word order by t using ~<~;
+select distinct t from word order by 1 using ~>~ nulls last;
+select v from word union select 'Z' order by v using ~>~;
+select c from word order by c using ~<~;
+select array_agg(t order by t using ~<~), string_agg(v, '' order by n using >) from word;
+select t, rank() over (order by t using ~>~) from word order by n;
+select rank('Z') within group (order by t using ~<~), rank(2) within group (order by n using operator(pg_catalog.>)) from word;
+select percentile_disc(0.1) within group (order by t using ~<~) from word;
+select n from word order by row(n, v) using >;
+create view by_bytes as select t from word order by t using ~>~, n using operator(pg_catalog.<);
+select array_agg(t) from by_bytes;
+select n from word order by n using =;
+select n from word order by n using <=;
+select n from word order by n using ~<~;
+select n from word order by b using <;
+select n from word order by to_json(n) using <;
+select n from word order by n using operator(nowhere.<);
