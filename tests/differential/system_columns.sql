@@ -130,11 +130,7 @@ begin read only;
 select count(xmin) from first_use;
 rollback;
 create table logged (id int);
-create function own_version() returns trigger language plpgsql as $$ begin
-  perform from logged where id = new.id and xmin = pg_current_xact_id()::xid;
-  if not found then raise 'wrong xmin'; end if;
-  return null;
-end $$;
+create function own_version() returns trigger language plpgsql as $$ begin perform from logged where id = new.id and xmin = pg_current_xact_id()::xid; if not found then raise 'wrong xmin'; end if; return null; end $$;
 create trigger own_version after insert on logged for each row execute function own_version();
 insert into logged values (1), (2);
 insert into logged values (3);
