@@ -336,6 +336,8 @@ fn nodes_are_replaced_one_by_one_and_can_go_back_until_the_upgrade_is_finished()
     // What only the newer release understands waits, and says for what.
     let early = sql(Trio::sql(1), "COMMENT ON INDEX i IS 'by b'")?;
     ensure!(early.contains("finish the upgrade"), "{early}");
+    let early = sql(Trio::sql(1), "CREATE EXTENSION ltree")?;
+    ensure!(early.contains("needs cluster version 8"), "{early}");
     let (finished, said) = meridian(&["upgrade", "finish", "--host", &Trio::rpc(1)])?;
     ensure!(!finished && said.contains("speaks version 6 and no newer one"), "{said}");
     // And back.

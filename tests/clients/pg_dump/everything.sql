@@ -39,6 +39,22 @@ CREATE INDEX extended_bloom ON app.extended USING bloom (n, title) WITH (length 
 INSERT INTO app.extended (id, name, names, attributes, title) VALUES ('00000000-0000-0000-0000-000000000001', 'Ann', '{A,b}', 'a=>1', 'title');
 CREATE VIEW app.similar_titles AS SELECT extended.title FROM app.extended WHERE extended.title OPERATOR(ext.%) 'title'::text AND extended.name = 'ann'::citext;
 CREATE INDEX extended_upper ON app.extended (digest(title, 'md5'::text)) WHERE attributes OPERATOR(ext.?) 'a'::text;
+CREATE EXTENSION ltree SCHEMA ext;
+CREATE EXTENSION earthdistance CASCADE;
+CREATE EXTENSION fuzzystrmatch SCHEMA ext;
+CREATE EXTENSION intarray SCHEMA ext;
+CREATE TABLE app.located (
+  path ext.ltree DEFAULT '0' CHECK (path OPERATOR(ext.~) '0.*'::ext.lquery),
+  name text,
+  extent cube,
+  codes int[] CHECK (OPERATOR(ext.#) codes < 5),
+  place earth DEFAULT ll_to_earth(0, 0)
+);
+CREATE INDEX located_path ON app.located USING gist (path);
+CREATE INDEX located_top ON app.located (ext.subpath(path, 0, 1), ext.soundex(name));
+CREATE INDEX located_place ON app.located USING gist (place);
+INSERT INTO app.located (path, name, extent) VALUES ('0.a', 'Ann', '(1,2),(3,4)');
+CREATE VIEW app.located_below AS SELECT located.name FROM app.located WHERE located.path OPERATOR(ext.<@) located.name::ext.ltree AND located.extent @> cube(1::double precision);
 CREATE SCHEMA gone;
 CREATE EXTENSION amcheck SCHEMA gone;
 CREATE STATISTICS gone.with_schema ON n, title FROM app.extended;

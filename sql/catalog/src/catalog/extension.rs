@@ -3,12 +3,18 @@
 //! An unqualified name finds these objects in every database, with or without `CREATE EXTENSION`. Once the extension is created they are also found
 //! under its schema, and the system catalog shows them there. Printed definitions name that schema where PostgreSQL would need it, so a dump loads
 //! there. Stored texts do not name it, so the extension can move.
+//!
+//! The objects of some extensions exist only in a database that has created them ([`must_be_created`]). The search path finds their types like those
+//! of users. Their functions and operators are found under any search path, since stored texts have no schema for them.
 
-use sqlparser::ast::{self, BinaryOperator, Expr};
+use meridian_storage::Version;
+use sqlparser::ast::{self, BinaryOperator, Expr, Spanned};
 
 use super::types::syntax;
-use crate::functions::{extension_of, functions_named, operators_named, quote_ident};
-use crate::types::own;
+use crate::functions::registry::needs_extension;
+use crate::functions::{all_functions, extension_of, functions_named, operators_named, quote_ident};
+use crate::grammar::ast_extensions::ExprNode;
+use crate::types::{DataType, own};
 
 /// An extension whose types and functions are built in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,27 +32,47 @@ const fn built_in(name: &'static str, version: &'static str, comment: &'static s
 }
 
 /// All of them, by name.
-pub const EXTENSIONS: [BuiltInExtension; 11] = [
+pub const EXTENSIONS: [BuiltInExtension; 17] = [
     built_in("amcheck", "1.3", "compares indexes with their tables"),
     built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
     built_in("btree_gin", "1.3", "lets GIN indexes include scalar columns"),
     built_in("btree_gist", "1.7", "lets GiST indexes and exclusion constraints include scalar columns"),
     built_in("citext", "1.6", "citext: text that compares without regard to case"),
+    built_in("cube", "1.5", "cube: points and boxes of many dimensions"),
+    built_in("earthdistance", "1.1", "distances between places on the Earth"),
+    built_in("fuzzystrmatch", "1.1", "edit distances and phonetic codes"),
     built_in("hstore", "1.8", "hstore: a map from text to text in one value"),
+    built_in("intarray", "1.5", "set operations and queries over integer arrays"),
+    built_in("ltree", "1.2", "ltree: paths in a tree of labels"),
     built_in("pg_trgm", "1.6", "fuzzy text matching by shared three-letter sequences"),
     built_in("pgcrypto", "1.3", "digests, HMACs, password hashes and random bytes"),
     built_in("plpgsql", "1.0", "the language of DO blocks"),
+    built_in("tablefunc", "1.0", "pivot tables and walks through hierarchies"),
     built_in("unaccent", "1.1", "unaccent(): strips diacritics from text"),
     built_in("uuid-ossp", "1.1", "functions that create UUIDs"),
 ];
+
+/// The cluster version from which every node knows the extensions that [`must_be_created`].
+pub const CREATED_SINCE: Version = Version::GATEWAY_LEASES;
+
+/// Whether the objects of an extension exist only after `CREATE EXTENSION`.
+pub fn must_be_created(extension: &str) -> bool {
+    all_functions().any(|function| needs_extension(function.oid) && extension_of(function.oid) == Some(extension))
+}
+
+/// The extension that another one needs.
+pub fn required_by(extension: &str) -> Option<&'static str> {
+    (extension == "earthdistance").then_some("cube")
+}
 
 fn is_in(extension: &str, schema: &str) -> bool {
     own::seen().and_then(|catalog| catalog.extension_schema(extension)).is_some_and(|(name, _)| name == schema)
 }
 
-/// Whether an extension in this schema has a function of this name.
+/// Whether an extension in this schema has a function of this name, or a type that a call of it casts to.
 pub fn has_function(schema: &str, name: &str) -> bool {
-    functions_named(name).iter().filter_map(|function| extension_of(function.oid)).any(|extension| is_in(extension, schema))
+    let of_type = DataType::from_extension_typname(name).map(|(_, extension)| extension);
+    functions_named(name).iter().filter_map(|function| extension_of(function.oid)).chain(of_type).any(|extension| is_in(extension, schema))
 }
 
 /// Whether an extension in this schema has an operator with this symbol.
@@ -69,6 +95,11 @@ pub fn function_prefix(function: u32) -> String {
 
 /// Removes the schema from the name of an extension's function, operator or type, in an expression that is about to be stored.
 pub fn unqualify(expr: &mut Expr) {
+    if let Some(ExprNode::PrefixOperator { name, operand }) = ExprNode::of(expr)
+        && let Some((_, symbol)) = name.rsplit_once('.').filter(|(schema, symbol)| has_operator(schema, symbol))
+    {
+        *expr = ExprNode::PrefixOperator { name: &format!("pg_catalog.{symbol}"), operand: operand.clone() }.into_expr(operand.span());
+    }
     match expr {
         Expr::Function(function) => {
             if let [schema, name] = &function.name.0[..]
@@ -91,7 +122,7 @@ pub fn unqualify(expr: &mut Expr) {
 }
 
 fn unqualify_type(ty: &mut ast::DataType) {
-    let of_extension = syntax::resolve(ty).is_ok_and(|(ty, _)| ty.extension().is_some());
+    let of_extension = syntax::resolve(ty).is_ok_and(|(ty, _)| ty.extension().is_some() && !ty.needs_extension());
     match ty {
         ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(element, _)) => unqualify_type(element),
         ast::DataType::Custom(name, _) if of_extension => _ = name.0.drain(..name.0.len().saturating_sub(1)),

@@ -52,6 +52,22 @@ pub const CLASSES: [Class; 23] = [
     class("spgist", "quad_point_ops", &["point"], true),
 ];
 
+const fn of_extension(extension: &'static str, method: &'static str, name: &'static str, takes: &'static [&'static str]) -> Class {
+    Class { method, name, takes, default: true, extension: Some(extension) }
+}
+
+/// The classes that exist only in a database that has created their extension.
+pub const EXTENSION_CLASSES: [Class; 8] = [
+    of_extension("ltree", "btree", "ltree_ops", &["ltree"]),
+    of_extension("ltree", "gist", "gist_ltree_ops", &["ltree"]),
+    of_extension("ltree", "gist", "gist__ltree_ops", &["_ltree"]),
+    of_extension("cube", "btree", "cube_ops", &["cube"]),
+    of_extension("cube", "gist", "gist_cube_ops", &["cube"]),
+    of_extension("intarray", "gist", "gist__int_ops", &["_int4"]),
+    Class { default: false, ..of_extension("intarray", "gist", "gist__intbig_ops", &["_int4"]) },
+    Class { default: false, ..of_extension("intarray", "gin", "gin__int_ops", &["_int4"]) },
+];
+
 /// Types whose values `btree_gin` and `btree_gist` bring to `gin` and `gist`, with the names that the latter has for them in its classes.
 const SCALARS: [(&str, &str); 28] = [
     ("bit", "bit"),
@@ -114,12 +130,11 @@ pub struct ExtensionClass {
 /// The operator classes of all extensions, always in this order.
 pub fn extension_classes() -> Vec<ExtensionClass> {
     let named = |name: &str| all_types().find(|info| info.name == name).map(|info| info.ty);
-    let mut out: Vec<ExtensionClass> = vec![];
-    for class in &CLASSES {
-        if let (Some(extension), Some(ty)) = (class.extension, class.takes.first().and_then(|name| named(name))) {
-            out.push(ExtensionClass { extension, method: class.method, name: class.name.to_owned(), ty, default: class.default });
-        }
-    }
+    let listed = |class: &Class| {
+        let (extension, ty) = (class.extension?, named(class.takes.first()?)?);
+        Some(ExtensionClass { extension, method: class.method, name: class.name.to_owned(), ty, default: class.default })
+    };
+    let mut out: Vec<ExtensionClass> = CLASSES.iter().filter_map(listed).collect();
     for (extension, method) in [("btree_gin", "gin"), ("btree_gist", "gist")] {
         for ty in SCALARS.iter().filter_map(|(name, _)| named(name)) {
             let name = scalar_class(method, ty);
@@ -132,6 +147,7 @@ pub fn extension_classes() -> Vec<ExtensionClass> {
         let of_enums = if method == "gin" { "enum_ops" } else { "gist_enum_ops" };
         out.push(ExtensionClass { extension, method, name: of_enums.to_owned(), ty: ANYENUM, default: true });
     }
+    out.extend(EXTENSION_CLASSES.iter().filter_map(listed));
     out
 }
 
@@ -140,7 +156,8 @@ fn is_inverted<'k>(method: Option<&str>, mut keys: impl Iterator<Item = (Option<
     match method {
         Some("gin" | "bloom") => true,
         Some(method @ ("gist" | "spgist")) => keys.all(|(class, ty)| match TermClass::of(class, ty) {
-            TermClass::Lexemes | TermClass::Trigrams | TermClass::Pairs | TermClass::Ranges => true,
+            TermClass::Lexemes | TermClass::Trigrams | TermClass::Pairs | TermClass::Ranges | TermClass::Paths => true,
+            TermClass::Elements => ty.stored() == DataType::INT4_ARRAY,
             TermClass::Value => class.is_none() && scalar_class(method, ty).is_some(),
             _ => false,
         }),
@@ -164,7 +181,7 @@ impl Class {
         self.takes.iter().any(|name| match *name {
             "[]" => ty.is_array(),
             "()" => ty.category() == 'R',
-            name => ty.typname() == name,
+            name => ty.stored().typname() == name,
         })
     }
 }

@@ -9,11 +9,11 @@ use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast::{Ident, ObjectName};
 
-use super::descriptor::Oid;
+use super::descriptor::{Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
 use super::objects::{Described, Kind};
 use super::snapshot::CatalogSnapshot;
-use crate::functions::Volatility;
 use crate::functions::coerce::is_polymorphic;
+use crate::functions::{FunctionBody, FunctionDef, Volatility};
 use crate::privileges::Grants;
 use crate::types::DataType;
 
@@ -206,6 +206,36 @@ impl RoutineKind {
 }
 
 impl Routine {
+    /// Describes a stable built-in function that [runs queries](crate::functions::runs_queries), and is therefore called like a routine.
+    pub fn of_built_in(function: &FunctionDef) -> Routine {
+        let parameter = |ty: &DataType| Parameter { name: String::new(), mode: Mode::In, ty: *ty, default: None };
+        Routine {
+            id: function.oid,
+            database: 0,
+            schema: PG_CATALOG_OID,
+            name: function.name.into(),
+            owner: ROOT_ROLE_OID,
+            kind: RoutineKind::Function,
+            language: Language::Internal,
+            parameters: function.args.iter().map(parameter).collect(),
+            returns: function.returns,
+            returns_set: matches!(function.body, FunctionBody::Set { .. }),
+            body: Body::Source(function.name.into()),
+            options: RoutineOptions {
+                volatility: 's',
+                strict: function.strict,
+                security_definer: false,
+                leakproof: false,
+                parallel: 'u',
+                cost: 1.0,
+                rows: 1000.0,
+                settings: vec![],
+            },
+            grants: Grants::Standard,
+            comment: None,
+        }
+    }
+
     /// The parameters that take values.
     pub fn inputs(&self) -> impl Iterator<Item = &Parameter> {
         self.parameters.iter().filter(|parameter| parameter.mode.is_input())

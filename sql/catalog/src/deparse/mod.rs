@@ -21,7 +21,7 @@ use crate::catalog::pinned::named::name_relations;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::functions::quote_ident;
-use crate::grammar::ast_extensions::FrameEnd;
+use crate::grammar::ast_extensions::{ExprNode, FrameEnd};
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed, parse_text, to_text};
 use crate::value::neutral_session;
 use scope::Scope;
@@ -240,6 +240,7 @@ impl Printer<'_> {
                 let binding = if matches!(op, UnaryOperator::Plus | UnaryOperator::Minus) { Binding::Unary } else { Binding::Other };
                 Printed { text: format!("{op} {}", self.operand(expr, None, Binding::Unary)), binding }
             }
+            Expr::Prefixed { .. } if let Some(printed) = self.extension_prefix_operator(expr) => printed,
             Expr::IsNull(e) => self.is(e, "NULL"),
             Expr::IsNotNull(e) => self.is(e, "NOT NULL"),
             Expr::IsTrue(e) => self.is(e, "TRUE"),
@@ -448,6 +449,16 @@ impl Printer<'_> {
         let around = if op == "^" { Binding::Unary } else { binding };
         let (left, right) = (self.side(left, b, parameter(0), around), self.side(right, a, parameter(1), around));
         Printed { text: format!("{left} {} {right}", operator_name(op, a, b)), binding }
+    }
+
+    /// A prefix operator that an extension brings; `None` for any other expression.
+    fn extension_prefix_operator(&self, expr: &Expr) -> Option<Printed> {
+        let ExprNode::PrefixOperator { name, operand } = ExprNode::of(expr)? else { return None };
+        let symbol = name.strip_prefix("pg_catalog.").unwrap_or(name);
+        let function = crate::functions::resolve_operator(symbol, None, self.type_of(operand)?).ok()?.operator.function;
+        let prefix = extension::prefix(Some(crate::functions::extension_of(function.oid)?));
+        let operator = if prefix.is_empty() { symbol.to_owned() } else { format!("OPERATOR({prefix}{symbol})") };
+        Some(Printed { text: format!("{operator} {}", self.operand(operand, None, Binding::Unary)), binding: Binding::Other })
     }
 
     /// `schema.` for the function of an extension outside the search path.

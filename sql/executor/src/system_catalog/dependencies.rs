@@ -58,6 +58,9 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     for extension in cx.view.extensions() {
         let this = Object("pg_extension", extension.id, 0);
         found.add(this, schema(extension.schema), NORMAL);
+        if let Some(required) = crate::catalog::extension::required_by(&extension.name).and_then(|name| cx.view.extension(name)) {
+            found.add(this, Object("pg_extension", required.id, 0), NORMAL);
+        }
         extensions::members(&extension.name).for_each(|(table, oid)| found.add(Object(table, oid, 0), this, EXTENSION));
     }
     for collation in cx.view.catalog.databases.get(&cx.view.database).into_iter().flat_map(|database| &database.collations) {

@@ -6,10 +6,10 @@ use super::cells::{Row, row};
 use super::view::View;
 use super::{Cx, extension_classes, fixed};
 use crate::catalog::descriptor::{ExtensionDescriptor, INFORMATION_SCHEMA_OID, Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
-use crate::catalog::extension::{BuiltInExtension, EXTENSIONS};
+use crate::catalog::extension::{BuiltInExtension, EXTENSIONS, required_by};
+use crate::functions::registry::needs_extension;
 use crate::functions::{OperatorDef, all_functions, all_operators, extension_of, function_by_oid, operators_named};
-use crate::types::data_type::all_types;
-use crate::types::{DataType, Datum};
+use crate::types::{Array, DataType, Datum};
 
 /// `plpgsql`, which every database has.
 const PLPGSQL: u32 = 13_566;
@@ -34,6 +34,16 @@ impl View {
     /// The schema of a built-in object: that of its extension, if it has one and that was created.
     pub fn schema_of_member(&self, extension: Option<&str>) -> Oid {
         extension.and_then(|name| self.extension(name)).map_or(PG_CATALOG_OID, |extension| extension.schema)
+    }
+
+    /// Whether this database has the built-in function with this OID, and its operators.
+    pub fn has_function(&self, oid: Oid) -> bool {
+        !needs_extension(oid) || extension_of(oid).is_some_and(|name| self.extension(name).is_some())
+    }
+
+    /// The rows of `pg_proc` about the built-in functions of this database.
+    pub fn built_in_functions(&self) -> impl Iterator<Item = &'static Row> {
+        super::types::pg_proc().iter().filter(|row| row.first().and_then(Datum::as_oid).is_some_and(|oid| self.has_function(oid)))
     }
 
     /// The schema of a function.
@@ -72,12 +82,18 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             let version = |e: &BuiltInExtension| {
                 let schema = (e.name == "plpgsql").then_some("pg_catalog");
                 // Every one is trusted: CREATE on the database is enough.
-                row![e.name, e.version, installed(e), true, true, schema.is_none(), schema, (), e.comment]
+                row![e.name, e.version, installed(e), true, true, schema.is_none(), schema, required(e.name), e.comment]
             };
             EXTENSIONS.iter().map(version).collect()
         }
         _ => return None,
     })
+}
+
+/// The extensions that one needs, as a `name[]`; NULL if there are none.
+fn required(extension: &str) -> Datum {
+    let list = |name: &str| Array { element: DataType::NAME, dims: vec![(1, 1)], elements: vec![Datum::text(name)] };
+    required_by(extension).map_or(Datum::Null, |name| Datum::Array(list(name).into()))
 }
 
 /// Their rows in `pg_description`.
@@ -89,7 +105,7 @@ pub fn comments(cx: &Cx<'_>) -> Vec<Row> {
 /// The objects that an extension brings, each by its system table and OID.
 pub fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
     let brings = move |function: Oid| extension_of(function) == Some(extension);
-    let types = all_types().filter(move |info| info.ty.extension() == Some(extension)).map(|info| ("pg_type", info.ty.0));
+    let types = DataType::of_extension(extension).map(|ty| ("pg_type", ty.0));
     let functions = all_functions().filter(move |f| brings(f.oid)).map(|f| ("pg_proc", f.oid));
     let operators = all_operators().filter(move |o| brings(o.function.oid)).map(|o| ("pg_operator", o.oid));
     types.chain(functions).chain(operators).chain(extension_classes::members(extension))
@@ -109,5 +125,5 @@ pub fn operators(view: &View) -> Vec<Row> {
         row.extend(row![commutator, negator, o.function.oid, 0_u32, 0_u32]);
         Some(row)
     };
-    all_operators().filter_map(row).collect()
+    all_operators().filter(|o| view.has_function(o.function.oid)).filter_map(row).collect()
 }

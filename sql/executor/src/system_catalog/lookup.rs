@@ -50,7 +50,15 @@ impl Lookup {
     /// At one moment, in one database, with the default search path and no user.
     pub fn new(catalog: Arc<CatalogSnapshot>, database: Oid) -> Self {
         let search_path = vec!["pg_catalog".to_owned(), "public".to_owned()];
-        let view = View { catalog, database, search_path, output: None, constraints: Arc::default(), divided: Arc::default() };
+        let view = View {
+            catalog,
+            database,
+            search_path,
+            output: None,
+            constraints: Arc::default(),
+            divided: Arc::default(),
+            earth: Arc::default(),
+        };
         Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None, channels: None }
     }
 
@@ -482,8 +490,7 @@ fn registry_in(which: &str, text: &str) -> Option<Result<Datum>> {
     let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
     let types = args.map(|args| {
         let args = args.trim_end().trim_end_matches(')').trim();
-        let each =
-            |t: &str| if t.trim().eq_ignore_ascii_case("none") { Some(DataType(0)) } else { DataType::from_name(&t.trim().to_lowercase()) };
+        let each = |t: &str| if t.trim().eq_ignore_ascii_case("none") { Some(DataType(0)) } else { crate::types::type_by_name(t.trim()) };
         if args.is_empty() { Some(vec![]) } else { args.split(',').map(each).collect::<Option<Vec<_>>>() }
     });
     let types = match types {
@@ -493,7 +500,12 @@ fn registry_in(which: &str, text: &str) -> Option<Result<Datum>> {
     };
     let found: Vec<Oid> = if which.starts_with("regoper") {
         let operands = |o: &crate::functions::OperatorDef| vec![o.left.unwrap_or(DataType(0)), o.right];
-        operators_named(name).iter().filter(|o| types.as_ref().is_none_or(|t| operands(o) == *t)).map(|o| o.oid).collect()
+        operators_named(name)
+            .iter()
+            .filter(|o| crate::functions::registry::is_installed(o.function.oid))
+            .filter(|o| types.as_ref().is_none_or(|t| operands(o) == *t))
+            .map(|o| o.oid)
+            .collect()
     } else {
         let mut parts = super::view::split_name(name)?;
         let name = parts.pop()?;

@@ -188,8 +188,12 @@ impl SystemCatalog {
     ) -> Result<Vec<Row>> {
         if let Some(rows) = types::same_everywhere(table) {
             let cx = Cx::new(catalog, session, &*self.extras);
-            let placed = |row| if table == "pg_proc" { cx.view.placed_function(row) } else { Cow::Borrowed(row) };
-            let mut rows: Vec<Row> = rows.iter().map(placed).filter(|row| is_asked(row, asked)).map(Cow::into_owned).collect();
+            let mut rows: Vec<Row> = if table == "pg_proc" {
+                let placed = cx.view.built_in_functions().map(|row| cx.view.placed_function(row));
+                placed.filter(|row| is_asked(row, asked)).map(Cow::into_owned).collect()
+            } else {
+                rows.iter().filter(|row| is_asked(row, asked)).cloned().collect()
+            };
             rows.extend(extension_classes::rows(table, &cx.view));
             rows.extend(cx.view.routine_rows(table).into_iter().filter(|row| is_asked(row, asked)));
             if table == "pg_proc" {

@@ -49,7 +49,8 @@ fn type_row(fixed: &Row) -> Row {
 /// Types that PostgreSQL has in extensions and Meridian has built in.
 fn extension_types(cx: &Cx<'_>) -> impl Iterator<Item = Row> {
     let known = |oid: Oid| fixed::types().iter().any(|row| row.first().and_then(Datum::as_oid) == Some(oid));
-    crate::types::data_type::all_types().filter(move |info| !known(info.ty.0)).map(|info| {
+    let exists = |ty: DataType| !ty.needs_extension() || ty.extension().is_some_and(|name| cx.view.extension(name).is_some());
+    crate::types::data_type::all_types().filter(move |info| !known(info.ty.0) && exists(info.ty)).map(|info| {
         let [input, output, receive, send] = if info.element == 0 { [0_u32; 4] } else { [750, 751, 2400, 2401] };
         let mut out = row![
             info.ty,
@@ -67,7 +68,7 @@ fn extension_types(cx: &Cx<'_>) -> impl Iterator<Item = Row> {
     })
 }
 
-/// The rows of `pg_proc`, which are the same in every database.
+/// The rows of `pg_proc` about all built-in functions, including those of extensions that a database has not created.
 pub fn pg_proc() -> &'static [Row] {
     static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         let known = fixed::procs().values().map(|p| proc_row(p));

@@ -13,7 +13,7 @@ use super::view::{View, shown_columns};
 use super::{Cx, Lookup, fixed};
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
-use crate::catalog::types::{CompositeDescriptor, DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, array_name};
+use crate::catalog::types::{CompositeDescriptor, DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, array_name, earth};
 use crate::error::Result;
 use crate::functions::{EvalContext, quote_ident};
 use crate::plan::PlanContext;
@@ -35,9 +35,18 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 }
 
 impl View {
-    /// Types that users have made in this database.
+    /// Types that users have made in this database, and the domain of `earthdistance`.
     pub fn types(&self) -> impl Iterator<Item = &TypeDescriptor> {
-        self.catalog.types.values().map(Arc::as_ref).filter(|ty| ty.database == self.database)
+        self.catalog.types.values().map(Arc::as_ref).filter(|ty| ty.database == self.database).chain(self.earth_domain())
+    }
+
+    fn earth_domain(&self) -> Option<&TypeDescriptor> {
+        let placed = |extension: &ExtensionDescriptor| TypeDescriptor {
+            database: self.database,
+            schema: extension.schema,
+            ..TypeDescriptor::clone(earth::descriptor())
+        };
+        self.earth.get_or_init(|| self.extension("earthdistance").map(placed)).as_ref()
     }
 
     /// Composite types: what `pg_class` has a row for.
@@ -69,7 +78,7 @@ impl View {
         if let Some(OwnKind::Row(relation)) = ty.own_kind() {
             return self.catalog.relations.get(&relation).map(|r| (r.schema, r.name.clone()));
         }
-        let descriptor = self.catalog.own_type(ty)?;
+        let descriptor = if ty == DataType::EARTH { self.earth_domain()? } else { self.catalog.own_type(ty)?.as_ref() };
         let name = match &descriptor.kind {
             TypeKind::Range(range) if ty.is_multirange() => &range.multirange,
             _ => &descriptor.name,
@@ -80,6 +89,11 @@ impl View {
     /// The type of this name in a schema.
     fn type_named(&self, schema: &str, name: &str) -> Option<DataType> {
         let schema = self.catalog.schema_named(self.database, schema)?;
+        if let Some((ty, extension)) = DataType::from_extension_typname(name)
+            && self.extension(extension).is_some_and(|extension| extension.schema == schema)
+        {
+            return Some(ty);
+        }
         if schema == PG_CATALOG_OID {
             return DataType::from_typname(name);
         }

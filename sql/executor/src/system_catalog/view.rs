@@ -36,6 +36,8 @@ pub struct View {
     pub(super) divided: Arc<Shown>,
     /// The tables of constraints, by the constraints' OIDs. Made when it is first asked for.
     pub constraints: Arc<OnceLock<BTreeMap<Oid, Oid>>>,
+    /// The domain `earth` in the schema of its extension. Made when it is first asked for.
+    pub(super) earth: Arc<OnceLock<Option<crate::catalog::types::TypeDescriptor>>>,
 }
 
 /// What an OID of `pg_class` is.

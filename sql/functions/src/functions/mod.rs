@@ -48,6 +48,7 @@ mod text_basic;
 
 pub use coerce::select_common_type;
 pub use extension::amcheck::{MERIDIAN_CHECK_OID, is_check_function};
+pub use extension::tablefunc::runs_queries;
 use format::read_strictly;
 pub use json::JSON_RECORDS;
 pub use like::{like_escape, like_prefix};

@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 use rustc_hash::FxHashMap;
 
 use super::{FunctionBody, FunctionDef, Volatility};
-use crate::types::DataType;
+use crate::types::{DataType, own};
 
 /// What a comparison operator asks; the planner knows which of them an index can answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -249,14 +249,26 @@ pub fn extension_of(function: u32) -> Option<&'static str> {
     EXTENSIONS.get(&function).copied()
 }
 
+/// Whether the function with this OID exists only in a database that has created its extension. Those of older extensions exist in all.
+pub fn needs_extension(function: u32) -> bool {
+    (63_000..64_000).contains(&function)
+}
+
+/// Whether the database of the running statement has the function with this OID, and its operators.
+pub fn is_installed(function: u32) -> bool {
+    !needs_extension(function) || extension_of(function).is_some_and(own::has_extension)
+}
+
 /// Every operator, ordered by name and OID: the rows of `pg_operator`.
 pub fn all_operators() -> impl Iterator<Item = &'static OperatorDef> {
     REGISTRY.operators.iter()
 }
 
-/// The overloads of a name (lower case, unqualified).
+/// The overloads of a name (lower case, unqualified) that the database of the running statement has.
 pub fn functions_named(name: &str) -> &'static [FunctionDef] {
-    REGISTRY.by_name.get(name).map_or(&[], |(a, b)| &REGISTRY.functions[*a..*b])
+    // A function that needs an extension shares its name only with others of that extension.
+    let installed = REGISTRY.by_name.get(name).filter(|(first, _)| is_installed(REGISTRY.functions[*first].oid));
+    installed.map_or(&[], |(a, b)| &REGISTRY.functions[*a..*b])
 }
 
 /// The function with an OID: how pushed-down programs name what they call.
@@ -272,7 +284,7 @@ pub fn output_columns(function: &FunctionDef) -> &'static [(&'static str, DataTy
     }
 }
 
-/// The overloads of an operator symbol.
+/// The overloads of an operator symbol, including those that are not [installed](is_installed).
 pub fn operators_named(name: &str) -> &'static [OperatorDef] {
     REGISTRY.operators_by_name.get(name).map_or(&[], |(a, b)| &REGISTRY.operators[*a..*b])
 }

@@ -10,7 +10,7 @@
 use super::coerce::{
     array_of, can_coerce, category, element_of, implicit_cast, is_polymorphic, is_preferred, solve_polymorphic, type_name,
 };
-use super::registry::{OperatorDef, functions_named, is_known_unsupported, operators_named};
+use super::registry::{OperatorDef, functions_named, is_installed, is_known_unsupported, needs_extension, operators_named};
 use super::{FunctionDef, Resolved};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::DataType;
@@ -49,6 +49,7 @@ pub struct ResolvedOperator {
     pub call: ResolvedCall,
 }
 
+#[derive(Clone)]
 struct Candidate<T> {
     item: T,
     /// Effective parameter types, one for each given argument.
@@ -164,7 +165,7 @@ pub fn built_in_signatures(name: &str, count: usize, variadic: bool) -> Vec<(&'s
 /// argument is an untyped literal or of a string type (or the type a string type). Ask before [`resolve_function`].
 pub fn cast_by_function_name(name: &str, args: &[DataType]) -> Option<DataType> {
     let [arg] = args else { return None };
-    let to = DataType::from_typname(name)?;
+    let to = DataType::from_call_name(name)?;
     let exact = functions_named(name).iter().any(|f| f.args == args);
     let by_text = *arg == DataType::UNKNOWN || *arg == to || to.is_string() || arg.is_string();
     (!exact && !to.is_pseudo() && by_text).then_some(to)
@@ -183,12 +184,13 @@ pub fn resolve_operator(name: &str, left: Option<DataType>, right: DataType) -> 
         .filter(|o| o.left.is_some() == left.is_some())
         .map(|o| Candidate { item: o, params: o.left.into_iter().chain([o.right]).collect(), variadic: false })
         .collect();
-    let exact_as = |l: DataType, r: DataType| candidates.iter().position(|c| c.params == [l, r]);
+    let is_exact = |c: &Candidate<&'static OperatorDef>, types: &[DataType]| c.params == types && is_installed(c.item.function.oid);
+    let exact_as = |l: DataType, r: DataType| candidates.iter().position(|c| is_exact(c, &[l, r]));
     let exact = match (left, right) {
         (Some(DataType::UNKNOWN), r) if r != DataType::UNKNOWN => exact_as(r, r),
         (Some(l), DataType::UNKNOWN) if l != DataType::UNKNOWN => exact_as(l, l),
         (Some(l), r) => exact_as(l, r),
-        (None, r) => candidates.iter().position(|c| c.params == [r]),
+        (None, r) => candidates.iter().position(|c| is_exact(c, &[r])),
     };
     let shown = || match left {
         Some(l) => format!("{} {name} {}", type_name(l), type_name(right)),
@@ -196,7 +198,7 @@ pub fn resolve_operator(name: &str, left: Option<DataType>, right: DataType) -> 
     };
     let operator = match exact {
         Some(i) => candidates[i].item,
-        None => match select(candidates.into_iter().filter(|c| can_coerce(&args, &c.params)).collect(), &args) {
+        None => match select_operator(candidates, &args) {
             Selection::One(c) => c.item,
             Selection::None => {
                 return Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, format!("operator does not exist: {}", shown())).hint(
@@ -219,6 +221,21 @@ pub fn resolve_operator(name: &str, left: Option<DataType>, right: DataType) -> 
         call.returns = solve_polymorphic(&args, &params, operator.result)?.1;
     }
     Ok(ResolvedOperator { operator, call })
+}
+
+/// Stored definitions are resolved anew each time, so the operators of a new extension must not make them ambiguous: `intarray` would do that to
+/// `smallint[] @> smallint[]`. A tie is therefore decided without them.
+fn select_operator(mut candidates: Vec<Candidate<&'static OperatorDef>>, args: &[DataType]) -> Selection<&'static OperatorDef> {
+    candidates.retain(|c| can_coerce(args, &c.params) && is_installed(c.item.function.oid));
+    let is_core = |c: &Candidate<&'static OperatorDef>| !needs_extension(c.item.function.oid);
+    if candidates.iter().all(is_core) || !candidates.iter().any(is_core) {
+        return select(candidates, args);
+    }
+    let core = candidates.iter().filter(|c| is_core(c)).cloned().collect();
+    match select(candidates, args) {
+        Selection::Many => select(core, args),
+        decided => decided,
+    }
 }
 
 /// `name(integer, unknown)`

@@ -178,7 +178,9 @@ fn built_in(kind: AbsentKind, object: &AbsentObject, types: Option<&[Option<Data
             }
         }
         (AbsentForm::Operator, Some([left, right])) => {
-            let found = operators_named(name).iter().any(|operator| operator.left == *left && Some(operator.right) == *right);
+            let found = operators_named(name).iter().any(|operator| {
+                operator.left == *left && Some(operator.right) == *right && crate::functions::registry::is_installed(operator.function.oid)
+            });
             found.then(|| format!("operator {name}({})", names(&[*left, *right], ",")))
         }
         (AbsentForm::Cast, Some([Some(from), Some(to)])) => {

@@ -401,8 +401,16 @@ pub(super) fn column_ids(table: &TableDescriptor, table_name: &str, names: &[Str
 /// `42704` for a column of a type without an order.
 pub(super) fn must_be_indexable(table: &TableDescriptor, column: u32) -> Result<()> {
     let Some(column) = table.column(column) else { return Ok(()) };
-    let unordered =
-        matches!(column.ty.element().unwrap_or(column.ty), DataType::JSON | DataType::VOID | DataType::ACLITEM | DataType::PG_NODE_TREE);
+    let unordered = matches!(
+        column.ty.element().unwrap_or(column.ty),
+        DataType::JSON
+            | DataType::VOID
+            | DataType::ACLITEM
+            | DataType::PG_NODE_TREE
+            | DataType::LQUERY
+            | DataType::LTXTQUERY
+            | DataType::QUERY_INT
+    );
     if !unordered {
         return Ok(());
     }

@@ -4,13 +4,25 @@ use sqlparser::ast;
 
 use super::DdlRun;
 use super::names::display;
+use super::remove::dependents;
 use crate::catalog::descriptor::*;
-use crate::catalog::extension::EXTENSIONS;
+use crate::catalog::extension::{CREATED_SINCE, EXTENSIONS, must_be_created, required_by};
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{CreateExtension, ExtensionAction};
+use crate::front::statement::{CreateExtension, DropObjects, ExtensionAction};
+use crate::functions::{all_functions, extension_of};
+use crate::types::DataType;
 
 impl DdlRun<'_> {
+    /// Creates the extension that this one needs first, in the same schema.
+    pub(super) async fn create_extension_cascade(&mut self, create: &CreateExtension) -> Result<()> {
+        if let Some(required) = required_by(&create.name).filter(|required| !self.has_extension(required)) {
+            self.notice(SqlState::SUCCESS, format!("installing required extension \"{required}\""));
+            self.create_extension(&CreateExtension { name: required.into(), version: None, ..create.clone() }).await?;
+        }
+        self.create_extension(create).await
+    }
+
     pub(super) async fn create_extension(&mut self, create: &CreateExtension) -> Result<()> {
         let (name, mut database) = (&create.name, self.current_database()?);
         // Earlier releases kept an extension when its schema was dropped.
@@ -38,6 +50,8 @@ impl DdlRun<'_> {
             Some(schema) => self.schema_oid(schema)?,
             None => self.creation_schema()?,
         };
+        self.check_prerequisites(name)?;
+        self.names_must_be_free(name, schema)?;
         let id = self.store.allocate_oid().await?;
         database.extensions.push(ExtensionDescriptor {
             id,
@@ -48,6 +62,34 @@ impl DdlRun<'_> {
             comment: Some(extension.comment.into()),
         });
         self.changes.put(Descriptor::Database(database));
+        Ok(())
+    }
+
+    fn check_prerequisites(&self, name: &str) -> Result<()> {
+        if must_be_created(name) && !self.catalog().forms.allows(CREATED_SINCE) {
+            let error =
+                SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" needs cluster version {CREATED_SINCE}"));
+            return Err(error.hint("Finish the upgrade of the cluster first."));
+        }
+        let Some(missing) = required_by(name).filter(|required| !self.has_extension(required)) else { return Ok(()) };
+        Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("required extension \"{missing}\" is not installed"))
+            .hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."))
+    }
+
+    /// Refuses to put an extension into a schema that has a type or a function like one of its own.
+    fn names_must_be_free(&self, name: &str, schema: Oid) -> Result<()> {
+        if !must_be_created(name) {
+            return Ok(());
+        }
+        for ty in DataType::of_extension(name).filter(|ty| !ty.is_array()) {
+            self.no_type_named(schema, self.catalog().own_type(ty).map_or(ty.typname(), |domain| domain.name.as_str()))?;
+        }
+        for function in all_functions().filter(|function| extension_of(function.oid) == Some(name)) {
+            if self.catalog().routines_named(schema, function.name).iter().any(|routine| routine.input_types() == function.args) {
+                let message = format!("function \"{}\" already exists with same argument types", function.name);
+                return Err(SqlError::new(SqlState::DUPLICATE_FUNCTION, message));
+            }
+        }
         Ok(())
     }
 
@@ -68,7 +110,10 @@ impl DdlRun<'_> {
                 self.notice(SqlState::SUCCESS, message);
             }
             (ExtensionAction::SetSchema(schema), Some(at)) => {
-                database.extensions[at].schema = self.schema_oid(schema)?;
+                let schema = self.schema_oid(schema)?;
+                if std::mem::replace(&mut database.extensions[at].schema, schema) != schema {
+                    self.names_must_be_free(name, schema)?;
+                }
                 self.changes.put(Descriptor::Database(database));
             }
             (ExtensionAction::SetSchema(_), None) => {
@@ -79,21 +124,43 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    pub(super) fn drop_extension(&mut self, name: &ast::ObjectName, if_exists: bool) -> Result<()> {
-        let (name, mut database) = (display(name), self.current_database()?);
-        let Some(at) = database.extensions.iter().position(|e| e.name == name) else {
-            return self.no_extension(&name, if_exists);
-        };
-        database.extensions.remove(at);
-        self.changes.put(Descriptor::Database(database));
-        Ok(())
+    pub(super) fn drop_extensions(&mut self, drop: &DropObjects) -> Result<()> {
+        let mut names: Vec<String> = vec![];
+        for name in drop.names.iter().map(display) {
+            if self.has_extension(&name) {
+                names.push(name);
+            } else {
+                self.no_extension(&name, drop.if_exists)?;
+            }
+        }
+        let what = if let [only] = &names[..] { format!("extension {only}") } else { "desired object(s)".into() };
+        self.remove_extensions(names, &what, drop.cascade)
     }
 
-    /// Extensions go with their schema. What they bring is built in, so no other object is affected.
-    pub(super) fn drop_extensions_in(&mut self, schema: Oid) -> Result<()> {
-        let mut database = self.current_database()?;
-        if database.extensions.iter().any(|extension| extension.schema == schema) {
-            database.extensions.retain(|extension| extension.schema != schema);
+    /// Extensions go with their schema, which is called `name`. Those that are usable without being created do not keep it.
+    pub(super) fn drop_extensions_in(&mut self, schema: Oid, name: &str, cascade: bool) -> Result<()> {
+        let inside = self.current_database()?.extensions.into_iter().filter(|extension| extension.schema == schema);
+        let (names, what): (Vec<String>, String) = (inside.map(|extension| extension.name).collect(), format!("schema {name}"));
+        let keeping = names.iter().filter(|extension| must_be_created(extension));
+        let lines: Vec<String> = keeping.map(|extension| format!("extension {extension} depends on {what}")).collect();
+        if !cascade && !lines.is_empty() {
+            return Err(dependents(&what, &lines.join("\n")));
+        }
+        self.remove_extensions(names, &what, cascade)
+    }
+
+    /// Removes extensions and, with `cascade`, what depends on them. Messages call the dropped object `what`.
+    fn remove_extensions(&mut self, mut names: Vec<String>, what: &str, cascade: bool) -> Result<()> {
+        // An extension goes before the one that it needs.
+        names.sort_by_key(|name| required_by(name).is_none());
+        for name in &names {
+            let needs_it = |other: &&str| required_by(other) == Some(name.as_str()) && self.has_extension(other);
+            let requiring: Vec<&str> = EXTENSIONS.iter().map(|other| other.name).filter(needs_it).collect();
+            if must_be_created(name) {
+                self.drop_extension_users(name, &requiring, what, cascade)?;
+            }
+            let mut database = self.current_database()?;
+            database.extensions.retain(|other| other.name != *name && !requiring.contains(&other.name.as_str()));
             self.changes.put(Descriptor::Database(database));
         }
         Ok(())

@@ -256,6 +256,7 @@ pub(super) fn operator_class(class: &str, ty: DataType) -> Result<Option<String>
         "text_ops" | "varchar_ops" => (family(ty) == "text", false),
         "bpchar_pattern_ops" => (family(ty) == "bpchar", true),
         "bpchar_ops" => (family(ty) == "bpchar", false),
+        _ if is_extension_class(name, ty) => (true, false),
         _ => match crate::system_catalog::btree_class_input(name) {
             Some(input) => (input == ty || input == DataType::ANYARRAY && ty.is_array(), false),
             None => {
@@ -269,6 +270,12 @@ pub(super) fn operator_class(class: &str, ty: DataType) -> Result<Option<String>
         return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
     }
     Ok(kept.then(|| name.to_owned()))
+}
+
+/// Whether this is the `btree` class that the type's extension brings, with or without a schema.
+fn is_extension_class(class: &str, ty: DataType) -> bool {
+    let name = class.rsplit('.').next().unwrap_or(class);
+    crate::catalog::operator_class::EXTENSION_CLASSES.iter().any(|class| class.method == "btree" && class.name == name && class.takes(ty))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@
 //! [`IndexDescriptor::is_noted`]: crate::catalog::descriptor::IndexDescriptor::is_noted
 
 use super::DdlRun;
-use crate::catalog::operator_class::{CLASSES, Class, scalar_class};
+use crate::catalog::operator_class::{CLASSES, Class, EXTENSION_CLASSES, scalar_class};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::IndexElement;
 use crate::types::{DataType, NO_TYPMOD, format_type};
@@ -77,16 +77,16 @@ impl DdlRun<'_> {
         {
             return Ok(None);
         }
+        let created = |class: &&Class| class.extension.is_none_or(|extension| self.has_extension(extension));
         let Some(name) = name else {
-            if CLASSES.iter().any(|c| c.method == method && c.default && c.takes(ty)) {
+            if CLASSES.iter().chain(EXTENSION_CLASSES.iter().filter(created)).any(|c| c.method == method && c.default && c.takes(ty)) {
                 return Ok(None);
             }
             let message = format!("data type {shown} has no default operator class for access method \"{method}\"");
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message)
                 .hint("You must specify an operator class for the index or define a default operator class for the data type."));
         };
-        let created = |class: &&Class| class.extension.is_none_or(|extension| self.has_extension(extension));
-        let known = CLASSES.iter().find(|c| c.method == method && c.name == name).filter(created);
+        let known = CLASSES.iter().chain(&EXTENSION_CLASSES).find(|c| c.method == method && c.name == name).filter(created);
         let Some(known) = known else {
             let message = format!("operator class \"{name}\" does not exist for access method \"{method}\"");
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message));

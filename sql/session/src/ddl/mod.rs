@@ -323,6 +323,7 @@ impl DdlRun<'_> {
             Ddl::CreateSequence(create) => Box::pin(self.create_sequence(create)).await?,
             Ddl::CreateSchema(create) => Box::pin(self.create_schema(create)).await?,
             Ddl::CreateExtension(create) => Box::pin(self.create_extension(create)).await?,
+            Ddl::CreateExtensionCascade(create) => Box::pin(self.create_extension_cascade(create)).await?,
             Ddl::AlterExtension { name, action } => self.alter_extension(name, action)?,
             Ddl::Drop(drop) => return self.drop_objects(drop),
             Ddl::DropAbsent(drop) => {
@@ -380,7 +381,7 @@ pub fn command_tag(ddl: &Ddl) -> &'static str {
         Ddl::CreateView(_) => "CREATE VIEW",
         Ddl::CreateSequence(_) => "CREATE SEQUENCE",
         Ddl::CreateSchema(_) => "CREATE SCHEMA",
-        Ddl::CreateExtension(_) => "CREATE EXTENSION",
+        Ddl::CreateExtension(_) | Ddl::CreateExtensionCascade(_) => "CREATE EXTENSION",
         Ddl::AlterExtension { .. } => "ALTER EXTENSION",
         Ddl::Drop(drop) => match drop.kind {
             ObjectWord::Table => "DROP TABLE",

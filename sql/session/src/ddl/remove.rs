@@ -18,12 +18,14 @@ use crate::types::DataType;
 
 impl DdlRun<'_> {
     pub(super) fn drop_objects(&mut self, drop: &DropObjects) -> Result<String> {
+        if matches!(drop.kind, ObjectWord::Extension) {
+            return self.drop_extensions(drop).map(|()| "DROP EXTENSION".to_owned());
+        }
         let mut roots = vec![];
         for name in &drop.names {
             match drop.kind {
                 ObjectWord::Schema => self.drop_schema(name, drop.if_exists, drop.cascade)?,
                 ObjectWord::Index => self.drop_index(name, drop.if_exists, drop.cascade)?,
-                ObjectWord::Extension => self.drop_extension(name, drop.if_exists)?,
                 _ => roots.extend(self.relation_to_drop(drop.kind.word(), name, drop.if_exists)?),
             }
         }
@@ -503,7 +505,7 @@ impl DdlRun<'_> {
         };
         self.drop_contents(schema.id, &last, cascade)?;
         self.drop_collations(|c| c.schema == schema.id)?;
-        self.drop_extensions_in(schema.id)?;
+        self.drop_extensions_in(schema.id, &last, cascade)?;
         self.drop_statistics_in(schema.id);
         self.forget_defaults_in(schema.id)?;
         self.changes.drop_schema(schema.id);

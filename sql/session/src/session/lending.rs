@@ -87,7 +87,7 @@ impl Session {
 pub(super) struct Lender<'a> {
     caller: Caller<'a>,
     catalog: Arc<CatalogSnapshot>,
-    /// Only if the catalog has routines.
+    /// Only if the catalog has routines, or the database has `tablefunc`, whose functions are called like routines.
     parts: Option<Box<Parts>>,
 }
 
@@ -95,7 +95,9 @@ impl<'a> Lender<'a> {
     /// `relations`: those that the execution uses.
     pub fn new(session: &'a mut Session, catalog: Arc<CatalogSnapshot>, relations: Option<&Arc<[Oid]>>) -> Self {
         session.lend_locks();
-        let parts = if catalog.has_routines() { Parts::take(session) } else { None };
+        let has_tablefunc =
+            || catalog.databases.get(&session.database).is_some_and(|database| database.extensions.iter().any(|e| e.name == "tablefunc"));
+        let parts = if catalog.has_routines() || has_tablefunc() { Parts::take(session) } else { None };
         if parts.is_some() {
             session.env.routines.in_use.push(relations.cloned().unwrap_or_default());
         }

@@ -64,6 +64,11 @@ pub fn all_types() -> impl Iterator<Item = TypeInfo> {
     ROWS.iter().map(TypeInfo::from)
 }
 
+/// Every type that is the same in all databases, with its `typname`.
+fn typnames() -> impl Iterator<Item = (&'static str, DataType)> {
+    ROWS.iter().map(|r| (r.1, DataType(r.0))).chain([("earth", DataType::EARTH), ("_earth", DataType::EARTH_ARRAY)])
+}
+
 /// SQL spellings that are not the `typname`.
 const ALIASES: &[(&str, DataType)] = &[
     ("boolean", DataType::BOOL),
@@ -111,8 +116,31 @@ impl DataType {
         match self.0 {
             14001 | 14002 => Some("citext"),
             14003 | 14004 => Some("hstore"),
+            14005..=14010 => Some("ltree"),
+            14011 | 14012 => Some("cube"),
+            14013 | 14014 => Some("intarray"),
+            _ if matches!(self, DataType::EARTH | DataType::EARTH_ARRAY) => Some("earthdistance"),
             _ => None,
         }
+    }
+    /// Whether it exists only in the schema of its extension, and only in a database that has created that. [`DataType::from_name`] and
+    /// [`DataType::from_typname`] do not find such a type.
+    pub fn needs_extension(self) -> bool {
+        self.0 >= DataType::LTREE.0 && self.extension().is_some()
+    }
+    /// The types that an extension brings, arrays included.
+    pub fn of_extension(extension: &str) -> impl Iterator<Item = DataType> {
+        typnames().map(|(_, ty)| ty).filter(move |ty| ty.extension() == Some(extension))
+    }
+    /// The type with this `typname` that [needs an extension](DataType::needs_extension), and that extension.
+    pub fn from_extension_typname(name: &str) -> Option<(DataType, &'static str)> {
+        let (_, ty) = typnames().find(|(typname, ty)| ty.needs_extension() && *typname == name)?;
+        Some((ty, ty.extension()?))
+    }
+    /// The built-in type that a call of this name can be a cast to, in the database of the running statement.
+    pub fn from_call_name(name: &str) -> Option<DataType> {
+        let of_extension = || Self::from_extension_typname(name).filter(|(_, extension)| own::has_extension(extension));
+        Self::from_typname(name).or_else(|| Some(of_extension()?.0))
     }
     /// Whether it is `int2vector` or `oidvector`: a list of numbers that can be read like an array, but is an element itself in arrays.
     pub fn is_vector(self) -> bool {
@@ -217,15 +245,11 @@ impl DataType {
             return Some(DataType::BPCHAR);
         }
         let name = name.strip_prefix('"').and_then(|n| n.strip_suffix('"')).unwrap_or(name);
-        ALIASES
-            .iter()
-            .find(|(alias, _)| *alias == name)
-            .map(|(_, ty)| *ty)
-            .or_else(|| ROWS.iter().find(|r| r.1 == name).map(|r| DataType(r.0)))
+        ALIASES.iter().find(|(alias, _)| *alias == name).map(|(_, ty)| *ty).or_else(|| Self::from_typname(name))
     }
     /// A type by its `typname` alone, as quoted identifiers and catalogs name it.
     pub fn from_typname(name: &str) -> Option<DataType> {
-        ROWS.iter().find(|r| r.1 == name).map(|r| DataType(r.0))
+        ROWS.iter().find(|r| r.1 == name).map(|r| DataType(r.0)).filter(|ty| !ty.needs_extension())
     }
 }
 
@@ -367,8 +391,10 @@ mod tests {
             if info.ty == DataType::CHAR_INTERNAL {
                 continue;
             }
-            assert_eq!(DataType::from_name(&info.ty.name()), Some(info.ty), "{}", info.name);
-            assert_eq!(DataType::from_typname(info.name), Some(info.ty));
+            let found = Some(info.ty).filter(|ty| !ty.needs_extension());
+            assert_eq!(DataType::from_name(&info.ty.name()), found, "{}", info.name);
+            assert_eq!(DataType::from_typname(info.name), found);
+            assert_eq!(DataType::from_extension_typname(info.name).map(|(ty, _)| ty).xor(found), Some(info.ty));
             if let Some(array) = info.ty.array_type() {
                 assert_eq!(array.element(), Some(info.ty));
             }

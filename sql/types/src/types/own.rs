@@ -65,6 +65,11 @@ impl OwnKind {
 }
 
 impl DataType {
+    /// `earth`, the domain of the extension `earthdistance`. The catalog's counter never gives out its number.
+    pub const EARTH: DataType = DataType((OwnKind::Domain.bits() << KIND_SHIFT) | 14_015);
+    /// `earth[]`
+    pub const EARTH_ARRAY: DataType = DataType(DataType::EARTH.0 | ARRAY);
+
     /// The type of a kind with this number; None when the numbers are used up.
     pub fn own(kind: OwnKind, number: u32) -> Option<DataType> {
         match kind {
@@ -261,6 +266,11 @@ impl Seen {
 pub fn seen() -> Option<Arc<dyn KnowsTypes>> {
     // The lock is let go before the catalog is asked: that may ask for another type in turn.
     SEEN.try_with(|seen| seen.0.lock().clone()).ok().flatten()
+}
+
+/// Whether the database of the running statement has created an extension.
+pub fn has_extension(extension: &str) -> bool {
+    seen().is_some_and(|catalog| catalog.extension_schema(extension).is_some())
 }
 
 /// Takes what the running statement sees along to another thread.

@@ -187,4 +187,14 @@ rows! {
     (14002, "_citext", -1, false, 'b', 'A', false, 0, 14001, 'i', 'x', 100, "array_");
     (14003, "hstore", -1, false, 'b', 'U', false, 14004, 0, 'i', 'x', 0, "hstore_");
     (14004, "_hstore", -1, false, 'b', 'A', false, 0, 14003, 'i', 'x', 0, "array_");
+    (14005, "ltree", -1, false, 'b', 'U', false, 14006, 0, 'i', 'x', 0, "ltree_");
+    (14006, "_ltree", -1, false, 'b', 'A', false, 0, 14005, 'i', 'x', 0, "array_");
+    (14007, "lquery", -1, false, 'b', 'U', false, 14008, 0, 'i', 'x', 0, "lquery_");
+    (14008, "_lquery", -1, false, 'b', 'A', false, 0, 14007, 'i', 'x', 0, "array_");
+    (14009, "ltxtquery", -1, false, 'b', 'U', false, 14010, 0, 'i', 'x', 0, "ltxtq_");
+    (14010, "_ltxtquery", -1, false, 'b', 'A', false, 0, 14009, 'i', 'x', 0, "array_");
+    (14011, "cube", -1, false, 'b', 'U', false, 14012, 0, 'd', 'p', 0, "cube_");
+    (14012, "_cube", -1, false, 'b', 'A', false, 0, 14011, 'd', 'x', 0, "array_");
+    (14013, "query_int", -1, false, 'b', 'U', false, 14014, 0, 'i', 'p', 0, "bqarr_");
+    (14014, "_query_int", -1, false, 'b', 'A', false, 0, 14013, 'i', 'x', 0, "array_");
 }

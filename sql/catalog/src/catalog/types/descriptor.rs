@@ -178,6 +178,9 @@ impl CatalogSnapshot {
 
     /// The descriptor of a type that a user has made; for a multirange type that of its range type.
     pub fn own_type(&self, ty: DataType) -> Option<&Arc<TypeDescriptor>> {
+        if ty == DataType::EARTH {
+            return Some(super::earth::descriptor());
+        }
         self.types.get(&ty.range_of().unwrap_or(ty).0)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   descriptor    what a type is: enum, domain, composite, range
+//!   earth         the one domain that is built in
 //!   options       collations and operator classes of types
 //!   syntax        how SQL names types
 //!   references    types and labels in expressions and queries that are stored as text
@@ -10,6 +11,7 @@
 
 pub mod constants;
 mod descriptor;
+pub mod earth;
 mod options;
 pub mod references;
 pub mod syntax;

@@ -27,7 +27,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned::{each_factor, identifier};
 use crate::catalog::routine;
 use crate::error::Result;
-use crate::functions::SessionView;
+use crate::functions::{SessionView, functions_named};
 use crate::types::own::{self, KnowsTypes, Label, Seen, Shape, within_now};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, enums, format_typed, parse_text, to_text};
 use crate::value::neutral_session;
@@ -126,8 +126,13 @@ fn cast(expr: Expr, data_type: ast::DataType) -> Expr {
     Expr::Cast { kind: CastKind::DoubleColon, expr: parenthesised(&expr), data_type, format: None }
 }
 
+/// Whether the name of a type depends on the search path.
+fn is_in_schema(ty: DataType) -> bool {
+    ty.is_own() || ty.needs_extension()
+}
+
 fn own_type(ty: &ast::DataType) -> Option<DataType> {
-    syntax::resolve(ty).ok().map(|(ty, _)| ty).filter(|ty| ty.is_own())
+    syntax::resolve(ty).ok().map(|(ty, _)| ty).filter(|ty| is_in_schema(*ty))
 }
 
 /// Replaces the name of a user's type by a reference.
@@ -209,6 +214,7 @@ impl<'a> Literals<'a> {
                 (!has_modifier).then_some(typed)
             }
             Expr::Cast { expr: inner, data_type, .. } => explicit_cast(inner, data_type),
+            Expr::Function(call) => call_as_cast(call),
             _ => None,
         }
     }
@@ -258,13 +264,21 @@ fn value_text(read: &TypedLiteral) -> String {
     if read.ty.is_own() || *text == *read.written || reads_back() { text } else { read.written.to_string() }
 }
 
+/// `ltree(x)` as the cast that it is, so that the definition depends on the type and prints its schema.
+fn call_as_cast(call: &ast::Function) -> Option<Expr> {
+    let ([ObjectNamePart::Identifier(name)], ast::FunctionArguments::List(list)) = (&call.name.0[..], &call.args) else { return None };
+    let [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] = &list.args[..] else { return None };
+    let (ty, _) = DataType::from_extension_typname(&name.value).filter(|_| functions_named(&name.value).is_empty())?;
+    Some(cast(argument.clone(), reference(ty)))
+}
+
 /// The replacement of `inner::data_type`, if it needs one.
 fn explicit_cast(inner: &Expr, data_type: &ast::DataType) -> Option<Expr> {
     let (to, typmod) = syntax::resolve(data_type).ok()?;
     match typed_literal(inner) {
         Some((_, ty)) if (ty == to && typmod == NO_TYPMOD) || to == DataType::UNKNOWN => Some(inner.clone()),
         Some((literal, ty)) if ty == to => Some(cast(literal.clone(), data_type.clone())),
-        _ => to.is_own().then(|| cast(inner.clone(), reference(to))),
+        _ => is_in_schema(to).then(|| cast(inner.clone(), reference(to))),
     }
 }
 

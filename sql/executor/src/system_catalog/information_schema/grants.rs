@@ -7,7 +7,6 @@ use crate::rights::check::function_items_at_first;
 use crate::rights::{AclItem, Grants, ObjectKind, PUBLIC, Privileges, predefined};
 use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, row, yes_no};
-use crate::system_catalog::types::pg_proc;
 use crate::system_catalog::view::shown_columns;
 use crate::types::Datum;
 
@@ -146,7 +145,7 @@ fn routine_privileges(cx: &Cx<'_>) -> Vec<Row> {
     let database = cx.view.database_name();
     let said = cx.view.catalog.databases.get(&cx.view.database).map(|database| &database.functions);
     let mut out = vec![];
-    for proc in pg_proc() {
+    for proc in cx.view.built_in_functions() {
         let (Some(oid), Some(name)) = (proc.first().and_then(Datum::as_oid), proc.get(1).and_then(Datum::as_str)) else { continue };
         let items = said.and_then(|said| said.get(&oid)).cloned().unwrap_or_else(|| function_items_at_first(oid));
         let specific = format!("{name}_{oid}");

@@ -7,16 +7,21 @@ use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, yes_no};
 use crate::system_catalog::definitions::arguments;
 use crate::system_catalog::routines::mode_letter;
-use crate::system_catalog::types::pg_proc;
 use crate::types::{DataType, Datum};
 
 /// Rows of the views of this topic.
 pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
-        "routines" => Some(pg_proc().iter().chain(&of_users(cx)).map(|p| routine(cx, p)).collect()),
-        "parameters" => Some(pg_proc().iter().chain(&of_users(cx)).flat_map(|p| parameters(cx, p)).collect()),
+        "routines" => Some(all(cx, &of_users(cx)).into_iter().map(|p| routine(cx, p)).collect()),
+        "parameters" => Some(all(cx, &of_users(cx)).into_iter().flat_map(|p| parameters(cx, p)).collect()),
         _ => None,
     }
+}
+
+fn all<'r>(cx: &Cx<'_>, of_users: &'r [Row]) -> Vec<&'r Row> {
+    let mut all: Vec<&'r Row> = cx.view.built_in_functions().collect();
+    all.extend(of_users);
+    all
 }
 
 /// The rows of the users' routines that the role may call.

@@ -7,6 +7,7 @@
 //! | `Lexemes` | `tsvector` | each lexeme | `@@` |
 //! | `Trigrams` | texts | each three letters in a row, as `pg_trgm` counts them | `LIKE` `ILIKE` `~` `~*` `%` `<%` `<<%` `=` |
 //! | `Pairs` | `hstore` | each key, each pair | `@>` `?` `?\|` `?&` |
+//! | `Paths` | `ltree` | the path | `<@` `@>` `~` `=` |
 //! | `Ranges` | built-in ranges | the cells in which they lie | `&&` `@>` `<@` `=` |
 //! | `Value` | every type that has an order | the value | `=` |
 //!
@@ -17,6 +18,7 @@
 //! need another class.
 
 mod json;
+mod path;
 mod pattern;
 mod range;
 mod text;
@@ -78,6 +80,8 @@ pub enum TermClass {
     Ranges,
     /// The classes of `btree_gin` and `btree_gist`.
     Value,
+    /// `gist_ltree_ops`
+    Paths,
 }
 
 /// What a condition wants to know of a column, whose value stands on the left.
@@ -101,7 +105,7 @@ pub enum Question {
     PathExists,
     /// `@@` with a `jsonpath`.
     PathMatches,
-    /// `@@` with a `tsquery`.
+    /// `@@` with a `tsquery`, and `~` with an `lquery`.
     Matches,
     /// `LIKE`, `ILIKE`
     Like,
@@ -136,13 +140,15 @@ impl Question {
                 Question::Contains
             }
             ("arraycontained" | "range_contained_by", true) | ("arraycontains" | "range_contains", false) => Question::IsContained,
-            ("arrayoverlap" | "range_overlaps", _) => Question::Overlaps,
+            ("_int_contains" | "ltree_isparent", true) | ("_int_contained" | "ltree_risparent", false) => Question::Contains,
+            ("_int_contains" | "ltree_isparent", false) | ("_int_contained" | "ltree_risparent", true) => Question::IsContained,
+            ("arrayoverlap" | "range_overlaps" | "_int_overlap", _) => Question::Overlaps,
             ("jsonb_exists" | "exist" | "isexists", true) => Question::Exists,
             ("jsonb_exists_any" | "exists_any", true) => Question::ExistsAny,
             ("jsonb_exists_all" | "exists_all", true) => Question::ExistsAll,
             ("jsonb_path_exists_opr", true) => Question::PathExists,
             ("jsonb_path_match_opr", true) => Question::PathMatches,
-            ("ts_match_vq", true) | ("ts_match_qv", false) => Question::Matches,
+            ("ts_match_vq" | "ltq_regex", true) | ("ts_match_qv" | "ltq_rregex", false) => Question::Matches,
             ("like" | "textlike" | "texticlike", true) => Question::Like,
             ("textregexeq", true) => Question::Regex { insensitive: false },
             ("texticregexeq", true) => Question::Regex { insensitive: true },
@@ -163,6 +169,7 @@ impl TermClass {
             (_, DataType::JSONB) => TermClass::Json,
             (_, DataType::TSVECTOR) => TermClass::Lexemes,
             (_, DataType::HSTORE) => TermClass::Pairs,
+            (_, DataType::LTREE) => TermClass::Paths,
             (_, ty) if ty.is_array() => TermClass::Elements,
             (_, ty) if range::is_searched(ty) => TermClass::Ranges,
             _ => TermClass::Value,
@@ -182,6 +189,7 @@ impl TermClass {
             TermClass::Trigrams => matches!(question, Q::Like | Q::Regex { .. } | Q::Similar(_) | Q::Equals),
             TermClass::Pairs => matches!(question, Q::Contains | Q::Exists | Q::ExistsAny | Q::ExistsAll),
             TermClass::Value => question == Q::Equals,
+            TermClass::Paths => matches!(question, Q::Contains | Q::IsContained | Q::Matches | Q::Equals),
         }
     }
 
@@ -213,6 +221,7 @@ impl TermClass {
                     terms.insert(pair_term(key, value.as_deref()));
                 }
             }
+            (TermClass::Paths, Datum::Other(other)) if let Other::Ltree(value) = &**other => _ = terms.insert(path::term(value)),
             (TermClass::Ranges, Datum::Range(value)) => range::terms(value, &mut terms)?,
             (TermClass::Trigrams, Datum::Text(text)) => text::trigrams(text, true, true, &mut terms)?,
             (_, other) => _ = terms.insert(value_term(other.natural_type(), other)?),
@@ -239,6 +248,7 @@ impl TermClass {
             TermClass::Trigrams => text::asked(question, value, session),
             TermClass::Pairs => Ok(pairs_asked(question, value)),
             TermClass::Ranges => range::asked(question, value),
+            TermClass::Paths => Ok(path::asked(question, value)),
             TermClass::Value => Ok(Some(Terms::One(value_term(value.natural_type(), value)?))),
         }
     }

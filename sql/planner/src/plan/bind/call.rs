@@ -274,7 +274,7 @@ impl Binder<'_> {
             return self.call_bound(name, vec![text], span);
         }
         // A type's name before a literal reads it, even where a function of that name takes another type: `cidr('10.0.0.0/8')`.
-        if let ([DataType::UNKNOWN], Some(ty)) = (&types[..], DataType::from_typname(name))
+        if let ([DataType::UNKNOWN], Some(ty)) = (&types[..], DataType::from_call_name(name))
             && let Some(value) = self.try_coerce(args[0].clone(), ty, -1, CastContext::Explicit, span)?
         {
             return Ok(value);
@@ -285,7 +285,7 @@ impl Binder<'_> {
                 // `int4(x)`, `date(x)`: a type's name is a cast.
                 if error.code == SqlState::UNDEFINED_FUNCTION
                     && args.len() == 1
-                    && let Some(ty) = DataType::from_typname(name)
+                    && let Some(ty) = DataType::from_call_name(name)
                     && let Some(arg) = args.into_iter().next()
                     && let Some(cast) = self.try_coerce(arg, ty, -1, CastContext::Explicit, span)?
                 {

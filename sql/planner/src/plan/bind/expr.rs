@@ -294,7 +294,9 @@ impl Binder<'_> {
         let Some(node) = ExprNode::of(e) else { return Err(SqlError::internal("a prefixed expression that holds no node")) };
         match node {
             ExprNode::PrefixOperator { name, operand } => {
-                self.prefix_operator(name.strip_prefix("pg_catalog.").unwrap_or(name), operand, span)
+                let is_in =
+                    |(schema, symbol): &(&str, &str)| *schema == "pg_catalog" || crate::catalog::extension::has_operator(schema, symbol);
+                self.prefix_operator(name.rsplit_once('.').filter(is_in).map_or(name, |(_, symbol)| symbol), operand, span)
             }
             ExprNode::Assignment { target, value } => self.assigned_variable(&target, value),
             ExprNode::SymmetricBound { .. } => self.unsupported(span, "SYMMETRIC here"),

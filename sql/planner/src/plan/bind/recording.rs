@@ -398,7 +398,7 @@ impl Writer<'_> {
 
     /// The literal in `date('…')`, which is no call: the name gives the literal its type.
     fn literal_of(&self, call: &ast::Function) -> Option<ast::Expr> {
-        let ty = DataType::from_typname(&idents(&call.name).last()?.value).filter(|_| self.pins)?;
+        let ty = DataType::from_call_name(&idents(&call.name).last()?.value).filter(|_| self.pins)?;
         let ast::FunctionArguments::List(list) = &call.args else { return None };
         let [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] = &list.args[..] else { return None };
         let ast::Expr::Value(literal) = argument else { return None };

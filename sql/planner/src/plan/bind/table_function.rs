@@ -9,13 +9,15 @@ use super::from::FromItem;
 use super::records::{self, Defined};
 use super::routine::Call;
 use super::scope::{RelEntry, RelKind, ScopeCol, SetCall, idents, name_span, shown};
+use crate::catalog::routine::Routine;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
-use crate::functions::{FunctionBody, ORDINALITY};
+use crate::functions::{FunctionBody, ORDINALITY, functions_named, runs_queries};
 use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
-use crate::types::DataType;
+use crate::plan::routine::Callee;
+use crate::types::{DataType, NO_TYPMOD};
 
 /// The view that shows what a function without arguments returns.
 fn shown_by(function: &str) -> Option<&'static str> {
@@ -82,6 +84,11 @@ impl Binder<'_> {
             }
         }
         let (bound, variadic) = self.bound_args(&function, args, span)?;
+        if let Some(call) = self.query_function(&function, &bound, &defined, span)? {
+            let alias = alias.filter(|a| !a.name.value.is_empty());
+            let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
+            return self.named_item(item, alias);
+        }
         if records::makes_records(&function, &bound) {
             let item = self.record_item(&function, bound, &defined, ordinality, span)?;
             return self.named_item(item, alias.filter(|a| !a.name.value.is_empty()));
@@ -97,6 +104,28 @@ impl Binder<'_> {
         let bound: Vec<Expr> = self.in_function_arguments(|b| args.exprs.iter().map(|e| b.expr(e)).collect())?;
         let Some(mut call) = self.routine_call(&candidates, &args, &bound, span)? else { return Ok(None) };
         self.define_columns(&mut call, defined, span)?;
+        Ok(Some(call))
+    }
+
+    /// The call of a built-in function that runs queries, as that of a routine; `None` for any other function.
+    fn query_function(&mut self, name: &str, bound: &[Expr], defined: &[Defined<'_>], span: Span) -> Result<Option<Call>> {
+        if !functions_named(name).iter().any(runs_queries) {
+            return Ok(None);
+        }
+        let types: Vec<DataType> = bound.iter().map(Expr::ty).collect();
+        let resolved = resolve_function(name, &types, false).map_err(|e| self.at(span, e))?;
+        let routine = Routine::of_built_in(resolved.def);
+        let mut callee = Callee::new(&routine, resolved.arg_types.clone(), resolved.returns);
+        callee.columns = set_columns(&resolved).into_iter().map(|(name, ty)| (name.to_owned(), ty, NO_TYPMOD)).collect();
+        if !callee.columns.is_empty() && !defined.is_empty() {
+            let message = "a column definition list is redundant for a function returning a named composite type";
+            return self.fail(span, SqlState::SYNTAX_ERROR, message);
+        }
+        let mut call = Call { routine: routine.into(), callee, args: self.call_args(&resolved, bound.to_vec(), span)? };
+        self.define_columns(&mut call, defined, span)?;
+        self.asked.calls(resolved.def.oid);
+        // The statement has nested statements, like one that calls a user's function.
+        self.asked.calls(call.function().0.oid);
         Ok(Some(call))
     }
 
@@ -183,6 +212,9 @@ impl Binder<'_> {
             _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(&f.name))),
         };
         let (bound, variadic) = self.bound_args(&name, list, span)?;
+        if let Some(call) = self.query_function(&name, &bound, defined, span)? {
+            return Ok(vec![Member::Routine(call)]);
+        }
         if variadic || !defined.is_empty() {
             let what = if variadic { "VARIADIC" } else { "a column definition list" };
             return self.unsupported(call.span(), format!("{what} for a built-in function in ROWS FROM"));

@@ -35,6 +35,8 @@ fn takes_pattern(function: &FunctionRef) -> bool {
         // PostgreSQL 15 runs `substring(… SIMILAR … ESCAPE …)` under the default collation.
         ("substring", args) => args == [DataType::TEXT; 2],
         (name, [subject, _, ..]) if CITEXT_SEARCHES.contains(&name) => *subject == DataType::CITEXT,
+        // The patterns of `ltree` are no regular expressions.
+        _ if crate::functions::registry::needs_extension(function.0.oid) => false,
         (name, [_, _, ..]) => is_ilike(name) || name.contains("regex"),
         _ => false,
     }

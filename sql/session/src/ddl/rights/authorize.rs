@@ -41,8 +41,12 @@ impl DdlRun<'_> {
             Ddl::CreateIndex(create) => self.must_own(&create.table),
             Ddl::CreateSchema(create) => self.may_create_schema(create),
             // One that is there is told of before anybody is asked for rights.
-            Ddl::CreateExtension(create) if create.name == "plpgsql" || self.has_extension(&create.name) => Ok(()),
-            Ddl::CreateExtension(create) => self.may_create_schemas().map_err(|_| {
+            Ddl::CreateExtension(create) | Ddl::CreateExtensionCascade(create)
+                if create.name == "plpgsql" || self.has_extension(&create.name) =>
+            {
+                Ok(())
+            }
+            Ddl::CreateExtension(create) | Ddl::CreateExtensionCascade(create) => self.may_create_schemas().map_err(|_| {
                 refused(format!("permission denied to create extension \"{}\"", create.name))
                     .hint("Must have CREATE privilege on current database to create this extension.")
             }),

@@ -209,7 +209,7 @@ impl DdlRun<'_> {
         if ty.element().is_some() {
             return Err(invalid_grant("cannot set privileges of array types").hint("Set the privileges of the element type instead."));
         }
-        let Some(own) = self.catalog().own_type(ty) else {
+        let Some(own) = self.catalog().own_type(ty).filter(|_| !ty.needs_extension()) else {
             return Err(SqlError::unsupported(format!("GRANT or REVOKE on built-in type {shown}")));
         };
         if domain && own.domain().is_none() {

@@ -93,10 +93,23 @@ impl DdlRun<'_> {
         TypeDescriptor { ty, database: self.database, schema, name, owner: self.role, comment: None, kind, grants }
     }
 
+    /// Whether a schema has a type of this name that is neither an array nor a relation's row type.
+    fn has_named_type(&self, schema: Oid, name: &str) -> bool {
+        self.catalog().type_names.contains_key(&(schema, name.to_owned()))
+            || self.extension_type(schema, name).is_some_and(|ty| !ty.is_array())
+    }
+
+    /// The type of this name that an extension has put into a schema.
+    fn extension_type(&self, schema: Oid, name: &str) -> Option<DataType> {
+        let (ty, extension) = DataType::from_extension_typname(name)?;
+        let created = &self.catalog().databases.get(&self.database)?.extensions;
+        created.iter().any(|other| other.name == extension && other.schema == schema).then_some(ty)
+    }
+
     /// `42710` if a type has the name, be it that of a table's rows.
     pub(super) fn no_type_named(&self, schema: Oid, name: &str) -> Result<()> {
         let taken = SqlError::new(SqlState::DUPLICATE_OBJECT, format!("type \"{name}\" already exists"));
-        if self.catalog().type_names.contains_key(&(schema, name.to_owned())) {
+        if self.has_named_type(schema, name) {
             return Err(taken);
         }
         match self.catalog().relation_named(schema, name) {
@@ -107,7 +120,7 @@ impl DdlRun<'_> {
 
     /// The same for a relation, whose rows are to have a type of its name.
     pub(super) fn row_type_must_be_free(&self, schema: Oid, name: &str) -> Result<()> {
-        if !self.catalog().type_names.contains_key(&(schema, name.to_owned())) {
+        if !self.has_named_type(schema, name) {
             return Ok(());
         }
         Err(SqlError::new(SqlState::DUPLICATE_OBJECT, format!("type \"{name}\" already exists")).hint(
@@ -120,6 +133,9 @@ impl DdlRun<'_> {
         let (schema, last) = self.split_name(name)?;
         let in_schema = |schema: &str| {
             let schema = self.catalog().schema_named(self.database, schema)?;
+            if let Some(ty) = self.extension_type(schema, &last) {
+                return Some(ty);
+            }
             if schema == PG_CATALOG_OID {
                 return DataType::from_typname(&last).or_else(|| DataType::from_name(&last));
             }
@@ -166,7 +182,7 @@ impl DdlRun<'_> {
         if let Some(OwnKind::Row(relation)) = ty.own_kind() {
             return self.catalog().relations.get(&relation).map(|r| self.shown(r)).unwrap_or_default();
         }
-        let Some(descriptor) = self.catalog().own_type(ty) else { return ty.name() };
+        let Some(descriptor) = self.catalog().own_type(ty).filter(|_| !ty.needs_extension()) else { return ty.name() };
         let name = match &descriptor.kind {
             TypeKind::Range(range) if ty.is_multirange() => &range.multirange,
             _ => &descriptor.name,

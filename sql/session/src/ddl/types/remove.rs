@@ -2,6 +2,8 @@
 //!
 //! Dependents are told as PostgreSQL tells them: by age, a type's own dependents right behind it.
 
+mod extension;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use sqlparser::ast;
@@ -117,6 +119,9 @@ impl DdlRun<'_> {
             SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, format!("cannot drop type {shown} because {by} requires it"))
                 .hint(format!("You can drop {by} instead."))
         };
+        if let Some(extension) = ty.extension().filter(|_| ty.needs_extension()) {
+            return Err(required(&format!("extension {extension}")));
+        }
         if !ty.is_own() {
             let message = format!("cannot drop type {shown} because it is required by the database system");
             return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message));
@@ -375,7 +380,7 @@ impl DdlRun<'_> {
             let Dependent { order, called, part, .. } = self.routine_dependent(&routine, on);
             add(order, called, part);
         }
-        for other in self.catalog().types.values() {
+        for other in self.catalog().types.values().filter(|other| other.database == self.database) {
             let (number, called) = (other.ty.number(), || format!("type {}", self.shown_type(other.ty)));
             match &other.kind {
                 TypeKind::Domain(domain) if Some(domain.base) == ty || domain.default.as_deref().is_some_and(mentions) => {

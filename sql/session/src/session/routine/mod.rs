@@ -8,6 +8,7 @@
 //!   aggregate  users' aggregates
 //!   notices    notices that wait for the calling statement
 //!   restricted what the functions of a materialized view may not do
+//!   table_functions  `crosstab` and `connectby`
 //!   undo       what a retry of the calling statement takes back
 //! ```
 //! The statements of a routine are statements of the session, in its transaction. They never restart that transaction: a conflict goes up to
@@ -20,6 +21,7 @@ mod notices;
 mod procedure;
 mod reentry;
 mod restricted;
+mod table_functions;
 mod undo;
 
 use std::sync::Arc;
@@ -80,6 +82,15 @@ impl Routines {
     }
 }
 
+/// `54001` if no further call may begin while `depth` calls are in progress.
+fn check_depth(depth: usize) -> Result<()> {
+    if depth < DEPTH_MAX {
+        return Ok(());
+    }
+    let error = SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded");
+    Err(error.detail(format!("Functions and triggers can call each other to a depth of {DEPTH_MAX}.")))
+}
+
 fn routine_of(catalog: &CatalogSnapshot, oid: Oid) -> Result<Arc<Routine>> {
     let missing = || SqlError::new(SqlState::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
     catalog.routine(oid).cloned().ok_or_else(missing)
@@ -111,6 +122,9 @@ impl Session {
     }
 
     async fn call_function(&mut self, callee: &Callee, args: &[Datum]) -> Result<Returned> {
+        if let Some(function) = crate::functions::function_by_oid(callee.routine) {
+            return Box::pin(self.call_table_function(function, callee, args)).await;
+        }
         let routine = routine_of(&*self.planned_with().await?, callee.routine)?;
         if let Body::Aggregate(aggregate) = &routine.body {
             return Box::pin(self.fold(&routine, aggregate, callee, args)).await.map(Returned::Value);
@@ -151,10 +165,7 @@ impl Session {
         control: &mut Control,
         client: &mut dyn ResultSink,
     ) -> Result<Returned> {
-        if self.env.routines.depth >= DEPTH_MAX {
-            let error = SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded");
-            return Err(error.detail(format!("Functions and triggers can call each other to a depth of {DEPTH_MAX}.")));
-        }
+        check_depth(self.env.routines.depth)?;
         let savepoints = self.savepoints();
         let context = self.enter_routine(routine).await?;
         let transition = std::mem::replace(&mut self.env.routines.transition, instance.transition().map(Arc::new));

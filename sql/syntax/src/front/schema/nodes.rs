@@ -42,6 +42,8 @@ pub enum Ddl {
     CreateSchema(Box<CreateSchema>),
     /// CREATE EXTENSION.
     CreateExtension(Box<CreateExtension>),
+    /// CREATE EXTENSION … CASCADE.
+    CreateExtensionCascade(Box<CreateExtension>),
     /// ALTER EXTENSION.
     AlterExtension {
         /// Name.

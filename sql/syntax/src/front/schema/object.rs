@@ -60,7 +60,7 @@ pub(super) fn create_extension(r: &mut Reader<'_>) -> Result<Ddl> {
     let if_not_exists = r.accept(&["if", "not", "exists"]);
     let name = r.name()?;
     r.accept(&["with"]);
-    let (mut schema, mut version) = (None, None);
+    let (mut schema, mut version, mut cascade) = (None, None, false);
     while !r.done() {
         if r.accept(&["schema"]) {
             schema = Some(r.name()?);
@@ -68,9 +68,11 @@ pub(super) fn create_extension(r: &mut Reader<'_>) -> Result<Ddl> {
             version = Some(if let Some(Token::Word(_)) = r.peek() { r.name()? } else { r.string()? });
         } else {
             r.expect(&["cascade"])?;
+            cascade = true;
         }
     }
-    Ok(Ddl::CreateExtension(Box::new(CreateExtension { name, if_not_exists, schema, version })))
+    let create = Box::new(CreateExtension { name, if_not_exists, schema, version });
+    Ok(if cascade { Ddl::CreateExtensionCascade(create) } else { Ddl::CreateExtension(create) })
 }
 
 /// `ALTER EXTENSION name UPDATE [TO version]` or `SET SCHEMA schema`

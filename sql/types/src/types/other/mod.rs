@@ -6,11 +6,15 @@
 //! [`stored`](Other::stored) and [`from_stored`] are for ever: they are in rows, spill files and programs.
 
 pub mod bits;
+pub mod boolean_query;
 mod casts;
+pub mod cube;
 pub mod geometry;
 pub mod hstore;
 pub mod jsonpath;
 pub mod language;
+pub mod lquery;
+pub mod ltree;
 pub mod money;
 pub mod net;
 pub mod shapes;
@@ -29,9 +33,13 @@ use super::text_io::{Io, bad_syntax, c_unsigned, parse_integer};
 use super::{DataType, Datum};
 use crate::error::{Result, SqlError, SqlState};
 use bits::Bits;
+use boolean_query::IntQuery;
 pub use casts::{convert, from_integer};
+use cube::Cube;
 use hstore::Hstore;
 use jsonpath::JsonPath;
+use lquery::{Lquery, LtxtQuery};
+use ltree::Ltree;
 use net::{Inet, Kind, Mac};
 use shapes::Shape;
 use snapshot::Snapshot;
@@ -79,6 +87,16 @@ impl DataType {
     pub const CITEXT: DataType = DataType(14_001);
     /// `hstore`, of the extension of that name.
     pub const HSTORE: DataType = DataType(14_003);
+    /// `ltree`, of the extension of that name.
+    pub const LTREE: DataType = DataType(14_005);
+    /// `lquery`, of `ltree`.
+    pub const LQUERY: DataType = DataType(14_007);
+    /// `ltxtquery`, of `ltree`.
+    pub const LTXTQUERY: DataType = DataType(14_009);
+    /// `cube`, of the extension of that name.
+    pub const CUBE: DataType = DataType(14_011);
+    /// `query_int`, of `intarray`.
+    pub const QUERY_INT: DataType = DataType(14_013);
     /// `xml`
     pub const XML: DataType = DataType(142);
 }
@@ -116,6 +134,16 @@ pub enum Other {
     Hstore(Hstore),
     /// The geometric types
     Shape(Shape),
+    /// `ltree`
+    Ltree(Ltree),
+    /// `lquery`
+    Lquery(Lquery),
+    /// `ltxtquery`
+    LtxtQuery(LtxtQuery),
+    /// `cube`
+    Cube(Cube),
+    /// `query_int`
+    IntQuery(IntQuery),
 }
 
 impl From<Other> for Datum {
@@ -143,6 +171,11 @@ impl Other {
             Other::CiText(_) => DataType::CITEXT,
             Other::Hstore(_) => DataType::HSTORE,
             Other::Shape(v) => v.data_type(),
+            Other::Ltree(_) => DataType::LTREE,
+            Other::Lquery(_) => DataType::LQUERY,
+            Other::LtxtQuery(_) => DataType::LTXTQUERY,
+            Other::Cube(_) => DataType::CUBE,
+            Other::IntQuery(_) => DataType::QUERY_INT,
         }
     }
     /// Appends its text (`typoutput`). `ty` tells types apart that share a representation.
@@ -163,6 +196,11 @@ impl Other {
             Other::CiText(v) => out.push_str(v),
             Other::Hstore(v) => v.write(out),
             Other::Shape(v) => v.write(io.session.extra_float_digits, out),
+            Other::Ltree(v) => out.push_str(v.as_str()),
+            Other::Lquery(v) => out.push_str(&v.to_string()),
+            Other::LtxtQuery(v) => out.push_str(&v.to_string()),
+            Other::Cube(v) => v.write(io.session.extra_float_digits, out),
+            Other::IntQuery(v) => out.push_str(&v.to_string()),
         }
     }
     /// Appends its binary form (`typsend`).
@@ -182,14 +220,18 @@ impl Other {
             Other::JsonPath(v) => {
                 let mut text = String::new();
                 v.write(&mut text);
-                out.push(JSONPATH_VERSION);
-                out.extend_from_slice(text.as_bytes());
+                write_versioned_text(&text, out);
             }
             Other::TsVector(v) => v.write_binary(out),
             Other::TsQuery(v) => v.write_binary(out),
             Other::CiText(v) => out.extend_from_slice(v.as_bytes()),
             Other::Hstore(v) => v.write_binary(out),
             Other::Shape(v) => v.write_binary(out),
+            Other::Ltree(v) => write_versioned_text(v.as_str(), out),
+            Other::Lquery(v) => write_versioned_text(&v.to_string(), out),
+            Other::LtxtQuery(v) => write_versioned_text(&v.to_string(), out),
+            Other::Cube(v) => v.write_binary(out),
+            Other::IntQuery(v) => write_versioned_text(&v.to_string(), out),
         }
     }
     /// Bytes in the order of the values; none for a type without an order.
@@ -210,7 +252,10 @@ impl Other {
                 v.write_binary(&mut out);
                 out
             }
+            Other::Ltree(v) => v.sort_key(),
+            Other::Cube(v) => v.sort_key(),
             Other::Snapshot(_) | Other::JsonPath(_) | Other::Shape(_) => return None,
+            Other::Lquery(_) | Other::LtxtQuery(_) | Other::IntQuery(_) => return None,
         })
     }
     /// The order of two values of one type. Of two types any order will do that is always the same.
@@ -229,6 +274,11 @@ impl Other {
             (Other::CiText(a), Other::CiText(b)) => a.to_lowercase().cmp(&b.to_lowercase()),
             (Other::Hstore(_), Other::Hstore(_)) => self.stored().cmp(&other.stored()),
             (Other::Shape(_), Other::Shape(_)) | (Other::JsonPath(_), Other::JsonPath(_)) => self.stored().cmp(&other.stored()),
+            (Other::Ltree(a), Other::Ltree(b)) => a.compare(b),
+            (Other::Cube(a), Other::Cube(b)) => a.compare(b),
+            (Other::Lquery(_), Other::Lquery(_))
+            | (Other::LtxtQuery(_), Other::LtxtQuery(_))
+            | (Other::IntQuery(_), Other::IntQuery(_)) => self.stored().cmp(&other.stored()),
             _ => self.data_type().cmp(&other.data_type()),
         }
     }
@@ -247,7 +297,11 @@ impl Other {
             Other::TsQuery(v) => v.hash(&mut state),
             Other::CiText(v) => v.to_lowercase().hash(&mut state),
             Other::Hstore(v) => v.hash(&mut state),
-            Other::JsonPath(_) | Other::Shape(_) => self.stored().hash(&mut state),
+            Other::Ltree(v) => v.hash(&mut state),
+            Other::Cube(v) => v.sort_key().hash(&mut state),
+            Other::JsonPath(_) | Other::Shape(_) | Other::Lquery(_) | Other::LtxtQuery(_) | Other::IntQuery(_) => {
+                self.stored().hash(&mut state)
+            }
         }
     }
     /// Bytes held on the heap, for memory limits.
@@ -262,6 +316,11 @@ impl Other {
                 Other::CiText(v) => v.len(),
                 Other::Hstore(v) => v.size(),
                 Other::Shape(v) => v.size(),
+                Other::Ltree(v) => v.as_str().len(),
+                Other::Lquery(v) => v.size(),
+                Other::LtxtQuery(v) => v.size(),
+                Other::Cube(v) => v.size(),
+                Other::IntQuery(v) => v.size(),
                 _ => 0,
             }
     }
@@ -279,8 +338,20 @@ impl Other {
     }
 }
 
-/// The first byte of a `jsonpath`'s binary form.
-const JSONPATH_VERSION: u8 = 1;
+/// The binary form of `jsonpath`, `ltree` and the query types is this byte and then the text.
+const TEXT_VERSION: u8 = 1;
+
+fn write_versioned_text(text: &str, out: &mut Vec<u8>) {
+    out.push(TEXT_VERSION);
+    out.extend_from_slice(text.as_bytes());
+}
+
+fn versioned_text<'a>(ty: DataType, c: &mut Cursor<'a>) -> Result<&'a str> {
+    match c.array::<1>()? {
+        [TEXT_VERSION] => all_text(c),
+        [version] => Err(SqlError::internal(format!("unsupported {} version number {version}", ty.typname()))),
+    }
+}
 
 fn parse_lsn(text: &str) -> Result<u64> {
     let part = |s: &str| u32::from_str_radix(s, 16).ok().filter(|_| (1..=8).contains(&s.len()) && s.bytes().all(|b| b.is_ascii_hexdigit()));
@@ -324,6 +395,11 @@ pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option
         DataType::TSQUERY => TsQuery::parse(text).map(Other::TsQuery),
         DataType::CITEXT => Ok(Other::CiText(Arc::from(text))),
         DataType::HSTORE => Hstore::parse(text).map(Other::Hstore),
+        DataType::LTREE => Ltree::parse(text).map(Other::Ltree),
+        DataType::LQUERY => Lquery::parse(text).map(Other::Lquery),
+        DataType::LTXTQUERY => LtxtQuery::parse_words(text).map(Other::LtxtQuery),
+        DataType::CUBE => Cube::parse(text).map(Other::Cube),
+        DataType::QUERY_INT => IntQuery::parse_numbers(text).map(Other::IntQuery),
         DataType::XML => Err(no_xml()),
         _ => Shape::parse(ty, text)?.map(Other::Shape),
     };
@@ -349,12 +425,12 @@ fn read_binary(ty: DataType, c: &mut Cursor<'_>) -> Option<Result<Other>> {
         DataType::XID8 => c.i64().map(|n| Other::Xid8(n as u64)),
         DataType::TID => c.u32().and_then(|block| Ok(Other::Tid(block, c.i16()? as u16))),
         DataType::PG_SNAPSHOT | DataType::TXID_SNAPSHOT => Snapshot::read_binary(c).map(Other::Snapshot),
-        DataType::JSONPATH => c.array::<1>().and_then(|[version]| {
-            if version != JSONPATH_VERSION {
-                return Err(SqlError::internal(format!("unsupported jsonpath version number {version}")));
-            }
-            JsonPath::parse(all_text(c)?).map(Other::JsonPath)
-        }),
+        DataType::JSONPATH => versioned_text(ty, c).and_then(JsonPath::parse).map(Other::JsonPath),
+        DataType::LTREE => versioned_text(ty, c).and_then(Ltree::parse).map(Other::Ltree),
+        DataType::LQUERY => versioned_text(ty, c).and_then(Lquery::parse).map(Other::Lquery),
+        DataType::LTXTQUERY => versioned_text(ty, c).and_then(LtxtQuery::parse_words).map(Other::LtxtQuery),
+        DataType::QUERY_INT => versioned_text(ty, c).and_then(IntQuery::parse_numbers).map(Other::IntQuery),
+        DataType::CUBE => Cube::read_binary(c).map(Other::Cube),
         DataType::CITEXT => all_text(c).map(|s| Other::CiText(Arc::from(s))),
         DataType::HSTORE => Hstore::read_binary(c).map(Other::Hstore),
         DataType::TSVECTOR => TsVector::read_binary(c).map(Other::TsVector),
@@ -395,6 +471,8 @@ fn from_sort_key(ty: DataType, key: &[u8]) -> Option<Other> {
         DataType::TSQUERY => Other::TsQuery(TsQuery::read_binary(&mut Cursor(key)).ok()?),
         DataType::CITEXT => Other::CiText(Arc::from(std::str::from_utf8(key).ok()?)),
         DataType::HSTORE => Other::Hstore(Hstore::read_binary(&mut Cursor(key)).ok()?),
+        DataType::LTREE => Other::Ltree(Ltree::from_sort_key(key)?),
+        DataType::CUBE => Other::Cube(Cube::from_sort_key(key)?),
         _ => return None,
     })
 }
@@ -416,6 +494,8 @@ pub fn read_key(ty: DataType, input: &[u8], order: Order) -> Option<Result<(Datu
         DataType::TSQUERY,
         DataType::CITEXT,
         DataType::HSTORE,
+        DataType::LTREE,
+        DataType::CUBE,
     ];
     ordered.contains(&ty).then(|| {
         let (key, rest) = encoding::read_bytes(input, order)?;
@@ -426,7 +506,7 @@ pub fn read_key(ty: DataType, input: &[u8], order: Order) -> Option<Result<(Datu
 
 /// Whether a key gives back the very value, not just an equal one.
 pub fn key_is_lossless(ty: DataType) -> bool {
-    ty != DataType::CITEXT
+    !matches!(ty, DataType::CITEXT | DataType::CUBE)
 }
 
 /// Reads what [`Other::stored`] gave.
