@@ -76,3 +76,22 @@ UPDATE doubled SET a = 2 RETURNING *;
 CREATE TABLE page (title text, body text, words tsvector);
 CREATE TRIGGER words BEFORE INSERT ON page FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger(words, 'pg_catalog.english', title, body);
 INSERT INTO page VALUES ('<b', 'c> x'), ('cats of the', 'dogs') RETURNING words;
+-- A generic audit trigger converts rows to hstore and back.
+CREATE EXTENSION hstore;
+CREATE TABLE account (id int, gone int, balance numeric(6,1), opened date, tags text[]);
+ALTER TABLE account DROP COLUMN gone;
+CREATE TABLE changes (changed text);
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+  NEW := NEW #= hstore('opened', '2024-02-03');
+  INSERT INTO changes VALUES (hstore(NEW.*) - hstore(OLD));
+  RETURN NEW;
+END $$;
+CREATE TRIGGER audit BEFORE UPDATE ON account FOR EACH ROW EXECUTE FUNCTION audit();
+INSERT INTO account VALUES (1, 2, NULL, '{a}');
+UPDATE account SET balance = 3 RETURNING *;
+SELECT * FROM changes;
+SELECT hstore(account)::text, hstore(NULL::account)::text, hstore(ROW(1, true, NULL::text))::text, hstore('a=>1')::text FROM account;
+SELECT * FROM populate_record(NULL::account, 'balance=>1.26, tags=>"{x,y}", other=>1');
+SELECT account #= 'id=>NULL', account #= NULL, (ROW(1, 'a'::text) #= 'f1=>2')::text FROM account;
+SELECT populate_record(NULL::account, 'id=>x');
+SELECT populate_record(1, 'id=>1');

@@ -73,6 +73,10 @@ pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
     if !known_everywhere(function, &needs.active) || function.name.starts_with("_pg_") {
         return false;
     }
+    // The conversions between `hstore` and rows need the catalog for the fields' names.
+    if matches!(function.name, "hstore" | "populate_record") && function.args.first().is_some_and(|ty| ty.is_pseudo()) {
+        return false;
+    }
     match function.volatility {
         Volatility::Immutable => true,
         Volatility::Volatile => false,

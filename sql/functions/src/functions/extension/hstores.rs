@@ -10,14 +10,14 @@ use crate::functions::sets::set;
 use crate::types::other::hstore::Hstore;
 use crate::types::{Array, DataType, Datum, Other};
 
-fn hstore(d: &Datum) -> Result<&Hstore> {
+pub(super) fn hstore(d: &Datum) -> Result<&Hstore> {
     match d {
         Datum::Other(o) if let Other::Hstore(h) = &**o => Ok(h),
         _ => Err(mismatch("hstore", d)),
     }
 }
 
-fn made(h: Hstore) -> Datum {
+pub(super) fn made(h: Hstore) -> Datum {
     Other::Hstore(h).into()
 }
 

@@ -7,6 +7,7 @@ mod crypto;
 mod cubes;
 mod earth;
 mod fuzzy;
+mod hstore_rows;
 mod hstores;
 mod int_arrays;
 mod ltrees;
@@ -28,6 +29,7 @@ pub(super) const TOPICS: &[&[Entry]] = &[
     fuzzy::ENTRIES,
     hstores::COMPARISON,
     hstores::ENTRIES,
+    hstore_rows::ENTRIES,
     int_arrays::ENTRIES,
     ltrees::COMPARISON,
     ltrees::ENTRIES,
