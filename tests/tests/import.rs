@@ -84,6 +84,16 @@ async fn files_become_tables() -> Result<()> {
     let (loaded, said) = importer.run("offers.csv", "p\n{0.125}\n", &[])?;
     ensure!(!loaded && said.contains("--round"), "{said}");
 
+    // And for fields and bounds, at any depth.
+    let types = "CREATE TYPE band AS RANGE (subtype = price); CREATE TYPE line AS (day date, b band); CREATE TABLE quotes (l line[])";
+    client.batch_execute(types).await?;
+    let quotes = |bound: &str| format!("l\n{{\"(31.01.2024,\\\"[1,{bound})\\\")\"}}\n");
+    let flags = ["--separator", "none", "--no-quotes"];
+    let (loaded, said) = importer.run("quotes.csv", &quotes("2.555"), &flags)?;
+    ensure!(!loaded && said.contains("Column l.b (numeric(8,2))") && said.contains("--round"), "{said}");
+    let (loaded, said) = importer.run("quotes.csv", &quotes("2.5"), &flags)?;
+    ensure!(loaded && one("SELECT l[1]::text FROM quotes").await? == "(2024-01-31,\"[1.00,2.50)\")", "{said}");
+
     // A later file that does not fit the first one's types names the flag that suits both.
     let (loaded, said) = importer.run("later.csv", "order_id,amount\n12,0.5\n", &["--table", "both", &first])?;
     ensure!(!loaded && said.contains("--type amount=numeric"), "{said}");

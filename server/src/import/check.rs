@@ -4,11 +4,12 @@
 
 use anyhow::Result;
 
-use super::elements::element_type;
-use super::json::which_value;
+use super::hstore::is_hstore;
+use super::json::{DuplicateKeys, which_value};
 use super::number::Decimal;
 use super::options::{Answer, Question};
-use super::profile::Example;
+use super::plan::own_conventions;
+use super::profile::{Column, Example};
 use super::types::{Conventions, Convert, Family, Subject, Typed, modifiers};
 
 /// Digits of a fraction of a second that SQL's types keep.
@@ -32,7 +33,7 @@ impl Subject<'_> {
     /// A [`Question`] if a value does not fit, or would lose information.
     pub fn check(&self, sql: &str, origin: Origin) -> Result<Typed> {
         self.check_formulas()?;
-        let checked = self.check_values(sql, origin).map_err(|question| match origin {
+        let checked = self.check_values(self.reading.user_types.base(sql), origin).map_err(|question| match origin {
             Origin::EarlierFile if matches!(sql, "bigint" | "date") => {
                 let wider = if sql == "date" { "timestamp" } else { "numeric" };
                 question.or(self.keep_as(wider), "a wider type in all files").or(self.keep_as("text"), "text in all files")
@@ -40,7 +41,7 @@ impl Subject<'_> {
             Origin::EarlierFile => question.or(self.keep_as("text"), "text in all files"),
             Origin::Flag | Origin::Table => question,
         });
-        Ok(checked?)
+        Ok(Typed { sql: sql.to_owned(), ..checked? })
     }
 
     fn check_values(&self, sql: &str, origin: Origin) -> Result<Typed, Question> {
@@ -58,7 +59,8 @@ impl Subject<'_> {
                 self.typed(sql, Convert::Text)
             }
             Family::Json => self.check_json(sql)?,
-            Family::Other => self.check_elements(sql, origin)?,
+            Family::Other if is_hstore(sql) => self.check_hstore(sql)?,
+            Family::Other => self.check_parts(sql, origin)?,
             Family::Text(_) => self.typed(sql, Convert::Text),
         };
         typed.notes.extend(error.map(|(problem, example)| format!("{problem} is loaded as text, {}", self.place(example))));
@@ -67,37 +69,54 @@ impl Subject<'_> {
 
     /// `jsonb` keeps one value of each key. `json` keeps its text.
     fn check_json(&self, sql: &str) -> Result<Typed, Question> {
-        let Some((row, key)) = self.column.duplicate_key.as_ref().filter(|_| sql.eq_ignore_ascii_case("jsonb")) else {
-            return Ok(self.typed(sql, Convert::Json));
-        };
-        let about = || format!("Column {} ({sql}) has the key \"{key}\" twice in {} {row}, with different values", self.name, self.unit);
-        let which = self.reading.duplicate_keys.ok_or_else(|| which_value(about()))?;
-        Ok(self.typed(sql, Convert::JsonWithoutDuplicates(which)))
+        let duplicate = self.column.duplicate_key.as_ref().filter(|_| sql.eq_ignore_ascii_case("jsonb"));
+        Ok(self.typed(sql, self.kept_value(sql, duplicate)?.map_or(Convert::Json, Convert::JsonWithoutDuplicates)))
     }
 
-    /// Checks the elements of arrays, and the bounds of ranges, like a column of their type.
-    fn check_elements(&self, sql: &str, origin: Origin) -> Result<Typed, Question> {
-        let mut typed = self.typed(sql, Convert::Text);
-        let Some((element_sql, column)) = element_type(sql).zip(self.column.elements.as_deref()) else {
-            if self.column.example.starts_with('(') && !sql.ends_with("range") {
-                typed.notes.push("the server reads the fields, and may round them".into());
+    fn check_hstore(&self, sql: &str) -> Result<Typed, Question> {
+        let kept = self.kept_value(sql, self.column.duplicate_hstore_key.as_ref())?;
+        Ok(self.typed(sql, kept.map_or(Convert::Text, Convert::HstoreWithoutDuplicates)))
+    }
+
+    /// Which value of a repeated key counts, if there is such a key.
+    fn kept_value(&self, sql: &str, duplicate: Option<&Example>) -> Result<Option<DuplicateKeys>, Question> {
+        let Some((row, key)) = duplicate else { return Ok(None) };
+        let about = || format!("Column {} ({sql}) has the key \"{key}\" twice in {} {row}, with different values", self.name, self.unit);
+        self.reading.duplicate_keys.map(Some).ok_or_else(|| which_value(about()))
+    }
+
+    /// Checks the elements of arrays, the bounds of ranges and the fields of rows.
+    fn check_parts(&self, sql: &str, origin: Origin) -> Result<Typed, Question> {
+        let (mut typed, types) = (self.typed(sql, Convert::Text), &self.reading.user_types);
+        if let Some((element_sql, column)) = types.element(sql).zip(self.column.elements.as_deref()) {
+            let mut elements = self.check_part(sql, self.name, (element_sql, column), origin)?;
+            typed.notes.append(&mut elements.notes);
+            if !elements.keeps_text() {
+                typed.convert = Convert::Elements(Box::new(elements));
             }
-            return Ok(typed);
-        };
-        let conventions = Conventions { decimal: Decimal::Point, ..self.conventions };
-        let elements = Subject { column, conventions, ..*self }.check_values(element_sql, origin);
-        let mut elements = elements.map_err(|mut question| {
-            // `--type` names the type of the column.
-            for (answer, _) in question.choices.iter_mut().filter(|(answer, _)| matches!(answer, Answer::Type(..))) {
-                *answer = self.keep_as(sql);
-            }
-            question
-        })?;
-        typed.notes.append(&mut elements.notes);
-        if !matches!(elements.convert, Convert::Text | Convert::Json) {
-            typed.convert = Convert::Elements(Box::new(elements));
+        }
+        let mut fields = vec![];
+        for ((name, field_sql), column) in types.fields(sql).zip(&self.column.fields) {
+            let mut field = self.check_part(sql, &format!("{}.{name}", self.name), (field_sql, column), origin)?;
+            typed.notes.extend(field.notes.drain(..).map(|note| format!("{name}: {note}")));
+            fields.push(field);
+        }
+        if !fields.iter().all(Typed::keeps_text) {
+            typed.convert = Convert::Fields(fields);
         }
         Ok(typed)
+    }
+
+    /// Checks a part of values of type `whole` like a column of the part's type.
+    fn check_part(&self, whole: &str, name: &str, (sql, column): (&str, &Column), origin: Origin) -> Result<Typed, Question> {
+        let conventions = Conventions { decimal: Decimal::Point, ..own_conventions(column, self.conventions, self.left_out, self.reading) };
+        Subject { column, name, conventions, ..*self }.check_values(sql, origin).map_err(|mut question| {
+            // `--type` names the type of the column.
+            for (answer, _) in question.choices.iter_mut().filter(|(answer, _)| matches!(answer, Answer::Type(..))) {
+                *answer = self.keep_as(whole);
+            }
+            question
+        })
     }
 
     /// A question that offers to load NULL instead of a value, or to leave its row out.

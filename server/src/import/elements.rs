@@ -1,4 +1,4 @@
-//! The elements of arrays and the bounds of ranges in PostgreSQL's text forms: `{1.5,"2"}`, `[2024-01-31,2024-02-01)`.
+//! The elements of arrays, the bounds of ranges and the fields of rows in PostgreSQL's text forms: `{1.5,"2"}`, `[2024-01-31,)`, `(1,a)`.
 //!
 //! The server rounds an element as it rounds a single value, so elements are checked and converted like the values of a column.
 //! Malformed text is left for the server to refuse.
@@ -46,6 +46,8 @@ pub fn elements(text: &str) -> Vec<Element> {
         match c {
             _ if std::mem::take(&mut is_escaped) => element.text.push(c),
             '\\' => is_escaped = true,
+            // Ranges write a quote within quotes twice.
+            '"' if is_quoted && text[at + 1..].starts_with('"') => is_escaped = true,
             '"' => is_quoted = !is_quoted,
             _ => element.text.push(c),
         }
@@ -53,13 +55,41 @@ pub fn elements(text: &str) -> Vec<Element> {
     found
 }
 
-/// The text with other elements. `convert` answers `None` for an element that stays as it is.
-pub fn converted(text: &str, convert: impl Fn(&str) -> Option<String>) -> String {
+/// The fields of a row, in order; `None` is NULL. A text that is no row has none.
+pub fn fields(text: &str) -> Vec<Option<Element>> {
+    if !text.starts_with('(') {
+        return vec![];
+    }
+    let (mut found, mut current) = (vec![], None::<Element>);
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    for (at, c) in text.char_indices().skip(1) {
+        if !is_quoted && !is_escaped && matches!(c, ',' | ')') {
+            found.push(current.take());
+            if c == ')' {
+                return found;
+            }
+            continue;
+        }
+        let field = current.get_or_insert_with(|| Element { place: at..at, text: String::new() });
+        field.place.end = at + c.len_utf8();
+        match c {
+            _ if std::mem::take(&mut is_escaped) => field.text.push(c),
+            '\\' => is_escaped = true,
+            '"' if is_quoted && text[at + 1..].starts_with('"') => is_escaped = true,
+            '"' => is_quoted = !is_quoted,
+            _ => field.text.push(c),
+        }
+    }
+    vec![]
+}
+
+/// The text with other values for its parts, which come in order. `None` leaves a part as it is.
+pub fn replaced(text: &str, parts: impl Iterator<Item = (Option<String>, Element)>) -> String {
     let (mut out, mut copied) = (String::with_capacity(text.len()), 0);
-    for element in elements(text) {
-        let Some(value) = convert(&element.text).filter(|value| *value != element.text) else { continue };
-        out += &format!("{}\"{}\"", &text[copied..element.place.start], value.replace('\\', "\\\\").replace('"', "\\\""));
-        copied = element.place.end;
+    for (value, part) in parts {
+        let Some(value) = value.filter(|value| *value != part.text) else { continue };
+        out += &format!("{}\"{}\"", &text[copied..part.place.start], value.replace('\\', "\\\\").replace('"', "\\\""));
+        copied = part.place.end;
     }
     out + &text[copied..]
 }

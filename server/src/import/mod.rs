@@ -11,9 +11,9 @@
 //!     table json workbook   → rows (row)
 //!     number_format serial  a workbook's numbers and dates
 //!   layout      where the table begins: its header
-//!   profile     what all rows hold, column by column  ◀── number date sum lists elements second_table
+//!   profile     what all rows hold, column by column  ◀── number date sum lists elements hstore second_table
 //!   types       a column's type, and how its values are written
-//!   check       whether the values fit a type that is given
+//!   check       whether the values fit a type that is given  ◀── user_types
 //!   plan        which rows and columns go where       ◀── names
 //!   describe    the plan in words
 //!   ask         questions in a terminal
@@ -29,6 +29,7 @@ mod describe;
 mod elements;
 mod encoding;
 mod file;
+mod hstore;
 mod json;
 mod layout;
 mod lists;
@@ -46,6 +47,7 @@ mod sum;
 mod table;
 mod text;
 mod types;
+mod user_types;
 mod workbook;
 
 use std::path::{Path, PathBuf};
@@ -123,6 +125,14 @@ async fn import(client: Option<&Client>, files: &[PathBuf], table: &str, options
         Some(client) => load::columns(client, table).await?,
         None => None,
     };
+    if let Some(client) = client {
+        let of_table = there.iter().flatten().map(|column| &column.sql);
+        // A column of a table keeps its type, whatever `--type` says.
+        let of_flags = reading.types.iter().filter(|_| there.is_none()).map(|pair| &pair.1);
+        for sql in of_table.chain(of_flags).cloned().collect::<Vec<String>>() {
+            reading.user_types.load(client, &sql).await?;
+        }
+    }
     let (plans, answered) = {
         let (files, there, mut reading) = (files.to_vec(), there.clone(), reading.clone());
         tokio::task::spawn_blocking(move || plan_all(&files, there, &mut reading).map(|plans| (plans, reading))).await??

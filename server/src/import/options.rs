@@ -6,6 +6,7 @@ use super::date::{Calendar, DateOrder, FIRST_YEAR_DEFAULT};
 use super::json::DuplicateKeys;
 use super::number::Decimal;
 use super::table::NO_SEPARATOR;
+use super::user_types::UserTypes;
 use super::workbook::{Formulas, Merged};
 
 /// `name=value` of a flag.
@@ -94,9 +95,12 @@ pub struct Reading {
     /// What happens to rows that repeat the header: skip or keep.
     #[arg(long, value_enum, value_name = "ACTION")]
     pub repeated_header: Option<Totals>,
-    /// Which value counts if a JSON object has a key twice: first or last.
+    /// Which value counts if a JSON object or an hstore has a key twice: first or last.
     #[arg(long, value_enum, value_name = "WHICH")]
     pub duplicate_keys: Option<DuplicateKeys>,
+    /// What the server has said of the types that the table and `--type` name.
+    #[arg(skip)]
+    pub user_types: UserTypes,
     /// What formulas that were never calculated hold: nothing (empty), or the placeholder that the workbook has for them (stored).
     #[arg(long, value_enum)]
     pub formulas: Option<Formulas>,

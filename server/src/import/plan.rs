@@ -6,8 +6,8 @@ use anyhow::{Result, bail};
 
 use super::check::Origin;
 use super::date::{Date, DateOrder};
-use super::elements::element_type;
 use super::file::{Form, Input};
+use super::hstore::is_hstore;
 use super::layout::Layout;
 use super::names::{Likeness, likeness, plain, unique};
 use super::number::Decimal;
@@ -16,6 +16,7 @@ use super::profile::{Column, Example, Fit, Profile, Role, is_gap, role};
 use super::serial::Epoch;
 use super::table::NO_SEPARATOR;
 use super::types::{Conventions, Family, Subject, Typed, is_identifier_name};
+use super::user_types::UserTypes;
 
 /// A column of a table that is there.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,25 +41,36 @@ struct Placed<'p> {
 }
 
 impl<'p> Placed<'p> {
-    /// The values that may be read as dates: the column's own, or the elements of its arrays and ranges.
-    fn dates(&self) -> Option<&'p Column> {
-        let Some((sql, _)) = self.given.as_ref().filter(|(sql, _)| element_type(sql).is_some()) else {
-            return self.is_parsed().then_some(self.column);
-        };
-        let (mut sql, mut column) = (sql.as_str(), self.column);
-        while let Some(element) = element_type(sql) {
-            (sql, column) = (element, column.elements.as_deref()?);
+    /// The values that may be read as dates: the column's own, or parts of them.
+    fn dates(&self, types: &UserTypes) -> Vec<&'p Column> {
+        match &self.given {
+            Some((sql, _)) if !self.is_parsed(types) => dates_in(self.column, types.base(sql), types),
+            _ => self.is_parsed(types).then_some(self.column).into_iter().collect(),
         }
-        (Family::of(sql) == Family::Date).then_some(column)
     }
 
     /// Whether its values may be read as numbers or dates, so that their spelling matters.
-    fn is_parsed(&self) -> bool {
+    fn is_parsed(&self, types: &UserTypes) -> bool {
         match &self.given {
-            Some((sql, _)) => !matches!(Family::of(sql), Family::Text(_) | Family::Json | Family::Time | Family::Other),
+            Some((sql, _)) => !matches!(Family::of(types.base(sql)), Family::Text(_) | Family::Json | Family::Time | Family::Other),
             None => !is_identifier_name(&self.name) && !self.column.holds_addresses(),
         }
     }
+}
+
+/// The values of a column of type `sql`, or their elements and fields at any depth, that are dates.
+fn dates_in<'p>(column: &'p Column, sql: &str, types: &UserTypes) -> Vec<&'p Column> {
+    if Family::of(sql) == Family::Date {
+        return vec![column];
+    }
+    let fields = types.fields(sql).map(|(_, sql)| sql).zip(&column.fields);
+    let parts = types.element(sql).zip(column.elements.as_deref()).into_iter().chain(fields);
+    parts.flat_map(|(sql, part)| dates_in(part, sql, types)).collect()
+}
+
+/// Whether values of a type have parts that are checked.
+fn has_parts(sql: &str, types: &UserTypes) -> bool {
+    types.element(sql).is_some() || types.fields(sql).next().is_some() || is_hstore(sql) || Family::of(sql) == Family::Json
 }
 
 /// Where a file's column goes.
@@ -109,8 +121,8 @@ impl Plan {
         let layout = Layout::find(&mut input, reading)?;
         check_merged(&input, &layout, reading)?;
         let mut given = table.into_iter().flatten().map(|column| &column.sql).chain(reading.types.iter().map(|pair| &pair.1));
-        let has_parts = given.any(|sql| element_type(sql).is_some() || Family::of(sql) == Family::Json);
-        let profile = Profile::of(&mut input, &layout, reading, has_parts)?;
+        let types = &reading.user_types;
+        let profile = Profile::of(&mut input, &layout, reading, given.any(|sql| has_parts(types.base(sql), types)))?;
         let unit = input.unit();
         check_repeated(&profile, unit, reading)?;
         if !reading.one_table {
@@ -127,10 +139,10 @@ impl Plan {
         let rows: Vec<u64> = left_out.iter().map(|(row, _)| *row).collect();
         let mut notes: Vec<String> = reading.last_line.iter().map(|last| format!("everything below {unit} {last} is left out")).collect();
         let placed = place_columns(&profile, table, reading, &mut notes)?;
-        let parsed: Vec<&Column> = placed.iter().filter(|placed| placed.is_parsed()).map(|placed| placed.column).collect();
+        let parsed: Vec<&Column> = placed.iter().filter(|placed| placed.is_parsed(types)).map(|placed| placed.column).collect();
         let epoch = if let Form::Workbook { epoch, .. } = input.form { epoch } else { Epoch::Year1900 };
         let (decimal, decimal_example) = decimal(&parsed, &rows, &input.form, unit, reading)?;
-        let dates: Vec<&Column> = placed.iter().filter_map(Placed::dates).collect();
+        let dates: Vec<&Column> = placed.iter().flat_map(|placed| placed.dates(types)).collect();
         let (order, order_example) = date_order(&dates, &rows, unit, reading)?;
         let is_comma_separated = matches!(&input.form, Form::Table { dialect, .. } if dialect.separator == ',');
         let mut plan = Plan {
@@ -152,7 +164,7 @@ impl Plan {
 
     fn add_columns(&mut self, placed: Vec<Placed<'_>>, file: Conventions, left_out: &[u64]) -> Result<()> {
         for placed in placed {
-            let conventions = own_conventions(placed.dates().unwrap_or(placed.column), file, left_out, &self.reading);
+            let conventions = own_conventions(placed.column, file, left_out, &self.reading);
             let Placed { source, column, name, given } = placed;
             let subject = Subject { column, name: &name, conventions, left_out, unit: self.input.unit(), reading: &self.reading };
             let typed = match given {
@@ -484,7 +496,7 @@ fn which_order(column: &str, unit: &str, (row, text): &Example, orders: &[DateOr
 }
 
 /// The file's conventions, but for a column whose own values leave no doubt.
-fn own_conventions(column: &Column, file: Conventions, left_out: &[u64], reading: &Reading) -> Conventions {
+pub fn own_conventions(column: &Column, file: Conventions, left_out: &[u64], reading: &Reading) -> Conventions {
     let decimal = match of_decimal(column, left_out) {
         Says::First if reading.decimal.is_none() => Decimal::Point,
         Says::Second if reading.decimal.is_none() => Decimal::Comma,

@@ -6,8 +6,9 @@ use std::ops::ControlFlow;
 use anyhow::Result;
 
 use super::date::{Date, DateOrder, Kind, read_time, second_digits};
-use super::elements::elements;
+use super::elements::{elements, fields};
 use super::file::{Form as FileForm, Input};
+use super::hstore;
 use super::json::duplicate_key;
 use super::layout::{Layout, is_fence};
 use super::lists::Lists;
@@ -19,6 +20,8 @@ use super::sum::Sum;
 
 /// Examples of each kind that are kept.
 const EXAMPLES_MAX: usize = 8;
+/// Fields of a composite type, at most.
+const FIELDS_MAX: usize = 1600;
 /// Blank rows whose numbers are kept.
 const BLANK_MAX: usize = 20;
 /// A way to read a column is given up when so many values in a row did not fit and none did.
@@ -220,10 +223,14 @@ pub struct Column {
     pub lists: Lists,
     /// The elements of its arrays and the bounds of its ranges, if the profile looks into values.
     pub elements: Option<Box<Column>>,
-    /// The column is the `elements` of another.
+    /// The fields of its rows by position, if the profile looks into values.
+    pub fields: Vec<Column>,
+    /// The column is the `elements` of another, or one of its `fields`.
     pub is_nested: bool,
     /// A key that JSON text has twice, if the profile looks into values.
     pub duplicate_key: Option<Example>,
+    /// The same for the text of an `hstore`.
+    pub duplicate_hstore_key: Option<Example>,
     /// An example for people.
     pub example: String,
 }
@@ -262,7 +269,7 @@ pub struct Profile {
     pub reordered: Option<u64>,
     /// Whether another table follows.
     pub second_table: SecondTable,
-    /// Arrays, ranges and JSON in cells are taken apart.
+    /// Arrays, ranges, rows, JSON and `hstore` in cells are taken apart.
     looks_into_values: bool,
 }
 
@@ -302,7 +309,7 @@ fn count_row((count, first): &mut (u64, Vec<u64>), row: &Row) {
 }
 
 impl Profile {
-    /// Looks at all rows, and with `looks_into_values` at the parts of their arrays, ranges and JSON.
+    /// Looks at all rows, and with `looks_into_values` at the parts of their values.
     pub fn of(input: &mut Input, layout: &Layout, reading: &Reading, looks_into_values: bool) -> Result<Self> {
         let is_text = matches!(input.form, FileForm::Table { .. });
         let mut profile = Profile { looks_into_values, ..Profile::default() };
@@ -456,12 +463,26 @@ impl Column {
         if self.duplicate_key.is_none() && matches!(cell.form, Form::Written | Form::Verbatim) && text.starts_with(['{', '[']) {
             self.duplicate_key = duplicate_key(text).map(|key| (at, key));
         }
-        for element in elements(text) {
-            let nested = || Box::new(Column { name: self.name.clone(), is_nested: true, ..Column::default() });
-            let (column, cell) = (self.elements.get_or_insert_with(nested), Cell { text: element.text, form: Form::Verbatim });
-            column.take(at, &cell, reading);
-            column.take_parts(at, &cell, reading);
+        if self.duplicate_hstore_key.is_none() && text.contains("=>") {
+            self.duplicate_hstore_key = hstore::duplicate_key(text).map(|key| (at, key));
         }
+        let nested = || Column { name: self.name.clone(), is_nested: true, ..Column::default() };
+        for element in elements(text) {
+            self.elements.get_or_insert_with(|| Box::new(nested())).take_nested(at, element.text, reading);
+        }
+        let fields = fields(text);
+        self.fields.resize_with(fields.len().clamp(self.fields.len(), FIELDS_MAX), nested);
+        for (column, field) in self.fields.iter_mut().zip(fields) {
+            if let Some(field) = field {
+                column.take_nested(at, field.text, reading);
+            }
+        }
+    }
+
+    fn take_nested(&mut self, at: u64, text: String, reading: &Reading) {
+        let cell = Cell { text, form: Form::Verbatim };
+        self.take(at, &cell, reading);
+        self.take_parts(at, &cell, reading);
     }
 
     fn take_number(&mut self, at: u64, cell: &Cell, text: &str) {

@@ -4,7 +4,8 @@ use anyhow::Result;
 
 use super::check::SECOND_DIGITS_MAX;
 use super::date::{Calendar, Date, DateOrder, read_time};
-use super::elements;
+use super::elements::{Element, elements, fields, replaced};
+use super::hstore;
 use super::json::{DuplicateKeys, without_duplicates};
 use super::names::NAME_BYTES_MAX;
 use super::number::{Decimal, Number, not_finite};
@@ -102,6 +103,10 @@ pub enum Convert {
     JsonWithoutDuplicates(DuplicateKeys),
     /// As an array or a range whose elements are converted.
     Elements(Box<Typed>),
+    /// As a row whose fields are converted.
+    Fields(Vec<Typed>),
+    /// As an `hstore` with one value for each key.
+    HstoreWithoutDuplicates(DuplicateKeys),
 }
 
 impl Typed {
@@ -130,11 +135,24 @@ impl Typed {
             }
             Convert::Json => Some(text.to_owned()),
             Convert::JsonWithoutDuplicates(which) => Some(without_duplicates(text, *which).unwrap_or_else(|| text.to_owned())),
-            Convert::Elements(typed) => Some(elements::converted(text, |element| {
-                typed.value(&Cell { text: element.to_owned(), form: Form::Verbatim }, &[]).ok().flatten()
-            })),
+            Convert::Elements(typed) => Some(replaced(text, elements(text).into_iter().map(|element| (typed.part(&element), element)))),
+            Convert::Fields(all) => {
+                let converted = |(typed, field): (&Typed, Option<Element>)| field.map(|field| (typed.part(&field), field));
+                Some(replaced(text, all.iter().zip(fields(text)).filter_map(converted)))
+            }
+            Convert::HstoreWithoutDuplicates(which) => Some(hstore::without_duplicates(text, *which).unwrap_or_else(|| text.to_owned())),
         };
         value.map(Some).ok_or(Misfit)
+    }
+
+    /// Whether values go to the server as they are written.
+    pub fn keeps_text(&self) -> bool {
+        matches!(self.convert, Convert::Text | Convert::Json)
+    }
+
+    /// An element or a field for SQL; `None`: it stays as it is.
+    fn part(&self, part: &Element) -> Option<String> {
+        if self.keeps_text() { None } else { self.value(&Cell { text: part.text.clone(), form: Form::Verbatim }, &[]).ok().flatten() }
     }
 }
 

@@ -9,6 +9,7 @@ use crate::import::names::unique;
 use crate::import::options::{Question, Reading};
 use crate::import::plan::TableColumn;
 use crate::import::samples::workbook::formatted;
+use crate::import::user_types::UserType;
 
 #[derive(Parser)]
 struct Flags {
@@ -17,7 +18,13 @@ struct Flags {
 }
 
 fn outcome(scratch: &Scratch, bytes: &[u8], flags: &str, table: Option<&[TableColumn]>) -> String {
-    let reading = Flags::parse_from(["import"].into_iter().chain(flags.split_whitespace())).reading;
+    let mut reading = Flags::parse_from(["import"].into_iter().chain(flags.split_whitespace())).reading;
+    let fields = [("price", "cents"), ("day", "date"), ("code", "text")].map(|(name, sql)| (name.to_owned(), sql.to_owned()));
+    reading.user_types.0.extend([
+        ("cents".to_owned(), UserType::Domain("numeric(8,2)".into())),
+        ("band".to_owned(), UserType::Range("cents".into())),
+        ("item".to_owned(), UserType::Composite(fields.into())),
+    ]);
     let plan = match super::plan(&scratch.write("file", bytes), &reading, table) {
         Ok(plan) => plan,
         Err(error) => {
@@ -289,6 +296,16 @@ fn a_table_rounds_and_truncates_only_if_told_to() {
         ("jsonb", duplicate, "", "--duplicate-keys first or --duplicate-keys last"),
         ("jsonb", duplicate, "--duplicate-keys first", "jsonb: [{\"a\":1.50}]"),
         ("json", duplicate, "", "json: [{\"a\":1.50,\"a\":2}]"),
+        ("hstore", "\"a=>1, a=>2\"", "", "--duplicate-keys first or --duplicate-keys last"),
+        ("ext.hstore", "\"a=>1, b=>NULL, a => 2\"", "--duplicate-keys last", "ext.hstore: a => 2, b=>NULL"),
+        ("hstore", "\"a=>1,a=>1\"", "", "hstore: a=>1,a=>1"),
+        ("item", "\"(1.255,,)\"", "", "--round"),
+        ("item", "\"(1.25,2024-01-31 12:00,)\"", "", "--round"),
+        ("item", "\"(007,,)\"", "", "--type v=item or --ignore v"),
+        ("item", "\"(,03/04/2025,)\"", "", "--date-order dmy or --date-order mdy"),
+        ("item", "\"(1.5,31.01.2024, 007 )\"", "", "item: (1.5,\"2024-01-31\", 007 )"),
+        ("band", "\"[1,2.555)\"", "", "--round"),
+        ("band", "\"[1,2.55)\"", "", "band: [1,2.55)"),
         ("boolean", "#SPILL!", "", "--null '#SPILL!' or --skip 2"),
     ];
     assert_outcomes(cases.map(|(sql, value, flags, expected)| {
