@@ -41,7 +41,7 @@ create unique index on keyed (loose collate "C");
 insert into keyed values ('a', 'a', 1), ('A', 'A', 2);
 insert into keyed values ('b', 'a', 3);
 select count(*), count(distinct loose) from keyed where loose = 'a';
-create unique index on keyed (lower(loose));
+create unique index on keyed (lower(loose collate "default"));
 create unique index on keyed ((plain || n));
 insert into keyed values ('a', 'c', 1);
 create index on keyed ((plain || current_date));

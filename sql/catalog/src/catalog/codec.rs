@@ -509,7 +509,7 @@ mod tests {
 
     #[test]
     fn options_of_types_are_stored_only_once_every_node_reads_them() {
-        let options = crate::catalog::types::TypeOptions { collation: Some("C".into()), operator_class: None };
+        let options = crate::catalog::types::TypeOptions { collation: Some("C".into()), ..Default::default() };
         let database = Descriptor::Database(DatabaseDescriptor { type_options: [(7, options)].into(), ..DatabaseDescriptor::default() });
         assert_eq!(Descriptor::from_stored(&database.to_stored(OPTIONS_SINCE).unwrap()).unwrap(), database);
         assert_eq!(database.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::descriptor::{Oid, RelationDescriptor};
+use super::descriptor::{ColumnDescriptor, Oid, RelationDescriptor, RelationKind};
 use super::snapshot::CatalogSnapshot;
 
 /// A collation that a user has made.
@@ -122,10 +122,18 @@ pub fn order(catalog: &CatalogSnapshot, database: Oid, name: &str) -> Option<Arc
     Some(Arc::new(Order { locale: own.icu?, deterministic: own.deterministic }))
 }
 
+/// The columns of a table or a view, which record their collations.
+pub(super) fn columns_of(relation: &RelationDescriptor) -> &[ColumnDescriptor] {
+    match &relation.kind {
+        RelationKind::Table(table) => &table.columns,
+        RelationKind::View(view) => &view.columns,
+        RelationKind::Sequence(_) => &[],
+    }
+}
+
 /// Whether a column of the relation is ordered by other things than its bytes.
 pub fn is_ordered_by_icu(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> bool {
-    let columns = relation.table().map_or(&[][..], |table| &table.columns[..]);
-    columns.iter().filter_map(|c| c.collation.as_deref()).any(|name| order(catalog, relation.database, name).is_some())
+    columns_of(relation).iter().filter_map(|c| c.collation.as_deref()).any(|name| order(catalog, relation.database, name).is_some())
 }
 
 #[cfg(test)]

@@ -205,8 +205,9 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
         out.extend(numbers.map(|number| by_number.get(&number).map_or_else(|| dropped(relation.id, number), |c| of_relation(c))));
         let Some(table) = relation.table() else { continue };
         for index in shown_indexes(table) {
-            let columns = index.keys.iter().map(|k| k.column).chain(index.included()).filter_map(|id| table.column(id));
-            out.extend(columns.zip(1..).map(|(column, number)| {
+            let columns: Vec<_> = index.keys.iter().map(|k| k.column).chain(index.included()).filter_map(|id| table.column(id)).collect();
+            let names = distinct_names(columns.iter().map(|column| column.shown_name()));
+            out.extend(columns.into_iter().zip(&names).zip(1..).map(|((column, name), number)| {
                 // Only expressions have statistics of the index's own.
                 let target = column.statistics_target.filter(|_| column.index_expression);
                 let collation = index.collations.get(&(number - 1)).or(column.collation.as_ref());
@@ -214,7 +215,7 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
                     collation: collation.and_then(|name| collation::oid(&cx.view.catalog, cx.view.database, name)),
                     target: target.map_or(-1, i32::from),
                     advice: ColumnAdvice { compression: None, ..column.advice.clone() },
-                    name: column.shown_name(),
+                    name,
                     options: &[],
                     not_null: false,
                     has_default: false,
@@ -248,4 +249,19 @@ fn pg_attrdef(cx: &Cx<'_>) -> Vec<Row> {
         }
     }
     out
+}
+
+/// The names of an index's columns. A repeated one gets a number: `v`, `v1`, `v2`.
+fn distinct_names<'n>(names: impl Iterator<Item = &'n str>) -> Vec<String> {
+    let mut taken: Vec<String> = Vec::new();
+    for name in names {
+        let (mut candidate, mut number) = (name.to_owned(), 0);
+        while taken.contains(&candidate) {
+            number += 1;
+            let suffix = number.to_string();
+            candidate = format!("{}{suffix}", &name[..name.floor_char_boundary(crate::front::MAX_IDENTIFIER - suffix.len())]);
+        }
+        taken.push(candidate);
+    }
+    taken
 }

@@ -166,6 +166,10 @@ impl KnowsTypes for Lookup {
         Some(self.view.name_in(schema, name))
     }
 
+    fn field_collation(&self, row: DataType, field: &str) -> Option<String> {
+        self.view.catalog.field_collation(row, field).map(str::to_owned)
+    }
+
     fn find_type(&self, schema: Option<&str>, name: &str) -> Option<DataType> {
         match schema {
             Some(schema) => self.view.type_named(schema, name),
@@ -342,11 +346,12 @@ fn pg_range(cx: &Cx<'_>) -> Vec<Row> {
 /// Attributes of composite types, for `pg_attribute`.
 pub(super) fn attributes(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
-    for (_, composite) in cx.view.composites() {
+    for (ty, composite) in cx.view.composites() {
         for (attribute, number) in composite.attributes.iter().zip(1_u32..) {
             out.push(match attribute {
                 Some(a) => {
-                    Attribute::plain(composite.relation, number, &a.name, a.ty, a.typmod).collated(cx.view.domain_collation(a.ty)).row()
+                    let collation = cx.view.catalog.recorded_field_collation(ty.ty, &a.name).and_then(collation::built_in);
+                    Attribute::plain(composite.relation, number, &a.name, a.ty, a.typmod).collated(collation).row()
                 }
                 None => dropped(composite.relation, number),
             });

@@ -13,7 +13,7 @@ use super::args::text;
 use super::{EvalContext, FunctionBody, FunctionDef, Volatility, icu_case};
 use crate::error::{Result, SqlError, SqlState};
 use crate::regexp::PatternLocale;
-use crate::types::{DataType, Datum, Other};
+use crate::types::{DataType, Datum, Other, case};
 
 thread_local! {
     /// What the locales mean that this thread has met.
@@ -109,9 +109,8 @@ fn citext(value: &Datum) -> Option<&str> {
 pub(super) fn folded(text: &str, locale: PatternLocale<'_>) -> String {
     match locale {
         PatternLocale::Icu(locale) => icu_case::lower(text, locale),
-        // Letter by letter: whether a Σ ends a word must not matter.
-        PatternLocale::Default if !text.is_ascii() => text.chars().flat_map(char::to_lowercase).collect(),
-        _ => text.to_ascii_lowercase(),
+        PatternLocale::Default => case::lower_text(text),
+        PatternLocale::Ascii => text.to_ascii_lowercase(),
     }
 }
 

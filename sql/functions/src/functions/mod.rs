@@ -31,6 +31,7 @@ pub mod order;
 mod partition;
 mod random;
 mod ranges;
+mod record_images;
 pub mod records;
 mod regexp;
 pub mod registry;
@@ -254,6 +255,7 @@ fn topics() -> Vec<&'static [args::Entry]> {
         shapes::CIRCLES,
         sizes::ENTRIES,
         records::ENTRIES,
+        record_images::ENTRIES,
         forms::SENDS,
         forms::THREE_WAYS,
         forms::ENTRIES,

@@ -6,6 +6,7 @@ use super::args::{Entry, bytes, err, i4, invalid, s, text, txt};
 use crate::cancel::{self, Steps};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
+use crate::types::case::{lower, upper};
 pub(super) use crate::types::limits::check_length;
 use crate::types::limits::{VALUE_BYTES_MAX, reserve_string};
 
@@ -54,18 +55,6 @@ fn byte_substring(b: &[u8], start: i32, length: Option<i32>) -> Result<Datum> {
 /// First position of `needle`, 1-based, 0 if absent.
 fn position(hay: &str, needle: &str) -> i32 {
     hay.find(needle).map_or(0, |i| count(&hay[..i]) + 1)
-}
-
-/// One character's upper case, if that is one character: as the C library's tables that PostgreSQL asks, 'ß' stays.
-fn upper(c: char) -> char {
-    let mut mapped = c.to_uppercase();
-    mapped.next().filter(|_| mapped.len() == 0).unwrap_or(c)
-}
-
-/// One character's lower case, if that is one character.
-fn lower(c: char) -> char {
-    let mut mapped = c.to_lowercase();
-    mapped.next().filter(|_| mapped.len() == 0).unwrap_or(c)
 }
 
 /// The first letter of each word upper, the rest lower; words are runs of alphanumerics.

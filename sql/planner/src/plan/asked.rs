@@ -236,6 +236,21 @@ pub struct Asked {
     pub object_locks: Arc<[ObjectLock]>,
     /// Output columns whose rows have a modifier that the statement as it is written does not show: position and modifier.
     pub folded_modifiers: Vec<(usize, i32)>,
+    /// The collations of the output columns; empty if the statement has only the default one.
+    pub output_collations: Vec<OutputCollation>,
+    /// A column, a type or a COLLATE clause of the statement may have another collation than the default one.
+    pub(super) has_collations: bool,
+    /// The binder has left out a COLLATE clause that changes no value.
+    pub(super) omits_collate: bool,
+}
+
+/// The collation of an output column. `None` is the default one.
+#[derive(Clone, Debug)]
+pub struct OutputCollation {
+    /// Of its values.
+    pub name: Option<String>,
+    /// Of the fields, if its values are rows and a field has one.
+    pub fields: Option<Arc<[Option<String>]>>,
 }
 
 impl Asked {

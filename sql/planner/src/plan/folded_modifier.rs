@@ -1,4 +1,5 @@
-//! The modifiers that output columns gain when constants are folded: `coalesce(NULL, code)` has that of `code`.
+//! The modifiers that output columns gain when constants are folded: `coalesce(NULL, code)` has that of `code`, and
+//! a UNION ALL in FROM has those of its only branch that can have rows.
 //!
 //! PostgreSQL describes the rows of a running query by its plan, and so does `CREATE TABLE AS`. Views and prepared statements are described
 //! as they are written ([`super::modifier`]).
@@ -6,8 +7,9 @@
 use super::PlanContext;
 use super::bind::{Bound, Finished};
 use super::expr::Expr;
-use super::logical::{ColId, Rel};
+use super::logical::{ColId, Rel, substitute};
 use super::modifier::Modifiers;
+use super::node::SetOpKind;
 use super::optimize::fold::fold;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
@@ -44,6 +46,16 @@ fn definition(rel: &Rel, id: ColId, is_top: bool) -> Option<(&Expr, &Rel)> {
     }
 }
 
+/// Whether a query only filters and projects the rows of a UNION ALL.
+fn reads_union(rel: &Rel) -> bool {
+    match rel {
+        Rel::Project { input, .. } | Rel::Filter { input, .. } => {
+            matches!(**input, Rel::SetOp { kind: SetOpKind::Union, all: true, .. }) || reads_union(input)
+        }
+        _ => false,
+    }
+}
+
 struct Folded<'a> {
     written: Modifiers<'a>,
     cx: &'a PlanContext<'a>,
@@ -51,7 +63,49 @@ struct Folded<'a> {
 
 impl Folded<'_> {
     fn of_column(&self, rel: &Rel, id: ColId) -> i32 {
+        if reads_union(rel)
+            && let [only] = self.of_branches(rel, id, Vec::new())[..]
+        {
+            return only;
+        }
         definition(rel, id, true).map_or(NO_TYPMOD, |(value, input)| self.of(value, input))
+    }
+
+    /// The modifier of a column in each branch of a UNION ALL whose constants do not contradict the conditions above it.
+    fn of_branches(&self, rel: &Rel, id: ColId, mut conditions: Vec<Expr>) -> Vec<i32> {
+        let below = |rel: &Rel, id, conditions| stacker::maybe_grow(256 << 10, 1 << 20, || self.of_branches(rel, id, conditions));
+        let is_false = |condition: &Expr| matches!(self.constant(condition), Some(Datum::Null | Datum::Bool(false)));
+        match rel {
+            Rel::Filter { preds, .. } if preds.iter().any(is_false) => Vec::new(),
+            Rel::Filter { input, preds } => {
+                conditions.extend_from_slice(preds);
+                below(input, id, conditions)
+            }
+            Rel::Project { input, exprs } => {
+                let value_of = |id: ColId| exprs.iter().find(|expr| expr.0 == id).map(|expr| &expr.1);
+                let simple = |id| value_of(id).filter(|value| matches!(value, Expr::Const { .. } | Expr::Column { .. })).cloned();
+                conditions.iter_mut().for_each(|condition| substitute(condition, &simple));
+                match value_of(id) {
+                    _ if conditions.iter().any(is_false) => Vec::new(),
+                    Some(Expr::Column { ordinal, ty }) if self.written.cols[*ordinal].ty == *ty => below(input, *ordinal, conditions),
+                    value => {
+                        let modifier = value.map_or(NO_TYPMOD, |value| self.of(value, input));
+                        below(input, id, conditions).into_iter().map(|_| modifier).collect()
+                    }
+                }
+            }
+            Rel::SetOp { kind: SetOpKind::Union, all: true, cols, left, left_cols, right, right_cols } => {
+                let of_side = |(side, own): (&Rel, &[ColId])| {
+                    let own_of = |id: ColId| cols.iter().position(|col| *col == id).map(|at| own[at]);
+                    let column = |id| own_of(id).map(|ordinal| Expr::Column { ordinal, ty: self.written.cols[ordinal].ty });
+                    let mut conditions = conditions.clone();
+                    conditions.iter_mut().for_each(|condition| substitute(condition, &column));
+                    below(side, own_of(id).unwrap_or(id), conditions)
+                };
+                [(&**left, &left_cols[..]), (&**right, &right_cols[..])].into_iter().flat_map(of_side).collect()
+            }
+            _ => vec![self.written.cols[id].typmod],
+        }
     }
 
     fn constant(&self, e: &Expr) -> Option<Datum> {

@@ -164,6 +164,15 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
         let relations = finished.relations.clone();
         finished.asked.object_locks = object_locks::for_statement(cx.catalog, &finished.asked.lock_targets);
         finished.asked.folded_modifiers = folded_modifier::of_output(&bound, &finished, cx);
+        if finished.asked.has_collations && collation::has_collatable_output(&bound, &finished.cols) {
+            finished.asked.output_collations = if finished.asked.omits_collate {
+                let options = bind::Options { explicit_collations: true, ..bind::Options::default() };
+                let (bound, mut finished) = bind::statement(parsed, ast, cx, &mut param_types.clone(), options)?;
+                collation::of_result(&bound, &mut finished, cx)
+            } else {
+                collation::of_result(&bound, &mut finished, cx)
+            };
+        }
         let asked = Arc::new(finished.asked.clone());
         let (cacheable, notices) = (finished.cacheable, finished.notices.clone());
         let read_only = !finished.writes;

@@ -288,16 +288,10 @@ impl DdlRun<'_> {
             (None, Some(ColumnDescriptor { index_expression: true, generated: Some(text), .. })) => {
                 // An expression whose collations cannot be applied is computed without them.
                 let effect = self.analyzer.collation_effect(catalog, table, text).unwrap_or_default();
-                effect.order.as_ref().is_some_and(|order| !order.deterministic && (!effect.has_one_case || ignores_accents(order)))
+                effect.order.as_ref().is_some_and(|order| !order.deterministic)
             }
             (None, column) => column.and_then(|column| column.collation.as_ref()).is_some_and(is_nondeterministic),
         };
         (index.unique || index.constraint.is_some()) && (0..).zip(index.declared()).any(of_key)
     }
-}
-
-/// Whether a collation has primary strength, in either syntax of locales.
-fn ignores_accents(order: &Order) -> bool {
-    let locale = order.locale.to_ascii_lowercase();
-    locale.contains("ks-level1") || locale.contains("colstrength=primary")
 }

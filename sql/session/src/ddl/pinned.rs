@@ -95,9 +95,7 @@ impl DdlRun<'_> {
         }
         self.rewrite_definitions("COLLATE", &|tree| {
             let _ = ast::visit_expressions_mut(tree, |expr| {
-                if let Expr::Collate { collation, .. } = expr
-                    && is_named(collation, old)
-                {
+                for collation in collations_in(expr).into_iter().filter(|collation| is_named(collation, old)) {
                     *collation = ObjectName::from(vec![pinned::identifier(new)]);
                 }
                 ControlFlow::<()>::Continue(())
@@ -137,6 +135,18 @@ fn each_collation(relation: &mut RelationDescriptor, visit: &dyn Fn(&mut String)
     }
 }
 
+/// The collations that an expression itself names: by COLLATE, or in a column definition list.
+fn collations_in(expr: &mut Expr) -> Vec<&mut ObjectName> {
+    match expr {
+        Expr::Collate { collation, .. } => vec![collation],
+        _ => crate::catalog::types::references::definition_list(expr)
+            .iter_mut()
+            .flat_map(|column| &mut column.options)
+            .filter_map(|option| if let ast::ColumnOption::Collation(name) = &mut option.option { Some(name) } else { None })
+            .collect(),
+    }
+}
+
 fn is_named(collation: &ObjectName, name: &str) -> bool {
     collation.0.last().and_then(|part| part.as_ident()).is_some_and(|last| last.value == name)
 }
@@ -147,7 +157,7 @@ pub(super) fn uses_collation(definition: Definition, text: &str, name: &str) -> 
     if text.contains("COLLATE") {
         let _ = pinned::rewritten(definition, text, |tree| {
             let _ = ast::visit_expressions_mut(tree, |expr| {
-                found |= matches!(expr, Expr::Collate { collation, .. } if is_named(collation, name));
+                found |= collations_in(expr).iter().any(|collation| is_named(collation, name));
                 ControlFlow::<()>::Continue(())
             });
         });

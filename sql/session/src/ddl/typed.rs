@@ -38,8 +38,10 @@ impl DdlRun<'_> {
         for attribute in composite.attributes.iter().flatten() {
             let name = attribute.name.to_string();
             let plain = ColumnDefinition { name, ty: ast::DataType::Unspecified, collation: None, properties: vec![] };
-            let definition = said.iter().copied().find(|column| column.name == plain.name).unwrap_or(&plain);
-            self.add_column_as(relation, definition, (attribute.ty, attribute.typmod), false).await?;
+            let mut definition = said.iter().copied().find(|column| column.name == plain.name).unwrap_or(&plain).clone();
+            let collation = self.catalog().recorded_field_collation(ty, &attribute.name);
+            definition.collation = collation.map(|name| ast::ObjectName::from(vec![ast::Ident::with_quote('"', name)]));
+            self.add_column_as(relation, &definition, (attribute.ty, attribute.typmod), false).await?;
         }
         relation.of_type = Some(ty.0);
         Ok(())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::code::{Code, Target, VariableType, slot};
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::variables::{Field, Kind, Use, no_field, not_assigned};
+use crate::front::variables::{Field, FieldCollations, Kind, Use, no_field, not_assigned};
 use crate::types::own::attributes;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
@@ -49,6 +49,8 @@ pub struct Frame {
     /// The code whose variables these are.
     pub code: Arc<Code>,
     held: Vec<Held>,
+    /// By slot, up to the last record that has been assigned.
+    field_collations: Vec<FieldCollations>,
     bytes: usize,
     bytes_max: usize,
 }
@@ -57,7 +59,7 @@ impl Frame {
     /// All NULL.
     pub fn new(code: Arc<Code>, bytes_max: usize) -> Self {
         let held = code.variables.iter().map(|variable| empty(&variable.ty)).collect();
-        Frame { code, held, bytes: 0, bytes_max }
+        Frame { code, held, field_collations: Vec::new(), bytes: 0, bytes_max }
     }
 
     /// Forgets what a variable holds.
@@ -186,6 +188,19 @@ impl Frame {
     /// A record gets a row.
     pub fn set_row(&mut self, slot: usize, fields: Arc<[Field]>, values: Vec<Datum>) -> Result<()> {
         self.hold(slot, Held::Row(Some(fields), Some(values)))
+    }
+
+    /// The collations of the fields of the records, by slot. Slots beyond its end have the default.
+    pub fn field_collations(&self) -> &[FieldCollations] {
+        &self.field_collations
+    }
+
+    /// Notes the collations of the row that a record has just got.
+    pub fn set_field_collations(&mut self, slot: usize, collations: FieldCollations) {
+        if self.field_collations.len() <= slot {
+            self.field_collations.resize(slot + 1, FieldCollations::OfTypes);
+        }
+        self.field_collations[slot] = collations;
     }
 
     /// A record becomes NULL.

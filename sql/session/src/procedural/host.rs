@@ -10,7 +10,7 @@ use crate::error::{Result, SqlError};
 use crate::exec::RowBatch;
 use crate::exec::spill::RowStore;
 use crate::front::FetchDirection;
-use crate::front::variables::Field;
+use crate::front::variables::{Field, FieldCollations};
 use crate::types::{DataType, Datum};
 
 /// What kind of statement has run.
@@ -53,6 +53,8 @@ pub struct Rows {
     pub columns: Arc<[Field]>,
     /// The query has changed rows.
     pub changes: bool,
+    /// The collations of the columns.
+    pub(super) collations: FieldCollations,
     store: RowStore,
     batch: RowBatch,
     at: usize,
@@ -65,7 +67,7 @@ impl Rows {
     /// The store cannot be read.
     pub fn new(columns: Arc<[Field]>, mut store: RowStore, changes: bool) -> Result<Self> {
         store.rewind()?;
-        Ok(Rows { columns, changes, store, batch: RowBatch::default(), at: 0 })
+        Ok(Rows { columns, changes, collations: FieldCollations::OfTypes, store, batch: RowBatch::default(), at: 0 })
     }
 
     /// The next one.
@@ -97,6 +99,14 @@ pub trait Host {
     async fn rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows>;
     /// The same with a text that the block has made.
     async fn rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows>;
+    /// The collations of the columns of the rows that it has answered last.
+    fn column_collations(&self) -> FieldCollations {
+        FieldCollations::OfTypes
+    }
+    /// The collations of the fields of the value that it has answered last, if that is an anonymous record.
+    fn value_collations(&self) -> FieldCollations {
+        FieldCollations::OfTypes
+    }
     /// An error that arises from what stands in this piece of SQL.
     fn within(&self, error: SqlError, sql: SqlId) -> SqlError;
     /// The same if the piece is a constant, which is known before anything runs. `is_literal`: one without a type of its own.

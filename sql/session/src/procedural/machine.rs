@@ -16,6 +16,7 @@ use super::{diagnostics, values};
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::routine::Returned;
+use crate::front::variables::FieldCollations;
 use crate::types::{DataType, Datum};
 pub use results::Results;
 
@@ -135,11 +136,15 @@ impl Machine {
                 let given = host.value(*value, &self.frame).await?;
                 // PostgreSQL finds a constant that does not fit when it plans the assignment.
                 let is_literal = given.ty == DataType::UNKNOWN;
-                let assigned = values::assign(&mut self.frame, target, given, host);
+                let assigned = values::assign_computed(&mut self.frame, target, given, host);
                 assigned.map_err(|error| if is_of_data(&error) { host.of_constant(error, *value, is_literal) } else { error })?;
             }
             Step::Copy { slot, from } => match self.frame.row(*from) {
-                Some((fields, row)) => values::receive(&mut self.frame, &Receiver::Row(*slot), &fields, Some(row), host)?,
+                Some((fields, row)) => {
+                    let of_row = || self.frame.field_collations().get(*from).cloned().unwrap_or_default();
+                    let collations = self.frame.row_type(*from).map_or_else(of_row, FieldCollations::OfRowType);
+                    values::receive_row(&mut self.frame, &Receiver::Row(*slot), (&fields, collations), Some(row), host)?;
+                }
                 None => values::assign(&mut self.frame, &whole(*slot), Typed::new(Datum::Null, DataType::UNKNOWN), host)?,
             },
             Step::Compare { value, slot } => {
@@ -241,7 +246,7 @@ impl Machine {
             }
             _ => return Ok(()),
         };
-        values::assign(&mut self.frame, &whole(slot), value, host)
+        values::assign_computed(&mut self.frame, &whole(slot), value, host)
     }
 
     /// The text of EXECUTE, and what its parameters stand for.
@@ -286,7 +291,7 @@ impl Machine {
             let hint = "Make sure the query returns a single row, or use LIMIT 1.";
             return Err(if written { error.hint(hint) } else { error });
         }
-        values::receive(&mut self.frame, &into.into, &columns, rows.into_iter().next(), host)
+        values::receive_row(&mut self.frame, &into.into, (&columns, host.column_collations()), rows.into_iter().next(), host)
     }
 
     /// An error about the number of rows, with what the query was asked with if the block wants to know.
@@ -332,7 +337,8 @@ impl Machine {
     }
 
     async fn begin_rows(&mut self, query: &Query, host: &mut impl Host) -> Result<()> {
-        let rows = self.rows_of(query, host).await?;
+        let mut rows = self.rows_of(query, host).await?;
+        rows.collations = host.column_collations();
         self.stack.push(Entry::Rows { rows: Box::new(rows), step: self.at, looped: false });
         Ok(())
     }
@@ -360,12 +366,12 @@ impl Machine {
             Some(Entry::Rows { rows, step, looped }) => match (rows.next_row()?, code.steps.get(*step)) {
                 (Some(row), Some(Step::Rows { into, .. })) => {
                     *looped = true;
-                    values::receive(&mut self.frame, into, &rows.columns, Some(row), host)?;
+                    values::receive_row(&mut self.frame, into, (&rows.columns, rows.collations.clone()), Some(row), host)?;
                     true
                 }
                 // Without any row the variable is null.
                 (None, Some(Step::Rows { into, .. })) if !*looped => {
-                    values::receive(&mut self.frame, into, &rows.columns, None, host)?;
+                    values::receive_row(&mut self.frame, into, (&rows.columns, rows.collations.clone()), None, host)?;
                     false
                 }
                 _ => false,

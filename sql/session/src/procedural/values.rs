@@ -6,7 +6,7 @@ use super::code::{Receiver, Target};
 use super::frame::{Frame, Typed, whole};
 use super::host::Host;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::variables::{Field, Use};
+use crate::front::variables::{Field, FieldCollations, Use};
 use crate::types::own::attributes;
 use crate::types::{Array, DataType, Datum, NO_TYPMOD};
 
@@ -26,10 +26,24 @@ pub fn assign(frame: &mut Frame, target: &Target, value: Typed, host: &impl Host
             frame.set_no_row(target.slot)
         }
         None => match fields_of(&value) {
-            Some((columns, row)) => receive(frame, &Receiver::Row(target.slot), &columns, Some(row), host),
+            Some((columns, row)) => {
+                let is_named = value.ty.base().is_composite();
+                let collations = if is_named { FieldCollations::OfRowType(value.ty) } else { FieldCollations::OfTypes };
+                receive_row(frame, &Receiver::Row(target.slot), (&columns, collations), Some(row), host)
+            }
             None => Err(SqlError::new(SqlState::DATATYPE_MISMATCH, "cannot assign non-composite value to a record variable")),
         },
     }
+}
+
+/// The same for the value that the host has computed last, whose fields keep their collations if it is an anonymous record.
+pub fn assign_computed(frame: &mut Frame, target: &Target, value: Typed, host: &impl Host) -> Result<()> {
+    let is_anonymous = value.ty == DataType::RECORD && target.field.is_none();
+    assign(frame, target, value, host)?;
+    if is_anonymous {
+        frame.set_field_collations(target.slot, host.value_collations());
+    }
+    Ok(())
 }
 
 /// Whether a row is one of the domain that a record is declared with.
@@ -58,8 +72,23 @@ pub(super) fn fields_of(row: &Typed) -> Option<(Arc<[Field]>, Vec<Datum>)> {
     Some(((0..values.len()).map(field).collect(), values.to_vec()))
 }
 
+/// As [`receive`], and a record gets the collations of the columns too.
+pub fn receive_row(
+    frame: &mut Frame,
+    into: &Receiver,
+    (columns, collations): (&Arc<[Field]>, FieldCollations),
+    row: Option<Vec<Datum>>,
+    host: &impl Host,
+) -> Result<()> {
+    receive(frame, into, columns, row, host)?;
+    if let Receiver::Row(slot) = into {
+        frame.set_field_collations(*slot, collations);
+    }
+    Ok(())
+}
+
 /// A row goes into what INTO or a loop names. `None`: there is no row, and everything becomes NULL.
-pub fn receive(frame: &mut Frame, into: &Receiver, columns: &Arc<[Field]>, row: Option<Vec<Datum>>, host: &impl Host) -> Result<()> {
+fn receive(frame: &mut Frame, into: &Receiver, columns: &Arc<[Field]>, row: Option<Vec<Datum>>, host: &impl Host) -> Result<()> {
     let row = row.unwrap_or_else(|| vec![Datum::Null; columns.len()]);
     let given = |at: usize| match (row.get(at), columns.get(at)) {
         (Some(value), Some(column)) => Typed { value: value.clone(), ty: column.ty, typmod: column.typmod },

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use sqlparser::tokenizer::Location;
 
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{DataType, NO_TYPMOD};
+use crate::types::{DataType, NO_TYPMOD, own};
 
 /// What a name stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ struct Name {
     text: String,
     is: Named,
     before: Sight,
-    /// What COLLATE says in the declaration of a variable.
+    /// The collation that a variable is declared with, by COLLATE or by `%TYPE`.
     collation: Option<String>,
 }
 
@@ -56,6 +56,11 @@ impl Names {
         if let Some(name) = self.0.last_mut() {
             name.collation = Some(collation);
         }
+    }
+
+    /// The collation that a variable is declared with.
+    pub fn collation(&self, slot: usize) -> Option<&str> {
+        self.0.iter().find(|name| name.is == Named::Variable(slot, false))?.collation.as_deref()
     }
 
     fn get(&self, sight: Sight) -> Option<&Name> {
@@ -134,6 +139,18 @@ pub struct Field {
     pub typmod: i32,
 }
 
+/// Where the fields of a variable of type `record` have their collations from.
+#[derive(Clone, Debug, Default)]
+pub enum FieldCollations {
+    /// Each has that of its type.
+    #[default]
+    OfTypes,
+    /// The record holds a value of this composite type.
+    OfRowType(DataType),
+    /// It holds a row of a query whose columns have these. `None`: the default collation.
+    Listed(Arc<[Option<String>]>),
+}
+
 /// What a variable holds.
 #[derive(Clone, Debug)]
 pub enum Kind {
@@ -184,6 +201,8 @@ pub struct Variables {
     sight: Sight,
     /// Name and kind by number.
     kinds: Vec<(Arc<str>, Kind)>,
+    /// By number; it may be shorter than `kinds`.
+    field_collations: Vec<FieldCollations>,
     /// What wins.
     pub conflict: Conflict,
     /// The transition tables in sight.
@@ -198,7 +217,13 @@ pub struct Variables {
 impl Variables {
     /// Those in sight, as they are now.
     pub fn new(names: Arc<Names>, sight: Sight, kinds: Vec<(Arc<str>, Kind)>, conflict: Conflict, cursors: Vec<(usize, String)>) -> Self {
-        Variables { names, sight, kinds, conflict, transition: None, cursors, used: Mutex::default(), places: Mutex::default() }
+        let (used, places) = Default::default();
+        Variables { names, sight, kinds, field_collations: vec![], conflict, transition: None, cursors, used, places }
+    }
+
+    /// The same with the collations of the fields of records, by number.
+    pub fn with_field_collations(self, field_collations: Vec<FieldCollations>) -> Self {
+        Variables { field_collations, ..self }
     }
 
     /// The input parameters of a function in SQL, by name and type. A column of the same name takes precedence.
@@ -256,14 +281,26 @@ impl Variables {
         self.used.lock().clone()
     }
 
-    /// The collation in the declaration of the variable that a parameter stands for.
-    pub fn collation(&self, parameter: usize) -> Option<&str> {
-        let wanted = Named::Variable(self.used.lock().get(parameter)?.slot, false);
-        let declared = self.names.0.iter().find(|name| name.is == wanted)?.collation.as_deref();
-        let Named::Variable(slot, _) = wanted else { return None };
-        let is_text = matches!(self.kinds.get(slot), Some((_, Kind::Value(ty, _))) if ty.element().unwrap_or(*ty).base().is_string());
-        // The first name is that of the routine.
-        declared.or(self.names.0.first()?.collation.as_deref().filter(|_| is_text))
+    /// The collation of the variable or the field that a parameter stands for. `None`: that of its type.
+    pub fn collation(&self, parameter: usize) -> Option<String> {
+        let Use { slot, field } = *self.used.lock().get(parameter)?;
+        match &self.kinds.get(slot)?.1 {
+            Kind::Value(ty, _) => {
+                // The first name is that of the routine.
+                let of_routine = || self.names.0.first()?.collation.as_deref().filter(|_| ty.is_collatable());
+                self.names.collation(slot).or_else(of_routine).map(str::to_owned)
+            }
+            Kind::Record(fields, row_type) => {
+                let Field { name, ty, .. } = fields.as_ref()?.get(field?)?;
+                let collation = match (row_type, self.field_collations.get(slot)) {
+                    _ if !ty.is_collatable() => return None,
+                    (Some(row), _) | (None, Some(FieldCollations::OfRowType(row))) => own::field_collation(*row, name),
+                    (None, Some(FieldCollations::Listed(all))) => all.get(field?)?.clone(),
+                    (None, Some(FieldCollations::OfTypes) | None) => return None,
+                };
+                collation.or_else(|| Some("default".to_owned()))
+            }
+        }
     }
 
     fn parameter(&self, wanted: Use) -> usize {

@@ -260,27 +260,38 @@ impl Parser<'_> {
 
     /// `[AS] name [(columns)]`, `AS (column type, …)`
     fn alias(&mut self) -> Result<Option<TableAlias>> {
-        let explicit = !self.sees_system_time() && self.accept(&["as"]);
-        if !explicit && (!self.is_name_at(0) || self.sees_settings()) {
-            return Ok(None);
-        }
-        let name = if explicit && self.is(&Token::LParen) { keyword("", self.span()) } else { self.name()? };
-        let columns = if self.is(&Token::LParen) { self.parens(Self::alias_column)? } else { Vec::new() };
-        Ok(Some(TableAlias { explicit, name, columns, at: None }))
+        let (alias, collated) = self.alias_or_definitions()?;
+        if collated.is_empty() { Ok(alias) } else { Err(crate::error::SqlError::unsupported("COLLATE in the columns of this alias")) }
     }
 
-    fn alias_column(&mut self) -> Result<TableAliasColumnDef> {
+    /// An alias has no place for COLLATE. If a column has that clause, the columns are answered apart from the alias.
+    fn alias_or_definitions(&mut self) -> Result<(Option<TableAlias>, Vec<ColumnDef>)> {
+        let explicit = !self.sees_system_time() && self.accept(&["as"]);
+        if !explicit && (!self.is_name_at(0) || self.sees_settings()) {
+            return Ok((None, Vec::new()));
+        }
+        let name = if explicit && self.is(&Token::LParen) { keyword("", self.span()) } else { self.name()? };
+        let start = self.at;
+        let columns = if self.is(&Token::LParen) { self.parens(Self::alias_column)? } else { Vec::new() };
+        if columns.iter().all(|(_, has_collation)| !has_collation) {
+            let columns = columns.into_iter().map(|(column, _)| column).collect();
+            return Ok((Some(TableAlias { explicit, name, columns, at: None }), Vec::new()));
+        }
+        self.at = start;
+        let alias = (!name.value.is_empty()).then_some(TableAlias { explicit, name, columns: Vec::new(), at: None });
+        Ok((alias, self.parens(Self::defined_column)?))
+    }
+
+    /// A column of an alias, and whether it has COLLATE.
+    fn alias_column(&mut self) -> Result<(TableAliasColumnDef, bool)> {
         let name = self.name()?;
         let plain = matches!(self.peek(), Some(Token::Comma | Token::RParen));
         let data_type = if plain { None } else { Some(self.data_type()?) };
-        if data_type.is_some() && self.accept(&["collate"]) {
-            let collation = self.qualified_name()?.0.last().and_then(|part| part.as_ident()).map(|name| name.value.clone());
-            if !matches!(collation.as_deref(), Some("C" | "POSIX" | "default" | "ucs_basic")) {
-                let error = crate::error::SqlError::unsupported("this collation in a column definition list");
-                return Err(error.hint("Apply COLLATE where the column is used."));
-            }
+        let has_collation = data_type.is_some() && self.accept(&["collate"]);
+        if has_collation {
+            self.qualified_name()?;
         }
-        Ok(TableAliasColumnDef { name, data_type })
+        Ok((TableAliasColumnDef { name, data_type }, has_collation))
     }
 
     fn ordinality(&mut self) -> bool {
@@ -304,7 +315,13 @@ impl Parser<'_> {
             _ => return Err(self.source.near("syntax error", self.source.slice(start), start.start)),
         };
         let with_ordinality = self.ordinality();
-        let alias = self.alias()?;
+        let (alias, collated) = self.alias_or_definitions()?;
+        if !collated.is_empty() {
+            // `f() AS t (a text COLLATE "C")` means `ROWS FROM (f() AS (a text COLLATE "C")) AS t`.
+            let functions = vec![RowsFromFunction { call: Expr::Function(call), columns: collated.into() }];
+            let (name, args) = RowsFrom { functions }.into_call(start);
+            return Ok(function_table(lateral, name, args, with_ordinality, alias));
+        }
         let Function { name, args, .. } = call;
         match args {
             FunctionArguments::List(list) if list.clauses.is_empty() && list.duplicate_treatment.is_none() => {

@@ -18,6 +18,7 @@ use regex_automata::{Anchored, Input, MatchKind};
 use regex_syntax::hir::Hir;
 use rustc_hash::FxHashMap;
 
+use super::cases::check_for_back_references;
 use super::locale::PatternLocale;
 use super::translate::{Length, Options, bad_pattern, translate};
 use crate::cancel;
@@ -56,14 +57,26 @@ enum Engine {
 
 struct Backtracking {
     regex: fancy_regex::Regex,
-    /// The pattern ignores only the case of ASCII letters, which the engine cannot do for back-references.
-    folds_ascii: bool,
+    references: References,
+}
+
+/// How the back-references of a pattern compare.
+#[derive(Clone, Copy)]
+enum References {
+    Exactly,
+    /// They ignore only the case of ASCII letters, which the engine cannot do.
+    IgnoringAsciiCase,
+    IgnoringCase,
 }
 
 impl Backtracking {
     /// The text to search. Its characters have the same offsets.
-    fn subject<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        if self.folds_ascii { Cow::Owned(text.to_ascii_lowercase()) } else { Cow::Borrowed(text) }
+    fn subject<'t>(&self, text: &'t str) -> Result<Cow<'t, str>> {
+        match self.references {
+            References::Exactly => Ok(Cow::Borrowed(text)),
+            References::IgnoringAsciiCase => Ok(Cow::Owned(text.to_ascii_lowercase())),
+            References::IgnoringCase => check_for_back_references(text).map(|()| Cow::Borrowed(text)),
+        }
     }
 }
 
@@ -111,7 +124,7 @@ impl Pattern {
         match &self.0 {
             Engine::First(re) => Ok(re.is_match(text)),
             Engine::Measured(m) => Ok(m.place.is_match(text)),
-            Engine::Backtracking(b) => b.regex.is_match(&*b.subject(text)).map_err(|e| gave_up(&e)),
+            Engine::Backtracking(b) => b.regex.is_match(&*b.subject(text)?).map_err(|e| gave_up(&e)),
         }
     }
     /// The first match from a byte offset on. What stands before is still there for `^` and word boundaries.
@@ -120,7 +133,7 @@ impl Pattern {
             Engine::First(re) => Ok(captures(re, Input::new(text).range(from..))),
             Engine::Measured(m) => Ok(m.captures(text, from)),
             Engine::Backtracking(b) => {
-                let subject = b.subject(text);
+                let subject = b.subject(text)?;
                 let found = b.regex.captures_from_pos(&*subject, from).map_err(|e| gave_up(&e))?;
                 Ok(found.map(|c| Found((0..c.len()).map(|i| c.get(i).map(|m| m.start()..m.end())).collect())))
             }
@@ -169,7 +182,7 @@ pub fn compile(pattern: &str, o: Options) -> Result<Rc<Pattern>> {
 }
 
 fn config(o: Options) -> syntax::Config {
-    syntax::Config::new().case_insensitive(o.insensitive).dot_matches_new_line(!o.stop_at_newline).multi_line(o.lines)
+    syntax::Config::new().dot_matches_new_line(!o.stop_at_newline).multi_line(o.lines)
 }
 
 /// A pattern for automata as a tree.
@@ -182,15 +195,18 @@ fn build(pattern: &str, mut o: Options) -> Result<Pattern> {
     let translated = translate(pattern, &mut o)?;
     if translated.backtracks {
         let regex = fancy_regex::RegexBuilder::new(&translated.text)
-            .case_insensitive(o.insensitive)
             .dot_matches_new_line(!o.stop_at_newline)
             .multi_line(o.lines)
             .backtrack_limit(BACKTRACKS_MAX)
             .delegate_size_limit(PROGRAM_BYTES)
             .build()
             .map_err(|e| describe(&e.to_string(), false))?;
-        let folds_ascii = o.insensitive && PatternLocale::of(pattern).0 == PatternLocale::Ascii && translated.text.contains("(?-i:\\");
-        return Ok(Pattern(Engine::Backtracking(Box::new(Backtracking { regex, folds_ascii }))));
+        let references = match PatternLocale::of(pattern).0 {
+            _ if !(o.insensitive && translated.refers_back) => References::Exactly,
+            PatternLocale::Ascii => References::IgnoringAsciiCase,
+            _ => References::IgnoringCase,
+        };
+        return Ok(Pattern(Engine::Backtracking(Box::new(Backtracking { regex, references }))));
     }
     let config = config(o);
     let compile = |text: &str| {

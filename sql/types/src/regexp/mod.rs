@@ -1,6 +1,7 @@
 //! PostgreSQL's regular expressions: [`translate`] reads their syntax, [`engine`] finds matches.
 
 mod ascii;
+mod cases;
 mod engine;
 mod locale;
 mod translate;

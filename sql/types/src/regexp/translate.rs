@@ -1,7 +1,7 @@
 //! PostgreSQL's advanced regular expressions in the syntax of the engines: word boundaries, escapes inside brackets, option letters, directors (`***=`).
 
-use super::ascii;
 use super::locale::PatternLocale;
+use super::{ascii, cases};
 use crate::error::{Result, SqlError, SqlState};
 
 /// A pattern ready for an engine.
@@ -9,6 +9,8 @@ pub struct Translated {
     pub text: String,
     /// It looks around or refers back, which takes an engine that tries and goes back.
     pub backtracks: bool,
+    /// It has a back-reference.
+    pub refers_back: bool,
     /// Which of several matches at one place is meant depends on more than the order of the alternatives.
     pub length: Length,
 }
@@ -87,12 +89,12 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
     }
     if o.literal {
         let tokens = pattern.chars().map(|c| regex::escape(c.encode_utf8(&mut [0; 4])));
-        let text = tokens.map(|token| is_ascii.then(|| ascii::token(&token, o.insensitive)).flatten().unwrap_or(token)).collect();
-        return Ok(Translated { text, backtracks: false, length: Length::Any });
+        let text = tokens.map(|token| replacement(&token, *o, locale).unwrap_or(token)).collect();
+        return Ok(Translated { text, backtracks: false, refers_back: false, length: Length::Any });
     }
     let chars: Vec<char> = pattern.chars().collect();
     let mut out = String::with_capacity(pattern.len() + 8);
-    let (mut i, mut backtracks, mut unequal) = (0, false, false);
+    let (mut i, mut backtracks, mut refers_back, mut unequal) = (0, false, false, false);
     // For each open parenthesis: whether it is a lookaround, inside of which groups cannot be referred to.
     let mut looking: Vec<bool> = Vec::new();
     let mut before = Before::Nothing;
@@ -109,12 +111,12 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
                 }
                 let group = back_reference(&chars, i)?;
                 // Under `C` the engine gets the text with its ASCII letters in lower case, and must not fold the others.
-                out.push_str(&format!("(?{}:\\{group})", if is_ascii { "-i" } else { "" }));
-                backtracks = true;
+                out.push_str(&format!("(?{}:\\{group})", if o.insensitive && !is_ascii { "i" } else { "" }));
+                (backtracks, refers_back) = (true, true);
                 i += 1 + group.to_string().len();
             }
             '\\' => i = escape(&chars, i, &mut out, locale)?,
-            '[' => i = bracket(&chars, i, &mut out, o.stop_at_newline, locale)?,
+            '[' => i = bracket(&chars, i, &mut out, *o, locale)?,
             '(' if chars[i..].starts_with(&['(', '?', '#']) => {
                 i += chars[i..].iter().position(|c| *c == ')').ok_or_else(|| bad_pattern("parentheses () not balanced"))? + 1;
                 now = before;
@@ -174,7 +176,7 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
                 i += 1;
             }
         }
-        if is_ascii && let Some(token) = ascii::token(&out[token_start..], o.insensitive) {
+        if let Some(token) = replacement(&out[token_start..], *o, locale) {
             out.replace_range(token_start.., &token);
         }
         unequal |= now == Before::Lazy;
@@ -194,7 +196,13 @@ pub fn translate(pattern: &str, o: &mut Options) -> Result<Translated> {
         // The engine that goes back knows the two kinds of word boundary as look-around.
         out = out.replace("\\b{start}", "\\b(?=\\w)").replace("\\b{end}", "\\b(?<=\\w)");
     }
-    Ok(Translated { text: out, backtracks, length })
+    Ok(Translated { text: out, backtracks, refers_back, length })
+}
+
+/// What a translated token becomes under the options and the collation, if they change it.
+fn replacement(token: &str, o: Options, locale: PatternLocale<'_>) -> Option<String> {
+    let letters = o.insensitive.then(|| cases::of_letter(token, locale)).flatten();
+    letters.map(|letters| format!("[{letters}]")).or_else(|| (locale == PatternLocale::Ascii).then(|| ascii::boundary(token)).flatten())
 }
 
 /// What a quantifier stands behind.
@@ -374,7 +382,7 @@ fn escape(chars: &[char], i: usize, out: &mut String, locale: PatternLocale<'_>)
 }
 
 /// A bracket expression; answers where to go on.
-fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool, locale: PatternLocale<'_>) -> Result<usize> {
+fn bracket(chars: &[char], start: usize, out: &mut String, o: Options, locale: PatternLocale<'_>) -> Result<usize> {
     let rest: String = chars[start..].iter().take(7).collect();
     for (special, becomes) in [("[[:<:]]", "\\b{start}"), ("[[:>:]]", "\\b{end}")] {
         if rest == special {
@@ -382,60 +390,63 @@ fn bracket(chars: &[char], start: usize, out: &mut String, stop_at_newline: bool
             return Ok(start + 7);
         }
     }
-    let mut i = start + 1;
-    out.push('[');
-    if chars.get(i) == Some(&'^') {
-        out.push('^');
-        if stop_at_newline {
-            out.push_str("\\n");
-        }
-        i += 1;
-    }
-    let first = i;
+    let is_negated = chars.get(start + 1) == Some(&'^');
+    let (mut i, mut tokens) = (start + 1 + usize::from(is_negated), Vec::new());
     loop {
+        let mut token = String::new();
         match chars.get(i) {
             None => return Err(bad_pattern("brackets [] not balanced")),
-            Some(']') if i > first => {
-                out.push(']');
-                return Ok(i + 1);
-            }
-            Some('[') if matches!(chars.get(i + 1), Some(':' | '.' | '=')) => {
-                let mark = chars[i + 1];
-                let close = (i + 2..chars.len().saturating_sub(1)).find(|&k| chars[k] == mark && chars[k + 1] == ']');
-                let close = close.ok_or_else(|| bad_pattern("brackets [] not balanced"))?;
-                let name: String = chars[i + 2..close].iter().collect();
-                if mark == ':' {
-                    const CLASSES: &[&str] = &[
-                        "alnum", "alpha", "blank", "cntrl", "digit", "graph", "lower", "print", "punct", "space", "upper", "xdigit", "word",
-                    ];
-                    if !CLASSES.contains(&name.as_str()) {
-                        return Err(bad_pattern("invalid character class"));
-                    }
-                    match locale.class(&name) {
-                        Some(members) => out.push_str(members),
-                        None => out.push_str(&format!("[:{name}:]")),
-                    }
-                } else {
-                    out.push_str(&regex::escape(&name));
-                }
-                i = close + 2;
-            }
-            Some('\\') => i = escape(chars, i, out, locale)?,
+            Some(']') if !tokens.is_empty() => break,
+            Some('[') if matches!(chars.get(i + 1), Some(':' | '.' | '=')) => i = named_member(chars, i, &mut token, o, locale)?,
+            Some('\\') => i = escape(chars, i, &mut token, locale)?,
             Some('-') => {
                 // A dash between two characters is a range; elsewhere it stands for itself.
-                let range = i > first && chars.get(i + 1).is_some_and(|c| *c != ']');
-                out.push_str(if range { "-" } else { "\\-" });
+                let range = !tokens.is_empty() && chars.get(i + 1).is_some_and(|c| *c != ']');
+                token.push_str(if range { "-" } else { "\\-" });
                 i += 1;
             }
             Some(c) => {
                 if matches!(c, '[' | ']' | '&' | '~' | '^') {
-                    out.push('\\');
+                    token.push('\\');
                 }
-                out.push(*c);
+                token.push(*c);
                 i += 1;
             }
         }
+        tokens.push(token);
     }
+    let negation = match (is_negated, o.stop_at_newline) {
+        (false, _) => "",
+        (true, false) => "^",
+        (true, true) => "^\\n",
+    };
+    let members = if o.insensitive { cases::of_members(&tokens, locale) } else { tokens.concat() };
+    out.push_str(&format!("[{negation}{members}]"));
+    Ok(i + 1)
+}
+
+/// `[:class:]`, `[.c.]` or `[=c=]` in a bracket expression; answers where to go on.
+fn named_member(chars: &[char], i: usize, out: &mut String, o: Options, locale: PatternLocale<'_>) -> Result<usize> {
+    const CLASSES: &[&str] =
+        &["alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct", "space", "upper", "xdigit", "word"];
+    let mark = chars[i + 1];
+    let close = (i + 2..chars.len().saturating_sub(1)).find(|&k| chars[k] == mark && chars[k + 1] == ']');
+    let close = close.ok_or_else(|| bad_pattern("brackets [] not balanced"))?;
+    let name: String = chars[i + 2..close].iter().collect();
+    if mark != ':' {
+        out.push_str(&regex::escape(&name));
+        return Ok(close + 2);
+    }
+    let name = match name.as_str() {
+        "lower" | "upper" if o.insensitive => "alpha",
+        name if CLASSES.contains(&name) => name,
+        _ => return Err(bad_pattern("invalid character class")),
+    };
+    match locale.class(name) {
+        Some(members) => out.push_str(members),
+        None => out.push_str(&format!("[:{name}:]")),
+    }
+    Ok(close + 2)
 }
 
 /// Whether a bound of a `{m,n}` is above PostgreSQL's limit.

@@ -119,7 +119,9 @@ pub fn find_cast(from: DataType, to: DataType, context: CastContext) -> Option<C
     // I/O conversions: to a string type by assignment, from one explicitly (category S both ways).
     let (from_s, to_s) = (from.category() == 'S', to.category() == 'S');
     let plain = |t: DataType| {
-        t.is_own() || t.info().is_some_and(|i| i.kind != 'p') || matches!(t, DataType::RECORD | DataType::RECORD_ARRAY | DataType::CSTRING)
+        t.is_own()
+            || t.info().is_some_and(|i| i.kind != 'p')
+            || matches!(t, DataType::RECORD | DataType::RECORD_ARRAY | DataType::CSTRING | DataType::VOID)
     };
     if (to_s && context >= CastContext::Assignment && plain(from)) || (from_s && context == CastContext::Explicit && plain(to)) {
         return cast(CastMethod::InOut);

@@ -114,6 +114,11 @@ impl DataType {
             _ => None,
         }
     }
+    /// Whether values of it have a collation: it is a string type, or a domain or an array of one.
+    pub fn is_collatable(self) -> bool {
+        let base = self.base();
+        base.element().unwrap_or(base).category() == 'S'
+    }
     /// Whether it is `int2vector` or `oidvector`: a list of numbers that can be read like an array, but is an element itself in arrays.
     pub fn is_vector(self) -> bool {
         matches!(self, DataType::INT2VECTOR | DataType::OIDVECTOR)

@@ -6,6 +6,7 @@
 pub mod array;
 pub mod binary_io;
 pub mod bytes;
+pub mod case;
 mod cast_table;
 pub mod casts;
 pub mod codec;

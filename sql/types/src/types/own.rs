@@ -215,6 +215,10 @@ pub trait KnowsTypes: Send + Sync {
     fn collation_name(&self, _name: &str) -> Option<String> {
         None
     }
+    /// The collation of a field of a composite type or a row type, unless it is the default one of `text`.
+    fn field_collation(&self, _row: DataType, _field: &str) -> Option<String> {
+        None
+    }
     /// The name of a user's function as SQL writes it, with its schema unless the name alone finds it.
     fn routine_name(&self, _routine: u32) -> Option<String> {
         None
@@ -288,6 +292,11 @@ pub fn type_name(ty: DataType) -> Option<String> {
 /// A type of a user by name.
 pub fn find_type(schema: Option<&str>, name: &str) -> Option<DataType> {
     seen()?.find_type(schema, name)
+}
+
+/// See [`KnowsTypes::field_collation`].
+pub fn field_collation(row: DataType, field: &str) -> Option<String> {
+    seen()?.field_collation(row, field)
 }
 
 /// What the input functions of a domain ask of a value that they have read. Expressions that become values of a domain are checked by `Expr::Domain`.

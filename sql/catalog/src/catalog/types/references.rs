@@ -179,6 +179,7 @@ impl<'a> Literals<'a> {
     fn rewrite(&self, tree: &mut impl VisitMut) {
         let _ = ast::visit_expressions_mut(tree, |expr| {
             crate::catalog::extension::unqualify(expr);
+            definition_list(expr).iter_mut().for_each(|column| pin_type(&mut column.data_type));
             if let Some(stored) = self.expression(expr) {
                 *expr = stored;
             }
@@ -268,6 +269,14 @@ fn explicit_cast(inner: &Expr, data_type: &ast::DataType) -> Option<Expr> {
     }
 }
 
+/// The column definition list of a call in `ROWS FROM`; empty for any other expression.
+pub fn definition_list(expr: &mut Expr) -> &mut [ast::ColumnDef] {
+    match expr {
+        Expr::Cast { data_type: ast::DataType::Table(Some(columns)), .. } => columns,
+        _ => &mut [],
+    }
+}
+
 /// The types in the column definition list of a function in FROM.
 fn defined_types(factor: &mut TableFactor) -> impl Iterator<Item = &mut ast::DataType> {
     let alias = match factor {
@@ -300,6 +309,7 @@ pub fn show(tree: &mut impl VisitMut) {
 /// The same; `object_text` prints a value whose text depends on the session: on its search path, time zone or output styles.
 pub fn show_with(tree: &mut impl VisitMut, object_text: &dyn Fn(&Datum, DataType) -> String) {
     let _ = ast::visit_expressions_mut(tree, |expr| {
+        definition_list(expr).iter_mut().for_each(|column| _ = show_type(&mut column.data_type));
         match expr {
             Expr::Cast { expr: inner, data_type, .. } => {
                 let referenced = show_type(data_type);

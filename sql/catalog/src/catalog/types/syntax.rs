@@ -180,6 +180,11 @@ fn own(schema: Option<&ast::Ident>, name: &ast::Ident, modifiers: &[ast::TypeMod
         Some(schema) => find_type(Some(&schema.value), &name.value),
     };
     let shown = schema.map_or_else(|| name.value.clone(), |schema| format!("{}.{}", schema.value, name.value));
+    let is_standard_domain = schema.is_some_and(|schema| schema.value == "information_schema")
+        && ["cardinal_number", "character_data", "sql_identifier", "time_stamp", "yes_or_no"].contains(&name.value.as_str());
+    if is_standard_domain {
+        return Err(SqlError::unsupported(format!("type {shown}")).hint("Use its base type, which the columns of information_schema have."));
+    }
     let Some(ty) = found else { return Err(missing(&shown)) };
     if !modifiers.is_empty() {
         return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{shown}\"")));

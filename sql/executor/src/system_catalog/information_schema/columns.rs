@@ -91,10 +91,10 @@ fn extra_facts(cx: &Cx<'_>, table: &TableDescriptor, column: &ColumnDescriptor) 
     more
 }
 
-/// The collation that a column was declared with.
-fn collation_facts(cx: &Cx<'_>, column: &ColumnDescriptor) -> Vec<(&'static str, Datum)> {
-    let Some(name) = &column.collation else { return vec![] };
-    let own = collation::own(&cx.view.catalog, cx.view.database, |collation| collation.name == *name);
+/// The cells for the collation of a column, an attribute or a domain. The default one has none.
+pub(super) fn collation_facts(cx: &Cx<'_>, collation: Option<&str>) -> Vec<(&'static str, Datum)> {
+    let Some(name) = collation.filter(|name| *name != "default") else { return vec![] };
+    let own = collation::own(&cx.view.catalog, cx.view.database, |collation| collation.name == name);
     let schema = cx.view.schema_name(own.map_or(PG_CATALOG_OID, |collation| collation.schema));
     cells! { collation_catalog: cx.view.database_name(), collation_schema: schema, collation_name: name }
 }
@@ -123,7 +123,7 @@ fn columns(cx: &Cx<'_>) -> Vec<Row> {
             let table = relation.table();
             let default = cx.view.plain_default(&column);
             let mut more = table.map(|t| extra_facts(cx, t, &column)).unwrap_or_default();
-            more.extend(collation_facts(cx, &column));
+            more.extend(collation_facts(cx, column.collation.as_deref()));
             let facts = Column {
                 schema: relation.schema,
                 relation: &relation.name,

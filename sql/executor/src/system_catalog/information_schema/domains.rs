@@ -126,6 +126,7 @@ fn attributes(cx: &Cx<'_>) -> Vec<Row> {
                 is_derived_reference_attribute: "NO",
             };
             cells.extend(type_facts(attribute.ty, attribute.typmod));
+            cells.extend(super::columns::collation_facts(cx, cx.view.catalog.field_collation(ty.ty, &attribute.name)));
             out.push(sparse("attributes", cells));
         }
     }

@@ -7,7 +7,7 @@ use crate::functions::compare::{six, three_way};
 use crate::functions::order::order;
 use crate::functions::{icu_case, regexp, text_basic};
 use crate::regexp::{PatternLocale, options};
-use crate::types::{DataType, Datum, Other};
+use crate::types::{DataType, Datum, Other, case};
 
 fn text(d: &Datum) -> Result<&str> {
     match d {
@@ -42,7 +42,7 @@ fn translate(x: &[Datum]) -> Result<Datum> {
     let ((locale, from), to) = (PatternLocale::of(text(&x[1])?), text(&x[2])?);
     let lower = text_basic::translate(text(&x[0])?, &folded(from, locale), to)?;
     let upper: String = match locale {
-        PatternLocale::Default => from.chars().filter_map(|c| c.to_uppercase().next()).collect(),
+        PatternLocale::Default => from.chars().map(case::upper).collect(),
         PatternLocale::Ascii => from.to_ascii_uppercase(),
         PatternLocale::Icu(locale) => icu_case::upper(from, locale),
     };
@@ -54,7 +54,7 @@ fn places(subject: &str, wanted: &str) -> Vec<std::ops::Range<usize>> {
     let (locale, wanted) = PatternLocale::of(wanted);
     let push_small = |small: &mut String, c: char| match locale {
         PatternLocale::Ascii => small.push(c.to_ascii_lowercase()),
-        _ => small.extend(c.to_lowercase()),
+        _ => small.push(case::lower(c)),
     };
     let wanted = folded(wanted, if locale == PatternLocale::Ascii { locale } else { PatternLocale::Default });
     let mut out = Vec::new();

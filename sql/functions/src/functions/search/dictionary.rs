@@ -2,6 +2,7 @@
 
 use super::tokens::Kind;
 use crate::error::{Result, SqlError};
+use crate::types::case;
 use crate::types::other::language::{LANGUAGES, Language, SIMPLE, lexeme_in};
 
 /// A configuration, by its OID in `pg_ts_config`.
@@ -43,6 +44,6 @@ impl Config {
     /// The lexeme of a token. The outer None: no dictionary knows it, and it takes no place; the inner: a stop word.
     pub fn lexeme(self, kind: Kind, text: &str) -> Option<Option<String>> {
         let dictionary = self.dictionary(kind)?;
-        Some(lexeme_in(dictionary, text.to_lowercase()))
+        Some(lexeme_in(dictionary, case::lower_text(text)))
     }
 }

@@ -24,7 +24,7 @@ use crate::types::limits::deeper;
 use crate::types::other::language;
 use crate::types::other::tsquery::{self, Join, Part, Query, Term, TsQuery};
 use crate::types::other::tsvector::{Lexeme, PLACE_MAX, Place, TsVector};
-use crate::types::{DataType, Datum, Jsonb, Other};
+use crate::types::{DataType, Datum, Jsonb, Other, case};
 
 fn vector(d: &Datum) -> Result<&TsVector> {
     match d {
@@ -311,7 +311,7 @@ fn indexable(q: &Query) -> Option<Query> {
 }
 
 fn lexize(x: &[Datum]) -> Result<Datum> {
-    let word = text(&x[1])?.to_lowercase();
+    let word = case::lower_text(text(&x[1])?);
     let lexeme = match language::object_name(DataType::REGDICTIONARY, oid(&x[0])?) {
         Some(dictionary) => language::lexeme_in(dictionary, word),
         None => return err(SqlState::UNDEFINED_OBJECT, "text search dictionary does not exist"),

@@ -60,7 +60,7 @@ proptest! {
 
     /// N1 for texts and patterns.
     #[test]
-    fn what_matches_has_the_trigrams(text in "[aAbBΣσςſs ]{0,9}", pattern in "[aAbσΣs %_]{0,8}", regex in "(a|bb|Σ|s|[ab]|b\\?|a\\+|\\(ab\\|ba\\)| |\\.){0,6}") {
+    fn what_matches_has_the_trigrams(text in "[aAbBΣσςſsiİ ]{0,9}", pattern in "[aAbσΣsiİ %_]{0,8}", regex in "(a|bb|Σ|s|[ab]|b\\?|a\\+|\\(ab\\|ba\\)| |\\.){0,6}") {
         let value = Datum::text(&text);
         let found = |question: Question, pattern: &str| passes(TermClass::Trigrams, &value, question, &Datum::text(pattern));
         if like::matches(text.as_bytes(), pattern.as_bytes(), true).unwrap() || like::matches_folded(&text, &pattern).unwrap() {

@@ -58,7 +58,7 @@ pub(super) fn asked(question: Question, value: &Datum, session: &SessionView) ->
     Ok(match question {
         Question::Like => match PatternLocale::of(text) {
             (PatternLocale::Icu(locale), _) if has_own_lower_case(locale) => None,
-            (_, pattern) => all(ones(of_like(pattern)?)),
+            (_, pattern) => all(of_like(&pattern.replace('İ', "i"))?.into_iter().map(with_dotted_i).collect()),
         },
         Question::Regex { insensitive } => pattern::asked(text, insensitive)?,
         Question::Similar(likeness) => similar(text, least(likeness, session))?,
@@ -69,6 +69,20 @@ pub(super) fn asked(question: Question, value: &Datum, session: &SessionView) ->
         }
         _ => None,
     })
+}
+
+/// A trigram of a pattern, or what a text has instead if an `i` is `İ` there. `ILIKE` takes them for one letter, but an index stores `İ`
+/// as `i` and a dot, which ends the word.
+fn with_dotted_i(trigram: Vec<u8>) -> Terms {
+    let letters: Vec<char> = String::from_utf8_lossy(&trigram).chars().collect();
+    let others: &[[char; LETTERS]] = match letters[..] {
+        ['i', 'i', last] => &[[' ', 'i', last], ['i', 'i', ' '], [' ', 'i', ' ']],
+        ['i', middle, last] => &[[' ', middle, last]],
+        [first, 'i', last] if last != ' ' => &[[first, 'i', ' ']],
+        _ => return Terms::One(trigram),
+    };
+    let others = others.iter().map(|letters| letters.iter().collect::<String>().into_bytes());
+    Terms::Any(ones(others.chain([trigram]).collect::<TermSet>()))
 }
 
 /// The trigrams that every text has which matches a LIKE pattern.

@@ -279,6 +279,12 @@ impl Binder<'_> {
         {
             return Ok(value);
         }
+        if let ([arg], Some(ty)) = (&args[..], DataType::from_typname(name))
+            && !functions_named(name).iter().any(|function| function.args == types)
+            && let Some(value) = self.cast_by_name(arg, ty, span)?
+        {
+            return Ok(value);
+        }
         let call = match resolve_function(name, &types, variadic) {
             Ok(call) => call,
             Err(error) => {

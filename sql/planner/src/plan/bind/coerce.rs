@@ -189,6 +189,17 @@ impl Binder<'_> {
         }
     }
 
+    /// A call of a type's name with one argument, if it is a cast: the argument is a literal, or no function converts it.
+    pub(super) fn cast_by_name(&mut self, arg: &Expr, to: DataType, span: Span) -> Result<Option<Expr>> {
+        let from = arg.ty().base();
+        let is_cast = match find_cast(from, to, CastContext::Explicit).map(|cast| cast.method) {
+            Some(CastMethod::Relabel) => true,
+            Some(CastMethod::InOut) => !(to.base().is_string() && (from == DataType::RECORD || from.is_composite())),
+            _ => false,
+        };
+        if is_cast { self.written_cast(arg.clone(), to, NO_TYPMOD, span).map(Some) } else { Ok(None) }
+    }
+
     /// A cast in the statement's text. `price::numeric` changes no value, but it has another modifier than `price`, and is another group.
     pub(super) fn written_cast(&mut self, expr: Expr, to: DataType, typmod: i32, span: Span) -> Result<Expr> {
         let expr = self.cast(expr, to, typmod, span)?;
@@ -244,7 +255,7 @@ impl Binder<'_> {
 
 /// Whether COLLATE can be applied to a value of this type.
 pub(super) fn takes_collate(ty: DataType) -> bool {
-    ty == DataType::UNKNOWN || ty.base().element().unwrap_or(ty).category() == 'S'
+    ty == DataType::UNKNOWN || ty.is_collatable()
 }
 
 /// A composite value as a `record`, whose fields are compared by position. An array of them becomes a `record[]`.

@@ -30,6 +30,7 @@ impl Binder<'_> {
             self.record_row(e, bound);
             self.record_extension_call(e, bound);
             self.collated = self.collated || self.has_fields_ordered_by_icu(bound.ty());
+            self.has_type_collations |= super::may_have_collation(bound.ty());
         })
     }
 
@@ -341,7 +342,9 @@ impl Binder<'_> {
             let input = self.settle(if is_null(&left) { right } else { left })?;
             return Ok(Expr::IsNull { input: Box::new(input), negated: !negated });
         }
-        if is_shape(left.ty().base()) || is_shape(right.ty().base()) {
+        let types = [left.ty().base(), right.ty().base()];
+        let is_moment = |ty: DataType| matches!(ty, DataType::DATE | DataType::TIMESTAMP | DataType::TIMESTAMPTZ);
+        if types.into_iter().any(is_shape) || types[0] != types[1] && types.into_iter().all(is_moment) {
             return self.distinct_by_operator(left, right, l, r, negated);
         }
         let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|x| self.at(l, x))?;
@@ -362,7 +365,8 @@ impl Binder<'_> {
         Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), negated })
     }
 
-    /// For geometric types, whose `=` compares areas or nearly equal numbers.
+    /// For geometric types, whose `=` compares areas or nearly equal numbers, and for dates and timestamps of two types, where a cast
+    /// to one of them could overflow.
     fn distinct_by_operator(&mut self, left: Expr, right: Expr, l: Span, r: Span, negated: bool) -> Result<Expr> {
         let mut once = Once::among([&left, &right]);
         let (left, right) = (once.share(left), once.share(right));

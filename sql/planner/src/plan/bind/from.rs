@@ -365,7 +365,10 @@ impl Binder<'_> {
             }
             return self.cte_item(&cte, alias);
         }
-        if let Some((rel, entry)) = self.transition_table(name) {
+        if let Some((rel, mut entry)) = self.transition_table(name) {
+            let of_column = |col: &ScopeCol| self.cx.catalog.recorded_field_collation(DataType(entry.oid?), &col.name).map(str::to_owned);
+            let collations: Vec<Option<String>> = entry.cols.iter().map(of_column).collect();
+            let rel = self.declare_collations(rel, &mut entry.cols, &collations, name.span())?;
             return self.aliased(rel, entry, alias);
         }
         match self.relation(name)? {

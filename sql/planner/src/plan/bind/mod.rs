@@ -184,6 +184,11 @@ pub(super) fn statement(
     }
 }
 
+/// Whether a type, or a part of it, may have another collation than the default one.
+fn may_have_collation(ty: DataType) -> bool {
+    ty.is_own() || ty.element().unwrap_or(ty) == DataType::NAME
+}
+
 /// Binds one statement.
 pub struct Binder<'a> {
     pub(super) cx: &'a PlanContext<'a>,
@@ -245,6 +250,8 @@ pub struct Binder<'a> {
     /// A table has a column with a collation of its own, and a function changes or ignores case: the collation may decide how.
     pub(super) has_column_collations: bool,
     pub(super) has_case: bool,
+    /// An expression has a type that [`may_have_collation`].
+    pub(super) has_type_collations: bool,
     /// The text is a user's, in which names can mean users' routines.
     pub(super) finds_routines: bool,
     /// The functions whose bodies are being inlined, and how many more calls may be.
@@ -296,6 +303,7 @@ impl<'a> Binder<'a> {
             collated: false,
             has_column_collations: false,
             has_case: false,
+            has_type_collations: false,
             finds_routines: true,
             inlining: Vec::new(),
             inlinings_left: inline_function::CALLS_MAX,
@@ -357,6 +365,12 @@ impl<'a> Binder<'a> {
         self.cacheable &= !self.changes_with_upgrade();
         let mut asked = self.asked.finish(&self.cols);
         asked.lock_targets = self.lock_targets;
+        asked.omits_collate = self.wanted.explicit_collations;
+        asked.has_collations = collated
+            || asked.omits_collate
+            || self.has_column_collations
+            || self.has_type_collations
+            || self.cols.iter().any(|col| may_have_collation(col.ty));
         Ok(Finished {
             cols: self.cols,
             subqueries: self.subqueries,

@@ -6,7 +6,7 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::stored::{self, Purpose};
+use super::stored;
 use super::whole_row::{RowParts, row_parts, unless_missing};
 use crate::catalog::descriptor::ColumnDescriptor;
 use crate::catalog::types::references::referenced;
@@ -52,10 +52,9 @@ impl Binder<'_> {
         let (mut conditions, mut not_null, mut next) = (Vec::new(), false, Some(outermost.clone()));
         while let Some(descriptor) = next {
             let facts = descriptor.domain().ok_or_else(missing)?;
-            let columns = [("value", facts.base.base(), facts.typmod)];
             let mut own = Vec::with_capacity(facts.checks.len() + conditions.len());
             for check in &facts.checks {
-                own.push((check.name.clone(), stored::bind_text(self.cx, &check.expression, &columns, Purpose::Check, None)?));
+                own.push((check.name.clone(), stored::bind_domain_check(self.cx, &check.expression, facts)?));
             }
             own.sort_by(|a, b| a.0.cmp(&b.0));
             // What a domain below demands is looked at first, but told of this one.
@@ -169,10 +168,16 @@ impl Binder<'_> {
         composite(fields.collect(), composite_type)
     }
 
-    /// A call of what is the name of a user's range or multirange type: its constructor. None if it is no such name, or not called like one.
+    /// A call of the name of a user's type: a cast, or the constructor of a range or multirange type. None if it is no such name, or not called like one.
     pub(super) fn range_constructor(&mut self, schema: Option<&str>, name: &str, args: &[Expr], span: Span) -> Result<Option<Expr>> {
         let Some(ty) = referenced(name).or_else(|| find_type(schema, name)).filter(|ty| ty.is_own()) else { return Ok(None) };
         self.record_constructor(span, ty);
+        if let [arg] = args
+            && !ty.is_composite()
+            && let Some(value) = self.cast_by_name(arg, ty, span)?
+        {
+            return Ok(Some(value));
+        }
         if let Some(range) = ty.range_of() {
             if args.is_empty() {
                 return Ok(Some(Expr::Const { value: Datum::Multirange(Arc::new(Multirange { ty, ranges: vec![] })), ty }));

@@ -96,7 +96,7 @@ impl Binder<'_> {
             }
         }
         self.asked.calls(routine.id);
-        self.has_case |= args.iter().any(|arg| arg.ty().base().is_string());
+        self.has_case |= args.iter().any(|arg| arg.ty().is_collatable());
         self.record_routine(span, routine.id);
         Ok(Call { routine, callee, args })
     }

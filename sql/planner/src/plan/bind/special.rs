@@ -6,6 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::expr::{call_expr, operator_name};
 use super::once::Once;
+use super::scope::ScopeCol;
 use crate::catalog::collation;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
@@ -120,6 +121,30 @@ impl Binder<'_> {
             args.push(Expr::Const { value: Datum::text("implicit"), ty: DataType::TEXT });
         }
         Ok(collated)
+    }
+
+    /// Gives the first columns of a relation the collations that they are declared with.
+    pub(super) fn declare_collations(&mut self, rel: Rel, cols: &mut [ScopeCol], collations: &[Option<String>], span: Span) -> Result<Rel> {
+        if collations.iter().all(Option::is_none) {
+            return Ok(rel);
+        }
+        let mut exprs = Vec::with_capacity(cols.len());
+        for (at, col) in cols.iter_mut().enumerate() {
+            let mut value = self.column_expr(col.id);
+            if let Some(Some(collation)) = collations.get(at) {
+                if !value.ty().is_collatable() {
+                    return self.fail(
+                        span,
+                        SqlState::DATATYPE_MISMATCH,
+                        format!("collations are not supported by type {}", value.ty().name()),
+                    );
+                }
+                value = self.declared_with(value, collation, span)?;
+                col.id = self.column_for(col.name.clone(), &value);
+            }
+            exprs.push((col.id, value));
+        }
+        Ok(Rel::Project { input: Box::new(rel), exprs })
     }
 
     pub(super) fn interval(&mut self, interval: &ast::Interval, span: Span) -> Result<Expr> {

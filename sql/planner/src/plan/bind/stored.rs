@@ -11,7 +11,7 @@ use super::scope::{Found, RelEntry, RelKind, Scope, ScopeCol};
 use crate::catalog::collation::Order;
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned::{self, identifier};
-use crate::catalog::types::references;
+use crate::catalog::types::{DomainDescriptor, references};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Parsed, Source, Statement};
 use crate::functions::Volatility;
@@ -306,6 +306,16 @@ pub(super) fn bind_scalar(
         (None, _) => binder.settle(bound)?,
     };
     Ok((bound, binder.recording.take()))
+}
+
+/// A check of a domain. `VALUE` has the collation of the base type, not the domain's own.
+pub(super) fn bind_domain_check(cx: &PlanContext<'_>, text: &str, domain: &DomainDescriptor) -> Result<Expr> {
+    let (source, expr) = crate::front::parse_expression(text)?;
+    let columns = [("value", domain.base.base(), domain.typmod)];
+    let (mut bound, _) = bind_scalar(cx, &source, &expr, &columns, Purpose::Check, None, Manner::Stored)?;
+    let value = ColumnDescriptor { collation: cx.catalog.domain_collation(domain.base).map(str::to_owned), ..ColumnDescriptor::default() };
+    resolve_collations(cx, &mut bound, &columns, &[value])?;
+    Ok(crate::plan::optimize::fold::fold(bound, cx))
 }
 
 /// Column `ordinal` of a row, whose values become those of a domain, or of an array of one.

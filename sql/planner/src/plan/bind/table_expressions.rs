@@ -93,8 +93,6 @@ pub struct CollationEffect {
     pub changes_value: bool,
     /// The order of its values, if that is not by bytes.
     pub order: Option<Order>,
-    /// It is a call of `lower` or `upper`, so no two of its values differ only in case.
-    pub has_one_case: bool,
 }
 
 /// Examines a new stored expression.
@@ -104,6 +102,5 @@ pub struct CollationEffect {
 pub fn collation_effect(cx: &PlanContext<'_>, table: &TableDescriptor, text: &str) -> Result<CollationEffect> {
     let Forms { plain, collated } = Forms::of_text(cx, table, text, Purpose::Generated, None)?;
     let (collated, order) = collated?;
-    let has_one_case = matches!(&plain, Expr::Call { function, .. } if matches!(function.0.name, "lower" | "upper"));
-    Ok(CollationEffect { changes_value: !same(&plain, &collated), order, has_one_case })
+    Ok(CollationEffect { changes_value: !same(&plain, &collated), order })
 }

@@ -12,7 +12,7 @@ use super::scope::{RelEntry, RelKind, ScopeCol, SetCall, idents, name_span, show
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
 use crate::functions::{FunctionBody, ORDINALITY};
-use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction};
+use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction, collation_of};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::types::DataType;
@@ -37,7 +37,16 @@ fn shown_by(function: &str) -> Option<&'static str> {
 /// One of the functions whose rows stand side by side.
 enum Member {
     BuiltIn(String, Vec<Expr>),
-    Routine(Call),
+    /// With the collations in its column definition list.
+    Routine(Call, Vec<Option<String>>),
+}
+
+fn definitions(columns: &[ast::ColumnDef]) -> Vec<Defined<'_>> {
+    columns.iter().map(|column| (&column.name, &column.data_type)).collect()
+}
+
+fn collations(columns: &[ast::ColumnDef]) -> Vec<Option<String>> {
+    columns.iter().map(|column| Some(idents(collation_of(column)?).last()?.value.clone())).collect()
 }
 
 /// `unnest` of several arrays is as many functions.
@@ -59,7 +68,20 @@ impl Binder<'_> {
         }
         let columns = alias.map_or(&[][..], |a| &a.columns);
         let defined: Vec<Defined<'_>> = columns.iter().filter_map(|c| Some((&c.name, c.data_type.as_ref()?))).collect();
-        if let Some(call) = self.routine_in_from(name, args, &defined)? {
+        self.call_item(name, args, &defined, ordinality, alias)
+    }
+
+    /// One call in FROM, with its column definition list.
+    fn call_item(
+        &mut self,
+        name: &ast::ObjectName,
+        args: &[ast::FunctionArg],
+        defined: &[Defined<'_>],
+        ordinality: bool,
+        alias: Option<&ast::TableAlias>,
+    ) -> Result<FromItem> {
+        let span = name_span(name);
+        if let Some(call) = self.routine_in_from(name, args, defined)? {
             let alias = alias.filter(|a| !a.name.value.is_empty());
             let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
             return self.named_item(item, alias);
@@ -83,8 +105,11 @@ impl Binder<'_> {
         }
         let (bound, variadic) = self.bound_args(&function, args, span)?;
         if records::makes_records(&function, &bound) {
-            let item = self.record_item(&function, bound, &defined, ordinality, span)?;
+            let item = self.record_item(&function, bound, defined, ordinality, span)?;
             return self.named_item(item, alias.filter(|a| !a.name.value.is_empty()));
+        }
+        if !defined.is_empty() && alias.is_none_or(|alias| alias.columns.iter().all(|column| column.data_type.is_none())) {
+            return self.unsupported(span, "a column definition list for this built-in function");
         }
         self.function_rel(&function, bound, variadic, ordinality, alias, span)
     }
@@ -151,14 +176,20 @@ impl Binder<'_> {
 
     /// `ROWS FROM (f(…), g(…))`: the functions' columns side by side, the shorter ones padded with NULL.
     fn rows_from(&mut self, node: RowsFrom<'_>, ordinality: bool, alias: Option<&ast::TableAlias>, span: Span) -> Result<FromItem> {
+        if let [RowsFromFunction { call: ast::Expr::Function(f), columns }] = &node.functions[..]
+            && let ast::FunctionArguments::List(list) = &f.args
+            && !columns.is_empty()
+        {
+            let item = self.call_item(&f.name, &list.args, &definitions(columns), ordinality, alias)?;
+            return self.collated_item(item, &collations(columns), span);
+        }
         let mut members = Vec::new();
         for RowsFromFunction { call, columns } in node.functions {
-            let own: Vec<Defined<'_>> = columns.iter().map(|column| (&column.name, &column.data_type)).collect();
-            members.extend(self.members(call, &own, span)?);
+            members.extend(self.members(call, &columns, span)?);
         }
         match <[Member; 1]>::try_from(members) {
             Ok([Member::BuiltIn(name, bound)]) => self.function_rel(&name, bound, false, ordinality, alias, span),
-            Ok([Member::Routine(call)]) => {
+            Ok([Member::Routine(call, _)]) => {
                 let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
                 self.named_item(item, alias)
             }
@@ -166,16 +197,23 @@ impl Binder<'_> {
         }
     }
 
+    /// Gives the first columns of a function the collations of its column definition list.
+    fn collated_item(&mut self, mut item: FromItem, collations: &[Option<String>], span: Span) -> Result<FromItem> {
+        let Some(mut entry) = item.entries.pop() else { return Ok(item) };
+        let rel = self.declare_collations(item.rel, &mut entry.cols, collations, span)?;
+        Ok(FromItem::of(rel, entry))
+    }
+
     /// What one call in ROWS FROM stands for.
-    fn members(&mut self, call: &ast::Expr, defined: &[Defined<'_>], span: Span) -> Result<Vec<Member>> {
+    fn members(&mut self, call: &ast::Expr, columns: &[ast::ColumnDef], span: Span) -> Result<Vec<Member>> {
         let ast::Expr::Function(f) = call else { return Err(self.source.near("syntax error", &call.to_string(), call.span().start)) };
         let list = match &f.args {
             ast::FunctionArguments::List(list) if list.clauses.is_empty() => &list.args[..],
             ast::FunctionArguments::None => &[],
             _ => return self.unsupported(call.span(), "this call in ROWS FROM"),
         };
-        if let Some(call) = self.routine_in_from(&f.name, list, defined)? {
-            return Ok(vec![Member::Routine(call)]);
+        if let Some(call) = self.routine_in_from(&f.name, list, &definitions(columns))? {
+            return Ok(vec![Member::Routine(call, collations(columns))]);
         }
         let name = match idents(&f.name)[..] {
             [name] => name.value.clone(),
@@ -183,7 +221,7 @@ impl Binder<'_> {
             _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(&f.name))),
         };
         let (bound, variadic) = self.bound_args(&name, list, span)?;
-        if variadic || !defined.is_empty() {
+        if variadic || !columns.is_empty() {
             let what = if variadic { "VARIADIC" } else { "a column definition list" };
             return self.unsupported(call.span(), format!("{what} for a built-in function in ROWS FROM"));
         }
@@ -193,7 +231,7 @@ impl Binder<'_> {
     /// The set that a member fills, and the columns that show it.
     fn member_set(&mut self, member: Member, span: Span) -> Result<(SetCall, Vec<(String, Expr)>)> {
         let (set, name) = match member {
-            Member::Routine(call) => {
+            Member::Routine(call, _) => {
                 let output = call.routine.outputs().next().map(|output| output.name.clone()).filter(|name| !name.is_empty());
                 let name = output.unwrap_or_else(|| call.routine.name.clone());
                 let (id, ty) = (self.result_column(&name, &call.callee), call.callee.returns);
@@ -223,11 +261,16 @@ impl Binder<'_> {
     fn side_by_side(&mut self, members: Vec<Member>, ordinality: bool, alias: Option<&ast::TableAlias>, span: Span) -> Result<FromItem> {
         let name = match members.first() {
             Some(Member::BuiltIn(name, _)) => name.clone(),
-            Some(Member::Routine(call)) => call.routine.name.clone(),
+            Some(Member::Routine(call, _)) => call.routine.name.clone(),
             None => "unnest".to_owned(),
         };
         let (mut sets, mut exprs, mut cols) = (Vec::new(), Vec::new(), Vec::new());
+        let mut declared = Vec::new();
         for member in members {
+            declared.resize(cols.len(), None);
+            if let Member::Routine(_, collations) = &member {
+                declared.extend_from_slice(collations);
+            }
             let (set, fields) = self.member_set(member, span)?;
             sets.push(set);
             for (name, field) in fields {
@@ -243,7 +286,7 @@ impl Binder<'_> {
             cols.push(ScopeCol { name: "ordinality".into(), id });
         }
         let rel = Rel::ProjectSet { input: Box::new(Rel::OneRow), sets };
-        let rel = Rel::Project { input: Box::new(rel), exprs };
+        let rel = self.declare_collations(Rel::Project { input: Box::new(rel), exprs }, &mut cols, &declared, span)?;
         let kind = RelKind::Function;
         let mut entry = RelEntry { name, schema: None, oid: None, cols, scalar: false, table: None, kind, presence: Default::default() };
         if let Some(alias) = alias {

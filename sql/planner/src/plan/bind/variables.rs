@@ -10,7 +10,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use crate::catalog::descriptor::ColumnDescriptor;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::variables::{Conflict, Meaning, Variables};
+use crate::front::variables::{Conflict, Meaning, Parts, Variables};
 use crate::grammar::ast_extensions::{AssignmentPath, Step};
 use crate::plan::expr::Expr;
 use crate::types::{DataType, NO_TYPMOD};
@@ -62,14 +62,10 @@ impl Binder<'_> {
     fn variable(&mut self, variables: &Variables, parts: &[Ident], required: bool) -> Result<Option<Expr>> {
         let span = parts.first().map_or_else(Span::empty, |part| part.span);
         let Some(meaning) = variables.meaning(&texts(parts), required)? else { return Ok(None) };
-        let expr = self.meant(meaning);
-        if let Expr::Param { index, ty } = &expr {
-            variables.note(span.start, *index, *ty);
-            if let Some(collation) = variables.collation(*index) {
-                return self.declared_with(expr, collation, span).map(Some);
-            }
+        if let Meaning::Value(index, ty, _) = meaning {
+            variables.note(span.start, index, ty);
         }
-        Ok(Some(expr))
+        self.meant(variables, meaning, span).map(Some)
     }
 
     fn parameter(&mut self, index: usize, ty: DataType) -> Expr {
@@ -80,25 +76,32 @@ impl Binder<'_> {
         Expr::Param { index, ty }
     }
 
-    fn meant(&mut self, meaning: Meaning) -> Expr {
+    fn meant(&mut self, variables: &Variables, meaning: Meaning, span: Span) -> Result<Expr> {
         match meaning {
-            Meaning::Value(index, ty, _) => self.parameter(index, ty),
-            Meaning::Unassigned => Self::null(DataType::RECORD),
-            Meaning::Record(parts) => {
-                super::whole_row::named_row(parts.into_iter().map(|(name, index, ty)| (name, self.parameter(index, ty))).collect())
-            }
+            Meaning::Value(index, ty, _) => self.collated_parameter(variables, index, ty, span),
+            Meaning::Unassigned => Ok(Self::null(DataType::RECORD)),
+            Meaning::Record(parts) => self.field_parameters(variables, parts, span).map(super::whole_row::named_row),
         }
+    }
+
+    /// The parameter for a variable or a field, under its collation.
+    fn collated_parameter(&mut self, variables: &Variables, index: usize, ty: DataType, span: Span) -> Result<Expr> {
+        let value = self.parameter(index, ty);
+        match variables.collation(index) {
+            Some(name) if name != self.cx.catalog.type_collation(ty).unwrap_or("default") => self.declared_with(value, &name, span),
+            _ => Ok(value),
+        }
+    }
+
+    fn field_parameters(&mut self, variables: &Variables, parts: Parts, span: Span) -> Result<Vec<(String, Expr)>> {
+        parts.into_iter().map(|(name, index, ty)| Ok((name, self.collated_parameter(variables, index, ty, span)?))).collect()
     }
 
     /// `$1` in a block is the first argument of its function, under that name.
     pub(super) fn argument(&mut self, name: &str, span: Span) -> Result<Option<Expr>> {
         let Some(variables) = self.variables_here() else { return Ok(None) };
         match variables.meaning(&[name], false)? {
-            Some(meaning @ Meaning::Value(index, ..)) if let Some(collation) = variables.collation(index) => {
-                let value = self.meant(meaning);
-                self.declared_with(value, collation, span).map(Some)
-            }
-            Some(meaning) => Ok(Some(self.meant(meaning))),
+            Some(meaning) => self.meant(&variables, meaning, span).map(Some),
             None => self.fail(span, SqlState::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),
         }
     }
@@ -111,7 +114,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let fields = variables.fields(&texts(&parts))?;
-        Ok(fields.map(|fields| fields.into_iter().map(|(name, index, ty)| (name, self.parameter(index, ty))).collect()))
+        fields.map(|fields| self.field_parameters(&variables, fields, name.span())).transpose()
     }
 
     /// The value of a variable with another one in a part of it: `a[2] := …`.

@@ -3,6 +3,7 @@
 use super::derive::Collated;
 use super::{Pass, is_text};
 use crate::catalog::pinned;
+use crate::error::Result;
 use crate::functions::collation::{ASCII_CASE, ICU_CASE, PATTERN_LOCALE, TURKIC, is_turkic};
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::subquery_ref;
@@ -40,6 +41,10 @@ fn takes_pattern(function: &FunctionRef) -> bool {
     }
 }
 
+fn for_pattern(function: &FunctionRef, collated: Collated) -> Result<Collated> {
+    collated.for_use(if is_ilike(function.0.name) { "ILIKE" } else { "regular expression" })
+}
+
 fn text(value: &str) -> Expr {
     Expr::Const { value: Datum::text(value), ty: DataType::TEXT }
 }
@@ -51,30 +56,34 @@ pub(super) fn marked(pattern: Expr, locale: &str) -> Expr {
 
 impl Pass<'_> {
     /// Has a call classify characters as its collation does.
-    pub(super) fn classify_letters(&self, e: &mut Expr) {
+    ///
+    /// # Errors
+    /// `42P22` if two collations apply.
+    pub(super) fn classify_letters(&self, e: &mut Expr) -> Result<()> {
         match e {
-            Expr::Call { function, args, .. } if changes_case(function.0.name) => self.change_case(function, args),
-            Expr::Call { function, args, .. } => self.mark_pattern(function, args),
+            Expr::Call { function, args, .. } if changes_case(function.0.name) => self.change_case(function, args)?,
+            Expr::Call { function, args, .. } => self.mark_pattern(function, args)?,
             Expr::AnyAll { left, array, function, .. } if takes_pattern(function) => {
-                if let Some(locale) = self.locale_of_pattern(&self.of(left).or(self.of(array))) {
+                if let Some(locale) = self.locale_of_pattern(&for_pattern(function, self.of(left).or(self.of(array)))?) {
                     **array = marked((**array).clone(), &locale);
                 }
             }
             Expr::Subquery { plan, kind: SubqueryKind::AnyAll { left, function, .. }, .. } if takes_pattern(function) => {
                 let index = subquery_ref(plan);
-                if let Some(locale) = self.locale_of_pattern(&self.of(left).or(self.of_first_output(index))) {
+                if let Some(locale) = self.locale_of_pattern(&for_pattern(function, self.of(left).or(self.of_first_output(index)))?) {
                     self.marked_subqueries.borrow_mut().insert(index, locale);
                 }
             }
             _ => {}
         }
+        Ok(())
     }
 
     /// Under `C` and `POSIX`, only the letters of ASCII have a case. Under ICU, a letter can become several.
-    fn change_case(&self, function: &mut FunctionRef, args: &mut Vec<Expr>) {
+    fn change_case(&self, function: &mut FunctionRef, args: &mut Vec<Expr>) -> Result<()> {
         let collated = match &args[..] {
-            [value] if is_text(value.ty()) => self.of(value),
-            _ => return,
+            [value] if is_text(value.ty()) => self.of(value).for_use(&format!("{}() function", function.0.name))?,
+            _ => return Ok(()),
         };
         if let Some(order) = &collated.order {
             args.extend([text(function.0.name), text(&order.locale)]);
@@ -83,13 +92,14 @@ impl Pass<'_> {
             args.push(text(function.0.name));
             *function = FunctionRef(&ASCII_CASE);
         }
+        Ok(())
     }
 
-    pub(super) fn mark_pattern(&self, function: &FunctionRef, args: &mut [Expr]) {
+    pub(super) fn mark_pattern(&self, function: &FunctionRef, args: &mut [Expr]) -> Result<()> {
         if !takes_pattern(function) {
-            return;
+            return Ok(());
         }
-        let collated = self.of_all(&*args);
+        let collated = for_pattern(function, self.of_all(&*args))?;
         if let (Some(locale), Some(pattern)) = (self.locale_of_pattern(&collated), args.get_mut(1)) {
             *pattern = marked(pattern.clone(), &locale);
         } else if is_ilike(function.0.name) && collated.order.is_some_and(|order| is_turkic(&order.locale)) {
@@ -97,6 +107,7 @@ impl Pass<'_> {
                 *arg = Expr::Call { function: FunctionRef(&TURKIC), args: vec![arg.clone(), text("lower")], ty: DataType::TEXT };
             }
         }
+        Ok(())
     }
 
     /// The name to mark a pattern with; `None` if it gets no mark.

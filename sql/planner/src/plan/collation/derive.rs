@@ -9,6 +9,7 @@ use super::{Pass, is_collatable, is_row, scalar_type};
 use crate::catalog::collation::{Order, order};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::error::{Result, SqlError, SqlState};
+use crate::functions::JSON_RECORDS;
 use crate::functions::collation::COLLATED;
 use crate::functions::records::{NAMED_ROW, WITHOUT_DROPPED};
 use crate::plan::PlanContext;
@@ -31,7 +32,7 @@ pub(super) struct Collated {
     pub explicit: bool,
     /// A second collation that applies with the same right.
     pub conflict: Option<Arc<str>>,
-    /// It is `C` because the value comes from a `name`. Any other collation wins over that.
+    /// It is `C` only because the value comes from a `name`.
     pub of_type: bool,
     /// Of a row that holds texts with a collation: each field's type and collation.
     pub fields: Option<Arc<[(DataType, Collated)]>>,
@@ -42,8 +43,6 @@ impl Collated {
     pub(super) fn or(self, other: Collated) -> Collated {
         match (&self.name, &other.name) {
             _ if self.explicit != other.explicit => [other, self].into_iter().find(|one| one.explicit).unwrap_or_default(),
-            (Some(_), Some(_)) if self.of_type => other,
-            (Some(_), Some(_)) if other.of_type => self,
             (Some(a), Some(b)) if a != b && other.is_nondeterministic() => Collated { conflict: self.name, ..other },
             (Some(a), Some(b)) if a != b => Collated { conflict: other.name, ..self },
             (None, _) if self.fields.is_none() => other,
@@ -85,8 +84,12 @@ impl Collated {
     }
 
     pub(super) fn for_comparison(self) -> Result<Collated> {
+        self.for_use("string comparison")
+    }
+
+    pub(super) fn for_use(self, what: &str) -> Result<Collated> {
         self.determined(|_, _| {
-            SqlError::new(SqlState::of("42P22"), "could not determine which collation to use for string comparison").hint(SET_COLLATION)
+            SqlError::new(SqlState::of("42P22"), format!("could not determine which collation to use for {what}")).hint(SET_COLLATION)
         })
     }
 
@@ -135,16 +138,19 @@ impl<'a> Pass<'a> {
         self.of_columns.get(&id).cloned().unwrap_or_default()
     }
 
-    /// The fields of a table's row type have the collations of its columns.
+    /// The fields of a composite type or a row type have the collations of its attributes or columns.
     pub(super) fn of_row_type(&self, ty: DataType) -> Collated {
         let Some(attributes) = attributes(ty) else { return Collated::default() };
-        let columns = self.relation_of(ty).and_then(|relation| relation.table()).map_or(&[][..], |t| &t.columns[..]);
         let field = |attribute: &Option<crate::types::own::Attribute>| {
             let Some(attribute) = attribute else { return (DataType::TEXT, Collated::default()) };
-            let name = columns.iter().find(|column| *column.name == *attribute.name).and_then(|column| column.collation.as_deref());
-            (attribute.ty, self.declared(attribute.ty, name))
+            (attribute.ty, self.declared(attribute.ty, self.cx.catalog.recorded_field_collation(ty, &attribute.name)))
         };
         Collated::of_fields(attributes.iter().map(field).collect())
+    }
+
+    /// The collation that values of a type have by themselves: that of a domain, or `C` for a `name`.
+    fn of_type(&self, ty: DataType) -> Collated {
+        self.declared(ty, self.cx.catalog.domain_collation(ty))
     }
 
     /// The relation whose row type this is.
@@ -188,9 +194,16 @@ impl<'a> Pass<'a> {
             Expr::Bound { slot, .. } => {
                 self.shared.borrow().iter().rfind(|one| one.0 == *slot).map(|one| one.1.clone()).unwrap_or_default()
             }
-            Expr::Field { input, index, .. } => {
-                self.of(input).fields.and_then(|fields| Some(fields.get(*index)?.1.clone())).unwrap_or_default()
-            }
+            Expr::Field { input, index, ty } => match self.of(input).fields {
+                Some(fields) => fields.get(*index).map(|field| field.1.clone()).unwrap_or_default(),
+                None if input.ty() == DataType::RECORD => self.of_type(*ty),
+                None => Collated::default(),
+            },
+            // A domain's own collation replaces that of its input, even an explicit one.
+            Expr::Domain { input, checks } => match self.of_type(checks.ty) {
+                own @ Collated { name: Some(_), .. } => own,
+                _ => self.of(input),
+            },
             Expr::Subquery { plan, kind: SubqueryKind::Scalar | SubqueryKind::Array { .. }, .. } => {
                 self.of_first_output(subquery_ref(plan))
             }
@@ -292,7 +305,9 @@ impl<'a> Pass<'a> {
     /// The collation of a value of this type that is computed from `inputs`. Without texts among them it is that of the type.
     fn of_result(&self, ty: DataType, inputs: &[Expr]) -> Collated {
         let has_text = inputs.iter().any(|input| is_collatable(scalar_type(input.ty())));
-        if !has_text && scalar_type(ty) == DataType::NAME { self.declared(ty, None) } else { self.of_all(inputs) }
+        // An untyped literal can have a collation too.
+        let found = self.of_all(inputs);
+        if !has_text && found.name.is_none() && is_collatable(scalar_type(ty)) { self.of_type(ty) } else { found }
     }
 
     pub(super) fn of_first_output(&self, subquery: usize) -> Collated {
@@ -321,6 +336,10 @@ impl<'a> Pass<'a> {
                 }
             }
             Rel::System { cols, .. } => cols.iter().for_each(|(id, _)| self.note_system_column(*id)),
+            // Its columns are defined by the statement.
+            Rel::Function { function, cols, .. } if *function == FunctionRef(&JSON_RECORDS) => {
+                cols.iter().for_each(|id| self.note(*id, self.of_type(self.infos[*id].ty)));
+            }
             Rel::Function { args, cols, .. } => cols.iter().for_each(|id| self.note(*id, self.of_result(self.infos[*id].ty, args))),
             Rel::Project { exprs, .. } => exprs.iter().for_each(|(id, e)| self.note(*id, self.of(e))),
             Rel::ProjectSet { sets, .. } => sets.iter().for_each(|(id, _, args, _)| self.note_call(*id, self.of_all(args))),

@@ -25,6 +25,7 @@ pub(super) use self::case::classifies_letters;
 use self::derive::{Collated, SET_COLLATION};
 use self::keys::{by_key, function, is_equality, key_of, keyed, keys_for, of_keys, search_of, value_of_keyed};
 use super::PlanContext;
+use super::asked::OutputCollation;
 use super::bind::{Bound, Finished};
 use super::expr::{Expr, FunctionRef, SubqueryKind};
 use super::grouping_keys::Rewriter;
@@ -99,6 +100,23 @@ pub fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -
     bound.output.iter().map(of).collect()
 }
 
+/// Whether a statement yields values that have collations, or rows that may hold such.
+pub fn has_collatable_output(bound: &Bound, cols: &[ColInfo]) -> bool {
+    bound.output.iter().map(|(id, _)| scalar_type(cols[*id].ty)).any(|ty| is_collatable(ty) || ty == DataType::RECORD)
+}
+
+/// The collations of a statement's output columns, for the records of procedural code.
+pub fn of_result(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -> Vec<OutputCollation> {
+    let pass = Pass::over(&bound.rel, &finished.subqueries, &mut finished.cols, cx);
+    let name = |collated: &Collated| collated.name.as_deref().filter(|_| collated.conflict.is_none()).map(str::to_owned);
+    let of = |(id, _): &(ColId, String)| {
+        let collated = pass.of_column(*id);
+        let fields = collated.fields.as_ref().map(|fields| fields.iter().map(|field| name(&field.1)).collect());
+        OutputCollation { name: name(&collated), fields }
+    };
+    bound.output.iter().map(of).collect()
+}
+
 struct Pass<'a> {
     cx: &'a PlanContext<'a>,
     infos: &'a mut Vec<ColInfo>,
@@ -149,7 +167,7 @@ impl Pass<'_> {
             Rel::Table(t) => self.all(&mut t.filter)?,
             Rel::System { filter, .. } => self.all(filter)?,
             Rel::Function { function, args, .. } => {
-                self.mark_pattern(function, args);
+                self.mark_pattern(function, args)?;
                 self.pass_to_routine(*function, args);
                 self.all(args)?;
             }
@@ -163,7 +181,7 @@ impl Pass<'_> {
             }
             Rel::ProjectSet { input, sets } => {
                 self.rel(input)?;
-                sets.iter_mut().for_each(|set| self.mark_pattern(&set.1, &mut set.2));
+                sets.iter_mut().try_for_each(|set| self.mark_pattern(&set.1, &mut set.2))?;
                 sets.iter_mut().for_each(|set| self.pass_to_routine(set.1, &mut set.2));
                 self.all(sets.iter_mut().flat_map(|set| &mut set.2))?;
             }
@@ -394,7 +412,7 @@ impl Pass<'_> {
         }
         let order = self.compares_by(e)?;
         let of_columns = self.subquery_compares_by(e)?;
-        self.classify_letters(e);
+        self.classify_letters(e)?;
         self.name_collation(e);
         if let Expr::ExecutorCall { function, args, .. } = e {
             self.pass_to_routine(*function, args);

@@ -242,6 +242,11 @@ pub(super) fn sargs(request: &Request<'_>, table: &TableDescriptor) -> Vec<Sarg>
     out
 }
 
+/// Whether keys order a type as its operators do. Keys order an `oidvector` by its elements, and operators by its length first.
+pub(super) fn has_key_order(ty: DataType) -> bool {
+    !matches!(ty.stored(), DataType::OIDVECTOR | DataType::OIDVECTOR_ARRAY)
+}
+
 fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
     let Own { request, table, .. } = *own;
     match pred {
@@ -257,6 +262,7 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
                     let Some(value) = coerced(request, table, column, &args[b]) else { continue };
                     let test = match kind {
                         ComparisonKind::Eq => Test::Equal(value),
+                        _ if !has_key_order(args[a].ty()) => continue,
                         ComparisonKind::Lt => Test::Upper(value, false),
                         ComparisonKind::Le => Test::Upper(value, true),
                         ComparisonKind::Gt => Test::Lower(value, false),

@@ -616,8 +616,7 @@ impl<'a> Lowerer<'a> {
         let cols: Vec<OrderCol> = keys
             .iter()
             .map_while(|k| match &k.expr {
-                // An index has another order of these.
-                Expr::Column { ty, .. } if matches!(ty.base(), DataType::OIDVECTOR | DataType::OIDVECTOR_ARRAY) => None,
+                Expr::Column { ty, .. } if !super::access::has_key_order(*ty) => None,
                 Expr::Column { ordinal, .. } => Some(OrderCol { col: *ordinal, descending: k.descending, nulls_first: k.nulls_first }),
                 _ => None,
             })

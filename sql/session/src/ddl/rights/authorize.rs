@@ -346,7 +346,7 @@ impl DdlRun<'_> {
             }
             TypeStatement::CreateComposite { name, attributes } => {
                 self.may_create(name, Persistence::Permanent)?;
-                attributes.iter().try_for_each(|attribute| self.may_use_type(&attribute.ty))
+                attributes.iter().try_for_each(|attribute| self.may_use_type(attribute.type_and_collation().0))
             }
             TypeStatement::CreateDomain { name, ty, .. } => {
                 self.may_create(name, Persistence::Permanent)?;
@@ -356,7 +356,9 @@ impl DdlRun<'_> {
                 self.must_own_type(name)?;
                 let TypeAction::Attributes(actions) = &**action else { return Ok(()) };
                 actions.iter().try_for_each(|action| match action {
-                    AttributeAction::Add(attribute) | AttributeAction::Retype(attribute) => self.may_use_type(&attribute.ty),
+                    AttributeAction::Add(attribute) | AttributeAction::Retype(attribute) => {
+                        self.may_use_type(attribute.type_and_collation().0)
+                    }
                     AttributeAction::Drop { .. } => Ok(()),
                 })
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use sqlparser::ast;
 
 use super::create::{check_label, no_room};
-use crate::catalog::types::{TypeDescriptor, TypeKind};
+use crate::catalog::types::{TypeDescriptor, TypeKind, TypeOptions};
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AttributeAction, TypeAction};
@@ -62,9 +62,11 @@ impl DdlRun<'_> {
             }
             TypeAction::Attributes(actions) => {
                 self.must_have_no_tables(ty.ty, &ty.name)?;
+                let mut options = self.catalog().type_options(ty.ty).cloned().unwrap_or_default();
                 for action in actions {
-                    self.alter_attribute(&mut ty, action)?;
+                    self.alter_attribute(&mut ty, &mut options, action)?;
                 }
+                self.put_type_options(&ty, options)?;
                 let (of, before) = (ty.ty, self.catalog().clone());
                 self.put_type(ty);
                 return self.conform_to_type(before, of).await;
@@ -75,7 +77,7 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    fn alter_attribute(&mut self, ty: &mut TypeDescriptor, action: &AttributeAction) -> Result<()> {
+    fn alter_attribute(&mut self, ty: &mut TypeDescriptor, options: &mut TypeOptions, action: &AttributeAction) -> Result<()> {
         let (of, name) = (ty.ty, ty.name.clone());
         let TypeKind::Composite(composite) = &mut ty.kind else { return Err(not_composite(&name)) };
         let mut attributes = composite.attributes.to_vec();
@@ -94,11 +96,13 @@ impl DdlRun<'_> {
                         format!("composite type {name} cannot be made a member of itself"),
                     ));
                 }
+                self.collate_attribute(options, attributes.len(), definition)?;
                 attributes.push(Some(attribute));
             }
             AttributeAction::Drop { name: wanted, if_exists, cascade } => match find(wanted) {
                 Some(at) => {
                     self.drop_field_users(of, at as u32 + 1, &format!("column {wanted} of composite type {}", of.name()), *cascade)?;
+                    options.attribute_collations.remove(&(at as u32 + 1));
                     attributes[at] = None;
                 }
                 None if *if_exists => {
@@ -115,6 +119,7 @@ impl DdlRun<'_> {
                     let message = format!("cannot alter type \"{name}\" because column \"{}.{}\" uses it", table.name, column.name);
                     return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
                 }
+                self.collate_attribute(options, at, definition)?;
                 attributes[at] = Some(self.attribute(definition)?);
             }
         }

@@ -63,7 +63,7 @@ impl DdlRun<'_> {
 
     /// An attribute's name and type.
     pub(super) fn attribute(&self, definition: &AttributeDefinition) -> Result<Attribute> {
-        let (ty, typmod) = self.analyzer.data_type(self.catalog(), &definition.ty)?;
+        let (ty, typmod) = self.analyzer.data_type(self.catalog(), definition.type_and_collation().0)?;
         if ty.is_pseudo() {
             let message = format!("column \"{}\" has pseudo-type {}", definition.name, ty.name());
             return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
@@ -71,21 +71,36 @@ impl DdlRun<'_> {
         Ok(Attribute { name: definition.name.as_str().into(), ty, typmod })
     }
 
+    /// Notes the collation of the attribute at this place, unless it is that of the attribute's type.
+    pub(super) fn collate_attribute(&self, options: &mut TypeOptions, at: usize, definition: &AttributeDefinition) -> Result<()> {
+        let (number, ty) = (at as u32 + 1, self.attribute(definition)?.ty);
+        options.attribute_collations.remove(&number);
+        let Some(name) = definition.type_and_collation().1 else { return Ok(()) };
+        let name = self.collation(name, ty)?.unwrap_or_else(|| "default".to_owned());
+        if name != self.catalog().type_collation(ty).unwrap_or("default") {
+            options.attribute_collations.insert(number, name);
+        }
+        Ok(())
+    }
+
     pub(super) async fn create_composite(&mut self, name: &ast::ObjectName, attributes: &[AttributeDefinition]) -> Result<()> {
         let (schema, name) = self.creation_target(name, Persistence::Permanent).await?;
         self.must_be_free(schema, &name)?;
         self.no_type_named(schema, &name)?;
         let mut all: Vec<Option<Attribute>> = Vec::with_capacity(attributes.len());
+        let mut options = TypeOptions::default();
         for definition in attributes {
             if all.iter().flatten().any(|known| *known.name == *definition.name) {
                 let message = format!("column \"{}\" specified more than once", definition.name);
                 return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));
             }
+            self.collate_attribute(&mut options, all.len(), definition)?;
             all.push(Some(self.attribute(definition)?));
         }
         let (ty, relation) = (self.new_type(OwnKind::Composite).await?, self.store.allocate_oid().await?);
         let composite = CompositeDescriptor { relation, attributes: Arc::from(all), comments: BTreeMap::new() };
         let descriptor = self.described_type(ty, schema, name, TypeKind::Composite(composite));
+        self.put_type_options(&descriptor, options)?;
         self.put_type(descriptor);
         Ok(())
     }
@@ -140,7 +155,8 @@ impl DdlRun<'_> {
         if collation.is_some() && subtype.info().is_some_and(|info| info.collation == 0) {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, "range collation specified but subtype does not support collation"));
         }
-        Ok(TypeOptions { collation: collation.map(|name| self.collation(name, subtype)).transpose()?.flatten(), operator_class })
+        let collation = collation.map(|name| self.collation(name, subtype)).transpose()?.flatten();
+        Ok(TypeOptions { collation, operator_class, ..TypeOptions::default() })
     }
 }
 

@@ -50,7 +50,7 @@ impl DdlRun<'_> {
         if defaults > 1 {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "multiple default expressions"));
         }
-        let options = TypeOptions { collation: self.column_collation(collation, base)?, operator_class: None };
+        let options = TypeOptions { collation: self.column_collation(collation, base)?, ..TypeOptions::default() };
         let ty = self.new_type(OwnKind::Domain).await?;
         let descriptor = self.described_type(ty, schema, name, TypeKind::Domain(domain));
         self.put_type_options(&descriptor, options)?;

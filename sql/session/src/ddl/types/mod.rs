@@ -57,18 +57,23 @@ impl DdlRun<'_> {
         self.changes.put(Descriptor::Type(Box::new(ty)));
     }
 
-    /// Records the collation and the operator class of a new type.
+    /// Records the collations and the operator class of a type.
     fn put_type_options(&mut self, ty: &TypeDescriptor, options: TypeOptions) -> Result<()> {
-        if options == TypeOptions::default() {
+        if options == self.catalog().type_options(ty.ty).cloned().unwrap_or_default() {
             return Ok(());
         }
         let is_temporary = self.catalog().temporary().schema().is_some_and(|schema| schema.id == ty.schema);
         if is_temporary || !self.catalog().forms.allows(OPTIONS_SINCE) {
+            // The options of a range type are only shown.
+            if is_temporary && !matches!(ty.kind, TypeKind::Range(_)) {
+                return Err(SqlError::unsupported("a collation in a temporary type"));
+            }
             self.no_effect(&format!("the collation or operator class of type \"{}\"", ty.name));
             return Ok(());
         }
         let mut database = self.current_database()?;
         database.type_options.insert(ty.ty.0, options);
+        database.type_options.retain(|_, options| *options != TypeOptions::default());
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }

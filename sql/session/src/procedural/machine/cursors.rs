@@ -84,7 +84,9 @@ impl Machine {
         self.count = outcome.count;
         self.frame.set_found(outcome.count > 0);
         match (into, outcome.rows) {
-            (Some(into), Some((columns, rows))) => values::receive(&mut self.frame, into, &columns, rows.into_iter().next(), host),
+            (Some(into), Some((columns, rows))) => {
+                values::receive_row(&mut self.frame, into, (&columns, host.column_collations()), rows.into_iter().next(), host)
+            }
             _ => Ok(()),
         }
     }

@@ -42,8 +42,11 @@ impl Parser<'_> {
         if self.accept_token(&Token::LParen) {
             loop {
                 let argument = self.name()?;
-                let ty = self.declared_type(true)?;
+                let (ty, collation) = self.declared_type(true)?;
                 arguments.push(self.declare(&argument, ty, false, false)?);
+                if let Some(collation) = collation {
+                    self.names.collate_last(collation);
+                }
                 if self.accept_token(&Token::RParen) {
                     break;
                 }

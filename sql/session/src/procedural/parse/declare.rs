@@ -11,7 +11,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::variables::Named;
 use crate::grammar;
 use crate::procedural::code::{Place, SqlId, Step, Variable, VariableType};
-use crate::types::NO_TYPMOD;
+use crate::types::{NO_TYPMOD, own};
 
 /// Variables of one block's text.
 const VARIABLES_MAX: usize = 10_000;
@@ -34,6 +34,11 @@ pub trait Types {
     /// # Errors
     /// `42704`, `42P01`
     fn find(&self, declared: &Declared) -> Result<Option<VariableType>>;
+
+    /// The collation of the column in `table.column%TYPE`; `None`: that of its type.
+    fn column_collation(&self, _names: &[String]) -> Option<String> {
+        None
+    }
 }
 
 impl Parser<'_> {
@@ -66,7 +71,7 @@ impl Parser<'_> {
             return Ok(());
         }
         let constant = self.accept(&["constant"]);
-        let ty = self.declared_type(false)?;
+        let (ty, of_type) = self.declared_type(false)?;
         if let VariableType::Value(ty, _) = &ty
             && ty.info().is_some_and(|info| info.kind == 'p')
         {
@@ -76,6 +81,11 @@ impl Parser<'_> {
         let mut collation = if self.accept(&["collate"]) { Some(self.name()?) } else { None };
         while collation.is_some() && self.accept_token(&Token::Period) {
             collation = Some(self.name()?);
+        }
+        if let (VariableType::Value(ty, _), Some(_)) = (&ty, &collation)
+            && !ty.is_collatable()
+        {
+            return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, format!("collations are not supported by type {}", ty.name())));
         }
         let span = self.span();
         let not_null = self.accept(&["not", "null"]);
@@ -91,7 +101,7 @@ impl Parser<'_> {
             return self.fail(SqlState::NULL_VALUE_NOT_ALLOWED, message, span);
         }
         let slot = self.declare(&name, ty, constant, not_null)?;
-        if let Some(collation) = collation {
+        if let Some(collation) = collation.or(of_type) {
             self.names.collate_last(collation);
         }
         self.first_value(slot, value, place);
@@ -128,13 +138,19 @@ impl Parser<'_> {
         Ok(slot)
     }
 
-    /// A type. `listed`: it stands in a list in parentheses, and ends there too.
-    pub(super) fn declared_type(&mut self, listed: bool) -> Result<VariableType> {
+    /// A type, and the collation that `%TYPE` takes along. `listed`: it stands in a list in parentheses, and ends there too.
+    pub(super) fn declared_type(&mut self, listed: bool) -> Result<(VariableType, Option<String>)> {
         let start = self.at;
-        if let Some(ty) = self.type_of_something()? {
-            return Ok(ty);
+        if let Some((ty, collation)) = self.type_of_something()? {
+            let is_collatable = matches!(ty, VariableType::Value(ty, _) if ty.is_collatable());
+            return Ok((ty, collation.filter(|_| is_collatable)));
         }
         self.at = start;
+        Ok((self.named_type(listed)?, None))
+    }
+
+    fn named_type(&mut self, listed: bool) -> Result<VariableType> {
+        let start = self.at;
         let mut depth = 0usize;
         loop {
             match self.peek() {
@@ -168,7 +184,7 @@ impl Parser<'_> {
     }
 
     /// `x%TYPE`, `t.c%TYPE`, `t%ROWTYPE`; `None`: it is none of them.
-    fn type_of_something(&mut self) -> Result<Option<VariableType>> {
+    fn type_of_something(&mut self) -> Result<Option<(VariableType, Option<String>)>> {
         let mut names = vec![];
         loop {
             let Some(Token::Word(sqlparser::tokenizer::Word { value: name, .. }) | Token::Placeholder(name)) = self.peek() else {
@@ -186,11 +202,11 @@ impl Parser<'_> {
         }
         let span = Span { start: self.source_start(sign), end: self.source_start(sign) };
         let found = if self.accept(&["rowtype"]) {
-            self.types.find(&Declared::OfRow(names)).map_err(|error| self.source.at(error, span))?
+            self.types.find(&Declared::OfRow(names)).map_err(|error| self.source.at(error, span))?.map(|ty| (ty, None))
         } else if self.accept(&["type"]) {
             match self.type_of_variable(&names) {
                 Some(ty) => Some(ty),
-                None => self.types.find(&Declared::OfColumn(names))?,
+                None => self.types.find(&Declared::OfColumn(names.clone()))?.map(|ty| (ty, self.types.column_collation(&names))),
             }
         } else {
             None
@@ -208,14 +224,14 @@ impl Parser<'_> {
         self.token(at).map_or(Span::empty().start, |token| token.span.start)
     }
 
-    fn type_of_variable(&self, names: &[String]) -> Option<VariableType> {
+    fn type_of_variable(&self, names: &[String]) -> Option<(VariableType, Option<String>)> {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let (slot, taken) = self.names.find(self.sight, &names)?;
         match (&self.code.variables[slot].ty, names.get(taken)) {
-            (ty, None) => Some(ty.clone()),
-            (VariableType::Row(fields, _), Some(name)) => {
+            (ty, None) => Some((ty.clone(), self.names.collation(slot).map(str::to_owned))),
+            (VariableType::Row(fields, row), Some(name)) => {
                 let field = fields.iter().find(|field| field.name == **name)?;
-                Some(VariableType::Value(field.ty, field.typmod))
+                Some((VariableType::Value(field.ty, field.typmod), row.and_then(|row| own::field_collation(row, name))))
             }
             _ => None,
         }

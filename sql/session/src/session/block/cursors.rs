@@ -74,6 +74,7 @@ impl BlockHost<'_> {
 
     pub(super) async fn fetch_row(&mut self, cursor: &str, direction: FetchDirection, moves: bool) -> Result<Outcome> {
         let fetch = Fetch { cursor: cursor.to_owned(), direction, move_only: moves };
+        self.last = self.session.portals.get(cursor).and_then(|portal| Some(portal.planned.as_ref()?.prepared.asked.clone()));
         let mut inner = Inner::new(&mut *self.client, Wanted::First(1));
         self.session.fetch(&fetch, &mut inner).await?;
         Ok(Done::of(inner, Ran::Query, None).outcome())

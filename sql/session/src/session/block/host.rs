@@ -12,10 +12,11 @@ use super::place::{in_piece, in_text};
 use super::sink::{Inner, Wanted};
 use crate::ddl::command_tag;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::variables::{Conflict, Field, Kind, Names, Sight, Use, Variables};
+use crate::front::variables::{Conflict, Field, FieldCollations, Kind, Names, Sight, Use, Variables};
 use crate::front::{self, Ast, CopyEnd, Ddl, FetchDirection, Parsed, Statement, Transaction};
 use crate::functions::EvalContext;
 use crate::plan::Command;
+use crate::plan::asked::Asked;
 use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan};
@@ -75,6 +76,8 @@ pub(in crate::session) struct BlockHost<'a> {
     pub again: bool,
     /// The cursors of loops in its callers.
     pub outer_cursors: Vec<String>,
+    /// What is known of the statement whose rows or value it has answered last; `None` if that had no plan.
+    pub(super) last: Option<Arc<Asked>>,
 }
 
 impl<'a> BlockHost<'a> {
@@ -89,6 +92,7 @@ impl<'a> BlockHost<'a> {
             whole,
             again,
             outer_cursors: vec![],
+            last: None,
         }
     }
 
@@ -135,6 +139,7 @@ impl<'a> BlockHost<'a> {
             let piece = &mut self.pieces[id.0];
             let Some(ready) = &piece.ready else { return Err(SqlError::internal("a piece without its plan")) };
             let params = ready.used.iter().map(|used| frame.used(*used)).collect();
+            self.last = Some(ready.planned.prepared.asked.clone());
             let outcome = run_planned(self.session, self.client, &ready.planned, params, wanted.clone(), rows_max).await;
             match outcome.map_err(|error| if of_loop { error } else { in_piece(error, &piece.sql) })? {
                 Some(done) => return Ok(done),
@@ -154,6 +159,9 @@ impl<'a> BlockHost<'a> {
         self.session.rely_on(&ready.planned.relies_on, false);
         let params: Vec<Datum> = ready.used.iter().map(|used| frame.used(*used)).collect();
         let value = self.session.computed(expr, &params);
+        if field.ty == DataType::RECORD {
+            self.last = Some(ready.planned.prepared.asked.clone());
+        }
         Some(match value {
             Ok(value) => Ok(Typed { value, ty: field.ty, typmod: field.typmod }),
             // What rests on nothing is computed when it is planned, as PostgreSQL sees it.
@@ -188,7 +196,7 @@ impl<'a> BlockHost<'a> {
                 _ => NO_TYPMOD,
             };
             let parameter = variables.used().iter().position(|other| *other == used)?;
-            Some(Argument { value: frame.used(used), ty, typmod, collation: variables.collation(parameter).map(str::to_owned) })
+            Some(Argument { value: frame.used(used), ty, typmod, collation: variables.collation(parameter) })
         })?;
         let statement = Statement::Ddl(Ast::new(of_query(create, query), parsed.depth + 8));
         Ok(Parsed { statement, ..parsed.clone() })
@@ -201,6 +209,7 @@ impl<'a> BlockHost<'a> {
             return Err(not_in_stable_function(&tag));
         }
         self.session.refuse_if_restricted(parsed)?;
+        self.last = None;
         let before = self.session.catalog().await?;
         let mut inner = Inner::new(&mut *self.client, wanted);
         let outcome = Box::pin(self.session.run_statement(parsed, false, &mut inner)).await;
@@ -237,6 +246,7 @@ impl<'a> BlockHost<'a> {
             let params: Arc<[Datum]> = values.iter().map(|value| value.value.clone()).collect();
             last = loop {
                 let planned = self.session.plan(&parsed, &types, false).await?;
+                self.last = Some(planned.prepared.asked.clone());
                 let done = run_planned(self.session, self.client, &planned, params.clone(), wanted.clone(), rows_max).await?;
                 if done.is_some() {
                     break done;
@@ -380,6 +390,18 @@ impl Host for BlockHost<'_> {
             Some(done) => done.rows()?.ok_or_else(|| no_cursor(text)),
             None => Err(no_cursor(text)),
         }
+    }
+
+    fn column_collations(&self) -> FieldCollations {
+        match self.last.as_ref().map(|asked| &asked.output_collations).filter(|columns| !columns.is_empty()) {
+            Some(columns) => FieldCollations::Listed(columns.iter().map(|column| column.name.clone()).collect()),
+            None => FieldCollations::OfTypes,
+        }
+    }
+
+    fn value_collations(&self) -> FieldCollations {
+        let fields = self.last.as_ref().and_then(|asked| asked.output_collations.first()?.fields.clone());
+        fields.map_or(FieldCollations::OfTypes, FieldCollations::Listed)
     }
 
     fn within(&self, error: SqlError, sql: SqlId) -> SqlError {
@@ -608,6 +630,7 @@ impl Session {
 pub(in crate::session) fn variables_of(names: &Arc<Names>, sight: Sight, conflict: Conflict, frame: &Frame) -> Variables {
     let kinds = frame.code.variables.iter().enumerate().map(|(slot, variable)| (variable.name.clone(), frame.kind(slot)));
     Variables::new(names.clone(), sight, kinds.collect(), conflict, frame.cursors())
+        .with_field_collations(frame.field_collations().to_vec())
 }
 
 /// The expression that a plan computes, if that is all that it does.

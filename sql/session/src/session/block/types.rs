@@ -38,6 +38,12 @@ impl Types for CatalogTypes {
             }
         }
     }
+
+    fn column_collation(&self, names: &[String]) -> Option<String> {
+        let (column, relation) = names.split_last()?;
+        let VariableType::Row(_, Some(row)) = self.row(relation)? else { return None };
+        Some(self.catalog.field_collation(row, column).unwrap_or("default").to_owned())
+    }
 }
 
 impl CatalogTypes {

@@ -128,7 +128,10 @@ fn call_header(routine: &Routine, callee: &Callee) -> Header {
     }
     let is_procedure = routine.kind == RoutineKind::Procedure;
     let signature = Signature { returns: returns_of(callee), returns_set: routine.returns_set, outputs, is_procedure, is_sql };
-    Header { name: routine.name.clone(), variables, collation: callee.collation.as_deref().map(str::to_owned), signature }
+    // The collation of the arguments replaces those of the variables' types, even if it is the default one.
+    let has_text = routine.parameters.iter().zip(&callee.parameters).any(|(parameter, ty)| parameter.mode.is_input() && ty.is_collatable());
+    let collation = callee.collation.as_deref().or(has_text.then_some("default")).map(str::to_owned);
+    Header { name: routine.name.clone(), variables, collation, signature }
 }
 
 /// `rows`: the type of NEW and OLD.

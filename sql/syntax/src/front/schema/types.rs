@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Token;
 
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::tokens::Reader;
+use crate::grammar::ast_extensions::collation_of;
 
 /// What such a statement says.
 #[derive(Clone, Debug)]
@@ -80,8 +81,18 @@ impl TypeStatement {
 pub struct AttributeDefinition {
     /// Name.
     pub name: String,
-    /// Type.
+    /// Type. With COLLATE, it is a `TABLE` of one column that has the clause: see [`AttributeDefinition::type_and_collation`].
     pub ty: ast::DataType,
+}
+
+impl AttributeDefinition {
+    /// The type, and what COLLATE names.
+    pub fn type_and_collation(&self) -> (&ast::DataType, Option<&ast::ObjectName>) {
+        match &self.ty {
+            ast::DataType::Table(Some(columns)) if let [column] = &columns[..] => (&column.data_type, collation_of(column)),
+            ty => (ty, None),
+        }
+    }
 }
 
 /// A clause of CREATE DOMAIN or of ALTER DOMAIN … ADD.
@@ -224,11 +235,17 @@ fn list<T>(r: &mut Reader<'_>, mut element: impl FnMut(&mut Reader<'_>) -> Resul
 
 fn attribute(r: &mut Reader<'_>) -> Result<AttributeDefinition> {
     let name = r.name()?;
+    attribute_type(r, name)
+}
+
+fn attribute_type(r: &mut Reader<'_>, name: String) -> Result<AttributeDefinition> {
     let ty = r.data_type()?;
-    if r.accept(&["collate"]) {
-        collation(r)?;
+    if !r.accept(&["collate"]) {
+        return Ok(AttributeDefinition { name, ty });
     }
-    Ok(AttributeDefinition { name, ty })
+    let options = vec![ast::ColumnOptionDef { name: None, option: ast::ColumnOption::Collation(collation(r)?) }];
+    let column = ast::ColumnDef { name: ast::Ident::new(&name), data_type: ty, options };
+    Ok(AttributeDefinition { name, ty: ast::DataType::Table(Some(vec![column])) })
 }
 
 fn create_type(r: &mut Reader<'_>) -> Result<TypeStatement> {
@@ -382,7 +399,7 @@ fn alter_type(r: &mut Reader<'_>) -> Result<TypeAction> {
             let name = r.name()?;
             r.accept(&["set", "data"]);
             r.expect(&["type"])?;
-            AttributeAction::Retype(AttributeDefinition { name, ty: r.data_type()? })
+            AttributeAction::Retype(attribute_type(r, name)?)
         });
         behaviour(r);
         if !r.accept_token(&Token::Comma) {

@@ -21,7 +21,7 @@ mod tests;
 
 use std::borrow::Cow;
 
-use sqlparser::ast::{ColumnDef, Expr, FunctionArguments, Ident, InsertOverriding, NonBlock, ObjectName, WindowFrameBound};
+use sqlparser::ast::{ColumnDef, ColumnOption, Expr, FunctionArguments, Ident, InsertOverriding, NonBlock, ObjectName, WindowFrameBound};
 use sqlparser::tokenizer::Span;
 
 /// The name of the output columns of [`ExprNode::RowKey`]. It is too long for an identifier, so no other column has it.
@@ -61,6 +61,11 @@ pub struct RowsFromFunction<'a, E = &'a Expr> {
     pub call: E,
     /// Its column definition list; empty if it has none.
     pub columns: Cow<'a, [ColumnDef]>,
+}
+
+/// What COLLATE names in an entry of a column definition list.
+pub fn collation_of(column: &ColumnDef) -> Option<&ObjectName> {
+    column.options.iter().find_map(|option| if let ColumnOption::Collation(name) = &option.option { Some(name) } else { None })
 }
 
 /// The end of a window frame and its EXCLUDE clause.
