@@ -142,6 +142,11 @@ impl DataType {
         let of_extension = || Self::from_extension_typname(name).filter(|(_, extension)| own::has_extension(extension));
         Self::from_typname(name).or_else(|| Some(of_extension()?.0))
     }
+    /// Whether values of it have a collation: it is a string type, or a domain or an array of one.
+    pub fn is_collatable(self) -> bool {
+        let base = self.base();
+        base.element().unwrap_or(base).category() == 'S'
+    }
     /// Whether it is `int2vector` or `oidvector`: a list of numbers that can be read like an array, but is an element itself in arrays.
     pub fn is_vector(self) -> bool {
         matches!(self, DataType::INT2VECTOR | DataType::OIDVECTOR)

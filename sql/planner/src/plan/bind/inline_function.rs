@@ -103,7 +103,7 @@ impl Binder<'_> {
         let has_texts = |ty: DataType| ty.base().element().unwrap_or(ty).base().is_string();
         let texts: Vec<usize> = (0..call.args.len()).filter(|at| has_texts(call.args[*at].ty())).collect();
         let derives_the_same = texts.len() <= 1 && texts.iter().all(|at| uses_of(body, *at) > 0);
-        !derives_the_same && (self.collated || self.has_column_collations) && !self.options.is_persistent
+        !derives_the_same && (self.collated || self.has_column_collations || self.has_type_collations) && !self.options.is_persistent
     }
 
     /// The bound body. Its parameters are the inputs of the function.
