@@ -58,3 +58,7 @@ create table whole_union as select c from codes union all select null where fals
 select attrelid::regclass::text, attname, atttypmod from pg_attribute where attrelid::regclass::text ~ 'branch|union' and attnum > 0 order by 1, 2;
 
 do $$ begin discard all; end $$;
+
+-- A field or an element of a domain is written like a value of the base type.
+create domain relation as regclass;
+select row('pg_class'::relation, '1 2'::vector), array['pg_class'::relation], to_json(row('pg_class'::relation));

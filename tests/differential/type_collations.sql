@@ -116,10 +116,11 @@ begin
   return next concat_ws(' ', lower(s.c), lower(s.d), s.e < 'B', 1);
   for r in select e, c from mixed order by e loop
     perform 'x'::text;
-    return next concat_ws(' ', r.e < 'B', lower(r.c), (select lower(y.c) from (select r.*) y));
+    return next concat_ws(' ', r.e < 'B', lower(r.c));
   end loop;
   execute 'select d collate "C" as c, n from mixed where d = ''É'' ' into r;
   return next concat_ws(' ', lower(r.c), upper(r.n));
+  return next (select lower(y.c) from (select w.*) y);
   for z in k('É') loop
     return next concat_ws(' ', z.l, lower(z.c));
   end loop;

@@ -233,6 +233,7 @@ COMMENT ON TRIGGER whole ON app.watched IS 'a trigger';
 
 -- Options that the catalog only keeps.
 CREATE DOMAIN app.sorted_code AS text COLLATE "C";
+CREATE TYPE app.sorted_pair AS (code text COLLATE "POSIX", inherited app.sorted_code, plain text);
 CREATE TYPE app.code_range AS RANGE (subtype = text, subtype_opclass = text_pattern_ops, collation = "POSIX");
 CREATE TABLE app.tuned (k integer, code app.sorted_code, note text) PARTITION BY LIST (k);
 CREATE TABLE app.tuned_1 PARTITION OF app.tuned FOR VALUES IN (1) WITH (toast.autovacuum_enabled = false);

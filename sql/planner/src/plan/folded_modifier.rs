@@ -46,9 +46,10 @@ fn definition(rel: &Rel, id: ColId, is_top: bool) -> Option<(&Expr, &Rel)> {
     }
 }
 
-/// Whether a query only filters and projects the rows of a UNION ALL.
+/// Whether a query only filters the rows of a UNION ALL and picks columns.
 fn reads_union(rel: &Rel) -> bool {
     match rel {
+        Rel::Project { exprs, .. } if exprs.iter().any(|expr| !matches!(expr.1, Expr::Column { .. })) => false,
         Rel::Project { input, .. } | Rel::Filter { input, .. } => {
             matches!(**input, Rel::SetOp { kind: SetOpKind::Union, all: true, .. }) || reads_union(input)
         }
@@ -76,6 +77,8 @@ impl Folded<'_> {
         let below = |rel: &Rel, id, conditions| stacker::maybe_grow(256 << 10, 1 << 20, || self.of_branches(rel, id, conditions));
         let is_false = |condition: &Expr| matches!(self.constant(condition), Some(Datum::Null | Datum::Bool(false)));
         match rel {
+            // PostgreSQL keeps a branch without FROM, whatever its own conditions are.
+            Rel::Filter { input, .. } if matches!(**input, Rel::OneRow) => vec![NO_TYPMOD],
             Rel::Filter { preds, .. } if preds.iter().any(is_false) => Vec::new(),
             Rel::Filter { input, preds } => {
                 conditions.extend_from_slice(preds);

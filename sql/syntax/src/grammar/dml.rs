@@ -6,9 +6,9 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Token;
 
-use super::ast_extensions::{Arbiter, ExprNode, Step};
+use super::ast_extensions::{Arbiter, ArbiterKey, ExprNode, Step};
 use super::parser::Parser;
-use crate::error::Result;
+use crate::error::{Result, SqlError, SqlState};
 
 impl Parser<'_> {
     /// `INSERT INTO t [AS a] [(columns)] [OVERRIDING …] … [ON CONFLICT …] [RETURNING …]`
@@ -101,17 +101,19 @@ impl Parser<'_> {
 
     /// A column, a call, or an expression in parentheses, with its collation and operator class.
     fn index_element(&mut self) -> Result<Expr> {
-        let mut element = self.primary()?;
+        let (span, mut element) = (self.span(), self.primary()?);
         if self.accept(&["collate"]) {
             element = Expr::Collate { expr: Box::new(element), collation: self.qualified_name()? };
         }
-        if matches!(self.peek(), Some(Token::Word(_))) && !matches!(self.word(), "asc" | "desc" | "nulls") {
-            // The class says how values are compared for equality, which is the same for all classes of a type.
-            self.qualified_name()?;
-        }
-        let _ = self.accept(&["asc"]) || self.accept(&["desc"]);
-        let _ = self.accept(&["nulls", "first"]) || self.accept(&["nulls", "last"]);
-        Ok(element)
+        let has_class = matches!(self.peek(), Some(Token::Word(_))) && !matches!(self.word(), "asc" | "desc" | "nulls");
+        let class = if has_class { self.qualified_name()?.0.pop().and_then(|part| part.as_ident().cloned()) } else { None };
+        let order = match self.word() {
+            "asc" | "desc" => "ASC/DESC",
+            "nulls" => "NULLS FIRST/LAST",
+            _ => return Ok(ArbiterKey { element, class: class.as_ref() }.into_expr(span)),
+        };
+        let error = SqlError::new(SqlState::INVALID_COLUMN_REFERENCE, format!("{order} is not allowed in ON CONFLICT clause"));
+        Err(self.source.at(error, span))
     }
 
     /// The column that is assigned to, with subscripts and fields.

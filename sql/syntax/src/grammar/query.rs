@@ -2,7 +2,7 @@
 
 use sqlparser::ast::{
     Distinct, Expr, Fetch, GroupByExpr, LimitClause, NonBlock, Offset, OffsetRows, OrderBy, OrderByKind, Parens, Query, Select,
-    SelectFlavor, SelectInto, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier, Values,
+    SelectFlavor, SelectInto, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier, Value, Values,
     WildcardAdditionalOptions, With,
 };
 use sqlparser::tokenizer::{Span, Token};
@@ -322,7 +322,7 @@ impl Parser<'_> {
         }
         self.system_time()?;
         if limit.is_some() || offset.is_some() {
-            query.limit_clause = Some(LimitClause::LimitOffset { limit: limit.flatten(), offset, limit_by: Vec::new() });
+            query.limit_clause = Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() });
         }
         if query.fetch.as_ref().is_some_and(|f| f.with_ties) && query.order_by.is_none() {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "WITH TIES cannot be specified without ORDER BY clause"));
@@ -330,11 +330,11 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// `None`: LIMIT ALL.
-    fn limit(&mut self) -> Result<Option<Expr>> {
+    /// LIMIT ALL is LIMIT NULL.
+    fn limit(&mut self) -> Result<Expr> {
         let span = self.span();
         self.at += 1;
-        let limit = if self.accept(&["all"]) { None } else { Some(self.expr()?) };
+        let limit = if self.accept(&["all"]) { Expr::Value(Value::Null.with_span(span)) } else { self.expr()? };
         if self.is(&Token::Comma) {
             let error =
                 SqlError::new(SqlState::SYNTAX_ERROR, "LIMIT #,# syntax is not supported").hint("Use separate LIMIT and OFFSET clauses.");

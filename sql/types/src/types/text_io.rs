@@ -219,6 +219,8 @@ fn write_display(out: &mut String, value: impl std::fmt::Display) {
 }
 
 pub(super) fn write_with(value: &Datum, ty: DataType, io: &Io<'_>, out: &mut String) {
+    // A field or an element may have a domain.
+    let ty = ty.base();
     match value {
         Datum::Null | Datum::Void => {}
         Datum::Bool(b) => out.push(if *b { 't' } else { 'f' }),

@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::query::Output;
 use super::scope::{RelEntry, Scope, ScopeCol, name_span};
-use super::target::is_default;
+use super::target::Source;
 use super::view_target::{Access, Target, not_updatable};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
@@ -36,6 +36,19 @@ struct Targets<'a> {
 impl<'a> Targets<'a> {
     fn has_parts(&self, column: usize) -> bool {
         self.parts(column).any(|(_, steps)| !steps.is_empty())
+    }
+
+    /// Refuses two values for a column that a view shows twice. `given`: the positions that have a value other than DEFAULT.
+    fn check_assigned_once(&self, table: &TableDescriptor, given: impl Iterator<Item = usize>) -> Result<()> {
+        let mut is_whole: Vec<Option<bool>> = vec![None; table.columns.len()];
+        for at in given {
+            let (column, whole) = (self.columns[at], self.steps[at].is_empty());
+            if is_whole[column].replace(whole).is_some_and(|before| before || whole) {
+                let message = format!("multiple assignments to same column \"{}\"", table.columns[column].name);
+                return Err(SqlError::new(SqlState::SYNTAX_ERROR, message));
+            }
+        }
+        Ok(())
     }
 
     /// Which values go to a column, and where in it.
@@ -83,15 +96,18 @@ impl Binder<'_> {
     ) -> Result<Targets<'a>> {
         let relation = target.named();
         let mut targets = Targets { columns: Vec::new(), steps: Vec::new(), explicit: !insert.columns.is_empty(), computed: None };
+        let mut names: Vec<&str> = Vec::new();
         for name in &insert.columns {
             self.refuse_computed(relation, table, name, "insert into")?;
             let (column, steps) = self.target_within(relation, table, name)?;
             let at = table.columns.iter().position(|c| c.id == column.id).unwrap_or(0);
-            let twice = |(other, before): (&usize, &Vec<Step<'_>>)| *other == at && (before.is_empty() || steps.is_empty());
-            if targets.columns.iter().zip(&targets.steps).any(twice) {
+            // A view may show a column under two names, which `check_assigned_once` looks at.
+            let twice = |(other, before): (&&str, &Vec<Step<'_>>)| *other == column.name && (before.is_empty() || steps.is_empty());
+            if names.iter().zip(&targets.steps).any(twice) {
                 let message = format!("column \"{}\" specified more than once", column.name);
                 return self.fail(name_span(name), SqlState::DUPLICATE_COLUMN, message);
             }
+            names.push(&column.name);
             targets.columns.push(at);
             targets.steps.push(steps);
         }
@@ -126,12 +142,6 @@ impl Binder<'_> {
             if targets.explicit && given < targets.columns.len() {
                 return b.fail(span, SqlState::SYNTAX_ERROR, "INSERT has more target columns than expressions");
             }
-            // A view may show a column twice.
-            let twice = (0..given).map(|n| targets.columns[n]).enumerate().find(|(n, column)| targets.columns[..*n].contains(column));
-            if let Some((_, column)) = twice.filter(|_| !targets.explicit) {
-                let message = format!("multiple assignments to same column \"{}\"", table.columns[column].name);
-                return b.fail(span, SqlState::SYNTAX_ERROR, message);
-            }
             Ok(())
         };
         // The privilege is needed on the columns that are given a value.
@@ -154,7 +164,7 @@ impl Binder<'_> {
             && query.order_by.is_none()
             && query.limit_clause.is_none()
         {
-            gives(self, values.rows.first().map_or(0, |row| row.content.len()));
+            let mut width = None;
             let mut defaults: Vec<Option<Expr>> = vec![None; table.columns.len()];
             let mut rows = Vec::with_capacity(values.rows.len());
             self.scopes.push(Scope {
@@ -165,30 +175,33 @@ impl Binder<'_> {
                 ..Scope::default()
             });
             for row in &values.rows {
-                if row.content.len() != values.rows[0].content.len() {
-                    let span = row.content.first().map_or_else(Span::empty, Spanned::span);
+                let row = self.sources(&row.content)?;
+                if width.is_none() {
+                    gives(self, row.len());
+                }
+                if row.len() != *width.get_or_insert(row.len()) {
+                    let span = row.first().map_or_else(Span::empty, Source::span);
                     return self.fail(span, SqlState::SYNTAX_ERROR, "VALUES lists must all be the same length");
                 }
-                let span = row.content.get(targets.columns.len()).or(row.content.first()).map_or_else(Span::empty, Spanned::span);
-                too_many(self, row.content.len(), span)?;
+                too_many(self, row.len(), row.get(targets.columns.len()).or(row.first()).map_or_else(Span::empty, Source::span))?;
+                targets.check_assigned_once(table, (0..row.len()).filter(|at| !row[*at].is_default()))?;
                 let mut out: Vec<Expr> = Vec::with_capacity(stored.len());
                 for n in &stored {
                     let column = &table.columns[*n];
                     if targets.has_parts(*n) {
                         let mut whole = Self::null(column.ty);
-                        for (steps, e) in targets.parts(*n).filter_map(|(at, steps)| Some((steps, row.content.get(at)?))) {
+                        for (steps, e) in targets.parts(*n).filter_map(|(at, steps)| Some((steps, row.get(at)?))) {
                             always(self, *n, e.span())?;
-                            whole = self.with_part(column, steps, whole, e)?;
+                            whole = self.with_part_from(column, steps, whole, e)?;
                         }
                         out.push(self.put_together(whole, column.ty)?);
                         continue;
                     }
-                    let given = targets.columns.iter().position(|t| t == n).and_then(|at| row.content.get(at));
+                    let given = targets.parts(*n).filter_map(|(at, _)| row.get(at)).find(|e| !e.is_default());
                     let value = match given {
-                        Some(e) if !(is_default(e) || user && column.identity.is_some()) => {
+                        Some(e) if !(user && column.identity.is_some()) => {
                             always(self, *n, e.span())?;
-                            let bound = self.expr(e)?;
-                            Some(self.assign(bound, &column.name, column.ty, column.typmod, e.span())?)
+                            Some(self.stored_value(column, e)?)
                         }
                         _ => None,
                     };
@@ -203,9 +216,9 @@ impl Binder<'_> {
                         },
                     });
                 }
-                for (at, e) in row.content.iter().enumerate() {
+                for (at, e) in row.iter().enumerate() {
                     let n = targets.columns[at];
-                    if table.columns[n].generated.is_some() && !is_default(e) {
+                    if table.columns[n].generated.is_some() && !e.is_default() {
                         always(self, n, e.span())?;
                     }
                 }
@@ -224,13 +237,15 @@ impl Binder<'_> {
         }
         let (rel, output) = self.query_as(query, false)?;
         too_many(self, output.len(), query.span())?;
+        targets.check_assigned_once(table, 0..output.len())?;
         gives(self, output.len());
         // Untyped literals of the select list take the column's type.
         let mut types = Vec::new();
-        for (at, (col, _)) in output.iter().enumerate() {
+        for (at, (col, name)) in output.iter().enumerate() {
             let column = &table.columns[targets.columns[at]];
             always(self, targets.columns[at], query.span())?;
             let ty = match &targets.steps[at][..] {
+                _ if self.cols[*col].ty == DataType::UNKNOWN && is_sorted_or_grouped(query, at, name) => DataType::TEXT,
                 [] => column.ty,
                 steps => self.part_type(column, steps, query.span())?,
             };
@@ -355,8 +370,8 @@ impl Binder<'_> {
         self.are_columns_of(named.place, &existing);
         let target = self.entry_as_named(named, &target)?;
         let excluded = RelEntry { name: "excluded".into(), cols: proposed.cols.clone(), ..target.clone() };
-        // Unqualified names mean the target, as in PostgreSQL.
-        let star = target.cols.clone();
+        // An unqualified column is in both rows, and so it is ambiguous.
+        let star = [&target.cols[..], &excluded.cols[..]].concat();
         self.scopes.push(Scope {
             entries: vec![target, excluded],
             star,
@@ -402,6 +417,17 @@ fn source_query(insert: &ast::Insert) -> Option<&ast::Query> {
         query = inner;
     }
     Some(query)
+}
+
+/// Whether ORDER BY, GROUP BY or DISTINCT ON refers to an item of the select list, which makes an untyped literal a text.
+fn is_sorted_or_grouped(query: &ast::Query, at: usize, name: &str) -> bool {
+    let SetExpr::Select(select) = &*query.body else { return false };
+    let has_position = |e: &ast::Expr| matches!(e, ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(digits, _), .. }) if digits.parse() == Ok(at + 1));
+    let refers = |e: &ast::Expr| has_position(e) || matches!(e, ast::Expr::Identifier(ident) if ident.value == name);
+    let order = query.order_by.as_ref().map(|order| &order.kind);
+    matches!(order, Some(ast::OrderByKind::Expressions(keys)) if keys.iter().any(|key| refers(&key.expr)))
+        || matches!(&select.distinct, Some(ast::Distinct::On(keys)) if keys.iter().any(refers))
+        || matches!(&select.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.iter().any(has_position))
 }
 
 /// The places of the columns that the source has values for, in the order in which those are computed: that of the table, but several rows of VALUES

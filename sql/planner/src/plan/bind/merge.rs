@@ -13,7 +13,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::query::Output;
 use super::scope::{Scope, name_span};
-use super::target::is_default;
+use super::target::Source;
 use super::view_target::Access;
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
@@ -180,7 +180,8 @@ impl Binder<'_> {
             MergeInsertKind::Values(values) => values.rows.first().map_or(&[][..], |r| &r.content),
             _ => return Err(SqlError::internal("INSERT without VALUES")),
         };
-        let place = values.get(targets.len()).or(values.first()).map_or_else(Span::empty, Spanned::span);
+        let values = self.sources(values)?;
+        let place = values.get(targets.len()).or(values.first()).map_or_else(Span::empty, Source::span);
         if values.len() > targets.len() {
             return self.fail(place, SqlState::SYNTAX_ERROR, "INSERT has more expressions than target columns");
         }
@@ -190,7 +191,7 @@ impl Binder<'_> {
         let overriding = MergeOverriding::of(insert).map(|clause| clause.kind);
         let mut out = Vec::with_capacity(table.columns.len());
         for column in &table.columns {
-            let given = targets.iter().position(|t| *t == column.id).and_then(|at| values.get(at)).filter(|e| !is_default(e));
+            let given = targets.iter().position(|t| *t == column.id).and_then(|at| values.get(at)).filter(|e| !e.is_default());
             let given = given.filter(|_| !(overriding == Some(InsertOverriding::User) && column.identity.is_some()));
             if let Some(e) = given {
                 self.refuse_fixed(column, overriding == Some(InsertOverriding::System), e.span())?;
@@ -199,10 +200,7 @@ impl Binder<'_> {
                 continue;
             }
             let value = match given {
-                Some(e) => {
-                    let bound = self.expr(e)?;
-                    self.assign(bound, &column.name, column.ty, column.typmod, e.span())?
-                }
+                Some(e) => self.stored_value(column, e)?,
                 None => self.default_value(column)?,
             };
             out.push((column.id, value));
@@ -219,10 +217,23 @@ fn inserted(clause: &ast::MergeClause, relation: &RelationDescriptor, table: &Ta
         return insert.columns.iter().filter_map(name).collect();
     }
     let given = match &insert.kind {
-        MergeInsertKind::Values(values) => values.rows.first().map_or(0, |row| row.content.len()),
+        MergeInsertKind::Values(values) => values.rows.first().map_or(0, |row| {
+            // A star may stand for all the remaining columns.
+            if row.content.iter().any(is_star) { usize::MAX } else { row.content.len() }
+        }),
         _ => 0,
     };
     relation.visible_positions().into_iter().take(given).map(|at| table.columns[at].id).collect()
+}
+
+/// Whether an expression is `t.*` or `(r).*`.
+fn is_star(e: &ast::Expr) -> bool {
+    match e {
+        ast::Expr::CompoundFieldAccess { access_chain, .. } => {
+            matches!(access_chain.last(), Some(ast::AccessExpr::Dot(ast::Expr::Wildcard(_))))
+        }
+        _ => matches!(e, ast::Expr::QualifiedWildcard(..)),
+    }
 }
 
 /// Refuses clauses behind one of their kind that always applies.

@@ -40,6 +40,7 @@ mod from;
 mod group;
 mod heirs;
 mod hypothetical;
+mod implication;
 mod inline_function;
 mod insert;
 mod locking;

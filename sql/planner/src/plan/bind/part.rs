@@ -4,7 +4,7 @@ use sqlparser::ast::{self, Spanned, Subscript};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::target::is_default;
+use super::target::{Source, is_default};
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::assign;
@@ -42,7 +42,7 @@ impl Binder<'_> {
         column: &ColumnDescriptor,
         table: &TableDescriptor,
         steps: &[Step<'_>],
-        value: &ast::Expr,
+        value: &Source<'_>,
         old: &[ColId],
         out: &mut Assigned,
     ) -> Result<()> {
@@ -60,7 +60,7 @@ impl Binder<'_> {
                 self.column_expr(*at.ok_or_else(|| SqlError::internal("a target without its old value"))?)
             }
         };
-        let whole = self.with_part(column, steps, base, value)?;
+        let whole = self.with_part_from(column, steps, base, value)?;
         out.values.push((column.id, self.put_together(whole, column.ty)?));
         out.parts.push(column.id);
         Ok(())
@@ -70,6 +70,18 @@ impl Binder<'_> {
     pub(super) fn with_part(&mut self, column: &ColumnDescriptor, steps: &[Step<'_>], base: Expr, value: &ast::Expr) -> Result<Expr> {
         let part = self.part_value(column, steps, value)?;
         self.within(column, steps, base, part, value.span())
+    }
+
+    /// The same for a value that may be bound already.
+    pub(super) fn with_part_from(&mut self, column: &ColumnDescriptor, steps: &[Step<'_>], base: Expr, value: &Source<'_>) -> Result<Expr> {
+        match value {
+            Source::Written(value) => self.with_part(column, steps, base, value),
+            Source::Bound(value, span) => {
+                let ty = self.part_type(column, steps, *span)?;
+                let part = self.assign_to_part(value.clone(), column, ty, *span)?;
+                self.within(column, steps, base, part, *span)
+            }
+        }
     }
 
     /// A value made of parts, with what a domain demands of it.
@@ -168,7 +180,8 @@ impl Binder<'_> {
         if column.ty.base() == DataType::JSONB {
             let number = match steps.first() {
                 Some(Step::Element { index }) => {
-                    self.expr(index)?.ty() != DataType::UNKNOWN && !matches!(self.expr(index)?.ty(), DataType::TEXT)
+                    let ty = self.expr(index)?.ty();
+                    ty != DataType::UNKNOWN && crate::types::find_cast(ty, DataType::INT4, CastContext::Implicit).is_some()
                 }
                 _ => false,
             };

@@ -24,7 +24,49 @@ pub(super) fn is_default(e: &ast::Expr) -> bool {
     }
 }
 
+/// What a column is given by INSERT, UPDATE or MERGE.
+pub(super) enum Source<'e> {
+    /// An expression, or DEFAULT.
+    Written(&'e ast::Expr),
+    /// A column of `t.*` or of a subquery, and the place of that.
+    Bound(Expr, Span),
+}
+
+impl Source<'_> {
+    pub fn is_default(&self) -> bool {
+        matches!(self, Source::Written(e) if is_default(e))
+    }
+
+    pub fn span(&self) -> Span {
+        match self {
+            Source::Written(e) => e.span(),
+            Source::Bound(_, span) => *span,
+        }
+    }
+}
+
 impl Binder<'_> {
+    /// The values of a row of VALUES or of `ROW(…)`, where `t.*` stands for its columns.
+    pub(super) fn sources<'e>(&mut self, row: impl IntoIterator<Item = &'e ast::Expr>) -> Result<Vec<Source<'e>>> {
+        let mut sources = Vec::new();
+        for e in row {
+            match self.expanded(e)? {
+                Some(columns) => sources.extend(columns.into_iter().map(|(_, value)| Source::Bound(value, e.span()))),
+                None => sources.push(Source::Written(e)),
+            }
+        }
+        Ok(sources)
+    }
+
+    /// A value other than DEFAULT, as the column stores it.
+    pub(super) fn stored_value(&mut self, column: &ColumnDescriptor, source: &Source<'_>) -> Result<Expr> {
+        let value = match source {
+            Source::Written(e) => self.expr(e)?,
+            Source::Bound(value, _) => value.clone(),
+        };
+        self.assign(value, &column.name, column.ty, column.typmod, source.span())
+    }
+
     /// The target column that a name means, and the steps into it.
     pub(super) fn target_within<'t, 'a>(
         &self,
@@ -190,49 +232,38 @@ impl Binder<'_> {
         old: &[ColId],
     ) -> Result<Vec<(u32, Expr)>> {
         let mut out = Assigned { values: Vec::new(), parts: Vec::new() };
+        // Generated columns that are set to DEFAULT. They are computed anyway.
+        let mut recomputed = Vec::new();
         for assignment in list {
-            match &assignment.target {
-                ast::AssignmentTarget::ColumnName(name) => {
-                    self.refuse_computed(relation, table, name, "update")?;
-                    let (column, steps) = self.target_within(relation, table, name)?;
-                    if !steps.is_empty() {
-                        self.assign_part(column, table, &steps, &assignment.value, old, &mut out)?;
-                        continue;
-                    }
-                    if column.generated.is_some() && is_default(&assignment.value) {
-                        // It is computed anyway.
-                        continue;
-                    }
-                    let value = self.assigned(column, &assignment.value, name_span(name))?;
-                    out.values.push((column.id, value));
-                }
-                ast::AssignmentTarget::Tuple(names) => {
-                    names.iter().try_for_each(|name| self.refuse_computed(relation, table, name, "update"))?;
-                    let columns = names.iter().map(|n| self.target_column(relation, table, n)).collect::<Result<Vec<_>>>()?;
-                    self.tuple_assignment(&columns, &assignment.value, &mut out.values)?;
+            let names = match &assignment.target {
+                ast::AssignmentTarget::ColumnName(name) => std::slice::from_ref(name),
+                ast::AssignmentTarget::Tuple(names) => &names[..],
+            };
+            names.iter().try_for_each(|name| self.refuse_computed(relation, table, name, "update"))?;
+            let targets = names.iter().map(|name| self.target_within(relation, table, name)).collect::<Result<Vec<_>>>()?;
+            for ((name, (column, steps)), source) in names.iter().zip(targets).zip(self.assignment_sources(assignment)?) {
+                if !steps.is_empty() {
+                    self.assign_part(column, table, &steps, &source, old, &mut out)?;
+                } else if column.generated.is_some() && source.is_default() {
+                    recomputed.push(column.id);
+                } else if source.is_default() {
+                    out.values.push((column.id, self.default_value(column)?));
+                } else {
+                    self.refuse_generated(column, "updated", name_span(name))?;
+                    out.values.push((column.id, self.stored_value(column, &source)?));
                 }
             }
         }
-        for (n, (id, _)) in out.values.iter().enumerate() {
-            if out.values[..n].iter().any(|o| o.0 == *id) {
-                let name = table.column(*id).map_or("", |c| c.name.as_str());
-                return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("multiple assignments to same column \"{name}\"")));
-            }
+        let assigned: Vec<u32> = out.values.iter().map(|(id, _)| *id).chain(recomputed).collect();
+        if let Some((_, id)) = assigned.iter().enumerate().find(|(n, id)| assigned[..*n].contains(id)) {
+            let name = table.column(*id).map_or("", |c| c.name.as_str());
+            return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("multiple assignments to same column \"{name}\"")));
         }
         // Volatile values are computed in the order of the table's columns.
         if out.values.iter().any(|(_, value)| volatile(value)) {
             out.values.sort_by_key(|(id, _)| *id);
         }
         Ok(out.values)
-    }
-
-    fn assigned(&mut self, column: &ColumnDescriptor, value: &ast::Expr, span: Span) -> Result<Expr> {
-        if is_default(value) {
-            return self.default_value(column);
-        }
-        self.refuse_generated(column, "updated", span)?;
-        let bound = self.expr(value)?;
-        self.assign(bound, &column.name, column.ty, column.typmod, value.span())
     }
 
     /// Refuses a value that INSERT gives a column whose values are always generated. `overriding`: the statement says so.
@@ -265,54 +296,28 @@ impl Binder<'_> {
         Err(self.at(span, error))
     }
 
-    /// `(a, b) = (x, y)`, `= ROW(x, y)`, `= (SELECT …)`.
-    fn tuple_assignment(&mut self, columns: &[&ColumnDescriptor], value: &ast::Expr, out: &mut Vec<(u32, Expr)>) -> Result<()> {
-        let mut inner = value;
-        while let ast::Expr::Nested(e) = inner {
-            inner = e;
-        }
-        let count = |b: &Self, n: usize| -> Result<()> {
-            if n != columns.len() {
-                return b.fail(value.span(), SqlState::SYNTAX_ERROR, "number of columns does not match number of values");
-            }
-            Ok(())
-        };
-        match inner {
-            ast::Expr::Tuple(values) => {
-                count(self, values.len())?;
-                for (column, v) in columns.iter().zip(values) {
-                    out.push((column.id, self.assigned(column, v, v.span())?));
-                }
-                Ok(())
+    /// The value for each target of `a = x`, `(a, b) = (x, y)`, `= ROW(x, y)` or `= (SELECT …)`.
+    fn assignment_sources<'e>(&mut self, assignment: &'e ast::Assignment) -> Result<Vec<Source<'e>>> {
+        let ast::AssignmentTarget::Tuple(names) = &assignment.target else { return Ok(vec![Source::Written(&assignment.value)]) };
+        let span = assignment.value.span();
+        let sources = match super::row_subquery::bare(&assignment.value) {
+            ast::Expr::Tuple(values) => self.sources(values)?,
+            ast::Expr::Function(f) if f.name.to_string() == "row" => {
+                let values = self.arguments(f, span)?.exprs;
+                self.sources(values)?
             }
             ast::Expr::Subquery(query) => {
-                let (index, cols) = self.subquery(query)?;
-                count(self, cols.len())?;
-                for (column, expr) in columns.iter().zip(self.column_values(index)) {
-                    self.refuse_generated(column, "updated", value.span())?;
-                    let expr = self.assign(expr, &column.name, column.ty, column.typmod, value.span())?;
-                    out.push((column.id, expr));
-                }
-                Ok(())
-            }
-            ast::Expr::Function(f) if f.name.to_string() == "row" => {
-                let Expr::Row { fields } = self.expr(inner)? else { return Err(SqlError::internal("ROW")) };
-                count(self, fields.len())?;
-                for (column, field) in columns.iter().zip(fields) {
-                    self.refuse_generated(column, "updated", value.span())?;
-                    let field = self.assign(field, &column.name, column.ty, column.typmod, value.span())?;
-                    out.push((column.id, field));
-                }
-                Ok(())
-            }
-            one if columns.len() == 1 => {
-                out.push((columns[0].id, self.assigned(columns[0], one, one.span())?));
-                Ok(())
+                let (index, _) = self.subquery(query)?;
+                self.column_values(index).into_iter().map(|value| Source::Bound(value, span)).collect()
             }
             other => {
                 let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
-                self.fail(other.span(), SqlState::FEATURE_NOT_SUPPORTED, message)
+                return self.fail(other.span(), SqlState::FEATURE_NOT_SUPPORTED, message);
             }
+        };
+        if sources.len() != names.len() {
+            return self.fail(span, SqlState::SYNTAX_ERROR, "number of columns does not match number of values");
         }
+        Ok(sources)
     }
 }

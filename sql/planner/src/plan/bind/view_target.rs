@@ -22,6 +22,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
 use crate::catalog::pinned::PinnedRelation;
 use crate::catalog::pinned::named::listed_columns;
+use crate::catalog::routine::{self, RoutineKind};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::trigger::{TriggerEvent, view_as_target};
 use crate::error::{Result, SqlError, SqlState};
@@ -444,13 +445,31 @@ fn expression(item: &SelectItem) -> Option<&Syntax> {
     Some(expr)
 }
 
-/// The name of the column that an expression is.
-fn plain_column(expr: &Syntax) -> Option<String> {
-    match expr {
-        Syntax::Identifier(ident) => Some(ident.value.clone()),
-        Syntax::CompoundIdentifier(parts) => parts.last().map(|part| part.value.clone()),
-        Syntax::Nested(inner) => plain_column(inner),
-        _ => None,
+/// The columns of the relation below a view, as the view's query calls them.
+struct Below<'a> {
+    name: &'a str,
+    /// Name, type and modifier.
+    columns: Vec<(&'a str, DataType, i32)>,
+}
+
+impl Below<'_> {
+    /// The name of the column that an expression is: `a`, `t.a`, `(t).a`, or a cast of one of them to the type that it has.
+    fn plain_column(&self, expr: &Syntax) -> Option<String> {
+        match expr {
+            Syntax::Identifier(ident) => Some(ident.value.clone()),
+            Syntax::CompoundIdentifier(parts) => parts.last().map(|part| part.value.clone()),
+            Syntax::Nested(inner) => self.plain_column(inner),
+            Syntax::Cast { expr, data_type, .. } => {
+                let (name, (ty, typmod)) = (self.plain_column(expr)?, super::types::resolve(data_type).ok()?);
+                self.columns.contains(&(name.as_str(), ty, typmod)).then_some(name)
+            }
+            Syntax::CompoundFieldAccess { root, access_chain } => {
+                let [ast::AccessExpr::Dot(Syntax::Identifier(field))] = &access_chain[..] else { return None };
+                let is_row = matches!(super::row_subquery::bare(root), Syntax::Identifier(row) if row.value == self.name);
+                (is_row && self.columns.iter().all(|column| column.0 != self.name)).then(|| field.value.clone())
+            }
+            _ => None,
+        }
     }
 }
 
@@ -469,12 +488,13 @@ fn visible(relation: &RelationDescriptor) -> Vec<String> {
     columns.iter().filter(|c| !c.hidden).map(|c| c.name.clone()).collect()
 }
 
-/// What keeps a select list from showing rows of a table one by one. Calls in its subqueries do not.
-fn combines_rows(item: &SelectItem) -> Option<&'static str> {
-    struct Calls {
+/// What keeps a select list or an ORDER BY clause from showing rows of a table one by one. Calls in its subqueries do not.
+fn combines_rows(catalog: &CatalogSnapshot, item: &impl ast::Visit) -> Option<&'static str> {
+    struct Calls<'a> {
+        catalog: &'a CatalogSnapshot,
         subqueries: usize,
     }
-    impl ast::Visitor for Calls {
+    impl ast::Visitor for Calls<'_> {
         type Break = &'static str;
         fn pre_visit_query(&mut self, _: &ast::Query) -> ControlFlow<Self::Break> {
             self.subqueries += 1;
@@ -488,18 +508,20 @@ fn combines_rows(item: &SelectItem) -> Option<&'static str> {
             let (Syntax::Function(call), 0) = (e, self.subqueries) else { return ControlFlow::Continue(()) };
             let name = call.name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()).unwrap_or_default();
             let is = |body: fn(&FunctionBody) -> bool| functions_named(&name).iter().any(|f| body(&f.body));
+            let routine = routine::pinned(&call.name).and_then(|oid| self.catalog.routine(oid));
+            let is_aggregate = !call.within_group.is_empty() || routine.is_some_and(|routine| routine.kind == RoutineKind::Aggregate);
             if call.over.is_some() {
                 ControlFlow::Break("that return window functions")
-            } else if is(|body| matches!(body, FunctionBody::Aggregate { .. })) {
+            } else if is_aggregate || is(|body| matches!(body, FunctionBody::Aggregate { .. })) {
                 ControlFlow::Break("that return aggregate functions")
-            } else if is(|body| matches!(body, FunctionBody::Set { .. })) {
+            } else if routine.is_some_and(|routine| routine.returns_set) || is(|body| matches!(body, FunctionBody::Set { .. })) {
                 ControlFlow::Break("that return set-returning functions")
             } else {
                 ControlFlow::Continue(())
             }
         }
     }
-    ast::Visit::visit(item, &mut Calls { subqueries: 0 }).break_value()
+    ast::Visit::visit(item, &mut Calls { catalog, subqueries: 0 }).break_value()
 }
 
 /// What a view shows of the one relation whose rows it stands for.
@@ -523,6 +545,33 @@ pub fn shown_through_in(catalog: &CatalogSnapshot, relation: &RelationDescriptor
     Some(Through { relation: below, called, columns: level.columns })
 }
 
+/// The SELECT that a query is inside any parentheses, and its ORDER BY clauses. The error says why its rows are not those of FROM.
+fn single_select(mut query: &ast::Query) -> Result<(&ast::Select, Vec<&ast::OrderBy>), &'static str> {
+    let mut orders = Vec::new();
+    let select = loop {
+        if query.with.is_some() {
+            return Err("containing WITH");
+        }
+        if query.limit_clause.is_some() || query.fetch.is_some() {
+            return Err("containing LIMIT or OFFSET");
+        }
+        orders.extend(&query.order_by);
+        match &*query.body {
+            SetExpr::Select(select) => break select,
+            SetExpr::Query(inner) => query = inner,
+            SetExpr::SetOperation { .. } => return Err("containing UNION, INTERSECT, or EXCEPT"),
+            _ => return Err("that do not select from a single table or view"),
+        }
+    };
+    if select.distinct.is_some() {
+        return Err("containing DISTINCT");
+    }
+    if !matches!(&select.group_by, ast::GroupByExpr::Expressions(exprs, _) if exprs.is_empty()) {
+        return Err("containing GROUP BY");
+    }
+    if select.having.is_some() { Err("containing HAVING") } else { Ok((select, orders)) }
+}
+
 /// Takes a view's query apart; also answers what it reads, and what it calls the columns there.
 fn level(
     catalog: &CatalogSnapshot,
@@ -542,26 +591,7 @@ fn level(
     let parsed = crate::front::parse_one(&view.query)?.ok_or_else(|| SqlError::internal("a view without a query"))?;
     let Statement::Query { ast: tree, .. } = &parsed.statement else { return Err(SqlError::internal("a view that is no query")) };
     let ast::Statement::Query(query) = &**tree else { return Err(SqlError::internal("a view that is no query")) };
-    if query.with.is_some() {
-        return Err(refuse("containing WITH"));
-    }
-    if query.limit_clause.is_some() || query.fetch.is_some() {
-        return Err(refuse("containing LIMIT or OFFSET"));
-    }
-    let select = match &*query.body {
-        SetExpr::Select(select) => select,
-        SetExpr::SetOperation { .. } => return Err(refuse("containing UNION, INTERSECT, or EXCEPT")),
-        _ => return Err(refuse("that do not select from a single table or view")),
-    };
-    if select.distinct.is_some() {
-        return Err(refuse("containing DISTINCT"));
-    }
-    if !matches!(&select.group_by, ast::GroupByExpr::Expressions(exprs, _) if exprs.is_empty()) {
-        return Err(refuse("containing GROUP BY"));
-    }
-    if select.having.is_some() {
-        return Err(refuse("containing HAVING"));
-    }
+    let (select, orders) = single_select(query).map_err(refuse)?;
     let [ast::TableWithJoins { relation: TableFactor::Table { name, alias, args: None, inheritance, sample, .. }, joins }] =
         &select.from[..]
     else {
@@ -573,20 +603,35 @@ fn level(
     if sample.is_some() {
         return Err(refuse("containing TABLESAMPLE"));
     }
-    if let Some(why) = select.projection.iter().find_map(combines_rows) {
+    let in_order = || orders.iter().find_map(|order| combines_rows(catalog, *order));
+    if let Some(why) = combines_rows(catalog, &select.projection).or_else(in_order) {
         return Err(refuse(why));
     }
-    let plain = |item: &SelectItem| plain_column(expression(item)?);
+    let last = name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()).unwrap_or_default();
+    let below = alias.as_ref().map_or(last, |a| a.name.value.clone());
+    let (mut called, mut types) = (Vec::new(), Vec::new());
+    if let Some(pinned) = select.from.first().and_then(|from| PinnedRelation::of(&from.relation)) {
+        if let Some(relation) = catalog.relations.get(&pinned.oid) {
+            for column in listed_columns(catalog, relation) {
+                called.push(pinned.name_of(&column));
+                types.push(columns(relation).iter().find(|own| own.name == column.name).map(|own| (own.ty, own.typmod)));
+            }
+        }
+    } else {
+        called.extend(alias.iter().flat_map(|a| &a.columns).map(|c| c.name.value.clone()));
+    }
+    let typed = called.iter().zip(types).filter_map(|(name, ty)| ty.map(|(ty, typmod)| (name.as_str(), ty, typmod)));
+    let from = Below { name: &below, columns: typed.collect() };
+    let plain = |item: &SelectItem| from.plain_column(expression(item)?);
     let columns: Vec<(String, Option<String>)> =
         view.columns.iter().zip(&select.projection).map(|(column, item)| (column.name.clone(), plain(item))).collect();
     if access != Access::Delete && columns.iter().all(|(_, own)| own.is_none()) {
         return Err(refuse("that have no updatable columns"));
     }
-    let last = name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()).unwrap_or_default();
     let level = Level {
         view: relation.clone(),
         source: parsed.source.clone(),
-        below: alias.as_ref().map_or(last, |a| a.name.value.clone()),
+        below,
         computed: view
             .columns
             .iter()
@@ -597,13 +642,6 @@ fn level(
         condition: select.selection.clone(),
         renamed: Vec::new(),
         only: is_only(inheritance.as_ref()),
-    };
-    let called = match select.from.first().and_then(|from| PinnedRelation::of(&from.relation)) {
-        Some(pinned) => {
-            let present = catalog.relations.get(&pinned.oid).map(|below| listed_columns(catalog, below));
-            present.iter().flatten().map(|column| pinned.name_of(column)).collect()
-        }
-        None => alias.iter().flat_map(|a| &a.columns).map(|c| c.name.value.clone()).collect(),
     };
     Ok((level, name.clone(), called))
 }

@@ -147,6 +147,9 @@ impl Lowerer<'_> {
         if !a.groups.is_empty() || !a.sets.is_empty() || call.filter.is_some() || call.distinct || *ty == DataType::BPCHAR {
             return Ok(None);
         }
+        if !super::access::has_key_order(*ty) {
+            return Ok(None);
+        }
         let not_null = Expr::IsNull { input: Box::new(call.args[0].clone()), negated: true };
         let key = OrderCol { col: *ordinal, descending, nulls_first: descending };
         let extra = if self.cols[*ordinal].not_null { Vec::new() } else { vec![not_null] };

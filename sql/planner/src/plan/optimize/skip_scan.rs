@@ -246,7 +246,9 @@ impl Lowerer<'_> {
         let mut then = None;
         for (n, (_, call)) in calls.iter().enumerate() {
             let ([arg], None) = (&call.args[..], &call.filter) else { return Ok(None) };
-            let Some(arg) = column(arg).filter(|_| arg.ty() != DataType::BPCHAR) else { return Ok(None) };
+            let Some(arg) = column(arg).filter(|_| arg.ty() != DataType::BPCHAR && super::access::has_key_order(arg.ty())) else {
+                return Ok(None);
+            };
             let greatest = match call.function.0.name {
                 "min" => Some(false),
                 "max" => Some(true),

@@ -15,6 +15,7 @@
 //! | `Locking` | a tag before the relation's name * |
 //! | `Step` | a function among the parts of the target's name |
 //! | `Arbiter` | no columns, and a predicate that is a row of the elements and the real predicate |
+//! | `ArbiterKey` | the element; with a class, under COLLATE with the tag before the name of the class |
 //! | `Sample` | the quantity is the call; a seed that is not a constant is the call's FILTER * |
 //! | `MergeOverriding` | the insert's predicate |
 
@@ -29,8 +30,8 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{
-    Arbiter, AssignmentPath, Cycle, Exclusion, ExprNode, FrameEnd, Locking, MarkValues, MergeOverriding, RowsFrom, RowsFromFunction,
-    Sample, Search, SearchOrder, Step, Strength,
+    Arbiter, ArbiterKey, AssignmentPath, Cycle, Exclusion, ExprNode, FrameEnd, Locking, MarkValues, MergeOverriding, RowsFrom,
+    RowsFromFunction, Sample, Search, SearchOrder, Step, Strength,
 };
 use crate::grammar::call::function;
 use crate::grammar::names::{object, object_of};
@@ -85,6 +86,7 @@ tags! {
     NoKeyUpdate "NO KEY UPDATE",
     Element "[]",
     Slice "[:]",
+    OperatorClass "OPERATOR CLASS",
     OverridingSystem "SYSTEM",
     OverridingUser "USER",
 }
@@ -227,6 +229,27 @@ impl<'a> RowsFrom<'a> {
             call => RowsFromFunction { call, columns: Cow::default() },
         });
         Some(RowsFrom { functions: functions.collect() })
+    }
+}
+
+impl ArbiterKey<'_, Expr> {
+    /// Stores the node as an element of a conflict target.
+    pub(in crate::grammar) fn into_expr(self, span: Span) -> Expr {
+        let Some(class) = self.class else { return self.element };
+        Expr::Collate { expr: Box::new(self.element), collation: ObjectName::from(vec![Tag::OperatorClass.ident(span), class.clone()]) }
+    }
+}
+
+impl<'a> ArbiterKey<'a> {
+    /// The node in an element of a conflict target.
+    pub fn of(element: &'a Expr) -> Self {
+        if let Expr::Collate { expr, collation } = element
+            && let [ObjectNamePart::Identifier(tag), ObjectNamePart::Identifier(class)] = &collation.0[..]
+            && Tag::of(tag) == Some(Tag::OperatorClass)
+        {
+            return ArbiterKey { element: expr, class: Some(class) };
+        }
+        ArbiterKey { element, class: None }
     }
 }
 

@@ -183,6 +183,15 @@ pub enum Arbiter<'a, E = &'a Expr> {
     Index { elements: Cow<'a, [Expr]>, predicate: Option<E> },
 }
 
+/// An element of [`Arbiter::Index`]: `name COLLATE "C" text_pattern_ops`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ArbiterKey<'a, E = &'a Expr> {
+    /// The column or expression, with its COLLATE clause.
+    pub element: E,
+    /// The operator class, without its schema.
+    pub class: Option<&'a Ident>,
+}
+
 /// `TABLESAMPLE method (arguments) [REPEATABLE (seed)]`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample<'a> {
