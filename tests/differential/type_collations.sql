@@ -14,6 +14,9 @@ select id from towns where name ilike 'izmir' order by id;
 select id from towns where name ilike '%İzmİr%' order by id;
 select id from towns where name ilike 'diiyar' or name ilike 'niğde' order by id;
 select id from towns where name ~* 'İzmir' order by id;
+select id, similarity(name, 'izmir') from towns where name % 'İzmİr' order by id;
+select id from towns where name % 'diiyar' or 'niğde' <% name order by id;
+select similarity('ΟΔΟΣ', 'οδοσ');
 reset enable_seqscan;
 
 -- A pattern that ignores case has the lower and the upper case of each letter.

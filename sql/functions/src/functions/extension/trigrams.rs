@@ -13,7 +13,7 @@ type Trigram = [char; 3];
 /// The trigrams of each word, in order.
 fn by_word(text: &str) -> Result<Vec<Vec<Trigram>>> {
     let mut steps = Steps::default();
-    let small = text.to_lowercase();
+    let small = crate::types::case::lower_text(text);
     let mut out = Vec::new();
     for word in small.split(|c: char| !c.is_alphanumeric()).filter(|w| !w.is_empty()) {
         let padded: Vec<char> = [' ', ' '].into_iter().chain(word.chars()).chain([' ']).collect();

@@ -71,8 +71,8 @@ pub(super) fn asked(question: Question, value: &Datum, session: &SessionView) ->
     })
 }
 
-/// A trigram of a pattern, or what a text has instead if an `i` is `İ` there. `ILIKE` takes them for one letter, but an index stores `İ`
-/// as `i` and a dot, which ends the word.
+/// A trigram of a pattern, or what a text has instead if an `i` is `İ` there. `ILIKE` and `similarity` take them for one letter,
+/// but an index stores `İ` as `i` and a dot, which ends the word.
 fn with_dotted_i(trigram: Vec<u8>) -> Terms {
     let letters: Vec<char> = String::from_utf8_lossy(&trigram).chars().collect();
     let others: &[[char; LETTERS]] = match letters[..] {
@@ -121,7 +121,7 @@ fn similar(text: &str, least: f32) -> Result<Option<Terms>> {
         return Ok(None);
     }
     let mut wanted = TermSet::new();
-    trigrams(text, true, true, &mut wanted)?;
+    trigrams(&text.replace('İ', "i"), true, true, &mut wanted)?;
     let count = wanted.len();
     let Some(most_missing) = (0..count).rev().find(|missing| (count - missing) as f32 / count as f32 >= least) else {
         return Ok(Some(Terms::Any(vec![])));
@@ -130,5 +130,5 @@ fn similar(text: &str, least: f32) -> Result<Option<Terms>> {
     let mut terms: Vec<Vec<u8>> = wanted.into_iter().collect();
     terms.sort_by_key(|term| term.iter().take_while(|byte| **byte == b' ').count());
     terms.truncate(most_missing + 1);
-    Ok(Some(Terms::Any(ones(terms))))
+    Ok(Some(Terms::Any(terms.into_iter().map(with_dotted_i).collect())))
 }

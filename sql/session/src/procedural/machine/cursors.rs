@@ -128,6 +128,7 @@ impl Machine {
             *looped = true;
         }
         self.frame.set_row(*into, columns, row)?;
+        self.frame.set_field_collations(*into, host.column_collations());
         Ok(true)
     }
 }
