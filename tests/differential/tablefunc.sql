@@ -24,7 +24,7 @@ select * from crosstab('select 1, 2') t (a int, b int);
 select * from crosstab('select 1, 2, 3') t (a int);
 select * from crosstab('select 1, 2, 3') t (a text, b int);
 select * from crosstab('select 1, 2, 3') t (a int, b int, c bigint);
-select * from crosstab('select 1, 2, 3.456') t (a int, b numeric(3, 1));
+select a, b::text from crosstab('select 1, 2, 3.456') t (a int, b numeric(3, 1));
 select * from crosstab('select * from nowhere') t (a int, b int);
 select * from crosstab('delete from sales returning 1, 2, 3') t (a int, b int);
 select * from crosstab2('select 1, 2, 3') t (a int, b int);
@@ -33,7 +33,7 @@ select n, t.* from generate_series(1, 2) n, crosstab(format('select 0, 0, genera
 -- With a query for the categories, each value goes to the column of its category.
 create view by_month as select * from crosstab('select shop, town, month, amount from sales order by 1, 3', 'select generate_series(1, 3)')
   t (shop text, town text, jan int, feb numeric(4, 1), mar text);
-select * from by_month order by shop;
+select shop, town, jan, feb::text, mar from by_month order by shop;
 select * from crosstab('select 1, 2, 3 where false', 'select 1 where false') t (a int, b int);
 select * from crosstab('select 1, 2, 3', 'select 1 where false') t (a int, b int);
 select * from crosstab('select 1, 2, 3', 'select 1, 2') t (a int, b int);

@@ -95,10 +95,8 @@ pub fn function_prefix(function: u32) -> String {
 
 /// Removes the schema from the name of an extension's function, operator or type, in an expression that is about to be stored.
 pub fn unqualify(expr: &mut Expr) {
-    if let Some(ExprNode::PrefixOperator { name, operand }) = ExprNode::of(expr)
-        && let Some((_, symbol)) = name.rsplit_once('.').filter(|(schema, symbol)| has_operator(schema, symbol))
-    {
-        *expr = ExprNode::PrefixOperator { name: &format!("pg_catalog.{symbol}"), operand: operand.clone() }.into_expr(operand.span());
+    if let Some(unqualified) = unqualified_prefix_operator(expr) {
+        *expr = unqualified;
     }
     match expr {
         Expr::Function(function) => {
@@ -119,6 +117,13 @@ pub fn unqualify(expr: &mut Expr) {
         Expr::Cast { data_type, .. } | Expr::TypedString(ast::TypedString { data_type, .. }) => unqualify_type(data_type),
         _ => {}
     }
+}
+
+fn unqualified_prefix_operator(expr: &Expr) -> Option<Expr> {
+    let ExprNode::PrefixOperator { name, operand } = ExprNode::of(expr)? else { return None };
+    let (_, symbol) = name.rsplit_once('.').filter(|(schema, symbol)| has_operator(schema, symbol))?;
+    let name = format!("pg_catalog.{symbol}");
+    Some(ExprNode::PrefixOperator { name: &name, operand: operand.clone() }.into_expr(operand.span()))
 }
 
 fn unqualify_type(ty: &mut ast::DataType) {
