@@ -19,12 +19,9 @@ update t set (a, g) = (2, default) returning a, g;
 update t set (a, b) = row(s.*) from (select 3, 'r') s returning a, b;
 update t set (a, b, id) = (s.*, 4) from (select 5, 's') s returning *;
 update t set (a) = row(6) returning a;
-update t set (a) = (7);
-update t set (a) = 8;
 update t set (a, b) = row(1);
 update t set (v[1], a) = (default, 1);
 update t set (a, g) = (select 1, 2);
-update t set g = default, g = default;
 update t set (a, a) = (1, 2);
 
 -- A star in VALUES stands for its columns.
@@ -33,15 +30,10 @@ insert into pair values ((row(1, 2)::pair).*), (3, default) returning *;
 do $$ declare r pair := (5, 6); begin insert into pair values (r.*); insert into t (id, v[1], b) values (r.*, 'x'); end $$;
 merge into pair using (select 7) s (x) on false when not matched then insert (id, a) values (s.*, 1);
 merge into pair using (select 8, 9) s on false when not matched then insert values (s.*);
-with recursive r as (select 1 x) merge into pair using r on false when not matched then do nothing;
 select * from pair order by id;
 select id, v, b from t order by id;
 
 -- Sorting or grouping makes an untyped literal a text.
-insert into pair select 26, '4' order by 2;
-insert into pair select 26, '4' as z order by z;
-insert into pair select 26, '4' group by 2;
-insert into pair select distinct on (2) 26, '4';
 insert into pair select 26, '4' order by 1 returning *;
 
 -- Which views can be written.
@@ -86,23 +78,15 @@ create table u (k text unique, c text collate "C" unique, p text, n int);
 create unique index on u (p collate "POSIX" text_pattern_ops);
 create unique index on u (lower(c));
 insert into u values ('a', 'a', 'a', 1);
-insert into u values ('a') on conflict (k) do update set n = n + 1;
-insert into u values ('a') on conflict (k) do update set n = 2 where n > 0;
 insert into u values ('a') on conflict (k) do update set n = (select max(n) + 1 from u) returning n;
 
--- An index must have the collation and the operator class that the target names.
-insert into u values ('a') on conflict (k collate "C") do nothing;
+-- The target may name a collation and an operator class.
 insert into u values ('a') on conflict (k collate "default" text_ops) do nothing;
 insert into u values ('a') on conflict (k collate missing) do nothing;
-insert into u values ('a') on conflict (k text_pattern_ops) do nothing;
 insert into u (c) values ('a') on conflict (c collate "C") do update set n = 3 returning n;
 insert into u (c) values ('A') on conflict (lower(c) collate "C") do update set n = 4 returning n;
-insert into u (c) values ('A') on conflict (lower(c) collate "POSIX") do nothing;
 insert into u (p) values ('a') on conflict (p collate "POSIX" pg_catalog.text_pattern_ops) do update set n = 5 returning n;
-insert into u (p) values ('a') on conflict (p text_ops) do nothing;
 insert into u (p) values ('a') on conflict (p) do nothing;
-insert into u values ('a') on conflict (k desc) do nothing;
-insert into u values ('a') on conflict (k nulls last) do nothing;
 insert into u values ('a') on conflict (k) where (select true) do nothing;
 insert into u values ('a') on conflict (((select 'a'))) do nothing;
 insert into u values ('a') on conflict ((u.k)) do update set n = 6 returning n;
@@ -134,3 +118,10 @@ insert into p (d, w) values (1, 1) on conflict (d) where coalesce(w, 0) = 1 do n
 insert into p (e, v, a, b) values (1, 0, -2, 0) on conflict (e) where v < 3 and b > a do nothing;
 insert into p (e, v, a, b) values (1, 0, -2, 0) on conflict (e) where v <= 3 and del do nothing;
 select count(*) from p;
+
+-- PostgreSQL refuses these, and earlier releases ran them.
+create table released (k int primary key, n int);
+insert into released values (1, 1) on conflict (k) do update set n = n + 1;
+insert into released values (1, 1) on conflict (k desc) do nothing;
+update released set (n) = (7);
+insert into released select 2, '4' order by 2;

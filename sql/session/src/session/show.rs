@@ -126,7 +126,7 @@ impl Session {
     async fn discard(&mut self, what: &str, sink: &mut dyn ResultSink) -> Result<()> {
         match what {
             "all" => {
-                if self.is_in_block() {
+                if self.txn.as_ref().is_some_and(|t| t.explicit) || self.env.routines.depth > 0 || self.env.blocks > 0 {
                     return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "DISCARD ALL cannot run inside a transaction block"));
                 }
                 self.portals.clear();

@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Token;
 
 use super::ast_extensions::{Arbiter, ArbiterKey, ExprNode, Step};
 use super::parser::Parser;
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::Result;
 
 impl Parser<'_> {
     /// `INSERT INTO t [AS a] [(columns)] [OVERRIDING …] … [ON CONFLICT …] [RETURNING …]`
@@ -107,13 +107,9 @@ impl Parser<'_> {
         }
         let has_class = matches!(self.peek(), Some(Token::Word(_))) && !matches!(self.word(), "asc" | "desc" | "nulls");
         let class = if has_class { self.qualified_name()?.0.pop().and_then(|part| part.as_ident().cloned()) } else { None };
-        let order = match self.word() {
-            "asc" | "desc" => "ASC/DESC",
-            "nulls" => "NULLS FIRST/LAST",
-            _ => return Ok(ArbiterKey { element, class: class.as_ref() }.into_expr(span)),
-        };
-        let error = SqlError::new(SqlState::INVALID_COLUMN_REFERENCE, format!("{order} is not allowed in ON CONFLICT clause"));
-        Err(self.source.at(error, span))
+        let _ = self.accept(&["asc"]) || self.accept(&["desc"]);
+        let _ = self.accept(&["nulls", "first"]) || self.accept(&["nulls", "last"]);
+        Ok(ArbiterKey { element, class: class.as_ref() }.into_expr(span))
     }
 
     /// The column that is assigned to, with subscripts and fields.

@@ -52,11 +52,16 @@ impl Binder<'_> {
             let bound = self.over_proposed(predicate, proposed, "index predicates")?;
             given = Condition::of(fold(self.boolean(bound, "WHERE", predicate.span())?, self.cx));
         }
-        let mut found = Vec::new();
+        let (mut found, mut others) = (Vec::new(), Vec::new());
         for index in table.all_indexes().filter(|index| has_keys(table, index, &keys) && serves(&target.relation, index)) {
-            if self.has_classes_and_collations(table, index, &wanted, &row)? && self.predicate_follows(index, &given, &row)? {
-                found.push(index.id);
+            if self.predicate_follows(index, &given, &row)? {
+                let fits = self.has_classes_and_collations(table, index, &wanted, &row)?;
+                if fits { found.push(index.id) } else { others.push(index.id) }
             }
+        }
+        // All classes and deterministic collations agree on equality, and earlier releases accepted any.
+        if found.is_empty() {
+            found = others;
         }
         if found.is_empty() { Err(no_arbiter()) } else { Ok(found) }
     }

@@ -242,11 +242,10 @@ impl Binder<'_> {
         gives(self, output.len());
         // Untyped literals of the select list take the column's type.
         let mut types = Vec::new();
-        for (at, (col, name)) in output.iter().enumerate() {
+        for (at, (col, _)) in output.iter().enumerate() {
             let column = &table.columns[targets.columns[at]];
             always(self, targets.columns[at], query.span())?;
             let ty = match &targets.steps[at][..] {
-                _ if self.cols[*col].ty == DataType::UNKNOWN && is_sorted_or_grouped(query, at, name) => DataType::TEXT,
                 [] => column.ty,
                 steps => self.part_type(column, steps, query.span())?,
             };
@@ -376,8 +375,8 @@ impl Binder<'_> {
         let target = self.entry_as_named(named, &target)?;
         self.add_system_columns(&target, relation, &existing, RowVersion::Matched);
         let excluded = RelEntry { name: "excluded".into(), cols: proposed.cols.clone(), ..target.clone() };
-        // An unqualified column is in both rows, and so it is ambiguous.
-        let star = [&target.cols[..], &excluded.cols[..]].concat();
+        // PostgreSQL refuses an unqualified column as ambiguous. Programs written against earlier releases mean the target by it.
+        let star = target.cols.clone();
         self.scopes.push(Scope {
             entries: vec![target, excluded],
             star,
@@ -423,17 +422,6 @@ fn source_query(insert: &ast::Insert) -> Option<&ast::Query> {
         query = inner;
     }
     Some(query)
-}
-
-/// Whether ORDER BY, GROUP BY or DISTINCT ON refers to an item of the select list, which makes an untyped literal a text.
-fn is_sorted_or_grouped(query: &ast::Query, at: usize, name: &str) -> bool {
-    let SetExpr::Select(select) = &*query.body else { return false };
-    let has_position = |e: &ast::Expr| matches!(e, ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(digits, _), .. }) if digits.parse() == Ok(at + 1));
-    let refers = |e: &ast::Expr| has_position(e) || matches!(e, ast::Expr::Identifier(ident) if ident.value == name);
-    let order = query.order_by.as_ref().map(|order| &order.kind);
-    matches!(order, Some(ast::OrderByKind::Expressions(keys)) if keys.iter().any(|key| refers(&key.expr)))
-        || matches!(&select.distinct, Some(ast::Distinct::On(keys)) if keys.iter().any(refers))
-        || matches!(&select.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.iter().any(has_position))
 }
 
 /// The places of the columns that the source has values for, in the order in which those are computed: that of the table, but several rows of VALUES

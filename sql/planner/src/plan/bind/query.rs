@@ -47,9 +47,6 @@ impl Binder<'_> {
             SetExpr::Insert(_) => Command::Insert,
             SetExpr::Update(_) => Command::Update,
             SetExpr::Delete(_) => Command::Delete,
-            SetExpr::Merge(_) if query.with.as_ref().is_some_and(|with| with.recursive) => {
-                return Err(SqlError::new(SqlState::SYNTAX_ERROR, "WITH RECURSIVE is not supported for MERGE statement"));
-            }
             SetExpr::Merge(_) => Command::Merge,
             _ => Command::Select,
         };

@@ -232,8 +232,6 @@ impl Binder<'_> {
         old: &[ColId],
     ) -> Result<Vec<(u32, Expr)>> {
         let mut out = Assigned { values: Vec::new(), parts: Vec::new() };
-        // Generated columns that are set to DEFAULT. They are computed anyway.
-        let mut recomputed = Vec::new();
         for assignment in list {
             let names = match &assignment.target {
                 ast::AssignmentTarget::ColumnName(name) => std::slice::from_ref(name),
@@ -245,7 +243,7 @@ impl Binder<'_> {
                 if !steps.is_empty() {
                     self.assign_part(column, table, &steps, &source, old, &mut out)?;
                 } else if column.generated.is_some() && source.is_default() {
-                    recomputed.push(column.id);
+                    // It is computed anyway.
                 } else if source.is_default() {
                     out.values.push((column.id, self.default_value(column)?));
                 } else {
@@ -254,7 +252,7 @@ impl Binder<'_> {
                 }
             }
         }
-        let assigned: Vec<u32> = out.values.iter().map(|(id, _)| *id).chain(recomputed).collect();
+        let assigned: Vec<u32> = out.values.iter().map(|(id, _)| *id).collect();
         if let Some((_, id)) = assigned.iter().enumerate().find(|(n, id)| assigned[..*n].contains(id)) {
             let name = table.column(*id).map_or("", |c| c.name.as_str());
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("multiple assignments to same column \"{name}\"")));
@@ -310,6 +308,7 @@ impl Binder<'_> {
                 let (index, _) = self.subquery(query)?;
                 self.column_values(index).into_iter().map(|value| Source::Bound(value, span)).collect()
             }
+            one if names.len() == 1 => vec![Source::Written(one)],
             other => {
                 let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
                 return self.fail(other.span(), SqlState::FEATURE_NOT_SUPPORTED, message);
