@@ -529,6 +529,17 @@ fn of_two_updates_with_one_xmin_only_the_first_finds_its_row() {
 }
 
 #[test]
+fn a_row_that_is_locked_by_ctid_is_one_that_still_matches() {
+    passes(&format!(
+        "{TABLE}
+        A: begin; update t set v = 1 where id = 1
+        B: with l as (select id from t where ctid in (select ctid from t where v = 0 and id = 1) for update) select count(*) from l => waits
+        A: commit
+        B: ... => 0"
+    ));
+}
+
+#[test]
 fn a_writer_with_an_older_snapshot_records_xmin() {
     for level in LEVELS {
         passes(&format!(

@@ -55,3 +55,6 @@ CREATE TABLE ranged_1 PARTITION OF ranged FOR VALUES FROM ('A') TO ('a');
 INSERT INTO ranged VALUES ('Z');
 INSERT INTO ranged VALUES ('b');
 DELETE FROM word WHERE w > 'Z' RETURNING n;
+CREATE TYPE byte_range AS RANGE (subtype = text, collation = "C");
+SELECT byte_range('a', 'z') @> 'B'::text;
+CREATE TYPE word_range AS RANGE (subtype = text);

@@ -112,3 +112,35 @@ SELECT count(*) > 0 FROM pg_proc JOIN pg_cast ON ARRAY[casttarget]::oidvector = 
 -- What monitoring tools ask.
 SELECT slot_name, pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) FROM pg_replication_slots;
 SELECT stats_reset <= now() FROM pg_stat_bgwriter;
+-- A change of a column's type checks its foreign keys again.
+CREATE TABLE r (id int PRIMARY KEY);
+INSERT INTO r VALUES (0), (1), (2), (3);
+CREATE TABLE c (f int REFERENCES r);
+INSERT INTO c VALUES (0);
+ALTER TABLE c ALTER f TYPE int USING f + 1000;
+ALTER TABLE r ALTER id TYPE bigint USING id + 100;
+ALTER TABLE c ALTER f TYPE bigint;
+-- An action of a partition's key has that partition's bounds, defaults and statement triggers.
+CREATE TABLE p (k int, f int DEFAULT 0) PARTITION BY LIST (k);
+CREATE TABLE p1 PARTITION OF p (f DEFAULT 1, FOREIGN KEY (k) REFERENCES r ON UPDATE CASCADE, FOREIGN KEY (f) REFERENCES r ON DELETE SET DEFAULT) FOR VALUES IN (1);
+CREATE TABLE p2 PARTITION OF p DEFAULT;
+CREATE TABLE fired (name text);
+CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO fired VALUES (TG_TABLE_NAME); RETURN NULL; END $$;
+CREATE TRIGGER note AFTER UPDATE ON p EXECUTE FUNCTION note();
+CREATE TRIGGER note AFTER UPDATE ON p1 EXECUTE FUNCTION note();
+INSERT INTO p VALUES (1, 2);
+DELETE FROM r WHERE id = 2;
+SELECT * FROM p;
+SELECT * FROM fired;
+UPDATE p SET f = 3;
+UPDATE r SET id = 5 WHERE id = 1;
+ALTER TABLE p ALTER f TYPE int USING f + 1000;
+-- DISABLE TRIGGER ALL on the table leaves the keys of its partitions alone, and its new key takes over one key of each.
+ALTER TABLE p DISABLE TRIGGER ALL;
+INSERT INTO p VALUES (1, 99);
+ALTER TABLE p ENABLE TRIGGER ALL;
+ALTER TABLE p2 ADD CONSTRAINT a FOREIGN KEY (f) REFERENCES r;
+ALTER TABLE p2 ADD CONSTRAINT b FOREIGN KEY (f) REFERENCES r;
+ALTER TABLE p ADD CONSTRAINT c FOREIGN KEY (f) REFERENCES r;
+ALTER TABLE p DROP CONSTRAINT c;
+INSERT INTO p VALUES (2, 99);

@@ -43,3 +43,6 @@ SELECT same(id) FROM item GROUP BY same(id) ORDER BY same(id);
 CREATE UNIQUE INDEX ON item (same(id));
 INSERT INTO item VALUES (1, 'n');
 SELECT tenant FROM item WHERE same(id) = 1;
+CREATE ROLE within_statement;
+SELECT set_config('role', 'within_statement', true), current_user, current_setting('role');
+DROP ROLE within_statement;

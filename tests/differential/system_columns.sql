@@ -179,3 +179,14 @@ select count(ctid) from visit;
 reset role;
 drop owned by system_columns_reader;
 drop role system_columns_reader;
+-- The rows from before the first use are not those of the transaction that makes it.
+create table earlier (id int primary key, v int);
+insert into earlier values (1, 0), (2, 0);
+begin;
+insert into earlier values (3, 0);
+create table token as select xmin::text as x from earlier where id = 1;
+select id from earlier where xmin = pg_current_xact_id()::xid;
+update earlier set v = 5 where id = 1;
+commit;
+update earlier set v = 1 where id = 1 and xmin::text = (select x from token);
+select id from earlier where ctid in (select ctid from earlier where v = 0) order by id limit 1 for update;

@@ -507,7 +507,7 @@ mod tests {
 
     #[test]
     fn the_xmin_mark_is_stored_only_once_every_node_reads_it() {
-        let xmin_tracking = Some(crate::catalog::xmin::XminTracking { storage: 16_400, initial: 7 });
+        let xmin_tracking = Some(crate::catalog::xmin::XminTracking { storage: 16_400, initial: 7, writer: None });
         let marked = RelationDescriptor { xmin_tracking, ..relation(RelationKind::View(ViewDescriptor::default())) };
         let marked = Descriptor::Relation(Box::new(marked));
         assert_eq!(marked.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);

@@ -58,6 +58,7 @@ const INTERNAL_RETRIES: usize = 20;
 
 /// One stored descriptor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "boxing the database would change a released type")]
 pub enum Descriptor {
     /// A database.
     Database(DatabaseDescriptor),

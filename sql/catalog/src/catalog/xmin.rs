@@ -25,6 +25,8 @@ pub struct XminTracking {
     pub storage: Oid,
     /// The `xmin` of the rows that were written before.
     pub initial: u32,
+    /// The ID of the marking transaction, if that had written rows before the mark. Until it commits, those rows show this ID.
+    pub writer: Option<u32>,
 }
 
 impl RelationDescriptor {

@@ -36,6 +36,16 @@ pub async fn assign(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn, sequen
     if let Some(id) = assigned(sequences, txn) {
         return Ok(id);
     }
+    let id = draw(kv, session, txn).await?;
+    sequences.transaction_id = Some((txn.attempt(), id));
+    Ok(id)
+}
+
+/// The next ID of the counter. `txn` only waits for it.
+///
+/// # Errors
+/// `0A000` before cluster version 8.
+pub async fn draw(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn) -> Result<u64> {
     if !kv.version().allows(SINCE) {
         return Err(SqlError::unsupported(format!("a transaction ID before cluster version {}", SINCE.0)));
     }
@@ -45,7 +55,6 @@ pub async fn assign(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn, sequen
         txn.also_waited(grant.trips);
         let id = grant.numbers.first.unsigned_abs();
         if id as u32 >= FIRST_NORMAL_XID {
-            sequences.transaction_id = Some((txn.attempt(), id));
             return Ok(id);
         }
     }
@@ -74,7 +83,7 @@ pub(super) fn append_xmin(bytes: &mut Vec<u8>, start: usize, cx: &ExecContext<'_
 pub(super) fn computes(function: &FunctionDef) -> bool {
     match function.name {
         "txid_current" | "txid_current_if_assigned" | "pg_current_xact_id" | "pg_current_xact_id_if_assigned" => true,
-        "current_xid" | "untracked_xmin" | "require_unchanged" => function.oid == 0,
+        "current_xid" | "untracked_xmin" | "unrecorded_xmin" | "require_unchanged" => function.oid == 0,
         _ => false,
     }
 }
@@ -84,6 +93,11 @@ pub(super) async fn call(function: &FunctionDef, args: &[Datum], cx: &mut ExecCo
     match (function.name, args) {
         ("untracked_xmin", [Datum::Text(table)]) => Err(untracked_xmin(table)),
         ("require_unchanged", [Datum::Oid(table), key @ ..]) => require_unchanged(*table, key, cx).map(|()| Datum::Bool(true)),
+        ("unrecorded_xmin", [Datum::Oid(initial), Datum::Oid(writer), Datum::Oid(table), key @ ..]) => {
+            let is_writer = assigned(cx.sequences, cx.txn).is_some_and(|id| id as u32 == *writer);
+            let is_own = is_writer && cx.txn.own_write(&row_key(*table, key, cx)?).is_some();
+            Ok(Datum::Oid(if is_own { *writer } else { *initial }))
+        }
         ("current_xid", _) => Ok(Datum::Oid(current(cx).await? as u32)),
         // In PostgreSQL a transaction has an ID from its first write.
         (name, _) if name.ends_with("_if_assigned") && assigned(cx.sequences, cx.txn).is_none() && !cx.txn.has_writes() => Ok(Datum::Null),
@@ -96,6 +110,12 @@ fn require_unchanged(table: Oid, values: &[Datum], cx: &ExecContext<'_>) -> Resu
     if cx.txn.is_strict() {
         return Ok(());
     }
+    let key = row_key(table, values, cx)?;
+    if cx.txn.is_newer_than_snapshot(&key) { Err(RetryCause::ChangedBeforeLock.at(key).into()) } else { Ok(()) }
+}
+
+/// The stored key of the row with this primary key.
+fn row_key(table: Oid, values: &[Datum], cx: &ExecContext<'_>) -> Result<meridian_storage::Key> {
     let relation = cx.relation(table)?;
     let table = table_of(&relation)?;
     let mut key = index_prefix(table.storage_id, table.primary.id);
@@ -103,6 +123,5 @@ fn require_unchanged(table: Oid, values: &[Datum], cx: &ExecContext<'_>) -> Resu
         let column = table.column(part.column).ok_or_else(|| SqlError::internal("a key without its column"))?;
         value::encode_key(datum, column.ty.stored(), part.descending, part.nulls_first, &mut key)?;
     }
-    let key = key.into();
-    if cx.txn.is_newer_than_snapshot(&key) { Err(RetryCause::ChangedBeforeLock.at(key).into()) } else { Ok(()) }
+    Ok(key.into())
 }

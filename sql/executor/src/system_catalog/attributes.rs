@@ -259,7 +259,8 @@ fn distinct_names<'n>(names: impl Iterator<Item = &'n str>) -> Vec<String> {
         while taken.contains(&candidate) {
             number += 1;
             let suffix = number.to_string();
-            candidate = format!("{}{suffix}", &name[..name.floor_char_boundary(crate::front::MAX_IDENTIFIER - suffix.len())]);
+            let end = (0..=crate::front::MAX_IDENTIFIER - suffix.len()).rfind(|at| name.is_char_boundary(*at)).unwrap_or(0);
+            candidate = format!("{}{suffix}", &name[..end]);
         }
         taken.push(candidate);
     }

@@ -10,6 +10,9 @@ pub static CURRENT_XID: FunctionDef = executor("current_xid", DataType::XID, Vol
 /// `(table name)`: stands for the `xmin` of a table that does not record it, and fails. The session marks such a table and plans again, where it can.
 pub static UNTRACKED_XMIN: FunctionDef = executor("untracked_xmin", DataType::XID, Volatility::Stable);
 
+/// `(the mark's ID, its writer's ID, table OID, key columns…)`: the `xmin` of a row that stores none, in a table that a writer has marked.
+pub static UNRECORDED_XMIN: FunctionDef = executor("unrecorded_xmin", DataType::XID, Volatility::Stable);
+
 /// `(table OID, key columns…)`: true. Restarts a READ COMMITTED statement if the locked row has changed since the snapshot. It is volatile, so that it
 /// stays above the lock.
 pub static REQUIRE_UNCHANGED: FunctionDef = executor("require_unchanged", DataType::BOOL, Volatility::Volatile);

@@ -653,7 +653,7 @@ impl DdlRun<'_> {
                 Some(other) => self.changes.put(other),
                 None => {}
             },
-            Change::TrackXmin { table, initial } => self.track_xmin(table, initial),
+            Change::TrackXmin { table, initial, writer } => self.track_xmin(table, initial, writer),
             Change::Publish { table, index } => self.publish_index(table, index),
             Change::Invalidate { table, index } => self.invalidate_index(table, index),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
@@ -662,12 +662,12 @@ impl DdlRun<'_> {
         Ok(String::new())
     }
 
-    fn track_xmin(&mut self, table: Oid, initial: u32) {
+    fn track_xmin(&mut self, table: Oid, initial: u32, writer: Option<u32>) {
         let Some(relation) = self.changes.snapshot().relations.get(&table).filter(|relation| relation.initial_xmin().is_none()) else {
             return;
         };
         let mut relation = (**relation).clone();
-        relation.xmin_tracking = relation.table().map(|table| XminTracking { storage: table.storage_id, initial });
+        relation.xmin_tracking = relation.table().map(|table| XminTracking { storage: table.storage_id, initial, writer });
         self.changes.put_relation(relation);
     }
 }
@@ -690,7 +690,7 @@ pub(super) enum Change<'a> {
     /// Filling an index has failed.
     RemoveUnfilled { table: Oid, index: u32 },
     /// A statement has named the `xmin` of a table. `initial`: that of its present rows.
-    TrackXmin { table: Oid, initial: u32 },
+    TrackXmin { table: Oid, initial: u32, writer: Option<u32> },
     /// These go without a word, and what depends on them.
     Discard(Vec<Oid>),
     /// Pins the definitions of an earlier release, under these settings.

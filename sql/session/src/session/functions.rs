@@ -109,9 +109,12 @@ impl SessionFunctions {
         let mut shown = view.settings.clone();
         // Only the last value of each setting counts, and a statement can make a call for each of its rows.
         for (name, value) in &self.pending {
-            let changed = match value {
-                Some(value) => after.set(name, value),
-                None => after.reset(name),
+            let changed = match (super::show::identity_setting(name), value) {
+                (Some(own), _) => {
+                    after.set_identity(own, value.as_deref(), true, &self.db.catalog.latest(), self.database).map(|()| own.into())
+                }
+                (None, Some(value)) => after.set(name, value),
+                (None, None) => after.reset(name),
             };
             if let Ok((name, value)) = changed.and_then(|name| after.get(&name).map(|value| (name, value))) {
                 shown.insert(name.to_ascii_lowercase(), value);

@@ -46,7 +46,7 @@ pub(super) fn fields(session: &Session, parsed: &Parsed) -> Option<Arc<[Field]>>
 }
 
 /// The settings that say in whose name a session acts.
-fn identity_setting(name: &str) -> Option<&'static str> {
+pub(super) fn identity_setting(name: &str) -> Option<&'static str> {
     ["role", "session_authorization"].into_iter().find(|own| own.eq_ignore_ascii_case(name))
 }
 

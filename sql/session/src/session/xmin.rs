@@ -2,7 +2,8 @@
 //!
 //! The mark is a schema change under a `SHARE` lock, which waits for the table's open writers (X1). It commits in a transaction of its own, so that it
 //! outlives a reader's rollback. A transaction that may have written the table cannot wait for itself: it marks the table as a schema change of its
-//! own. If that is rolled back, a later mark gives the rows another `xmin`, so an optimistic lock can fail without need but never misses a change.
+//! own. The rows that it wrote before get the mark's `xmin` at its commit, and after a rollback a later mark gives all rows another one. So an optimistic
+//! lock can fail without need, but never misses a change.
 
 use std::pin::pin;
 
@@ -74,10 +75,15 @@ impl Session {
     async fn mark(&mut self, table: Oid, queueing: Queueing) -> Result<()> {
         self.transaction();
         let Some(txn) = &mut self.txn else { return Ok(()) };
-        let assigning = transaction_id::assign(&*self.db.kv, SessionId(self.pid), txn.kv.as_mut(), &mut self.env.sequences);
-        let initial = self.cancel.run(assigning).await?? as u32;
+        // The older rows must not look like this transaction's own, so the mark has an ID of its own.
+        let (kv, session) = (&*self.db.kv, SessionId(self.pid));
+        let initial = self.cancel.run(transaction_id::draw(kv, session, txn.kv.as_mut())).await?? as u32;
+        let writer = match txn.kv.has_writes() {
+            true => Some(self.cancel.run(transaction_id::assign(kv, session, txn.kv.as_mut(), &mut self.env.sequences)).await?? as u32),
+            false => None,
+        };
         let around = std::mem::replace(&mut txn.ddl, DdlLocking { tables: Some(LockMode::Share), queueing, ..DdlLocking::default() });
-        let outcome = self.change_catalog(Change::TrackXmin { table, initial }).await;
+        let outcome = self.change_catalog(Change::TrackXmin { table, initial, writer }).await;
         self.transaction().ddl = around;
         outcome.map(drop)
     }

@@ -11,6 +11,7 @@ use super::{
 use crate::catalog::descriptor::{
     ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, RelationDescriptor, TableDescriptor,
 };
+use crate::catalog::partition::with_rows;
 use crate::catalog::trigger::TriggerEvent;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
@@ -214,6 +215,10 @@ async fn act(
     cx: &mut ExecContext<'_>,
 ) -> Result<bool> {
     refuse_if_batched(key.child.id, cx)?;
+    // The key of one partition acts on that partition: with its bounds, defaults and statement triggers.
+    let partition = key.descriptor()?.partition().and_then(|partition| cx.catalog.relations.get(&partition));
+    let of_partition = partition.map(|partition| ForeignKey { child: with_rows(&cx.catalog, partition), index: key.index });
+    let key = of_partition.as_ref().unwrap_or(key);
     let deletes = action == ReferentialAction::Cascade && new.is_none();
     let event = if deletes { TriggerEvent::Delete } else { TriggerEvent::Update };
     let fires = key.child.triggers.may_fire(event);

@@ -275,7 +275,11 @@ impl Binder<'_> {
         if !keys.is_empty() {
             rel = Rel::Sort { input: Box::new(rel), keys: keys.clone() };
         }
+        let unchanged = self.unchanged_conditions(&targets);
         rel = Rel::Lock { input: Box::new(rel), targets };
+        if !unchanged.is_empty() {
+            rel = Rel::Filter { input: Box::new(rel), preds: unchanged };
+        }
         rel = limit(rel, tail, keys)?;
         Ok((Rel::Project { input: Box::new(rel), exprs }, output))
     }

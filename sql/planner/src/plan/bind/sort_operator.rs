@@ -61,6 +61,9 @@ impl Binder<'_> {
         if matches!(operator, "*<" | "*>") {
             return self.unsupported(span, format!("ORDER BY … USING {operator}"));
         }
+        if ty.stored() == DataType::CITEXT && (operator.starts_with('~') || !schema.is_empty()) {
+            return self.unsupported(span, "ORDER BY … USING with a pattern operator or a qualified operator over citext");
+        }
         resolve_operator(operator, Some(ty), ty).map_err(|error| self.at(span, error))?;
         if matches!(operator, "<" | ">" | "~<~" | "~>~") && !is_shape(ty.stored()) {
             return Ok(());

@@ -20,7 +20,7 @@ use crate::error::{Result, SqlState};
 use crate::functions::ctid::CTID;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
-use crate::plan::system_column::{CURRENT_XID, REQUIRE_UNCHANGED, UNTRACKED_XMIN};
+use crate::plan::system_column::{CURRENT_XID, REQUIRE_UNCHANGED, UNRECORDED_XMIN, UNTRACKED_XMIN};
 use crate::rights::Privileges;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
@@ -48,6 +48,8 @@ pub(crate) struct SystemRow {
     version: RowVersion,
     /// The statement has named its `ctid`.
     uses_ctid: bool,
+    /// It has done so in a condition.
+    tests_ctid: bool,
 }
 
 /// The table at the bottom of some filters.
@@ -92,7 +94,7 @@ impl Binder<'_> {
         let column = |id: u32| row.get(stored.columns.iter().position(|column| column.id == id)?).copied();
         let key: Option<Vec<ColId>> = stored.primary.keys.iter().map(|key| column(key.column)).collect();
         if let Some(key) = key.filter(|key| !key.is_empty()) {
-            self.system_rows.insert(first.id, SystemRow { table: table.clone(), key, version, uses_ctid: false });
+            self.system_rows.insert(first.id, SystemRow { table: table.clone(), key, version, uses_ctid: false, tests_ctid: false });
         }
     }
 
@@ -130,9 +132,13 @@ impl Binder<'_> {
     /// updated it since, because the new version has another `ctid`. Here it keeps its `ctid`, so the statement runs again on a new snapshot.
     pub(super) fn unchanged_if_found_by_ctid(&mut self, locked: Rel, target: &RelEntry) -> Rel {
         let Some(row) = self.system_row(target).filter(|row| row.uses_ctid).cloned() else { return locked };
-        let table = Expr::Const { value: Datum::Oid(row.table.id), ty: DataType::OID };
-        let args = std::iter::once(table).chain(row.key.iter().map(|id| self.column_expr(*id))).collect();
-        filter(locked, call_expr(&REQUIRE_UNCHANGED, args, DataType::BOOL))
+        filter(locked, call_expr(&REQUIRE_UNCHANGED, self.table_and_key(&row), DataType::BOOL))
+    }
+
+    /// The conditions that do the same for the rows that SELECT locks.
+    pub(super) fn unchanged_conditions(&self, targets: &[LockRel]) -> Vec<Expr> {
+        let row_of = |target: &LockRel| target.cols.iter().find_map(|(id, _)| self.system_rows.get(id)).filter(|row| row.tests_ctid);
+        targets.iter().filter_map(row_of).map(|row| call_expr(&REQUIRE_UNCHANGED, self.table_and_key(row), DataType::BOOL)).collect()
     }
 
     /// Whether PostgreSQL has system columns for it: for every relation but a view.
@@ -154,7 +160,9 @@ impl Binder<'_> {
         if !self.cx.catalog.forms.allows(SINCE) {
             return self.unsupported(span, format!("system column {name} before cluster version {}", SINCE.0));
         }
+        let in_condition = self.is_binding_condition_over(entry);
         let Some(row) = self.system_row(entry) else { return self.unsupported(span, format!("system column {name} here")) };
+        row.tests_ctid |= name == "ctid" && in_condition;
         row.uses_ctid |= name == "ctid";
         let row = row.clone();
         self.asked.also(row.key[0], Privileges::SELECT);
@@ -169,6 +177,13 @@ impl Binder<'_> {
         }
     }
 
+    /// Whether the WHERE or a join condition of the query that has `entry` is being bound.
+    fn is_binding_condition_over(&self, entry: &RelEntry) -> bool {
+        let first = |entry: &RelEntry| entry.cols.first().map(|col| col.id);
+        let mut scopes = self.scopes.iter().filter(|scope| scope.entries.iter().any(|other| first(other) == first(entry)));
+        scopes.any(|scope| matches!(scope.no_aggregates, Some("WHERE" | "JOIN conditions")))
+    }
+
     fn ctid(&mut self, row: &SystemRow) -> Expr {
         // It reveals the key.
         row.key.iter().for_each(|id| self.asked.read(*id));
@@ -181,7 +196,7 @@ impl Binder<'_> {
             (RowVersion::Matched, _) => return self.unsupported(span, "system column xmin here"),
             (RowVersion::Inserted(_) | RowVersion::Updated, Some(_)) => return Ok(current_xid()),
             (RowVersion::Stored(Some(stored)) | RowVersion::Deleted(Some(stored)), Some(initial)) => {
-                Expr::Coalesce { args: vec![self.column_expr(stored), xid(initial)], ty: DataType::XID }
+                Expr::Coalesce { args: vec![self.column_expr(stored), self.unrecorded_xmin(row, initial)], ty: DataType::XID }
             }
             _ => {
                 self.untracked_xmin.push(row.table.id);
@@ -192,6 +207,18 @@ impl Binder<'_> {
         // An outer join may have found no row.
         let is_row = Expr::IsNull { input: Box::new(self.column_expr(row.key[0])), negated: true };
         Ok(Expr::Case { branches: vec![(is_row, value)], otherwise: None, ty: DataType::XID })
+    }
+
+    fn unrecorded_xmin(&self, row: &SystemRow, initial: u32) -> Expr {
+        let Some(writer) = row.table.xmin_tracking.and_then(|mark| mark.writer) else { return xid(initial) };
+        let args = [xid(initial), xid(writer)].into_iter().chain(self.table_and_key(row)).collect();
+        call_expr(&UNRECORDED_XMIN, args, DataType::XID)
+    }
+
+    /// The arguments that identify a row to the executor.
+    fn table_and_key(&self, row: &SystemRow) -> Vec<Expr> {
+        let table = Expr::Const { value: Datum::Oid(row.table.id), ty: DataType::OID };
+        std::iter::once(table).chain(row.key.iter().map(|id| self.column_expr(*id))).collect()
     }
 
     fn xmax(&self, row: &SystemRow, span: Span) -> Result<Expr> {

@@ -303,7 +303,30 @@ impl DdlRun<'_> {
             self.changes.put_relation(new);
             return Ok(());
         }
-        self.rewrite(&old, new, &casts).await
+        let changed: Vec<u32> = casts.iter().filter_map(|(name, _)| Some(new.table()?.column_named(name)?.id)).collect();
+        let checks = self.checks_of_keys_over(&new, &changed)?;
+        self.rewrite(&old, new, &casts).await?;
+        self.jobs.extend(checks);
+        Ok(())
+    }
+
+    /// The checks of the validated foreign keys from and to these columns, whose values a rewrite changes.
+    fn checks_of_keys_over(&self, relation: &RelationDescriptor, columns: &[u32]) -> Result<Vec<crate::ddl::Job>> {
+        let current = |id: Oid| if id == relation.id { Ok(relation.clone()) } else { self.current(id) };
+        let is_changed = |table: Oid, ids: &[u32]| table == relation.id && ids.iter().any(|id| columns.contains(id));
+        let referring = relation.table().into_iter().flat_map(|table| &table.referenced_by).filter(|id| **id != relation.id);
+        let mut jobs = Vec::new();
+        for child in std::iter::once(&relation.id).chain(referring) {
+            let Ok(child) = current(*child) else { continue };
+            let Some(own) = child.table() else { continue };
+            for key in own.foreign_keys.iter().filter(|key| key.validated) {
+                if is_changed(child.id, &key.columns) || is_changed(key.referenced_table, &key.referenced_columns) {
+                    let target = current(key.referenced_table)?;
+                    jobs.extend(target.table().into_iter().flat_map(|other| self.foreign_key_checks(&child, own, &target, other, key)));
+                }
+            }
+        }
+        Ok(jobs)
     }
 
     /// Expressions in indexes may have other types when a column has one.

@@ -66,13 +66,20 @@ impl DdlRun<'_> {
     }
 }
 
-/// Removes the keys of partitions that a new key of their parent replaces, as PostgreSQL merges them.
+/// Removes the keys that a new key of a parent replaces. As in PostgreSQL, that is the first equal key of each partition.
 pub(in crate::ddl) fn merge_foreign_keys(table: &mut RelationDescriptor, new: &ForeignKeyDescriptor) {
     let is_below = |partition: Oid| new.partition().is_none_or(|above| above != partition && lineage(table, partition).contains(&above));
     let is_replaced = |key: &&ForeignKeyDescriptor| {
         key.partition().is_some_and(is_below) && **key == ForeignKeyDescriptor { oid: key.oid, name: key.name.clone(), ..new.clone() }
     };
-    let replaced: Vec<Oid> = table.table().iter().flat_map(|own| &own.foreign_keys).filter(is_replaced).map(|key| key.oid).collect();
+    let equal: Vec<&ForeignKeyDescriptor> = table.table().iter().flat_map(|own| &own.foreign_keys).filter(is_replaced).collect();
+    let is_first = |key: &ForeignKeyDescriptor| {
+        let holders = key.partition().map(|partition| lineage(table, partition)).unwrap_or_default();
+        // The key of a partition above takes precedence, because this partition has inherited it.
+        let first = holders.iter().find_map(|holder| equal.iter().find(|other| other.partition() == Some(*holder)));
+        first.is_some_and(|first| first.oid == key.oid)
+    };
+    let replaced: Vec<Oid> = equal.iter().filter(|key| is_first(key)).map(|key| key.oid).collect();
     if let RelationKind::Table(own) = &mut table.kind {
         own.foreign_keys.retain(|key| !replaced.contains(&key.oid));
     }

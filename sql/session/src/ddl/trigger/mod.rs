@@ -140,7 +140,7 @@ impl DdlRun<'_> {
             TriggerSelection::User | TriggerSelection::All => relation.triggers.list.iter().map(|trigger| trigger.id).collect(),
         };
         let table = relation.partition.as_ref().map_or(id, |of| of.table);
-        let keys = if *which == TriggerSelection::All { self.keys_from_and_to(table) } else { Vec::new() };
+        let keys = if *which == TriggerSelection::All { self.keys_from_and_to(table, id) } else { Vec::new() };
         if !keys.is_empty() && !self.rights().is_superuser() {
             return Err(refused(format!("permission denied: the foreign keys of \"{}\" are system triggers", relation.name)));
         }
@@ -155,7 +155,8 @@ impl DdlRun<'_> {
                 }
             }
             if *which == TriggerSelection::All {
-                relation.triggers.disabled_keys = if firing == TriggerFiring::Disabled { keys.clone() } else { Vec::new() };
+                relation.triggers.disabled_keys.retain(|key| !keys.contains(key));
+                relation.triggers.disabled_keys.extend(keys.iter().filter(|_| firing == TriggerFiring::Disabled));
             }
             if relation.triggers != before {
                 self.put_triggers(relation)?;
@@ -164,12 +165,14 @@ impl DdlRun<'_> {
         self.prune_trigger_clones(table)
     }
 
-    /// The foreign keys of a table, and those that refer to it.
-    fn keys_from_and_to(&self, id: Oid) -> Vec<Oid> {
+    /// The foreign keys of a table, and those that refer to it. `named`: the table, or the partition whose keys are meant.
+    fn keys_from_and_to(&self, id: Oid, named: Oid) -> Vec<Oid> {
         let table_of = |id: &Oid| self.catalog().relations.get(id).and_then(|relation| relation.table());
         let Some(table) = table_of(&id) else { return Vec::new() };
         let incoming = table.referenced_by.iter().filter_map(table_of).flat_map(|child| &child.foreign_keys);
-        let mut keys: Vec<Oid> = incoming.filter(|key| key.referenced_table == id).chain(&table.foreign_keys).map(|key| key.oid).collect();
+        let is_had = |partition: Oid| crate::catalog::partition::is_covered_by(self.catalog(), named, &[partition]);
+        let outgoing = table.foreign_keys.iter().filter(|key| key.partition().is_none_or(is_had));
+        let mut keys: Vec<Oid> = incoming.filter(|key| key.referenced_table == id).chain(outgoing).map(|key| key.oid).collect();
         keys.sort_unstable();
         keys.dedup();
         keys

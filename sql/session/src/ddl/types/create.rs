@@ -156,6 +156,10 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, "range collation specified but subtype does not support collation"));
         }
         let collation = collation.map(|name| self.collation(name, subtype)).transpose()?.flatten();
+        let effective = collation.as_deref().or_else(|| self.catalog().type_collation(subtype)).unwrap_or("default");
+        if subtype.is_collatable() && crate::catalog::collation::order(self.catalog(), self.database, effective).is_some() {
+            return Err(SqlError::unsupported("a range type whose bounds a language orders").hint("Give it COLLATION = \"C\"."));
+        }
         Ok(TypeOptions { collation, operator_class, ..TypeOptions::default() })
     }
 }
