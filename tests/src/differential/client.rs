@@ -325,8 +325,10 @@ impl Body<'_> {
     }
 }
 
-/// A type's OID, as far as two servers can agree on it: types that users make have one of their own on each.
+/// A type's OID, as far as two servers can agree on it: types that users make have one of their own on each. So have those of
+/// extensions, which PostgreSQL numbers like a user's and Meridian has built in.
 fn comparable(oid: u32) -> u32 {
     const FIRST_USER_OID: u32 = 16_384;
-    oid.min(FIRST_USER_OID)
+    const EXTENSION_TYPES: std::ops::RangeInclusive<u32> = 14_001..=14_014;
+    if EXTENSION_TYPES.contains(&oid) { FIRST_USER_OID } else { oid.min(FIRST_USER_OID) }
 }
