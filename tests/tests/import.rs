@@ -85,7 +85,7 @@ async fn files_become_tables() -> Result<()> {
     ensure!(!loaded && said.contains("--round"), "{said}");
 
     // And for fields and bounds, at any depth.
-    let types = "CREATE TYPE band AS RANGE (subtype = price); CREATE TYPE line AS (day date, b band); CREATE TABLE quotes (l line[])";
+    let types = "CREATE TYPE band AS RANGE (subtype = price); CREATE TYPE entry AS (day date, b band); CREATE TABLE quotes (l entry[])";
     client.batch_execute(types).await?;
     let quotes = |bound: &str| format!("l\n{{\"(31.01.2024,\\\"[1,{bound})\\\")\"}}\n");
     let flags = ["--separator", "none", "--no-quotes"];
