@@ -95,3 +95,6 @@ SELECT * FROM populate_record(NULL::account, 'balance=>1.26, tags=>"{x,y}", othe
 SELECT account #= 'id=>NULL', account #= NULL, (ROW(1, 'a'::text) #= 'f1=>2')::text FROM account;
 SELECT populate_record(NULL::account, 'id=>x');
 SELECT populate_record(1, 'id=>1');
+-- A parameter of type record has the fields of the row that it is given.
+CREATE FUNCTION first_of(r record) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN r.a; END $$;
+SELECT first_of(note) FROM note;

@@ -302,7 +302,9 @@ impl Binder<'_> {
         };
         self.asked.calls(call.def.oid);
         self.has_case |= crate::plan::collation::classifies_letters(call.def.name) || call.def.name == "pg_collation_for";
-        let args = self.call_args(&call, args, span)?;
+        // `hstore` of a NULL row has the fields of its type, so the row keeps that type.
+        let keeps_type = call.def.name == "hstore" && call.def.args == [DataType::RECORD];
+        let args = if keeps_type { args } else { self.call_args(&call, args, span)? };
         match kind_of(call.def) {
             Kind::Set => self.set_call(&call, args, span),
             Kind::Aggregate | Kind::Window => self.fail(span, SqlState::WRONG_OBJECT_TYPE, format!("{name} cannot be called here")),

@@ -46,6 +46,14 @@ pub(super) fn result_fields(callee: &Callee) -> Option<RecordFields> {
     (!callee.columns.is_empty()).then(|| callee.columns.iter().map(|(name, ty, _)| (name.clone(), *ty)).collect())
 }
 
+/// A parameter of type `record` learns the names of its fields from the value, and a value of a composite type has none.
+fn with_field_names(value: Expr, parameter: DataType) -> Expr {
+    if parameter != DataType::RECORD || !value.ty().base().is_composite() {
+        return value;
+    }
+    Expr::Call { function: FunctionRef(&crate::functions::records::WITHOUT_DROPPED), args: vec![value], ty: DataType::RECORD }
+}
+
 /// The call in the query that stands for `CALL`.
 pub(super) fn called_procedure(query: &ast::Query) -> Option<&ast::Function> {
     let ast::SetExpr::Select(select) = &*query.body else { return None };
@@ -90,7 +98,8 @@ impl Binder<'_> {
             let (ty, packs) = (callee.parameters[at], parameter.mode == Mode::Variadic && found.packs);
             let element = if packs { variadic_element(ty).unwrap_or(ty) } else { ty };
             let own = values.iter().zip(&positions).filter(|(_, position)| **position == at);
-            let mut elements = own.map(|(value, _)| self.coerce(value.clone(), element, span)).collect::<Result<Vec<_>>>()?;
+            let mut elements =
+                own.map(|(value, _)| self.coerce(with_field_names(value.clone(), element), element, span)).collect::<Result<Vec<_>>>()?;
             if parameter.mode.is_input() {
                 args.extend(if packs { Some(Expr::Array { elements, element, nested: false }) } else { elements.pop() });
             }
