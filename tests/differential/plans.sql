@@ -1,6 +1,6 @@
 -- Plans that rest on statistics, and rewrites: none of them changes an answer. Tables are just large enough for them.
 create table devices (id int primary key, name text unique, site varchar(10), owner int);
-create table readings (id int primary key, device int, at int not null, value int, kind text, code numeric(6, 2));
+create table readings (id int primary key, device int, at int not null, value int, kind text, code numeric(6, 2)) with (autovacuum_enabled = false);
 create index readings_device on readings (device, at);
 create index readings_kind on readings (kind, value);
 create index readings_value on readings (value);
