@@ -74,7 +74,12 @@ create table child (a text default who() references parent on delete set default
 insert into parent values ('x'), ('true'), ('false');
 insert into child values ('x');
 create materialized view planted as select runs('create temp table shadow (a int)') with no data;
+create table later (a int);
+create function late() returns trigger language plpgsql as $$ begin return null; end $$;
+create constraint trigger late after insert on later deferrable initially deferred for each row execute function late();
+create materialized view deferring as select runs('insert into later values (1)') with no data;
 reset role;
+refresh materialized view deferring;
 delete from parent where a = 'x';
 select * from child;
 refresh materialized view planted;

@@ -62,3 +62,7 @@ do $$ begin discard all; end $$;
 -- A field or an element of a domain is written like a value of the base type.
 create domain relation as regclass;
 select row('pg_class'::relation, '1 2'::vector), array['pg_class'::relation], to_json(row('pg_class'::relation));
+
+-- A call with the name of a field selects it, also where a type has that name.
+create type tool as (name text, date date);
+select name(t), date(t) from (select row('saw', '2024-01-02')::tool) v (t);

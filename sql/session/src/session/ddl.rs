@@ -360,7 +360,9 @@ impl Session {
                 let routines = &mut self.env.routines;
                 let outside = (routines.is_definer, routines.is_restricted);
                 (routines.is_definer, routines.is_restricted) = (outside.0 || role.is_some(), outside.1 || role.is_some());
+                let deferred = role.and(self.txn.as_ref()).map(|txn| txn.deferred.triggers.clone());
                 let outcome = self.write_rows(&sql, role, manner).await;
+                let outcome = outcome.and_then(|rows| deferred.map_or(Ok(()), |before| self.refuse_deferred_since(&before)).map(|()| rows));
                 (self.env.routines.is_definer, self.env.routines.is_restricted) = outside;
                 if role.is_some() {
                     self.env.settings = before;

@@ -100,6 +100,11 @@ impl TransactionTriggers {
         !self.deferred.is_empty()
     }
 
+    /// Whether events were deferred after `earlier` was copied from this state.
+    pub fn has_deferred_since(&self, earlier: &TransactionTriggers) -> bool {
+        self.deferred.back().is_some_and(|last| !earlier.deferred.iter().any(|known| Arc::ptr_eq(known, last)))
+    }
+
     pub(crate) fn forget_deferred(&mut self) {
         self.deferred.clear();
     }

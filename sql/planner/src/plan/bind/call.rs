@@ -288,6 +288,13 @@ impl Binder<'_> {
         let call = match resolve_function(name, &types, variadic) {
             Ok(call) => call,
             Err(error) => {
+                // `name(row)` selects a field, also where a type has that name.
+                if let ([row], SqlState::UNDEFINED_FUNCTION) = (&args[..], error.code)
+                    && DataType::from_call_name(name).is_some()
+                    && let Some((_, field)) = self.composite_fields(row).into_iter().flatten().find(|field| field.0 == name)
+                {
+                    return Ok(field);
+                }
                 // `int4(x)`, `date(x)`: a type's name is a cast.
                 if error.code == SqlState::UNDEFINED_FUNCTION
                     && args.len() == 1

@@ -30,6 +30,14 @@ impl Session {
         Err(refused(format!("cannot execute {command} within security-restricted operation")))
     }
 
+    /// `42501` if a restricted operation has deferred a trigger, which would run at the commit with the rights of the session's role.
+    pub(in crate::session) fn refuse_deferred_since(&self, before: &crate::exec::trigger::TransactionTriggers) -> Result<()> {
+        if self.txn.as_ref().is_some_and(|txn| txn.deferred.triggers.has_deferred_since(before)) {
+            return Err(refused("cannot fire deferred trigger within security-restricted operation"));
+        }
+        Ok(())
+    }
+
     /// `42501` if a schema change of a restricted operation has added a temporary object.
     pub(in crate::session) fn refuse_temporary_if_restricted(&self, before: &CatalogSnapshot) -> Result<()> {
         let after = self.txn.as_ref().and_then(|txn| txn.changes.as_ref()).map(|changes| changes.snapshot());
