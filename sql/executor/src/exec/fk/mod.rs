@@ -2,7 +2,8 @@
 //!
 //! While a statement runs, its writes only leave notes: child rows whose parent must exist, parent keys that vanished. At the end of the
 //! statement the notes are worked off: actions (CASCADE, SET NULL, SET DEFAULT) first, round after round until they leave no more parent keys, then
-//! the checks. So rows of one statement may refer to each other in any order, as in PostgreSQL.
+//! the checks. So rows of one statement may refer to each other in any order, as in PostgreSQL. A round whose rows have AFTER triggers is
+//! followed by its own checks and triggers, before the next round.
 //!
 //! * A child's check is a batched locking read (`KEY SHARE`) of the parent's unique key: it sees everything written so far and keeps the parent
 //!   there until commit ([`parents`]).

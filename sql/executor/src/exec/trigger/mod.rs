@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   BEFORE STATEMENT → for each row: BEFORE ROW → checks → write → queue AFTER ROW → queue AFTER STATEMENT
-//!                    → foreign key actions, which queue their own events → constraint checks → the queue
+//!                    → for each level of a cascade: foreign key actions, which queue the next level → constraint checks → its events
 //! ```
 //! Triggers of one kind fire in the order of their names. The events of deferred constraint triggers move on to the transaction, and fire at its commit or
 //! at SET CONSTRAINTS … IMMEDIATE. [`super::dml::reentry`] keeps a statement correct while its triggers run other statements.
