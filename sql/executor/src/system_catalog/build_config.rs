@@ -3,9 +3,10 @@
 //! PostgreSQL's other rows name the directories and C compiler flags for building extensions, which Meridian does not have.
 
 use super::cells::{Row, row};
-use crate::functions::VERSION;
+use crate::functions::version_text;
+use crate::types::release::Release;
 
 pub fn rows() -> Vec<Row> {
     let directory = std::env::current_exe().ok().and_then(|binary| Some(binary.parent()?.display().to_string()));
-    directory.map(|directory| row!["BINDIR", directory]).into_iter().chain([row!["VERSION", VERSION]]).collect()
+    directory.map(|directory| row!["BINDIR", directory]).into_iter().chain([row!["VERSION", version_text(Release::current())]]).collect()
 }

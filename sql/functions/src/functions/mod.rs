@@ -66,7 +66,7 @@ pub use search::vector_of_texts;
 pub use sets::{LazyRows, ORDINALITY, lazy as lazy_rows};
 pub use strings::{quote_ident, quote_literal};
 pub use system::information_schema::TypeFacts;
-pub use system::{VERSION, count_row_ids_on_this_thread};
+pub use system::{VERSION, count_row_ids_on_this_thread, version_text};
 
 use crate::error::Result;
 pub use crate::types::context::{CatalogLookup, EvalContext, NoCatalog, SessionView, host_and_port};

@@ -11,10 +11,16 @@ use super::strings::t;
 use super::{EvalContext, FunctionBody};
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::release::Release;
 use crate::types::{CastContext, DataType, Datum, apply_cast, find_cast, format_type, format_typed, type_by_name};
 
 /// What `version()` answers: drivers read the number behind "PostgreSQL".
 pub const VERSION: &str = concat!("PostgreSQL 15.0 (Meridian ", env!("CARGO_PKG_VERSION"), ")");
+
+/// `version()` at a release.
+pub fn version_text(release: Release) -> String {
+    format!("PostgreSQL {} (Meridian {})", release.version(), env!("CARGO_PKG_VERSION"))
+}
 
 const fn executor(key: &'static str) -> Entry {
     (key, FunctionBody::Executor)
@@ -169,7 +175,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         let here = c.session.region().map_or(Datum::Null, txt);
         ask(c, "default_to_database_primary_region", &[here])
     }),
-    s("pgsql_version", |_, _| Ok(txt(VERSION))),
+    s("pgsql_version", |cx, _| Ok(txt(version_text(cx.session.release())))),
     s("current_database", |c, _| Ok(txt(&c.session.database))),
     s("current_user", |c, _| Ok(txt(&c.session.user))),
     s("session_user", |c, _| Ok(txt(&c.session.session_user))),

@@ -135,7 +135,7 @@ impl Environment {
             }
         }
         self.plan_environment = Arc::from(format!(
-            "{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}",
+            "{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}",
             view.database,
             self.role,
             view.user,
@@ -145,8 +145,10 @@ impl Environment {
             view.intervalstyle,
             view.extra_float_digits,
             view.bytea_escape,
-            self.settings.get("row_security").unwrap_or_default()
+            self.settings.get("row_security").unwrap_or_default(),
+            view.release()
         ));
+        self.types.set_release(view.release());
         self.view = Arc::new(view);
         self.functions.lock_timeout = self.settings.ready().lock_timeout;
         self.encoding.set(self.settings.ready().encoding);

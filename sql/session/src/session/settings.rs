@@ -25,6 +25,7 @@ pub use upkeep::refuse_of_server;
 use super::transaction::level_named;
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::release::{RELEASE_SETTING, Release};
 
 /// How a value is checked and normalised.
 #[derive(Clone, Copy, Debug)]
@@ -242,12 +243,18 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Enum(&["md5", "scram-sha-256"]),
         "Hash with which CREATE ROLE and ALTER ROLE store a new password.",
     ),
+    s(
+        RELEASE_SETTING,
+        "15",
+        Kind::Enum(&["15", "18"]),
+        "The PostgreSQL release that clients are told. The catalogs have its shape; the SQL of both is accepted at either.",
+    ),
     s("quote_all_identifiers", "off", Kind::Fixed, "Always off: generated SQL quotes only the names that need it."),
     s("role", "none", Kind::ReadOnly, "The role assumed with SET ROLE, or none."),
     s("row_security", "on", Kind::Bool, "If off, a query that a row security policy would filter fails instead."),
     s("search_path", "\"$user\", public", Kind::Text, "Schemas in which unqualified names are looked up, in order."),
     r("server_encoding", "UTF8", Kind::ReadOnly, "Always UTF8: the encoding of stored text."),
-    r("server_version", SERVER_VERSION, Kind::ReadOnly, "The PostgreSQL release whose behaviour Meridian follows."),
+    r("server_version", SERVER_VERSION, Kind::ReadOnly, "The PostgreSQL release that postgresql_version names."),
     s("server_version_num", "150000", Kind::ReadOnly, "server_version as one number, for comparisons."),
     r("session_authorization", "", Kind::ReadOnly, "The role that logged in, or the one assumed with SET SESSION AUTHORIZATION."),
     s(
@@ -413,7 +420,10 @@ impl Ready {
 
 /// The value of a setting, given those that differ from the defaults.
 fn value_of(values: &BTreeMap<String, String>, def: &Setting) -> String {
+    let release = || Release::of_setting(values.get(RELEASE_SETTING).map(String::as_str));
     values.get(def.name).cloned().unwrap_or_else(|| match def.kind {
+        Kind::ReadOnly if def.name == "server_version" => release().version().to_owned(),
+        Kind::ReadOnly if def.name == "server_version_num" => release().version_number().to_owned(),
         // Defaults are written in the base unit; they are shown as a value that was set.
         Kind::Kibibytes(..) => def.default.parse().map_or_else(|_| def.default.to_owned(), show_kibibytes),
         Kind::Blocks(..) => def.default.parse().map_or_else(|_| def.default.to_owned(), show_blocks),
@@ -574,7 +584,8 @@ impl Settings {
 
     /// Brings a table of all settings, by lower-case name, up to date. `since`: the values that had been set when it was made, or last brought up to date.
     pub fn bring_up_to_date(&self, table: &mut BTreeMap<String, String>, since: &mut Arc<BTreeMap<String, String>>) {
-        if table.is_empty() {
+        if table.is_empty() || since.get(RELEASE_SETTING) != self.values.get(RELEASE_SETTING) {
+            table.clear();
             table.extend(self.all().into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)));
         } else if !Arc::ptr_eq(&self.values, since) {
             for name in since.keys().chain(self.values.keys()).filter(|name| since.get(*name) != self.values.get(*name)) {

@@ -29,6 +29,7 @@ pub mod own;
 pub mod range;
 mod record;
 mod record_value;
+pub mod release;
 pub mod text_io;
 mod type_table;
 

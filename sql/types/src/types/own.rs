@@ -25,6 +25,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::enums::Position;
+use super::release::Release;
 use super::{DataType, Datum};
 use crate::error::Result;
 
@@ -232,7 +233,13 @@ pub trait KnowsTypes: Send + Sync {
 
 /// Which catalog a session's statement sees. One a session.
 #[derive(Clone, Default)]
-pub struct Seen(Arc<Mutex<Option<Arc<dyn KnowsTypes>>>>);
+pub struct Seen(Arc<Mutex<Visible>>);
+
+#[derive(Default)]
+struct Visible {
+    catalog: Option<Arc<dyn KnowsTypes>>,
+    release: Release,
+}
 
 impl std::fmt::Debug for Seen {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -258,18 +265,27 @@ pub fn within_now<T>(seen: &Seen, work: impl FnOnce() -> T) -> T {
 impl Seen {
     /// Makes this catalog the one that code [`within`] it sees.
     pub fn of(catalog: Arc<dyn KnowsTypes>) -> Self {
-        Seen(Arc::new(Mutex::new(Some(catalog))))
+        Seen(Arc::new(Mutex::new(Visible { catalog: Some(catalog), release: Release::current() })))
     }
     /// From here on the session sees this catalog.
     pub fn see(&self, catalog: Arc<dyn KnowsTypes>) {
-        *self.0.lock() = Some(catalog);
+        self.0.lock().catalog = Some(catalog);
     }
+    /// Sets what [`Release::current`] returns in this session.
+    pub fn set_release(&self, release: Release) {
+        self.0.lock().release = release;
+    }
+}
+
+/// The release of the running statement's session.
+pub(super) fn seen_release() -> Release {
+    SEEN.try_with(|seen| seen.0.lock().release).unwrap_or_default()
 }
 
 /// The catalog that the running statement sees.
 pub fn seen() -> Option<Arc<dyn KnowsTypes>> {
     // The lock is let go before the catalog is asked: that may ask for another type in turn.
-    SEEN.try_with(|seen| seen.0.lock().clone()).ok().flatten()
+    SEEN.try_with(|seen| seen.0.lock().catalog.clone()).ok().flatten()
 }
 
 /// Whether the database of the running statement has created an extension.
