@@ -12,13 +12,15 @@ CREATE TABLE ledger (id int PRIMARY KEY, account int NOT NULL, amount int NOT NU
 INSERT INTO ledger SELECT n, n % 10000, n % 777, md5(n::text) FROM generate_series(1, :rows) n;
 CREATE TABLE posting (id int PRIMARY KEY, account int REFERENCES account ON DELETE CASCADE);
 INSERT INTO posting SELECT n, n % 10000 FROM generate_series(1, :rows) n;
+CREATE TABLE remark (id int PRIMARY KEY, account int REFERENCES account ON DELETE SET NULL, CHECK (account IS NOT NULL OR length(md5(repeat(md5(id::text), 100000))) = 32));
+INSERT INTO remark SELECT n, n FROM generate_series(1, 1000) n;
 CREATE TABLE archive (id int, account int, amount int, note text);
 
 -- cross join
 SELECT count(*) FROM generate_series(1, 100000) a, generate_series(1, 100000) b;
 
 -- nested loop over tables
-SELECT count(*) FROM ledger a JOIN ledger b ON a.amount + b.amount < a.account - b.account - 10000;
+SELECT count(*) FROM ledger a CROSS JOIN ledger b JOIN ledger c ON a.amount + b.amount + c.amount < a.account - b.account - c.account - 10000;
 
 -- scan with a filter
 SELECT count(*) FROM ledger WHERE md5(repeat(note, 10000)) = note;
