@@ -11,6 +11,8 @@
 
 #[path = "differential/notifications.rs"]
 mod notifications;
+#[path = "differential/release_18.rs"]
+mod release_18;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -101,11 +103,16 @@ fn files(directory: &Path, kind: &str) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
+/// The options with which a file's database is created.
+fn database_options(text: &str) -> &str {
+    text.lines().find_map(|line| line.strip_prefix("-- database:")).unwrap_or_default()
+}
+
 /// Runs one scenario in a fresh database on both sides.
 fn run_file(file: &Path, name: &str, ports: [u16; 2], known: &mut BTreeMap<String, String>, tally: &mut Tally) -> anyhow::Result<()> {
     let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
     let database = format!("d_{name}");
-    let options = text.lines().find_map(|line| line.strip_prefix("-- database:")).unwrap_or_default();
+    let options = database_options(&text);
     for port in ports {
         let answer = Client::connect(port, USER, DATABASE)?.simple(&format!("CREATE DATABASE {database}{options}"))?;
         ensure!(answer.error.is_none(), "creating {database} on port {port}: {:?}", answer.error);
@@ -113,7 +120,8 @@ fn run_file(file: &Path, name: &str, ports: [u16; 2], known: &mut BTreeMap<Strin
     let mut sides = ports.map(|port| Side { port, database: database.clone(), sessions: BTreeMap::new() });
     for statement in corpus::statements(&text) {
         tally.statements += 1;
-        let report = step(&mut sides, &statement);
+        let [theirs, ours] = sides.each_mut().map(|side| side.ask(&statement));
+        let report = compare(&theirs, &ours, &statement);
         tally.count(report, known.remove(&statement.sql), &format!("{name}.sql:{}: {}", statement.line, statement.sql));
     }
     Ok(())
@@ -172,20 +180,18 @@ impl Side {
 }
 
 /// Both servers' answers to one statement, compared: the description first, then the result.
-fn step(sides: &mut [Side; 2], statement: &Statement) -> Option<String> {
-    let [theirs, ours] = sides;
-    let [their_description, their_answer] = theirs.ask(statement);
-    let [our_description, our_answer] = ours.ask(statement);
+fn compare(theirs: &[Outcome; 2], ours: &[Outcome; 2], statement: &Statement) -> Option<String> {
+    let ([their_description, their_answer], [our_description, our_answer]) = (theirs, ours);
     let ordered = corpus::is_ordered(&statement.sql);
     // One side may refuse at once what the other refuses when it plans or runs: the client of a simple query sees the same.
     let same_refusal = |early: &Outcome, late: &Outcome| match (early, late) {
         (Ok(early), Ok(late)) => early.error.is_some() && early.error == late.error,
         _ => false,
     };
-    if same_refusal(&our_description, &their_answer) || same_refusal(&their_description, &our_answer) {
-        return difference(&their_answer, &our_answer, ordered);
+    if same_refusal(our_description, their_answer) || same_refusal(their_description, our_answer) {
+        return difference(their_answer, our_answer, ordered);
     }
-    difference(&their_description, &our_description, true)
+    difference(their_description, our_description, true)
         .map(|report| format!("   when described:\n{report}"))
-        .or_else(|| difference(&their_answer, &our_answer, ordered))
+        .or_else(|| difference(their_answer, our_answer, ordered))
 }

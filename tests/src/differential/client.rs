@@ -17,26 +17,32 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const AHEAD_BYTES_MAX: usize = 32 << 10;
 
 /// An error response: the fields that are compared.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ServerError {
     pub sqlstate: String,
     pub message: String,
 }
 
 /// A result column as `RowDescription` tells it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Column {
     pub name: String,
     pub type_oid: u32,
 }
 
 /// What a statement answered; `None` in a row is NULL.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
 pub struct Answer {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub parameters: Vec<u32>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub columns: Vec<Column>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rows: Vec<Vec<Option<String>>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<ServerError>,
     /// Transaction state after the statement: `I`, `T` or `E`.
     pub state: u8,

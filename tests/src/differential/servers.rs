@@ -41,8 +41,9 @@ fn wait_until_ready(port: u16, name: &str, mut alive: impl FnMut() -> anyhow::Re
     bail!("{name} did not come up on port {port}: {last}")
 }
 
-/// A private PostgreSQL 15.
+/// A private PostgreSQL.
 pub struct Postgres {
+    programs: std::path::PathBuf,
     directory: TempDir,
     pub port: u16,
 }
@@ -54,19 +55,33 @@ impl Postgres {
             Path::new(POSTGRES_BIN).join("initdb").exists(),
             "PostgreSQL 15 is needed for the differential test and is not in {POSTGRES_BIN}: install postgresql-15 (scripts/test does)"
         );
+        Self::start_from(Path::new(POSTGRES_BIN))
+    }
+
+    /// The same with the programs of another release.
+    pub fn start_from(programs: &Path) -> anyhow::Result<Self> {
         let directory = tempfile::Builder::new().prefix("meridian-differential-pg").tempdir()?;
         if is_root() {
             run(Command::new("chown").arg("postgres").arg(directory.path()))?;
         }
-        let postgres = Self { directory, port: free_port()? };
+        let postgres = Self { programs: programs.to_owned(), directory, port: free_port()? };
         let data = postgres.data();
-        run(program("initdb").args(["-D", &data, "-U", USER, "--locale=C.UTF-8", "--encoding=UTF8", "--auth=trust", "--no-sync"]))?;
+        run(program(programs, "initdb").args([
+            "-D",
+            &data,
+            "-U",
+            USER,
+            "--locale=C.UTF-8",
+            "--encoding=UTF8",
+            "--auth=trust",
+            "--no-sync",
+        ]))?;
         let options = format!(
             "-p {} -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off -c TimeZone=UTC -c log_timezone=UTC",
             postgres.port
         );
         let log = postgres.directory.path().join("log");
-        run(program("pg_ctl").args(["-D", &data, "-w", "-o", &options, "-l", &log.to_string_lossy(), "start"]))?;
+        run(program(programs, "pg_ctl").args(["-D", &data, "-w", "-o", &options, "-l", &log.to_string_lossy(), "start"]))?;
         let mut client = Client::connect(postgres.port, USER, "postgres")?;
         client.simple(&format!("CREATE DATABASE {DATABASE}"))?;
         wait_until_ready(postgres.port, "PostgreSQL", || Ok(()))?;
@@ -80,13 +95,13 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        let _ = run(program("pg_ctl").args(["-D", &self.data(), "-m", "immediate", "stop"]));
+        let _ = run(program(&self.programs, "pg_ctl").args(["-D", &self.data(), "-m", "immediate", "stop"]));
     }
 }
 
 /// A PostgreSQL program, as user postgres when the test runs as root (PostgreSQL refuses to run as root).
-fn program(name: &str) -> Command {
-    let path = Path::new(POSTGRES_BIN).join(name);
+fn program(directory: &Path, name: &str) -> Command {
+    let path = directory.join(name);
     let mut command = if is_root() {
         let mut command = Command::new("runuser");
         command.args(["-u", "postgres", "--"]).arg(path);

@@ -1,0 +1,105 @@
+//! `tests/differential/pg18/*.sql`: SQL and catalogs that PostgreSQL 15 lacks, compared with the recorded answers of PostgreSQL 18.
+//!
+//! Debian 12 has no PostgreSQL 18, so its answers are kept beside each file, one line for a statement.
+//! `RECORD_FROM=DIR`, with the directory of its `initdb`, writes them again before the comparison.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use meridian_tests::differential::client::Client;
+use meridian_tests::differential::compare::Outcome;
+use meridian_tests::differential::corpus;
+use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER};
+use tokio_postgres::NoTls;
+
+use super::{Side, Tally, compare, database_options, files};
+
+/// A checksum of a statement, with its description and its result.
+type Recorded = (u32, [Outcome; 2]);
+
+#[test]
+fn meridian_answers_as_postgresql_18() -> Result<()> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("differential/pg18");
+    let only = std::env::var("DIFFERENTIAL_ONLY").ok();
+    let postgres = std::env::var_os("RECORD_FROM").map(|bin| Postgres::start_from(Path::new(&bin))).transpose()?;
+    let meridian = Meridian::start()?;
+    let set = Client::connect(meridian.port, USER, DATABASE)?.simple("ALTER SYSTEM SET postgresql_version = 18")?;
+    ensure!(set.error.is_none(), "{:?}", set.error);
+    let mut tally = Tally::default();
+    for file in files(&directory, "sql")? {
+        let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        if only.as_ref().is_some_and(|only| !only.split(',').any(|only| only == name)) {
+            continue;
+        }
+        let (text, answers) = (std::fs::read_to_string(&file)?, file.with_extension("jsonl"));
+        if let Some(postgres) = &postgres {
+            let lines: Result<Vec<String>, _> = run(postgres.port, &name, &text)?.iter().map(serde_json::to_string).collect();
+            std::fs::write(&answers, lines?.join("\n") + "\n")?;
+        }
+        let recorded = std::fs::read_to_string(&answers).with_context(|| format!("reading {}", answers.display()))?;
+        let theirs: Vec<Recorded> = recorded.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
+        let ours = run(meridian.port, &name, &text)?;
+        ensure!(theirs.iter().map(|one| one.0).eq(ours.iter().map(|one| one.0)), "{name}.sql has changed: record its answers again");
+        for ((statement, theirs), ours) in corpus::statements(&text).iter().zip(theirs).zip(ours) {
+            tally.statements += 1;
+            tally.count(compare(&theirs.1, &ours.1, statement), None, &format!("pg18/{name}.sql:{}: {}", statement.line, statement.sql));
+        }
+    }
+    ensure!(tally.failed == 0, "{} differences:\n{}", tally.failed, tally.failures);
+    ensure!(only.is_some() || tally.statements > 0, "no statements in {}", directory.display());
+    Ok(())
+}
+
+/// Runs a file in a new database.
+fn run(port: u16, name: &str, text: &str) -> Result<Vec<Recorded>> {
+    let database = format!("d_{name}");
+    let answer = Client::connect(port, USER, DATABASE)?.simple(&format!("CREATE DATABASE {database}{}", database_options(text)))?;
+    ensure!(answer.error.is_none(), "creating {database} on port {port}: {:?}", answer.error);
+    let mut side = Side { port, database, sessions: BTreeMap::new() };
+    Ok(corpus::statements(text).iter().map(|statement| (crc32fast::hash(statement.sql.as_bytes()), side.ask(statement))).collect())
+}
+
+#[test]
+fn a_view_keeps_the_catalog_columns_of_the_release_it_was_written_for() -> Result<()> {
+    let meridian = Meridian::start()?;
+    let mut client = Client::connect(meridian.port, USER, DATABASE)?;
+    let mut first_row = |sql: &str| -> Result<String> {
+        let answer = client.simple(sql)?;
+        ensure!(answer.error.is_none(), "{sql}: {:?}", answer.error);
+        Ok(answer.rows.first().into_iter().flatten().map(|value| value.as_deref().unwrap_or("NULL")).collect::<Vec<_>>().join(" "))
+    };
+    let column = "FROM pg_attribute WHERE attrelid = 't'::regclass AND attname = 'a'";
+    first_row(&format!("CREATE TABLE t (a int); CREATE MATERIALIZED VIEW of_15 AS SELECT attstattarget, attcacheoff {column}"))?;
+    assert_eq!(first_row("SELECT current_setting('server_version_num'), version() ^@ 'PostgreSQL 15.0'")?, "150000 t");
+    first_row(&format!("SET postgresql_version = 18; CREATE VIEW of_18 AS SELECT attstattarget, pg_typeof(attndims) {column}"))?;
+    assert_eq!(first_row("SELECT current_setting('server_version_num'), version() ^@ 'PostgreSQL 18.0'")?, "180000 t");
+    for release in [18, 15] {
+        first_row(&format!("SET postgresql_version = {release}; REFRESH MATERIALIZED VIEW of_15"))?;
+        assert_eq!(first_row("SELECT * FROM of_15, of_18")?, "-1 -1 NULL smallint", "read at {release}");
+        assert!(first_row("SELECT pg_get_viewdef('of_18')")?.contains("FROM pg_attribute"));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn transaction_timeout_ends_a_busy_and_an_idle_session() -> Result<()> {
+    let meridian = Meridian::start()?;
+    let url = format!("postgresql://{USER}@127.0.0.1:{}/{DATABASE}", meridian.port);
+    let (observer, connection) = tokio_postgres::connect(&url, NoTls).await?;
+    tokio::spawn(connection);
+    observer.batch_execute("CREATE TABLE t (a int)").await?;
+    for rest in ["SELECT pg_sleep(60)", "SELECT 1"] {
+        let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
+        let connection = tokio::spawn(connection);
+        let sql = format!("SET transaction_timeout = 300; BEGIN; INSERT INTO t VALUES (1); {rest}");
+        let error = match client.batch_execute(&sql).await {
+            Err(error) => Some(error),
+            Ok(()) => tokio::time::timeout(std::time::Duration::from_secs(60), connection).await??.err(),
+        };
+        assert_eq!(error.as_ref().and_then(|error| error.code()).map(|code| code.code()), Some("25P04"), "{rest}: {error:?}");
+        assert!(client.batch_execute("COMMIT").await.is_err());
+    }
+    assert!(observer.query("SELECT 1 FROM t", &[]).await?.is_empty());
+    Ok(())
+}
