@@ -152,18 +152,25 @@ async fn run(plan: &Plan, rows_max: usize, hashed: bool, row: &[Datum], cx: &mut
     cx.state.outer.pop();
     let mut rows = result?;
     if hashed && rows.len > 8 {
-        let mut set = value::DatumSet::default();
-        let mut has_null = false;
-        for datum in rows.datums.iter().step_by(rows.width.max(1)) {
-            if matches!(datum, Datum::Null) {
-                has_null = true;
-            } else {
-                set.insert(value::as_member(datum, plan.columns[0].ty));
-            }
-        }
-        rows.set = Some((set, has_null));
+        rows.set = Some(hash(&mut rows.datums, plan));
     }
     Ok(rows)
+}
+
+/// Builds [`SubRows::set`], and moves the rows that have a NULL to the front.
+fn hash(datums: &mut [Datum], plan: &Plan) -> (value::DatumSet, bool) {
+    let (mut set, mut with_null, width) = (value::DatumSet::default(), 0, plan.columns.len().max(1));
+    for start in (0..datums.len()).step_by(width) {
+        match &datums[start..start + width] {
+            row if row.iter().any(Datum::is_null) => {
+                (0..width).for_each(|column| datums.swap(with_null * width + column, start + column));
+                with_null += 1;
+            }
+            [one] => _ = set.insert(value::as_member(one, plan.columns[0].ty)),
+            row => _ = set.insert(value::row_as_member(row, plan.columns.iter().map(|column| column.ty))),
+        }
+    }
+    (set, with_null > 0)
 }
 
 /// Runs a plan and keeps at most `rows_max` rows.

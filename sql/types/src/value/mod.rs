@@ -78,6 +78,11 @@ pub fn as_member(datum: &Datum, ty: DataType) -> Datum {
     }
 }
 
+/// [`as_member`] for a row of several values.
+pub fn row_as_member(row: &[Datum], types: impl IntoIterator<Item = DataType>) -> Datum {
+    Datum::Record(row.iter().zip(types).map(|(datum, ty)| as_member(datum, ty)).collect())
+}
+
 /// Distinct rows with numbers in order of arrival.
 #[derive(Debug, Default)]
 pub struct KeyMap {

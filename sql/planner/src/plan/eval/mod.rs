@@ -65,7 +65,7 @@ pub struct SubRows {
     pub datums: Vec<Datum>,
     /// How many.
     pub len: usize,
-    /// For `= ANY` over many rows: the first column's values by hash, and whether a NULL is among them.
+    /// For `= ANY` over many rows: the rows without NULL by hash, and whether there are others. Of rows with several columns, the others come first.
     pub set: Option<(value::DatumSet, bool)>,
 }
 

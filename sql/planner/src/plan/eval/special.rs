@@ -235,8 +235,7 @@ pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum
             SubqueryKind::Exists => 1,
             _ => usize::MAX,
         };
-        let hashed = !correlated
-            && matches!(kind, SubqueryKind::AnyAll { function, all: false, .. } if is_equality(function.0.oid, function.0.name));
+        let hashed = !correlated && is_hashable(kind, plan.columns.len());
         return cx.suspend(Pending::Subquery { slot, plan: plan.clone(), correlated: *correlated, rows_max, hashed });
     };
     match kind {
@@ -256,8 +255,15 @@ pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum
             }
         }
         SubqueryKind::RowIn { left, functions } => {
-            let left = left.iter().map(|e| eval(e, row, cx)).collect::<Result<Vec<_>>>()?;
-            row_in(&left, functions.iter().map(|f| f.0), &rows, cx)
+            let values = left.iter().map(|e| eval(e, row, cx)).collect::<Result<Vec<_>>>()?;
+            let mut candidates = rows.len;
+            if let Some((set, _)) = rows.set.as_ref().filter(|_| rows.width > 1 && !values.iter().any(Datum::is_null)) {
+                if set.contains(&value::row_as_member(&values, left.iter().map(Expr::ty))) {
+                    return Ok(Datum::Bool(true));
+                }
+                candidates = rows.datums.chunks(rows.width).take_while(|row| row.iter().any(Datum::is_null)).count();
+            }
+            row_in(&values, functions.iter().map(|f| f.0), &rows, candidates, cx)
         }
         SubqueryKind::Array { element } => {
             let values = rows.datums.iter().step_by(rows.width.max(1)).cloned().collect::<Vec<_>>();
@@ -266,6 +272,15 @@ pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum
                 None => array_from(values, *element, false),
             }
         }
+    }
+}
+
+/// Whether the rows of a subquery with this many columns can be probed by hash.
+fn is_hashable(kind: &SubqueryKind, width: usize) -> bool {
+    match kind {
+        SubqueryKind::AnyAll { function, all: false, .. } => width == 1 && is_equality(function.0.oid, function.0.name),
+        SubqueryKind::RowIn { functions, .. } => width == functions.len() && functions.iter().all(|f| is_equality(f.0.oid, f.0.name)),
+        _ => false,
     }
 }
 
@@ -289,15 +304,16 @@ fn member(left: &Datum, set: &value::DatumSet, has_null: bool, len: usize) -> Da
     }
 }
 
-/// `(a, b) IN (query)`: true if a row equals in all columns, NULL if one might.
+/// `(a, b) IN (query)`: true if a row equals in all columns, NULL if one might. Only the first `candidates` rows are compared.
 fn row_in(
     left: &[Datum],
     functions: impl Iterator<Item = &'static FunctionDef> + Clone,
     rows: &SubRows,
+    candidates: usize,
     cx: &mut EvalCx<'_>,
 ) -> Result<Datum> {
     let mut unknown = false;
-    for index in 0..rows.len {
+    for index in 0..candidates {
         let right = &rows.datums[index * rows.width..(index + 1) * rows.width];
         let (mut equal, mut null) = (true, false);
         for ((a, b), function) in left.iter().zip(right).zip(functions.clone()) {
