@@ -196,6 +196,10 @@ impl LoginRuleSource for LoginPolicy {
         let wrong = |line, error| UserMapping { line, error: Some(error), ..UserMapping::default() };
         lines_now(self.files.maps.as_deref(), maps::read, Mapping::shown, wrong)
     }
+
+    fn file_names(&self) -> [Option<String>; 2] {
+        [&self.files.rules, &self.files.maps].map(|path| path.as_ref().map(|path| path.display().to_string()))
+    }
 }
 
 /// The lines of a file as it is at this moment, wrong ones included.

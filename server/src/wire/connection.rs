@@ -279,7 +279,7 @@ pub fn tell_parameters(io: &mut ClientIo, session: &mut Session) {
 
 /// Tells the client, unless the client is what was lost.
 fn report(io: &mut ClientIo, error: &SqlError) -> Result<()> {
-    if matches!(error.code, SqlState::CONNECTION_FAILURE | SqlState::ADMIN_SHUTDOWN) {
+    if matches!(error.code, SqlState::CONNECTION_FAILURE | SqlState::ADMIN_SHUTDOWN | SqlState::TRANSACTION_TIMEOUT) {
         return Err(error.clone());
     }
     let encoding = io.encoding();

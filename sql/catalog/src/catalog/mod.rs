@@ -63,6 +63,7 @@ pub mod snapshot;
 pub mod statistics;
 pub mod store;
 pub mod system;
+pub mod system_18;
 pub mod table_locks;
 pub mod temporary;
 pub mod terms;

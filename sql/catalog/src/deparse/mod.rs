@@ -22,6 +22,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::functions::quote_ident;
 use crate::grammar::ast_extensions::{ExprNode, FrameEnd};
+use crate::types::release::Release;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed, parse_text, to_text};
 use crate::value::neutral_session;
 use scope::Scope;
@@ -193,6 +194,9 @@ impl Printer<'_> {
                 // A column around a subquery may be out of its sight: then the name means the whole row of a relation.
                 let may_be_row = |scope: &Scope<'_>| matches!(parts, [name] if scope.relation(&name.value).is_some()) && !scope.owns(parts);
                 match self.scope.map(|scope| scope.find(parts).filter(|_| !may_be_row(scope))) {
+                    Some(Some((_, column))) if Release::is_18() && self.scope.is_some_and(Scope::has_one_relation) => {
+                        atom(quote_ident(&column.shown))
+                    }
                     Some(Some((Some(table), column))) => atom(format!("{}.{}", quote_ident(table), quote_ident(&column.shown))),
                     Some(Some((None, column))) => atom(quote_ident(&column.shown)),
                     Some(None) => self.as_written(expr),

@@ -130,6 +130,16 @@ impl<'s> Scope<'s> {
         merged.or_else(|| columns.find(|c| c.1.name == column.value)).or_else(|| self.outer?.find(parts))
     }
 
+    /// Whether this is an outermost query with one relation. PostgreSQL 18 prints its columns without the relation's name.
+    pub fn has_one_relation(&self) -> bool {
+        self.relations.len() == 1 && self.is_outermost()
+    }
+
+    fn is_outermost(&self) -> bool {
+        // A scope without relations only holds the queries of WITH.
+        self.outer.is_none_or(|outer| outer.relations.is_empty() && outer.outer.is_none())
+    }
+
     /// Whether a name is a column of this query, as opposed to one around it.
     pub fn owns(&self, parts: &[Ident]) -> bool {
         let Some((_, found)) = self.find(parts) else { return false };

@@ -63,7 +63,7 @@ fn readers(system: &str) -> Option<&'static [Oid]> {
         | "pg_largeobject"
         | "pg_user_mapping" => &[],
         "pg_file_settings" | "pg_hba_file_rules" | "pg_ident_file_mappings" | "pg_config" => &[],
-        "pg_backend_memory_contexts" | "pg_shmem_allocations" => &[predefined::READ_ALL_STATS],
+        "pg_aios" | "pg_backend_memory_contexts" | "pg_shmem_allocations" | "pg_shmem_allocations_numa" => &[predefined::READ_ALL_STATS],
         _ => return None,
     })
 }

@@ -55,6 +55,11 @@ pub trait SystemTables: Send + Sync {
         catalog: &Arc<CatalogSnapshot>,
         session: &SessionView,
     ) -> Result<Vec<Vec<Datum>>>;
+
+    /// Appends to such rows the columns that only PostgreSQL 18 has ([`crate::catalog::system_18`]).
+    fn add_columns_of_18(&self, table: &str, _rows: &mut [Vec<Datum>], _: &Arc<CatalogSnapshot>, _: &SessionView) -> Result<()> {
+        Err(crate::error::SqlError::unsupported(format!("{table} of PostgreSQL 18")))
+    }
 }
 
 /// Functions with a body of `FunctionBody::Executor` that are not sequences: implemented by the session.

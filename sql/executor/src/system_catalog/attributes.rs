@@ -9,6 +9,7 @@ use super::view::{has_default, shown_columns, shown_indexes};
 use crate::catalog::advice::ColumnAdvice;
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
+use crate::catalog::system_18;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 use crate::value;
 
@@ -168,6 +169,9 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
     let granted = cx.view.catalog.databases.get(&cx.view.database).map(|database| &database.system_columns);
     for relation in cx.system_relations() {
         for (((name, ty), not_null), number) in relation.columns.iter().zip(&relation.not_null).zip(1..) {
+            // Privileges are stored by a column's position in the rows that are produced.
+            let layout = system_18::layout_of(relation.name).filter(|layout| std::ptr::eq(&layout.relation, relation));
+            let stored = layout.map_or(number, |layout| layout.positions[number as usize - 1] as u32 + 1);
             let attribute = Attribute {
                 relation: relation.oid,
                 name,
@@ -184,7 +188,7 @@ fn pg_attribute(cx: &Cx<'_>) -> Vec<Row> {
                 target: -1,
                 inherited: 0,
                 local: true,
-                acl: granted.and_then(|granted| granted.get(&(relation.oid, number))).map_or(Datum::Null, |items| cx.view.acl(items)),
+                acl: granted.and_then(|granted| granted.get(&(relation.oid, stored))).map_or(Datum::Null, |items| cx.view.acl(items)),
                 advice: ColumnAdvice::default(),
                 options: &[],
             };

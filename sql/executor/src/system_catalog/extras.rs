@@ -184,6 +184,10 @@ pub trait SystemExtras: Send + Sync {
     }
     /// Prepared statements of the session that asks (`pg_backend_pid()`).
     fn prepared_statements(&self, pid: i32) -> Vec<PreparedStatement>;
+    /// The types of the result columns of one of them; `None` if it returns no rows.
+    fn result_types(&self, _pid: i32, _statement: &str) -> Option<Vec<DataType>> {
+        None
+    }
     /// Open cursors of the session that asks.
     fn cursors(&self, pid: i32) -> Vec<Cursor>;
     /// The rules for logins, if this node has any.

@@ -9,7 +9,9 @@ use super::cells::Row;
 use super::shown;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::system::known;
-pub use crate::catalog::system::{SystemRelation, relation_by_oid, relation_named, relations};
+#[cfg(test)]
+pub use crate::catalog::system::relations;
+pub use crate::catalog::system::{SystemRelation, relation_by_oid, relation_named};
 use crate::functions::SessionView;
 use crate::types::{DataType, Datum, NO_TYPMOD, parse_text};
 

@@ -49,6 +49,10 @@ pub trait LoginRuleSource: Send + Sync + std::fmt::Debug {
     fn rules(&self) -> Vec<LoginRule>;
     /// The file of maps, read now.
     fn mappings(&self) -> Vec<UserMapping>;
+    /// The paths of the file of rules and of the file of maps.
+    fn file_names(&self) -> [Option<String>; 2] {
+        [None, None]
+    }
 }
 
 /// Rows of the tables of this topic.

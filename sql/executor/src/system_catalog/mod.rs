@@ -21,10 +21,11 @@
 //!   gathered            what ANALYZE has found out about columns
 //!   asked shown         which relations a statement asks about; which of PostgreSQL's built-in objects there are
 //!   login_rules         pg_hba_file_rules, pg_ident_file_mappings
+//!   release_18          the columns and views that only PostgreSQL 18 has
 //!   extras              what only the session layer knows
 //!   cells               rows written as plain values
 //! ```
-//! Column lists, types and OIDs are PostgreSQL 15's. A table without rows is one whose feature does not exist here (publications, …), or that would
+//! Column lists, types and OIDs are PostgreSQL 15's; `release_18` appends to the rows. A table without rows is one whose feature does not exist here (publications, …), or that would
 //! show facts of a PostgreSQL server's files and processes.
 //! A table is made when it is read, of the relations that are asked about; the executor filters.
 
@@ -54,6 +55,7 @@ mod policies;
 mod privileges;
 mod query;
 mod relations;
+mod release_18;
 mod roles;
 mod routines;
 mod row_types;
@@ -83,6 +85,7 @@ use crate::catalog::descriptor::{
     MaterializedQuery, Oid, RelationDescriptor, RelationKind, SequenceDescriptor, TableDescriptor, ViewDescriptor,
 };
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::system_18;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::{Asked, SystemTables};
 use crate::functions::SessionView;
@@ -153,7 +156,7 @@ impl<'a> Cx<'a> {
 
     /// System relations that rows are wanted of.
     fn system_relations(&self) -> impl Iterator<Item = &'static SystemRelation> {
-        fixed::relations().iter().filter(|r| self.only.as_ref().is_none_or(|only| only.contains(&r.oid)))
+        system_18::visible_relations().into_iter().filter(|r| self.only.as_ref().is_none_or(|only| only.contains(&r.oid)))
     }
 }
 
@@ -263,6 +266,9 @@ fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
     if let Some(rows) = topics.iter().find_map(|topic| topic(cx, table)) {
         return Ok(rows);
     }
+    if let Some(rows) = release_18::new_view(table) {
+        return Ok(rows);
+    }
     match fixed::rows(table) {
         Some(rows) => Ok(rows.to_vec()),
         // What is left is about features that do not exist.
@@ -275,6 +281,10 @@ fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
 impl SystemTables for SystemCatalog {
     async fn rows(&self, table: &'static str, asked: &[Asked], catalog: &Arc<CatalogSnapshot>, session: &SessionView) -> Result<Vec<Row>> {
         self.table_rows(table, asked, catalog, session).await
+    }
+
+    fn add_columns_of_18(&self, table: &str, rows: &mut [Row], catalog: &Arc<CatalogSnapshot>, session: &SessionView) -> Result<()> {
+        release_18::add_columns(&Cx::new(catalog, session, &*self.extras), table, rows)
     }
 }
 

@@ -325,7 +325,7 @@ impl QueryPrinter<'_> {
             Some(ast::Distinct::On(keys)) => {
                 let key = |key: &Expr| {
                     let meant = meant(key, &own, &items, scope, false)?;
-                    self.print(scope, |printer| printer.sorted(meant))
+                    self.sort_key(meant, names, &items, scope)
                 };
                 format!(" DISTINCT ON ({})", keys.iter().map(key).collect::<Option<Vec<_>>>()?.join(", "))
             }
@@ -365,11 +365,23 @@ impl QueryPrinter<'_> {
             let ast::OrderByKind::Expressions(keys) = &order.kind else { return None };
             let key = |key: &ast::OrderByExpr| {
                 let meant = meant(&key.expr, &own, &items, scope, false)?;
-                Some(self.print(scope, |printer| printer.sorted(meant))? + &direction(&key.options)?)
+                Some(self.sort_key(meant, names, &items, scope)? + &direction(&key.options)?)
             };
             out += &format!("\n  ORDER BY {}", keys.iter().map(key).collect::<Option<Vec<_>>>()?.join(", "));
         }
         Some(out + &self.limit(query, scope)?)
+    }
+
+    /// A key of ORDER BY or DISTINCT ON. A column keeps its relation's name if its own would mean another result column.
+    fn sort_key(&self, key: &Expr, names: &[String], items: &[Expr], scope: &Scope<'_>) -> Option<String> {
+        let found = |expr: &Expr| scope.find(column_parts(expr)?);
+        if let Some((Some(relation), column)) = found(key).filter(|_| scope.has_one_relation()) {
+            let is_other = |item: &Expr| found(item).is_none_or(|(_, other)| !std::ptr::eq(other, column));
+            if names.iter().zip(items).any(|(name, item)| *name == column.shown && is_other(item)) {
+                return Some(format!("{}.{}", quote_ident(relation), quote_ident(&column.shown)));
+            }
+        }
+        self.print(scope, |printer| printer.sorted(key))
     }
 
     fn group_by(&self, group_by: &GroupByExpr, names: &[String], items: &[Expr], scope: &Scope<'_>) -> Option<String> {

@@ -8,6 +8,7 @@ use super::query::QueryPrinter;
 use super::view::{Class, shown_columns};
 use crate::catalog::descriptor::{ColumnDescriptor, Oid};
 use crate::catalog::pinned::{self, PinnedRelation, keeps_old_names};
+use crate::catalog::{system, system_18};
 use crate::deparse::Printer;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::functions::{FunctionBody, functions_named, quote_ident, select_common_type};
@@ -130,7 +131,8 @@ impl QueryPrinter<'_> {
 
     /// The relation that a name in FROM means.
     fn oid_of(&self, name: &ast::ObjectName) -> Option<Oid> {
-        pinned::relation_oid(name).or_else(|| self.view.find(&name.to_string()))
+        let parts = name.0[usize::from(system_18::is_marked(name))..].to_vec();
+        pinned::relation_oid(name).or_else(|| self.view.find(&ast::ObjectName(parts).to_string()))
     }
 
     /// Name and columns of a table, a view or a query of WITH.
@@ -143,7 +145,11 @@ impl QueryPrinter<'_> {
         let class = self.view.class(self.oid_of(name)?)?;
         let columns = match class {
             Class::Relation(r) => shown_columns(r).into_iter().map(|c| ScopeColumn::new(c.name, Some(c.ty))).collect(),
-            Class::System(r) => r.columns.iter().map(|(name, ty)| ScopeColumn::new(*name, Some(*ty))).collect(),
+            Class::System(r) => {
+                let marked = system_18::layout_of(r.name).filter(|_| system_18::is_marked(name)).map(|layout| &layout.relation);
+                let written_for = marked.or_else(|| system::relation_named(r.name))?;
+                written_for.columns.iter().map(|(name, ty)| ScopeColumn::new(*name, Some(*ty))).collect()
+            }
             Class::Index(..) => return None,
         };
         Some((class.name().to_owned(), columns))

@@ -38,13 +38,18 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 /// A row that begins with these cells: the other counters are zero.
 fn counted(table: &str, mut row: Row) -> Row {
     let columns = fixed::relation_named(table).map_or(&[][..], |r| r.columns);
-    row.extend(columns.iter().skip(row.len()).map(|(_, ty)| match *ty {
+    row.extend(columns.iter().skip(row.len()).map(|(_, ty)| uncounted(*ty)));
+    row
+}
+
+/// The value of a counter or a time that is not kept.
+pub(super) fn uncounted(ty: DataType) -> Datum {
+    match ty {
         DataType::INT8 => Datum::Int8(0),
         DataType::INT4 => Datum::Int4(0),
         DataType::FLOAT8 => Datum::Float8(0.0),
         _ => Datum::Null,
-    }));
-    row
+    }
 }
 
 fn tables(cx: &Cx<'_>, table: &str) -> Vec<Row> {

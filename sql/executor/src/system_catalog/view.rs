@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 pub use crate::catalog::constraint::{Constraint, constraints, shown_indexes};
 use crate::catalog::descriptor::*;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::system_18;
 use crate::catalog::types::TypeKind;
 use crate::catalog::uses;
 use crate::deparse::scope::Scope;
@@ -17,7 +18,7 @@ pub use crate::types::split_name;
 use crate::types::{DataType, NO_TYPMOD};
 use crate::value::neutral_session;
 
-use super::fixed::{self, SystemRelation};
+use super::fixed::SystemRelation;
 use super::partitions::Shown;
 use super::toast;
 
@@ -208,7 +209,7 @@ impl View {
     /// The relation that an OID is of: itself, or the table of an index, constraint or trigger.
     pub fn owner(&self, oid: Oid) -> Option<Oid> {
         if oid < FIRST_USER_OID {
-            return fixed::relation_by_oid(oid).map(|r| r.oid);
+            return system_18::visible_by_oid(oid).map(|r| r.oid);
         }
         if self.catalog.relations.contains_key(&oid) {
             return Some(oid);
@@ -232,14 +233,14 @@ impl View {
 
     /// Adds the relations of a name in any schema, and the tables of indexes of that name.
     pub fn relations_named(&self, name: &str, found: &mut BTreeSet<Oid>) {
-        found.extend(fixed::relation_named(name).map(|r| r.oid).or_else(|| self.table_of_toast_named(name)));
+        found.extend(system_18::visible_named(name).map(|r| r.oid).or_else(|| self.table_of_toast_named(name)));
         let schemas = self.catalog.schemas.values().filter(|s| s.database == self.database);
         found.extend(schemas.filter_map(|s| self.catalog.by_name.find(s.id, name).copied()));
     }
 
     /// Adds the relations of some schemas.
     pub fn relations_in(&self, is_wanted: impl Fn(Oid) -> bool, found: &mut BTreeSet<Oid>) {
-        found.extend(fixed::relations().iter().filter(|r| is_wanted(r.schema)).map(|r| r.oid));
+        found.extend(system_18::visible_relations().into_iter().filter(|r| is_wanted(r.schema)).map(|r| r.oid));
         let wants_toast = is_wanted(toast::SCHEMA.0);
         found.extend(self.relations().filter(|r| is_wanted(r.schema) || (wants_toast && toast::oid(r).is_some())).map(|r| r.id));
     }
@@ -247,7 +248,7 @@ impl View {
     /// What an OID of `pg_class` is, in this database.
     pub fn class(&self, oid: Oid) -> Option<Class<'_>> {
         if oid < FIRST_USER_OID {
-            return fixed::relation_by_oid(oid).map(Class::System);
+            return system_18::visible_by_oid(oid).map(Class::System);
         }
         if let Some(relation) = self.catalog.relations.get(&oid) {
             return (relation.database == self.database).then_some(Class::Relation(self.shown(relation)));
@@ -261,7 +262,7 @@ impl View {
     pub fn class_named(&self, schema: &str, name: &str) -> Option<Oid> {
         let schema = self.catalog.schema_named(self.database, schema)?;
         if matches!(schema, PG_CATALOG_OID | INFORMATION_SCHEMA_OID) {
-            return fixed::relation_named(name).filter(|r| r.schema == schema).map(|r| r.oid);
+            return system_18::visible_named(name).filter(|r| r.schema == schema).map(|r| r.oid);
         }
         let Some(owner) = self.catalog.by_name.get(&(schema, name.to_owned())) else {
             // A composite type is in `pg_class` too.

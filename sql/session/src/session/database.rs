@@ -151,6 +151,8 @@ pub(super) struct SessionDetails {
     /// Its settings, as of their last change.
     pub settings: Arc<Mutex<Settings>>,
     pub tls: Option<Tls>,
+    /// The result columns of its named prepared statements. It may still have some that were deallocated.
+    pub result_types: BTreeMap<String, Option<Vec<crate::types::DataType>>>,
 }
 
 /// SQL on one gateway.

@@ -71,6 +71,8 @@ pub struct Environment {
     pub names: Mutex<Option<Names>>,
     /// The same for whoever meets a type that a user has made.
     pub types: Seen,
+    /// `transaction_timeout`; `None`: off.
+    pub(super) transaction_timeout: Option<std::time::Duration>,
     encoding: Arc<ClientEncoding>,
     told: ReportedSettings,
 }
@@ -107,6 +109,7 @@ impl Environment {
             temporary_schema: None,
             names: Mutex::default(),
             types: Seen::default(),
+            transaction_timeout: None,
             encoding: Arc::default(),
             told: ReportedSettings::default(),
         };
@@ -151,6 +154,7 @@ impl Environment {
         self.types.set_release(view.release());
         self.view = Arc::new(view);
         self.functions.lock_timeout = self.settings.ready().lock_timeout;
+        self.transaction_timeout = self.settings.transaction_timeout();
         self.encoding.set(self.settings.ready().encoding);
     }
 

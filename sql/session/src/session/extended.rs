@@ -105,6 +105,15 @@ impl Session {
             let row = PreparedStatement { name: name.to_owned(), statement: text.to_owned(), prepared, parameters, from_sql };
             entry.prepared.insert(name.to_owned(), row);
         }
+        if !name.is_empty()
+            && let Some(details) = self.db.roster.details.lock().get_mut(&self.pid)
+        {
+            if details.result_types.len() > 2 * self.statements.len() {
+                details.result_types.retain(|name, _| self.statements.contains_key(name));
+            }
+            let fields = statement.planned.lock().as_ref().and_then(|planned| planned.fields.clone());
+            details.result_types.insert(name.to_owned(), fields.map(|fields| fields.iter().map(|field| field.ty).collect()));
+        }
         self.statements.insert(name.to_owned(), Arc::new(statement));
         Ok(())
     }

@@ -57,6 +57,7 @@ impl SystemExtras for Extras {
     fn settings(&self) -> Vec<SettingInfo> {
         // As in PostgreSQL, SHOW has the session's identity and `pg_settings` does not.
         let listed = settings::listed().iter().filter(|def| !matches!(def.name, "is_superuser" | "role" | "session_authorization"));
+        let listed = listed.filter(|def| settings::is_listed(def.name));
         listed.map(|def| def.info()).collect()
     }
 
@@ -105,6 +106,10 @@ impl SystemExtras for Extras {
             prepared.statement = redact::redacted(&prepared.statement).into_owned();
         }
         all
+    }
+
+    fn result_types(&self, pid: i32, statement: &str) -> Option<Vec<crate::types::DataType>> {
+        self.roster.details.lock().get(&pid)?.result_types.get(statement)?.clone()
     }
 
     fn cursors(&self, pid: i32) -> Vec<Cursor> {

@@ -82,6 +82,7 @@ mod show;
 mod simple;
 mod statistics;
 mod temporary;
+mod timeouts;
 mod transaction;
 mod triggers;
 pub mod upkeep;
@@ -143,6 +144,7 @@ pub struct Session {
     statements: BTreeMap<String, Arc<Statement>>,
     portals: BTreeMap<String, Portal>,
     cancel: CancelToken,
+    deadlines: timeouts::Deadlines,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
     /// `deadlock_timeout` as the key-value layer knows it.
@@ -219,7 +221,10 @@ impl Session {
             cancel: cancel.clone(),
         };
         db.sessions.lock().insert(pid, entry);
-        db.roster.details.lock().insert(pid, database::SessionDetails { settings: env.functions.settings.clone(), tls: None });
+        db.roster
+            .details
+            .lock()
+            .insert(pid, database::SessionDetails { settings: env.functions.settings.clone(), tls: None, result_types: BTreeMap::new() });
         cancel.attach();
         Ok(Session {
             db,
@@ -229,6 +234,7 @@ impl Session {
             txn: None,
             temporary: Temporary::default(),
             with_temporary: None,
+            deadlines: Default::default(),
             settings_at_begin: None,
             local_settings: BTreeMap::new(),
             statements: BTreeMap::new(),
@@ -258,7 +264,7 @@ impl Session {
     pub fn idle_timeout(&self) -> Option<Duration> {
         match self.status() {
             TransactionStatus::Idle => self.env.settings.ready().idle_session_timeout,
-            _ => self.env.settings.ready().idle_in_transaction_timeout,
+            _ => self.env.settings.ready().idle_in_transaction_timeout.into_iter().chain(self.transaction_time_left()).min(),
         }
     }
 
@@ -266,6 +272,7 @@ impl Session {
     pub fn idle_timeout_error(&self) -> SqlError {
         match self.status() {
             TransactionStatus::Idle => SqlError::new(SqlState::of("57P05"), "terminating connection due to idle-session timeout"),
+            _ if self.is_out_of_transaction_time() => timeouts::transaction_timed_out(),
             _ => {
                 let message = "terminating connection due to idle-in-transaction timeout";
                 SqlError::new(SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, message)
@@ -337,12 +344,6 @@ impl Session {
             (entry.active, entry.transaction_started) = (true, Some(transaction));
             entry.changed = Instant::now();
         }
-    }
-
-    /// `statement_timeout` begins to run.
-    fn start_timeout(&mut self) {
-        let limit = self.env.settings.ready().statement_timeout;
-        self.cancel.set_deadline(limit.map(|limit| tokio::time::Instant::now() + limit));
     }
 
     /// A statement has ended.

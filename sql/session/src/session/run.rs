@@ -665,6 +665,7 @@ impl Session {
         // A leaseholder on this node abandons the reads of a cancelled statement. The client is told of the cancellation.
         let is_abandoned = matches!(error.kv(), Some(KvError::Unavailable(_)));
         let error = self.cancel.check().err().filter(|_| is_abandoned).unwrap_or(error);
+        let error = self.with_transaction_timeout(error);
         let catalog = self.txn.as_ref().and_then(|t| t.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
         let error = redact_row_values(super::conflict::explain(error, &catalog), &catalog, self.database, self.env.role);
         match self.newer_catalog() {

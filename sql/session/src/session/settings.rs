@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-pub use advice::{ADVICE, is_advice};
+pub use advice::{ADVICE, is_advice, is_listed};
 pub use identity::{Identity, Role};
 pub use presets::PRESETS;
 pub use privileged::must_be_allowed;
@@ -288,6 +288,7 @@ pub const SETTINGS: &[Setting] = &[
     s("transaction_deferrable", "off", Kind::Bool, "Accepted for compatibility: read-only transactions never fail to serialize."),
     s("transaction_isolation", "serializable", ISOLATION, "Isolation level of the open transaction."),
     s("transaction_read_only", "off", Kind::Bool, "If on, the open transaction cannot write."),
+    s("transaction_timeout", "0", Kind::Millis, "Ends a session whose transaction has been open this long."),
     s("transform_null_equals", "off", Kind::Fixed, "Reads \"expr = NULL\" as \"expr IS NULL\"."),
     s(
         "work_mem",
@@ -475,6 +476,11 @@ impl Settings {
     /// What every statement looks at.
     pub fn ready(&self) -> &Ready {
         &self.ready
+    }
+
+    /// `transaction_timeout`; `None`: off.
+    pub fn transaction_timeout(&self) -> Option<Duration> {
+        self.values.get("transaction_timeout").and_then(|value| millis(value)).filter(|ms| *ms > 0).map(Duration::from_millis)
     }
 
     /// Tells whether these are the settings that were looked at before.

@@ -103,7 +103,7 @@ impl Session {
             }
             front::Session::ShowAll => {
                 sink.begin(&show_all_fields()).await?;
-                for (name, value) in self.env.settings.all() {
+                for (name, value) in self.env.settings.all().into_iter().filter(|(name, _)| super::settings::is_listed(name)) {
                     let about = settings::definition(&name).map_or("", |d| d.about);
                     sink.rows(&[text(&name), text(&value), text(about)], self.io()).await?;
                 }

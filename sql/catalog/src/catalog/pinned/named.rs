@@ -18,6 +18,7 @@ use super::{PinnedRelation, PresentColumn, columns, identifier};
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::partition::as_table;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::system_18;
 use crate::front::{Statement, parse_one};
 
 /// Replaces the pinned relations of a tree by their present names.
@@ -119,6 +120,10 @@ impl Naming<'_> {
                 self.join(table_with_joins, exact || alias.is_some());
             } else if let Some(pinned) = PinnedRelation::of(factor) {
                 self.relation(factor, &pinned, exact);
+            } else if let TableFactor::Table { name, .. } = factor
+                && system_18::is_marked(name)
+            {
+                name.0.remove(0);
             }
         }
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::basic::mismatch;
+use crate::catalog::{system, system_18};
 use crate::error::Result;
 use crate::exec::batch::{BATCH_ROWS, RowBatch};
 use crate::exec::context::ExecContext;
@@ -62,7 +63,13 @@ impl Operator for SystemScan {
                 false => cx.functions.catalog_to_scan(&cx.catalog),
             };
             let (system, session) = (cx.system.clone(), cx.session.clone());
-            let rows = cx.cancel.run(system.rows(table, &asked, &catalog, &session)).await??;
+            let width_in_15 = system::relation_named(table).map_or(0, |relation| relation.columns.len());
+            let reads_18 = system_18::layout_of(table).is_some() && columns.iter().any(|column| *column >= width_in_15);
+            asked.retain(|asked| !reads_18 || asked.column < width_in_15);
+            let mut rows = cx.cancel.run(system.rows(table, &asked, &catalog, &session)).await??;
+            if reads_18 {
+                system.add_columns_of_18(table, &mut rows, &catalog, &session)?;
+            }
             self.rows = Some(rows.into_iter());
         }
         let mut batch = RowBatch::new(columns.len());

@@ -13,6 +13,7 @@ use super::scope::{CteEntry, Found, RelEntry, RelKind, Scope, ScopeCol, idents, 
 use super::{Binder, MAX_VIEW_DEPTH, partition};
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned::{PinnedRelation, function};
+use crate::catalog::system_18;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::sample;
 use crate::grammar::ast_extensions::Sample;
@@ -430,7 +431,9 @@ impl Binder<'_> {
         let mut cols = Vec::new();
         let mut ids = Vec::new();
         let first = self.cols.len();
-        for (n, (name, ty)) in table.columns.iter().enumerate() {
+        let layout = system_18::layout_of(table.name).filter(|layout| layout.relation.columns == table.columns);
+        for (at, (name, ty)) in table.columns.iter().enumerate() {
+            let n = layout.map_or(at, |layout| layout.positions[at]);
             let id = self.column(*name, *ty, -1);
             self.cols[id].origin = (table.oid != 0).then_some((table.oid, n as i16 + 1));
             ids.push((id, n));

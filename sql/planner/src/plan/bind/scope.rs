@@ -11,11 +11,13 @@ use super::whole_row::{Presence, RecordFields};
 use crate::catalog::descriptor::ROWID_NAME;
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned::relation_oid;
+use crate::catalog::system_18;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::SystemTable;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::plan::node::{AggregateCall, SortKey, WindowCall};
+use crate::types::release::Release;
 use crate::types::{DataType, Datum};
 
 /// A column as a name finds it.
@@ -193,8 +195,11 @@ impl Binder<'_> {
     }
 
     fn in_schema(&self, schema: Oid, schema_name: &str, name: &str) -> Option<Found> {
+        // In a stored definition a plain name has the columns of 15.
+        let is_written = self.finds_routines && self.view_depth == 0;
+        let find = if is_written && Release::is_18() { system_18::find } else { self.cx.system };
         if matches!(schema, PG_CATALOG_OID | INFORMATION_SCHEMA_OID)
-            && let Some(table) = (self.cx.system)(schema_name, name)
+            && let Some(table) = find(schema_name, name)
         {
             return Some(Found::System(table, schema_name.to_owned()));
         }
@@ -215,6 +220,9 @@ impl Binder<'_> {
             [schema, relation] => {
                 self.must_use(&schema.value)?;
                 self.schema_relation(&schema.value, &relation.value)
+            }
+            [_, schema, relation] if system_18::is_marked(name) => {
+                system_18::find(&schema.value, &relation.value).map(|table| Found::System(table, schema.value.clone()))
             }
             [database, schema, relation] => {
                 if database.value != self.cx.session.database {

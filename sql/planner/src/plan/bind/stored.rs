@@ -11,6 +11,7 @@ use super::scope::{Found, RelEntry, RelKind, Scope, ScopeCol};
 use crate::catalog::collation::Order;
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned::{self, identifier};
+use crate::catalog::system_18;
 use crate::catalog::types::{DomainDescriptor, references};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Parsed, Source, Statement};
@@ -381,6 +382,10 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
             let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, parsed, &stored.source, tree, Box::default()))?;
             Ok(again.columns == shape.columns)
         })?;
+        if text.contains(&format!("\"{}\".", system_18::STORED_MARK)) && !pinned::is_active(cx.catalog) {
+            let error = SqlError::unsupported("storing a query over a catalog of PostgreSQL 18 during an upgrade");
+            return Err(error.hint("Finish the upgrade of the cluster first."));
+        }
         Ok(StoredQuery { text, ..shape })
     })
 }
@@ -422,16 +427,23 @@ fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Rec
     let source = Source::new("");
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, &source, &mut params);
+    binder.finds_routines = !recording.migrates;
     pinned::each_factor(statement, |factor| {
         let TableFactor::Table { name, args: None, .. } = factor else { return };
         let [.., ObjectNamePart::Identifier(last)] = &name.0[..] else { return };
         let is_named = recording.named_at.contains_key(&super::scope::name_span(name).start);
-        if is_named
-            && pinned::relation_oid(name).is_none()
-            && let Ok(Found::Relation(_, schema) | Found::System(_, schema)) = binder.relation(name)
-        {
-            *name = ObjectName::from(vec![identifier(&schema), identifier(&last.value)]);
+        if !is_named || pinned::relation_oid(name).is_some() {
+            return;
         }
+        let (mark, schema) = match binder.relation(name) {
+            Ok(Found::System(table, schema)) => {
+                let is_18 = system_18::layout_of(table.name).is_some_and(|layout| layout.relation.columns == table.columns);
+                (is_18.then(|| identifier(system_18::STORED_MARK)), schema)
+            }
+            Ok(Found::Relation(_, schema)) => (None, schema),
+            Err(_) => return,
+        };
+        *name = ObjectName::from(mark.into_iter().chain([identifier(&schema), identifier(&last.value)]).collect::<Vec<_>>());
     });
 }
 

@@ -538,6 +538,7 @@ impl Host for BlockHost<'_> {
         let mut next = self.session.new_transaction(false, &modes.unwrap_or_default());
         next.start_micros = self.session.env.now_micros(&self.session.db);
         self.session.txn = Some(next);
+        self.session.start_transaction_timeout();
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use crate::plan::bind::types::resolve;
 use crate::procedural::code::VariableType;
 use crate::procedural::{Declared, Types};
 use crate::types::own::attributes;
+use crate::types::release::Release;
 use crate::types::{DataType, NO_TYPMOD};
 
 /// The catalog, as a block sees it.
@@ -58,7 +59,8 @@ impl CatalogTypes {
     }
 
     fn row_in(&self, schema: &str, name: &str) -> Option<VariableType> {
-        if let Some(table) = crate::catalog::system::find(schema, name) {
+        let find = if Release::is_18() { crate::catalog::system_18::find } else { crate::catalog::system::find };
+        if let Some(table) = find(schema, name) {
             let field = |(name, ty): &(&str, DataType)| Field { name: (*name).to_owned(), ty: *ty, typmod: NO_TYPMOD };
             return Some(VariableType::Row(table.columns.iter().map(field).collect(), None));
         }

@@ -2,6 +2,7 @@
 //! a value is checked, kept and shown, and whoever sets one is told that it has no effect.
 
 use super::{Kind, Setting, s};
+use crate::types::release::Release;
 
 const PLANNER: &str = "Advice to PostgreSQL's planner; without effect here.";
 const MEMORY: &str = "Advice on PostgreSQL's memory and disks; without effect here.";
@@ -28,12 +29,15 @@ pub const ADVICE: &[Setting] = &[
     s("cpu_operator_cost", "0.0025", COST, PLANNER),
     s("cpu_tuple_cost", "0.01", COST, PLANNER),
     s("cursor_tuple_fraction", "0.1", Kind::Real(0.0, 1.0), PLANNER),
+    s("debug_parallel_query", "off", Kind::Enum(&["off", "on", "regress"]), PARALLEL),
     s("default_toast_compression", "pglz", Kind::Enum(&["pglz", "lz4"]), MEMORY),
     s("effective_cache_size", "524288", Kind::Blocks(1, COUNT), PLANNER),
     s("effective_io_concurrency", "1", Kind::Int(0, 1000), MEMORY),
     s("enable_async_append", "on", Kind::Bool, PLANNER),
     s("enable_bitmapscan", "on", Kind::Bool, PLANNER),
+    s("enable_distinct_reordering", "on", Kind::Bool, PLANNER),
     s("enable_gathermerge", "on", Kind::Bool, PLANNER),
+    s("enable_group_by_reordering", "on", Kind::Bool, PLANNER),
     s("enable_hashagg", "on", Kind::Bool, PLANNER),
     s("enable_hashjoin", "on", Kind::Bool, PLANNER),
     s("enable_incremental_sort", "on", Kind::Bool, PLANNER),
@@ -48,6 +52,8 @@ pub const ADVICE: &[Setting] = &[
     s("enable_partition_pruning", "on", Kind::Bool, PLANNER),
     s("enable_partitionwise_aggregate", "off", Kind::Bool, PLANNER),
     s("enable_partitionwise_join", "off", Kind::Bool, PLANNER),
+    s("enable_presorted_aggregate", "on", Kind::Bool, PLANNER),
+    s("enable_self_join_elimination", "on", Kind::Bool, PLANNER),
     s("enable_seqscan", "on", Kind::Bool, PLANNER),
     s("enable_sort", "on", Kind::Bool, PLANNER),
     s("enable_tidscan", "on", Kind::Bool, PLANNER),
@@ -58,6 +64,7 @@ pub const ADVICE: &[Setting] = &[
     s("gin_fuzzy_search_limit", "0", Kind::Int(0, COUNT), PLANNER),
     s("gin_pending_list_limit", "4096", Kind::Kibibytes(64, COUNT), MEMORY),
     s("hash_mem_multiplier", "2", Kind::Real(1.0, 1000.0), MEMORY),
+    s("io_combine_limit", "16", Kind::Blocks(1, 128), MEMORY),
     s("jit_above_cost", "100000", COST_OR_NEVER, PLANNER),
     s("jit_inline_above_cost", "500000", COST_OR_NEVER, PLANNER),
     s("jit_optimize_above_cost", "500000", COST_OR_NEVER, PLANNER),
@@ -65,6 +72,7 @@ pub const ADVICE: &[Setting] = &[
     s("log_duration", "off", Kind::Bool, LOG),
     s("log_error_verbosity", "default", Kind::Enum(&["terse", "default", "verbose"]), LOG),
     s("log_executor_stats", "off", Kind::Bool, LOG),
+    s("log_lock_failures", "off", Kind::Bool, LOG),
     s("log_lock_waits", "off", Kind::Bool, LOG),
     s("log_min_duration_statement", "-1", Kind::Int(-1, COUNT), LOG),
     s("log_min_error_statement", "error", LEVELS, LOG),
@@ -96,6 +104,7 @@ pub const ADVICE: &[Setting] = &[
     s("track_counts", "on", Kind::Bool, LOG),
     s("track_functions", "none", Kind::Enum(&["none", "pl", "all"]), LOG),
     s("track_io_timing", "off", Kind::Bool, LOG),
+    s("vacuum_buffer_usage_limit", "2048", Kind::Kibibytes(0, 16_777_216), UPKEEP),
     s("vacuum_cost_delay", "0", Kind::Millis, UPKEEP),
     s("vacuum_cost_limit", "200", Kind::Int(1, 10_000), UPKEEP),
     s("vacuum_cost_page_dirty", "20", POINTS, UPKEEP),
@@ -103,7 +112,26 @@ pub const ADVICE: &[Setting] = &[
     s("vacuum_cost_page_miss", "2", POINTS, UPKEEP),
     s("vacuum_freeze_min_age", "50000000", AGE, UPKEEP),
     s("vacuum_freeze_table_age", "150000000", AGE, UPKEEP),
+    s("vacuum_truncate", "on", Kind::Bool, UPKEEP),
 ];
+
+/// The advice that PostgreSQL 15 lacks. It can be set at every release.
+const SINCE_16: [&str; 9] = [
+    "debug_parallel_query",
+    "enable_distinct_reordering",
+    "enable_group_by_reordering",
+    "enable_presorted_aggregate",
+    "enable_self_join_elimination",
+    "io_combine_limit",
+    "log_lock_failures",
+    "vacuum_buffer_usage_limit",
+    "vacuum_truncate",
+];
+
+/// Whether `pg_settings` and SHOW ALL list a setting at the session's release.
+pub fn is_listed(name: &str) -> bool {
+    Release::is_18() || !SINCE_16.contains(&name)
+}
 
 /// Whether it is advice that nobody here takes.
 pub fn is_advice(name: &str) -> bool {

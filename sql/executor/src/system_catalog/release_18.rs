@@ -1,0 +1,96 @@
+//! The values of the columns that system relations have only in PostgreSQL 18 ([`crate::catalog::system_18`]).
+
+use super::cells::{Cell, Row, array};
+use super::{Cx, fixed};
+use crate::catalog::descriptor::Oid;
+use crate::catalog::system_18;
+use crate::error::{Result, SqlError};
+use crate::types::{DataType, Datum};
+use crate::value::hash_row;
+
+/// A row with the columns of 15.
+struct OldRow<'r> {
+    columns: &'static [(&'static str, DataType)],
+    cells: &'r [Datum],
+    /// How many rows without an `error` there are up to this one.
+    valid_so_far: i32,
+}
+
+impl OldRow<'_> {
+    fn get(&self, column: &str) -> &Datum {
+        self.columns.iter().position(|(name, _)| *name == column).and_then(|at| self.cells.get(at)).unwrap_or(&Datum::Null)
+    }
+
+    fn oid(&self, column: &str) -> Oid {
+        self.get(column).as_oid().unwrap_or(0)
+    }
+
+    fn small(&self, column: &str) -> Option<i16> {
+        if let Datum::Int4(number) = self.get(column) { i16::try_from(*number).ok() } else { None }
+    }
+}
+
+/// The rows of a view that 15 lacks, before [`add_columns`]. The others describe a PostgreSQL server's buffers and I/O workers, and have no rows.
+pub(super) fn new_view(table: &str) -> Option<Vec<Row>> {
+    system_18::layout_of(table).filter(|_| fixed::relation_named(table).is_none())?;
+    Some(if table == "pg_stat_checkpointer" { vec![vec![]] } else { vec![] })
+}
+
+/// Appends the added columns to the rows of a table.
+pub(super) fn add_columns(cx: &Cx<'_>, table: &str, rows: &mut [Row]) -> Result<()> {
+    let Some(layout) = system_18::layout_of(table) else { return Ok(()) };
+    let columns = fixed::relation_named(table).map_or(&[][..], |relation| relation.columns);
+    let mut valid_so_far = 0;
+    for row in rows {
+        crate::cancel::check()?;
+        row.resize(columns.len(), Datum::Null);
+        let mut old = OldRow { columns, cells: row, valid_so_far };
+        valid_so_far += i32::from(old.get("error").is_null());
+        old.valid_so_far = valid_so_far;
+        let added: Row = layout.added.iter().map(|(column, ty)| value(cx, table, column, *ty, &old)).collect::<Result<_>>()?;
+        row.extend(added);
+    }
+    Ok(())
+}
+
+fn value(cx: &Cx<'_>, table: &str, column: &str, ty: DataType, old: &OldRow<'_>) -> Result<Datum> {
+    let file = |at: usize| cx.extras.door().and_then(|source| source.file_names()[at].clone()).datum();
+    Ok(match (table, column) {
+        (_, "attndims" | "attinhcount" | "coninhcount") => old.small(column).datum(),
+        ("pg_attribute", "attstattarget") if *old.get("attisdropped") == Datum::Bool(true) => Datum::Null,
+        (_, "attstattarget" | "stxstattarget") => old.small(column).filter(|target| *target >= 0).datum(),
+        ("pg_class", "relallfrozen") => Datum::Int4(0),
+        ("pg_collation", "colllocale") => old.get("colliculocale").clone(),
+        ("pg_database", "datlocale") => old.get("daticulocale").clone(),
+        (_, "collicurules" | "daticurules") => Datum::Null,
+        ("pg_database", "dathasloginevt") | ("pg_stat_gssapi", "credentials_delegated") => Datum::Bool(false),
+        ("pg_constraint", _) => constraint(cx, column, old),
+        ("pg_auth_members", _) => membership(cx, column, old),
+        (_, "rule_number" | "map_number") => old.get("error").is_null().then_some(old.valid_so_far).datum(),
+        ("pg_hba_file_rules", "file_name") => file(0),
+        ("pg_ident_file_mappings", "file_name") => file(1),
+        ("pg_prepared_statements", "result_types") => {
+            let types = old.get("name").as_str().and_then(|name| cx.extras.result_types(cx.session.backend_pid, name));
+            types.map(|types| array(DataType::REGTYPE, types)).datum()
+        }
+        ("pg_stat_checkpointer", "stats_reset") => cx.extras.counting_since().map(Datum::TimestampTz).datum(),
+        // ANALYZE gathers no histograms of ranges.
+        ("pg_stats", _) => Datum::Null,
+        _ if table.starts_with("pg_stat_") => super::statistics::uncounted(ty),
+        _ => return Err(SqlError::internal(format!("column {table}.{column} has no value"))),
+    })
+}
+
+fn constraint(_cx: &Cx<'_>, column: &str, _old: &OldRow<'_>) -> Datum {
+    Datum::Bool(column == "conenforced")
+}
+
+fn membership(cx: &Cx<'_>, column: &str, old: &OldRow<'_>) -> Datum {
+    let member = cx.view.catalog.all_roles().find(|role| role.id == old.oid("member"));
+    match column {
+        // A membership has no OID of its own. This one is derived from its key, above the OIDs that are assigned.
+        "oid" => Datum::Oid(hash_row(&["roleid", "member", "grantor"].map(|key| old.get(key).clone()), 0) as u32 | 1 << 31),
+        "inherit_option" => Datum::Bool(member.is_some_and(|member| !member.no_inherit)),
+        _ => Datum::Bool(true),
+    }
+}

@@ -1,0 +1,34 @@
+-- The system relations have the columns of 18, and definitions are printed as it prints them.
+select c.relname, string_agg(attname, ' ' order by attnum) from pg_class c join pg_attribute on attrelid = c.oid and attnum > 0
+  where c.relname in ('pg_attribute', 'pg_class', 'pg_constraint', 'pg_database', 'pg_collation', 'pg_auth_members', 'pg_stat_io', 'pg_stat_checkpointer') group by 1 order by 1;
+create table t (id int primary key, a int[], gone int, b text check (b <> ''));
+alter table t drop gone, alter b set statistics 7;
+select attname, attnum, attndims, attinhcount, attstattarget from pg_attribute where attrelid = 't'::regclass and attnum > 0 order by attnum;
+select array_agg(key order by n) from pg_attribute a, json_each(to_json(a)) with ordinality as j (key, value, n) where attrelid = 't'::regclass and attname = 'b';
+select to_jsonb(a) ? 'attcacheoff', (a).attstattarget from pg_attribute a where attrelid = 't'::regclass and attname = 'b';
+select attcacheoff from pg_attribute;
+select conname, contype, conenforced, conperiod, coninhcount from pg_constraint where conrelid = 't'::regclass and contype <> 'n' order by 1;
+select relallfrozen, relname from pg_class where oid = 't'::regclass;
+select datlocale, daticurules, dathasloginevt from pg_database where datname = current_database();
+select colllocale, collicurules from pg_collation where collname = 'C';
+create role catalog_group;
+create role catalog_member noinherit in role catalog_group;
+select admin_option, inherit_option, set_option, oid <> 0 from pg_auth_members where member = 'catalog_member'::regrole;
+prepare with_rows (int) as select b, $1 + 1 from t;
+prepare without_rows as delete from t;
+select name, parameter_types, result_types from pg_prepared_statements where from_sql order by 1;
+select count(*), bool_and(num_timed >= 0) from pg_stat_checkpointer;
+select last_seq_scan, n_tup_newpage_upd from pg_stat_user_tables where false;
+select 'pg_stat_io'::regclass;
+select current_setting('server_version_num')::int / 10000, current_setting('transaction_timeout');
+create view single as select id, b as a, a as b from t where id > 1 order by t.b, id;
+create view grouped as select b, count(*) from t group by b having max(id) > 1;
+create view nested as select id from t where exists (select 1 from t u where u.id = t.id + 1);
+create view derived as select x from (select id as x from t) s;
+create view joined as select t.id, u.b from t join t u using (id);
+create view united as select id from t union select id + 1 from t;
+create view with_cte as with c as (select id from t) select id from c;
+create view over_catalog as select conname, conenforced from pg_constraint where conname = 't_b_check';
+select viewname, definition from pg_views where schemaname = 'public' order by 1;
+select * from over_catalog;
+do $$ declare c pg_constraint%rowtype; begin select * into c from pg_constraint where conname = 't_b_check'; assert c.conenforced and c.convalidated; end $$;
