@@ -111,7 +111,6 @@ select count(*) * 2 + sum(id) from e;
 select count(*) from (select 1 from e group by dept) q;
 select exists (select sum(sal) from e having sum(sal) > 1000000);
 select array_agg(array[id, sal] order by id) from e where id < 3;
-select any_value(1);
 select count(*) from e, e e2 where e.id = e2.id;
 select sum() within group (order by x) from (values (1)) v (x);
 select percentile_cont(0.5, 0.5) from (values (1)) v (x);

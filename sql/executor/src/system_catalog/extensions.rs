@@ -38,6 +38,9 @@ impl View {
 
     /// Whether this database has the built-in function with this OID, and its operators.
     pub fn has_function(&self, oid: Oid) -> bool {
+        if crate::functions::registry::is_newer_than_15(oid) {
+            return crate::types::release::Release::is_18();
+        }
         !needs_extension(oid) || extension_of(oid).is_some_and(|name| self.extension(name).is_some())
     }
 

@@ -150,6 +150,7 @@ impl CatalogLookup for Lookup {
         let maybe = |text: Option<String>| Ok(text.map_or(Datum::Null, Datum::text));
         let visible = |schema: Option<Oid>| Ok(schema.map_or(Datum::Null, |schema| Datum::Bool(self.view.is_in_path(schema))));
         Some(match name {
+            "type_with_modifier" => super::type_name::type_with_modifier(text(0)),
             "default_to_database_primary_region" => {
                 let database = self.view.catalog.databases.get(&self.view.database);
                 let regions = database.and_then(|database| database.regions.as_ref()).ok_or_else(without_regions);

@@ -66,6 +66,7 @@ mod tests;
 mod text_search;
 mod toast;
 mod triggers;
+mod type_name;
 mod types;
 mod updatable;
 mod user_types;

@@ -9,7 +9,8 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::routine::{Body, Language, Mode, Parameter, Routine, RoutineKind};
 use crate::deparse::string_constant;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::{functions_named, quote_ident};
+use crate::functions::quote_ident;
+use crate::functions::registry::hiding_functions_named;
 use crate::plan::bind::variadic_element;
 use crate::rights::ObjectKind;
 use crate::types::text_io::type_by_name;
@@ -53,7 +54,7 @@ impl View {
     pub fn is_routine_visible(&self, routine: &Routine) -> bool {
         let types = routine.input_types();
         let first = self.routines_in_path(&routine.name).find(|other| other.input_types() == types);
-        first.is_some_and(|first| first.id == routine.id) && functions_named(&routine.name).iter().all(|def| def.args != types)
+        first.is_some_and(|first| first.id == routine.id) && hiding_functions_named(&routine.name).iter().all(|def| def.args != types)
     }
 
     fn qualified_routine(&self, routine: &Routine) -> String {
@@ -64,7 +65,7 @@ impl View {
 
     /// The name in a call. It has the schema if a built-in function could be meant without.
     pub fn routine_call_name(&self, routine: &Routine) -> String {
-        let is_clear = self.is_routine_visible(routine) && functions_named(&routine.name).is_empty();
+        let is_clear = self.is_routine_visible(routine) && hiding_functions_named(&routine.name).is_empty();
         if is_clear { quote_ident(&routine.name) } else { self.qualified_routine(routine) }
     }
 
@@ -104,7 +105,7 @@ impl View {
         let types = split_types(types).into_iter().map(|ty| type_by_name(ty.trim())).collect::<Option<Vec<_>>>()?;
         let parts = split_name(name.trim())?;
         let mut found: Vec<&Routine> = match &parts[..] {
-            [name] if functions_named(name).iter().any(|def| !has_types || def.args == types) => return None,
+            [name] if hiding_functions_named(name).iter().any(|def| !has_types || def.args == types) => return None,
             [name] => self.routines_in_path(name).filter(|routine| self.is_routine_visible(routine)).collect(),
             [.., schema, name] => {
                 self.catalog.routines_named(self.catalog.schema_named(self.database, schema)?, name).iter().map(Arc::as_ref).collect()

@@ -16,7 +16,7 @@ fn zone(name: &str) -> Result<Zone> {
 }
 
 /// A zone as a call names it: an abbreviation is an offset, also where the database has a zone of that name.
-fn written(name: &str) -> &str {
+pub(super) fn written(name: &str) -> &str {
     match name.to_ascii_uppercase().as_str() {
         "CET" => "<CET>-01",
         "MET" => "<MET>-01",

@@ -30,6 +30,7 @@ mod network;
 mod numeric;
 pub mod order;
 mod partition;
+mod pg18;
 mod random;
 mod ranges;
 mod record_images;
@@ -55,6 +56,7 @@ use format::read_strictly;
 pub use json::JSON_RECORDS;
 pub use like::{like_escape, like_prefix};
 pub use partition::{has_partition_hash, hash_remainder};
+pub use pg18::UuidV7Sequence;
 pub use regexp::{like_regex, similar_to_regexp};
 pub use registry::{
     ComparisonKind, OperatorDef, all_functions, all_operators, extension_of, function_by_oid, functions_named, is_known_unsupported,
@@ -250,6 +252,7 @@ fn topics() -> Vec<&'static [args::Entry]> {
         search::VECTOR,
         hash::ENTRIES,
         partition::ENTRIES,
+        pg18::ENTRIES,
         shapes::POINTS,
         shapes::LINES,
         shapes::BOXES,

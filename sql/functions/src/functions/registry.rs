@@ -112,6 +112,8 @@ pub(super) struct Registry {
     operators_by_name: FxHashMap<&'static str, (usize, usize)>,
 }
 
+const PG18_SIGNATURES: &str = include_str!("data/pg18_proc.txt");
+
 static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::build);
 
 fn number(field: Option<&str>) -> u32 {
@@ -139,12 +141,13 @@ impl Registry {
         let mut functions = Vec::new();
         let mut outputs = FxHashMap::default();
         let mut unsupported: FxHashMap<&'static str, Vec<&'static [DataType]>> = FxHashMap::default();
-        let sources: [&'static str; 5] = [
+        let sources: [&'static str; 6] = [
             include_str!("data/pg_proc.txt"),
             include_str!("data/types_proc.txt"),
             include_str!("data/newer_proc.txt"),
             include_str!("data/extension_proc.txt"),
             include_str!("data/own_proc.txt"),
+            PG18_SIGNATURES,
         ];
         for line in sources.into_iter().flat_map(str::lines).filter(|l| !l.is_empty() && !l.starts_with('#')) {
             let mut fields = line.split(' ');
@@ -181,7 +184,7 @@ impl Registry {
                 body,
             });
         }
-        functions.sort_by(|a, b| a.name.cmp(b.name).then(a.oid.cmp(&b.oid)));
+        functions.sort_by_key(|f| (f.name, is_newer_than_15(f.oid), f.oid));
         let functions = leak(functions);
         let by_oid: FxHashMap<u32, usize> = functions.iter().enumerate().map(|(i, f)| (f.oid, i)).collect();
         let by_name = ranges(functions, |f| f.name);
@@ -269,6 +272,19 @@ pub fn functions_named(name: &str) -> &'static [FunctionDef] {
     // A function that needs an extension shares its name only with others of that extension.
     let installed = REGISTRY.by_name.get(name).filter(|(first, _)| is_installed(REGISTRY.functions[*first].oid));
     installed.map_or(&[], |(a, b)| &REGISTRY.functions[*a..*b])
+}
+
+/// Whether the function with this OID came with PostgreSQL 16, 17 or 18.
+pub fn is_newer_than_15(function: u32) -> bool {
+    static OIDS: LazyLock<Vec<u32>> =
+        LazyLock::new(|| PG18_SIGNATURES.lines().filter_map(|line| line.split(' ').next()?.parse().ok()).collect());
+    OIDS.contains(&function)
+}
+
+/// The overloads of a name that can hide a user's routine. Functions newer than PostgreSQL 15 never do, because applications define their own.
+pub fn hiding_functions_named(name: &str) -> &'static [FunctionDef] {
+    let all = functions_named(name);
+    &all[..all.partition_point(|function| !is_newer_than_15(function.oid))]
 }
 
 /// The function with an OID: how pushed-down programs name what they call.

@@ -195,6 +195,12 @@ impl Asking {
         self.functions.insert(function);
     }
 
+    /// A called function that PostgreSQL 15 lacks, if there is one.
+    pub fn newer_function(&self) -> Option<&'static str> {
+        let oid = self.functions.iter().find(|oid| crate::functions::registry::is_newer_than_15(**oid))?;
+        Some(function_by_oid(*oid)?.name)
+    }
+
     /// The functions of an inlined body are called.
     pub fn calls_of(&mut self, body: &Asking) {
         self.functions.extend(&body.functions);

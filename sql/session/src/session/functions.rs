@@ -19,7 +19,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::ExecutorFunctions;
-use crate::functions::{FunctionDef, SessionView};
+use crate::functions::{FunctionDef, SessionView, UuidV7Sequence};
 use crate::types::{DataType, Datum};
 
 /// What such functions are lent for one batch.
@@ -48,6 +48,8 @@ pub struct SessionFunctions {
     pub newer_catalog: Option<Arc<CatalogSnapshot>>,
     /// What the transaction lends while a batch is computed.
     pub(super) lent: Option<Lent>,
+    uuids: UuidV7Sequence,
+    uuid_rng: meridian_clock::Rng,
 }
 
 impl SessionFunctions {
@@ -69,6 +71,8 @@ impl SessionFunctions {
             lock_timeout: None,
             newer_catalog: None,
             lent: None,
+            uuids: UuidV7Sequence::default(),
+            uuid_rng: db.entropy.fork(&format!("uuids of session {pid}")).rng(),
         }
     }
 
@@ -214,6 +218,7 @@ impl ExecutorFunctions for SessionFunctions {
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {
         match (function.name, args) {
             ("clock_timestamp", []) => Ok(Datum::TimestampTz(super::environment::clock_micros(&self.db))),
+            ("uuidv7", []) => Ok(self.uuids.generate(super::environment::clock_micros(&self.db), &mut self.uuid_rng)),
             ("pg_sleep", [Datum::Float8(seconds)]) => {
                 let limit = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::from_secs(86_400 * 365));
                 self.show_wait(Some(("Timeout", "PgSleep")));

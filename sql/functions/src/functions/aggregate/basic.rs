@@ -122,6 +122,10 @@ fn min(types: &[DataType]) -> Box<dyn Accumulator> {
         blank_padded: types.first().is_some_and(|ty| ty.base() == DataType::BPCHAR),
     })
 }
+fn any_value(_: &[DataType]) -> Box<dyn Accumulator> {
+    Box::new(Fold { value: Datum::Null, combine: |first, _| Ok(first.clone()) })
+}
+
 fn bool_and(_: &[DataType]) -> Box<dyn Accumulator> {
     Box::new(Fold { value: Datum::Null, combine: |a, b| Ok(Datum::Bool(boolean(a)? && boolean(b)?)) })
 }
@@ -187,10 +191,12 @@ pub(super) const EXTREMES: &[Entry] = extremes!(
     "xid8" = XID8,
     "tid" = TID,
     "citext" = CITEXT,
-    "anyenum" = ANYENUM
+    "anyenum" = ANYENUM,
+    "bytea" = BYTEA
 );
 
 pub(super) const ENTRIES: &[Entry] = &[
+    agg("any_value(anyelement)", any_value, &[]),
     agg("count()", count, &[DataType::INT8]),
     agg("count(any)", count, &[DataType::INT8]),
     agg("bool_and(bool)", bool_and, &[DataType::BOOL]),

@@ -52,6 +52,12 @@ pub(super) fn is_syntax(name: &ast::ObjectName) -> bool {
     matches!(idents(name)[..], [name] if name.quote_style.is_none() && is_keyword(&name.value))
 }
 
+/// Whether a user's routine may stand in for a built-in aggregate that PostgreSQL 15 lacks.
+fn may_precede_built_in(candidates: &Candidates, name: &str) -> bool {
+    let takes_bytea = |routine: &Routine| routine.parameters.iter().any(|parameter| parameter.ty == DataType::BYTEA);
+    name == "any_value" || (matches!(name, "min" | "max") && candidates.routines.iter().any(|(_, routine)| takes_bytea(routine)))
+}
+
 fn is_ordered_set(aggregate: &str) -> bool {
     matches!(aggregate, "mode" | "percentile_cont" | "percentile_disc")
 }
@@ -89,6 +95,13 @@ impl Binder<'_> {
         let span = name_span(&f.name);
         let name = idents(&f.name).last().map_or("", |name| name.value.as_str());
         let built_in = functions_named(name).first().filter(|_| candidates.includes_built_in).map(kind_of);
+        if built_in == Some(Kind::Aggregate) && may_precede_built_in(candidates, name) {
+            let only_users = Candidates { name: candidates.name.clone(), routines: candidates.routines.clone(), includes_built_in: false };
+            match self.function_among(&only_users, f) {
+                Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => {}
+                outcome => return outcome,
+            }
+        }
         if matches!(built_in, Some(Kind::Aggregate | Kind::Window)) {
             match self.built_in_function(f) {
                 Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => {}

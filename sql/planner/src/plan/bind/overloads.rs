@@ -180,6 +180,10 @@ impl Binder<'_> {
         if candidates.includes_built_in && given.names.iter().all(Option::is_none) {
             let system = self.cx.session.search_path.iter().position(|schema| schema == "pg_catalog").unwrap_or(0);
             for (def, types, packs) in built_in_signatures(&first.name, given.types.len(), given.variadic) {
+                // A newer built-in function is left for calls that no routine of a user takes.
+                if crate::functions::registry::is_newer_than_15(def.oid) {
+                    continue;
+                }
                 let is_added = def.oid >= FIRST_ADDED_FUNCTION || extension_of(def.oid).is_some();
                 all.push(Signature { found: None, types, rank: (if is_added { usize::MAX } else { system }, packs) });
             }

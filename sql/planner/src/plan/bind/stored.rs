@@ -306,7 +306,17 @@ pub(super) fn bind_scalar(
         (None, Purpose::CopyFilter) => binder.boolean(bound, "WHERE", sqlparser::ast::Spanned::span(expr))?,
         (None, _) => binder.settle(bound)?,
     };
+    if manner == Manner::Recorded {
+        check_known_to_all_nodes(&binder)?;
+    }
     Ok((bound, binder.recording.take()))
+}
+
+/// Refuses to store a definition that a node of cluster version 7 could not bind.
+fn check_known_to_all_nodes(binder: &Binder<'_>) -> Result<()> {
+    let Some(name) = binder.asked.newer_function().filter(|_| !pinned::is_active(binder.cx.catalog)) else { return Ok(()) };
+    let error = SqlError::unsupported(format!("{name}() in a stored definition before cluster version 8"));
+    Err(error.hint("Finish the upgrade of the cluster first."))
 }
 
 /// A check of a domain. `VALUE` has the collation of the base type, not the domain's own.
@@ -414,6 +424,7 @@ fn bind_query(
     binder.finds_routines = !recording.migrates;
     binder.recording = Some(recording);
     let bound = binder.statement(query)?;
+    check_known_to_all_nodes(&binder)?;
     // Names that occur twice are left to the caller, whose column list may rename them.
     let columns = bound.output.iter().map(|(id, name)| (name.clone(), binder.cols[*id].ty, binder.cols[*id].typmod)).collect();
     let mut depends_on = std::mem::take(&mut binder.relations);
