@@ -1,43 +1,108 @@
--- When an expression is computed, and how often.
--- Sequence functions at several levels of a statement take turns, row by row.
-create table ticket (id serial, seen bigint);
-insert into ticket (seen) values (0);
-insert into ticket (seen) select currval('ticket_id_seq') from generate_series(1, 3) returning *;
-insert into ticket (seen) select lastval() from generate_series(1, 3) g order by g desc returning *;
-insert into ticket (seen) select nextval('ticket_id_seq') from generate_series(1, 3) limit 2 returning *;
-insert into ticket (seen) select g from generate_series(1, 3) g where nextval('ticket_id_seq') > 0 returning *;
-insert into ticket (seen) select currval('ticket_id_seq') union all select currval('ticket_id_seq') returning *;
-insert into ticket (seen) select x from (values (nextval('ticket_id_seq')), (nextval('ticket_id_seq'))) v (x) returning *;
-insert into ticket (seen) select currval('ticket_id_seq') from generate_series(1, 1100);
-select count(*) from ticket where seen = id - 1;
-create sequence q;
-select x, currval('q') from (select nextval('q') x from generate_series(1, 3)) s;
-select currval('q') from generate_series(1, 3) where nextval('q') > 0;
--- Equal volatile keys of windows have one value.
-select g, sum(g) over (partition by nextval('q')), count(*) over (partition by nextval('q') order by g) from generate_series(1, 3) g;
-select nextval('q'), nextval('q') + 0, count(*) over (order by nextval('q')) from generate_series(1, 3);
-select sum(nextval('q')) over (partition by nextval('q') order by nextval('q')) from generate_series(1, 3) order by nextval('q');
-select currval('q');
--- A subquery's columns are computed for the rows that a join keeps.
-create table attribute (id int, value text);
-create table numeric_attribute (id int primary key, least int);
-insert into attribute values (1, '1'), (2, 'x'), (3, '30');
-insert into numeric_attribute values (1, 0), (3, 50), (4, 0);
-create view number as select id, value::int as n from attribute;
-select n from number join numeric_attribute using (id);
-select a.id, n from numeric_attribute a left join number using (id);
-select n from number s join numeric_attribute a on a.id = s.id and s.n > a.least;
-select n from number join numeric_attribute a using (id) join numeric_attribute b using (id) order by n desc limit 1;
-select sum(n) from number where id in (select id from numeric_attribute);
-select n from number s where not exists (select from (values (2)) v (id) where v.id = s.id);
-select sum(n) filter (where id <> 2), max(case when id <> 2 then n end) from number;
-select case when a.id is not null then n end from number left join numeric_attribute a using (id);
-select n from (select id, 1 / (id - 2) as n from attribute) s join numeric_attribute using (id);
-select a.id, n from numeric_attribute a left join (select id, coalesce(sqrt(id), 0) as n from attribute) s using (id);
-select a.id, s.id, n from numeric_attribute a full join (select id, id * 2 as n from attribute) s on a.id = s.id;
-select n, m from (select id, id * 2 as n from attribute) s, lateral (select n + 1 as m offset 0) l;
-update numeric_attribute a set least = n from number s where s.id = a.id returning a.*;
--- Dates and timestamps outside of the other side's range have no partner.
-select count(*) from (values (date '5874897-01-01'), ('2020-01-01'), ('infinity')) x (v) join (values (timestamp '2020-01-01'), ('infinity')) y (v) using (v);
-select x.v, y.v from (values (date '5874897-01-01'), ('2020-01-01')) x (v) left join (values (timestamptz '2020-01-01'), ('infinity')) y (v) on x.v = y.v;
-select v from (values (date '5874897-01-01'), ('2020-01-01')) x (v) where not exists (select from (values (timestamp '2020-01-01'), ('2021-01-01')) y (w) where v = w);
+-- The order within a statement: settings, sequences, foreign key actions and triggers.
+create table tenant_row(id int primary key, tenant text);
+insert into tenant_row select g, (g % 3)::text from generate_series(1, 12) g;
+set app.tenant = '0';
+
+-- A setter with one row runs before the scans beside it.
+select id from tenant_row where tenant = current_setting('app.tenant') and (select set_config('app.tenant', '1', true)) is not null;
+select id from tenant_row, (select set_config('app.tenant', '2', true)) s where tenant = current_setting('app.tenant');
+with s as (select set_config('app.tenant', '1', true)) update tenant_row set tenant = tenant from s where tenant = current_setting('app.tenant') returning id;
+with s as (select set_config('app.tenant', '2', true)) delete from tenant_row using s where tenant = current_setting('app.tenant') and id > 6 returning id;
+
+-- A setter for each row.
+select current_setting('app.tenant') from (select set_config('app.tenant', g::text, true) from generate_series(1, 3) g) s;
+select x, n from (select set_config('app.tenant', g::text, true) x from generate_series(1, 3) g) s, lateral (select min(id) n from tenant_row where id = current_setting('app.tenant')::int and x is not null) l;
+create table written(id int, tenant text default current_setting('app.tenant'));
+insert into written(id) select set_config('app.tenant', g::text, true)::int from generate_series(1, 3) g returning *, current_setting('app.tenant');
+create sequence counter;
+update written set id = currval('counter') where nextval('counter') > 0 returning id;
+merge into written using generate_series(7, 9) g on id = g when not matched and nextval('counter') > 0 then insert values (currval('counter'));
+select id from written;
+
+-- Cursors see the settings of each fetch. WITH HOLD reads its rest at the commit.
+create table unchanged as select g as id, (g % 3)::text as tenant from generate_series(1, 12) g;
+create function written_count() returns bigint language sql volatile as 'select count(*) from written';
+begin;
+declare seen cursor for select id, current_setting('app.tenant') from unchanged where tenant = current_setting('app.tenant');
+declare held cursor with hold for select written_count();
+set local app.tenant = '1';
+fetch 1 from seen;
+set local app.tenant = '0';
+fetch 2 from seen;
+insert into written values (0);
+commit;
+delete from written;
+fetch all from held;
+close held;
+
+-- The trigger of one row can move the children of later rows.
+create table shelf(id int primary key);
+create table book(id int primary key, shelf int references shelf on delete cascade);
+insert into shelf values (1), (2), (3);
+insert into book values (1, 1), (2, 2);
+create function move_books() returns trigger language plpgsql as $$ begin update book set shelf = 3; return null; end $$;
+create trigger move_books after delete on shelf for each row execute function move_books();
+delete from shelf where id < 3;
+select * from book;
+
+-- NO ACTION is checked before deeper cascades, and after earlier ones of its level.
+create table top(id int primary key);
+create table middle(id int primary key, top int references top on delete cascade);
+create table bottom(middle int references middle on delete cascade, top int references top);
+insert into top values (1), (2);
+insert into middle values (1, 1);
+insert into bottom values (1, 1);
+delete from top;
+delete from bottom;
+create table twice(first int references top on delete cascade, second int references top);
+insert into twice values (1, 2);
+delete from top;
+
+-- Deferred triggers and keys take turns under SET CONSTRAINTS too.
+create table late(shelf int references shelf deferrable initially deferred);
+create table request(id int);
+create function add_shelf() returns trigger language plpgsql as $$ begin insert into shelf values (new.id); return null; end $$;
+create constraint trigger add_shelf after insert on request deferrable initially deferred for each row execute function add_shelf();
+begin;
+insert into request values (9);
+insert into late values (9);
+set constraints all immediate;
+commit;
+
+-- ATTACH keeps the orphans of a NOT VALID key.
+create table whole(k int, shelf int) partition by list (k);
+create table piece(k int, shelf int);
+insert into piece values (1, 77);
+alter table piece add foreign key (shelf) references shelf not valid;
+alter table whole attach partition piece for values in (1);
+select * from whole;
+
+-- A ctid does not find a later version of its row.
+create table kept as select ctid as row_id from tenant_row where id < 3;
+update tenant_row set tenant = 'moved' where id = 1;
+select id from tenant_row where ctid in (select row_id from kept);
+select id from tenant_row where ctid = any (array(select row_id from kept));
+select id from tenant_row, kept where tenant_row.ctid = row_id;
+with changed as (update tenant_row set tenant = 'again' where id = 1 returning ctid) insert into kept select * from changed;
+delete from tenant_row where ctid in (select row_id from kept) returning id;
+
+-- Clauses after parentheses join those inside.
+(select id from tenant_row limit 2) order by id desc;
+(select id from tenant_row order by id limit 3) offset 1;
+with recursive w(x) as (select 1 union all (with w as (select 5 x) select x + 1 from w)) select * from w limit 5;
+with recursive generate_series(x) as (select 1 union all select * from generate_series(2, 3)) select * from generate_series limit 6;
+
+-- A cast reaches the elements of an array before they get a common type.
+create domain integers as int[];
+select (array[16777217, 2.5::float4])::float8[], array[(array[16777217, 1::float4])]::int[], array[16777217, 1::float4]::integers;
+select '1'::xid is distinct from 1, '1'::xid is distinct from 2;
+create extension citext;
+select 'a'::citext ~<~ 'B', 'a'::citext ~>=~ 'B'::citext, 'a'::citext operator(pg_catalog.<) 'B';
+
+-- The optional checks of PL/pgSQL.
+set plpgsql.extra_errors = 'bogus';
+set plpgsql.extra_errors = 'all';
+do $$ declare x int; begin select 1, 2 into x; end $$;
+do $$ declare x int; begin select g into x from generate_series(1, 2) g; end $$;
+create function hides(x int) returns int language plpgsql as $$ declare x int; begin return 1; end $$;
+reset plpgsql.extra_errors;

@@ -96,6 +96,11 @@ impl RowBatch {
             self.datums.truncate(rows * self.width);
         }
     }
+    /// A copy of up to `count` rows, from the row `first` on.
+    pub(crate) fn part(&self, first: usize, count: usize) -> RowBatch {
+        let len = count.min(self.len - first);
+        RowBatch { width: self.width, len, datums: self.datums[first * self.width..][..len * self.width].to_vec() }
+    }
     /// Drops the first `rows` rows.
     pub fn skip(&mut self, rows: usize) {
         let rows = rows.min(self.len);

@@ -27,6 +27,7 @@ use super::relational::system_scan::Asked;
 use super::routine::{Borrowed, Returned, RoutineCall};
 use super::scan::bound::Bound;
 use super::sequence::Sequences;
+use super::setting_order::SettingOrder;
 use super::spill::SpillArea;
 use super::subquery::SubqueryState;
 use super::trigger::StatementTriggers;
@@ -181,6 +182,8 @@ pub struct ExecState {
     pub triggers: StatementTriggers,
     /// Whether other statements may run while it writes.
     pub reentry: Reentry,
+    /// When its settings can change.
+    pub setting_order: SettingOrder,
     /// The statement changes rows at one place only.
     pub writes_once: bool,
     /// The rows that it has changed, of tables that it reaches at several places.

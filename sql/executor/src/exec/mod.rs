@@ -4,6 +4,7 @@
 //!   context        what an execution is lent and what it remembers; hooks to system tables, session functions, the binder
 //!   batch memory spill                   rows in bulk, limits, rows on disk
 //!   settle         what is the same for every row, computed once
+//!   setting_order  set_config and SET between the rows of a statement
 //!   subquery       expressions with subqueries: the asynchronous driver of the evaluator (`plan::eval`)
 //!   columns        rows by column: values by type, expressions and joins over thousands of rows at a time
 //!   program        scan programs: filter, projection and partial aggregates as bytes, run at the leaseholder
@@ -39,6 +40,7 @@ pub mod relational;
 pub mod routine;
 pub mod scan;
 pub mod sequence;
+pub mod setting_order;
 mod settle;
 mod sizes;
 pub mod snapshot;
@@ -71,6 +73,7 @@ use crate::{cancel, value};
 use columns::{Batch, Rest};
 use dml::reentry::Reentry;
 use dml::written_rows::WrittenRows;
+use setting_order::SettingOrder;
 use spill::RowStore;
 
 /// The state of one plan node in one execution.
@@ -166,13 +169,16 @@ pub fn open(plan: &Arc<Plan>) -> Execution {
 pub fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
     let writers = walk::writers(plan);
     let stats = analyze.then(Default::default);
-    let reentry = if writers == 0 { Reentry::default() } else { Reentry::of(plan) };
+    let setting_order = SettingOrder::of(plan);
+    let mut reentry = if writers == 0 { Reentry::default() } else { Reentry::of(plan) };
+    reentry.is_possible |= writers > 0 && setting_order.is_interleaved;
     let written = match writers {
         0 => WrittenRows::default(),
         _ if reentry.is_possible => WrittenRows::of_tables(&reentry.tables),
         _ => WrittenRows::of(plan),
     };
-    let state = ExecState { stats, written, reentry, writes_once: writers == 1, only_reads: writers == 0, ..ExecState::default() };
+    let state =
+        ExecState { stats, written, reentry, setting_order, writes_once: writers == 1, only_reads: writers == 0, ..ExecState::default() };
     Execution { plan: plan.clone(), root: open_node(plan, analyze), state, writes: writers > 0, begun: false, finished: None, done: false }
 }
 
@@ -197,6 +203,7 @@ impl Execution {
         // Figures are kept by nodes of the plan that was opened.
         if !std::mem::replace(&mut self.begun, true)
             && self.state.stats.is_none()
+            && !self.state.setting_order.is_cursor
             && let Some(settled) = settle::settled(&self.plan, cx)
         {
             self.plan = settled;
@@ -256,6 +263,11 @@ impl Execution {
     /// Declares that this transaction will not read what the statement loads.
     pub fn leave_unread(&mut self) {
         self.state.unread = true;
+    }
+
+    /// Declares that other statements may change the settings between its batches.
+    pub fn follow_settings(&mut self) {
+        self.state.setting_order.is_cursor = true;
     }
 
     /// Declares that the statement is part of a schema change, and fires no trigger.
@@ -330,6 +342,7 @@ fn open_operator(plan: &Plan, analyze: bool, single_rows: bool) -> Box<dyn Opera
         Node::Delete(delete) => Box::new(dml::delete::DeleteOperator::new(open(&delete.source), delete)),
         Node::Merge(merge) => Box::new(dml::merge::MergeOperator::new(open(&merge.source))),
     };
+    let operator = setting_order::wrap(plan, operator);
     let operator = if single_rows && !passes_single_rows { Box::new(row_by_row::RowByRow::new(operator)) } else { operator };
     let operator = if plan.guarantees.is_some() { Box::new(guarantees::Checked::new(operator)) } else { operator };
     if analyze { Box::new(basic::Instrumented::new(operator)) } else { operator }

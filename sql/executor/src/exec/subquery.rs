@@ -134,6 +134,7 @@ async fn subquery_rows(
         .chain(rounds)
         .collect();
     if state.reusable
+        && !(correlated && cx.state.setting_order.can_change())
         && let Some((last, rows)) = &state.last
         && value::identical_rows(last, &reads)
     {

@@ -140,7 +140,8 @@ impl Running {
             || is_view(relation)
             || events.iter().any(|event| relation.triggers.may_change_rows(*event))
             || sequence::is_used_in(parts.returning);
-        let interleaves = calls_volatile(parts.source) || (sees_sequences && uses_sequences(parts.source));
+        let interleaves =
+            calls_volatile(parts.source) || cx.state.setting_order.is_interleaved || (sees_sequences && uses_sequences(parts.source));
         let index_expressions =
             if matches!(plan.node, Node::Delete(_)) { delete::index_expressions(relation, cx)? } else { Arc::default() };
         let wanted = if interleaves { 1 } else { u64::MAX };

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use meridian_txn::api::{Columns, Get, Isolation, LockStrength, LockWait, Locking};
 
 use super::{
-    BATCH_KEYS, Check, ForeignKey, ParentChange, children, is_check, is_enforced, note_delete, referencing, still_referenced, values_of,
+    BATCH_KEYS, Check, ForeignKey, ParentChange, check_no_children, children, is_check, is_enforced, note_delete, referencing,
+    still_referenced, values_of,
 };
 use crate::catalog::descriptor::{
     ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, RelationDescriptor, TableDescriptor,
 };
 use crate::catalog::partition::with_rows;
 use crate::catalog::trigger::TriggerEvent;
-use crate::error::Result;
+use crate::error::{Result, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::reentry::refuse_if_batched;
 use crate::exec::dml::row_writer::{RowWriter, UpdatedBy};
@@ -34,20 +35,63 @@ pub fn run<'a>(changes: Vec<ParentChange>, cx: &'a mut ExecContext<'_>) -> Pin<B
     Box::pin(run_all(changes, cx))
 }
 
+/// Which of a foreign key's reactions run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// NO ACTION and RESTRICT.
+    Checks,
+    /// The others.
+    Actions,
+    All,
+}
+
+impl Pass {
+    fn includes(self, action: ReferentialAction) -> bool {
+        self == Pass::All || (self == Pass::Checks) == is_check(action)
+    }
+}
+
+/// PostgreSQL goes row by row, and through the keys in the order of their creation. That order matters only if a check fails before the actions.
 async fn run_all(changes: Vec<ParentChange>, cx: &mut ExecContext<'_>) -> Result<()> {
+    if changes.len() > 1 {
+        match run_pass(&changes, Pass::Checks, cx).await {
+            Ok(()) => return run_pass(&changes, Pass::Actions, cx).await,
+            Err(error) if error.code == SqlState::FOREIGN_KEY_VIOLATION => {}
+            Err(error) => return Err(error),
+        }
+    }
+    for change in changes.chunks(1) {
+        cx.cancel.go_on().await?;
+        run_pass(change, Pass::All, cx).await?;
+    }
+    Ok(())
+}
+
+async fn run_pass(changes: &[ParentChange], pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut parents: Vec<Arc<RelationDescriptor>> = Vec::new();
-    for change in &changes {
+    for change in changes {
         if !parents.iter().any(|p| p.id == change.parent.id) {
             parents.push(change.parent.clone());
         }
     }
     for parent in parents {
-        let of_parent: Vec<&ParentChange> = changes.iter().filter(|c| c.parent.id == parent.id).collect();
-        for key in referencing(&parent, cx)? {
+        let mut keys = referencing(&parent, cx)?;
+        keys.sort_by_key(|key| key.descriptor().map_or(0, |descriptor| descriptor.oid));
+        for key in keys {
+            let ForeignKeyDescriptor { on_delete, on_update, .. } = *key.descriptor()?;
+            let is_due = |c: &&ParentChange| c.parent.id == parent.id && pass.includes(if c.new.is_some() { on_update } else { on_delete });
+            let due: Vec<&ParentChange> = changes.iter().filter(is_due).collect();
+            if due.is_empty() {
+                continue;
+            }
             let outer = cx.state.routine_role.replace(key.child.owner);
-            let outcome = run_key(&parent, &key, &of_parent, cx).await;
+            let outcome = run_key(&parent, &key, &due, cx).await;
             cx.state.routine_role = outer;
             outcome?;
+            if pass == Pass::All && !(is_check(on_delete) && is_check(on_update)) {
+                // The next check must see what this action has done.
+                cx.txn.begin_statement();
+            }
         }
     }
     Ok(())
@@ -159,6 +203,9 @@ async fn apply(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     if action == ReferentialAction::NoAction {
+        if !cx.deferred.puts_off(key.timing()) {
+            return check_no_children(key, &old, cx).await;
+        }
         cx.state.checks.checks.extend(old.into_iter().map(|values| Check::NoChildren { key: key.clone(), values }));
         return Ok(());
     }

@@ -3,7 +3,7 @@
 //! While a statement runs, its writes only leave notes: child rows whose parent must exist, parent keys that vanished. At the end of the
 //! statement the notes are worked off: actions (CASCADE, SET NULL, SET DEFAULT) first, round after round until they leave no more parent keys, then
 //! the checks. So rows of one statement may refer to each other in any order, as in PostgreSQL. A round whose rows have AFTER triggers is
-//! followed by its own checks and triggers, before the next round.
+//! followed by its own checks, and takes turns with those triggers row by row. NO ACTION and RESTRICT are checked in the round of their parent.
 //!
 //! * A child's check is a batched locking read (`KEY SHARE`) of the parent's unique key: it sees everything written so far and keeps the parent
 //!   there until commit ([`parents`]).
@@ -105,6 +105,8 @@ struct ParentChange {
     parent: Arc<RelationDescriptor>,
     old: Vec<Datum>,
     new: Option<Vec<Datum>>,
+    /// The number of the last trigger event that precedes its actions.
+    after_event: i64,
 }
 
 /// Notes of the statement that is running.
@@ -116,12 +118,21 @@ pub struct StatementChecks {
     known: regional::Known,
     /// Rounds of actions that have changed keys.
     rounds: usize,
+    /// The last of `changes` is that of the row that was written last.
+    is_last_row_changed: bool,
 }
 
 impl StatementChecks {
     /// Whether the statement has left no work.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty() && self.checks.is_empty() && self.parents.is_empty()
+    }
+
+    /// The actions of the row that was written last wait for this event of it.
+    pub(crate) fn put_actions_after(&mut self, event: i64) {
+        if let Some(change) = self.changes.last_mut().filter(|_| self.is_last_row_changed) {
+            change.after_event = event;
+        }
     }
 
     /// Whether parent keys have changed whose actions have not run.
@@ -186,7 +197,7 @@ impl DeferredChecks {
 /// Makes all deferred checks (`only_immediate`: those of constraints that are no longer deferred). Called before commit and by SET CONSTRAINTS … IMMEDIATE.
 pub async fn run_deferred(only_immediate: bool, cx: &mut ExecContext<'_>) -> Result<()> {
     while !cx.deferred.is_empty() {
-        if only_immediate || !cx.deferred.triggers.has_deferred() {
+        if !cx.deferred.triggers.has_deferred() {
             run_deferred_checks(only_immediate, cx).await?;
         } else {
             cx.txn.begin_statement();
@@ -211,26 +222,28 @@ async fn run_deferred_checks(only_immediate: bool, cx: &mut ExecContext<'_>) -> 
     checks.await
 }
 
-/// The deferred checks of a transaction that commits, which deferred triggers take turns with.
-#[derive(Default)]
+/// The deferred checks of a transaction, which deferred triggers take turns with.
 pub(crate) struct DueChecks {
     rest: imbl::Vector<Check>,
     made: usize,
+    is_commit: bool,
 }
 
 impl DueChecks {
-    pub fn take(cx: &mut ExecContext<'_>) -> Self {
-        DueChecks { rest: std::mem::take(&mut cx.deferred.checks), made: 0 }
+    pub fn take(is_commit: bool, cx: &mut ExecContext<'_>) -> Self {
+        DueChecks { rest: std::mem::take(&mut cx.deferred.checks), made: 0, is_commit }
     }
 
-    /// Makes those of the first `count` checks that are not made yet.
+    /// Makes those of the first `count` checks that are not made yet. Before the commit, those that are still deferred go back to the transaction.
     pub async fn make_first(&mut self, count: usize, cx: &mut ExecContext<'_>) -> Result<()> {
         let due = count.saturating_sub(self.made).min(self.rest.len());
         if due == 0 {
             return Ok(());
         }
         self.made += due;
-        let checks = self.rest.slice(..due).into_iter().collect();
+        let (checks, later): (Vec<Check>, Vec<Check>) =
+            self.rest.slice(..due).into_iter().partition(|check| self.is_commit || !cx.deferred.is_deferred(check));
+        cx.deferred.checks.extend(later);
         cx.txn.begin_statement();
         make_checks(checks, Parents::default(), true, cx).await
     }
@@ -239,6 +252,7 @@ impl DueChecks {
 /// Notes a new row.
 pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
+    cx.state.checks.is_last_row_changed = false;
     let mut partitions = RowPartitions::default();
     for (index, key) in table.foreign_keys.iter().enumerate() {
         if partitions.has_key(relation, row, key) {
@@ -292,7 +306,8 @@ fn note_child(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     let key = &table.foreign_keys[index];
-    if !is_enforced(key, relation, row, cx) {
+    // A schema change that copies rows keeps those that a NOT VALID key has let stay.
+    if !is_enforced(key, relation, row, cx) || cx.state.triggers.is_internal && !key.validated {
         return Ok(());
     }
     let value = |id: &u32| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null);
@@ -314,6 +329,7 @@ fn note_child(
 /// Notes a changed row.
 pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
+    cx.state.checks.is_last_row_changed = false;
     let (mut before, mut after) = (RowPartitions::default(), RowPartitions::default());
     for (index, key) in table.foreign_keys.iter().enumerate() {
         if !after.has_key(relation, new, key) {
@@ -337,11 +353,16 @@ pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Dat
             })
         });
         if moved {
-            let change = ParentChange { parent: relation.clone(), old: keys_of(table, old), new: Some(keys_of(table, new)) };
-            cx.state.checks.changes.push(change);
+            note_parent(relation, keys_of(table, old), Some(keys_of(table, new)), cx);
         }
     }
     Ok(())
+}
+
+fn note_parent(parent: &Arc<RelationDescriptor>, old: Vec<Datum>, new: Option<Vec<Datum>>, cx: &mut ExecContext<'_>) {
+    let after_event = cx.state.triggers.queued_events();
+    cx.state.checks.changes.push(ParentChange { parent: parent.clone(), old, new, after_event });
+    cx.state.checks.is_last_row_changed = true;
 }
 
 /// Of a parent that changes only keys are asked about, and a statement may have millions of them.
@@ -356,8 +377,9 @@ pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut E
     if let Some(log) = cx.functions.key_changes() {
         log.note(relation, old, None);
     }
+    cx.state.checks.is_last_row_changed = false;
     if !table.referenced_by.is_empty() {
-        cx.state.checks.changes.push(ParentChange { parent: relation.clone(), old: keys_of(table, old), new: None });
+        note_parent(relation, keys_of(table, old), None, cx);
     }
     Ok(())
 }
@@ -406,23 +428,45 @@ async fn finish_checks(cx: &mut ExecContext<'_>) -> Result<()> {
 
 /// Runs one round of actions: those of the parent keys that have changed so far.
 pub(crate) async fn run_actions(cx: &mut ExecContext<'_>) -> Result<()> {
-    let changes = std::mem::take(&mut cx.state.checks.changes);
-    if changes.is_empty() {
-        return Ok(());
+    Round::take(cx)?.run_before(i64::MAX, cx).await
+}
+
+/// The parent changes of one round whose actions have not run, in the order of their rows.
+pub(crate) struct Round(std::collections::VecDeque<ParentChange>);
+
+impl Round {
+    pub fn take(cx: &mut ExecContext<'_>) -> Result<Self> {
+        let changes = std::mem::take(&mut cx.state.checks.changes);
+        if !changes.is_empty() && cx.state.checks.rounds == ROUNDS_MAX {
+            return Err(SqlError::new(
+                SqlState::PROGRAM_LIMIT_EXCEEDED,
+                format!("foreign key actions did not end within {ROUNDS_MAX} rounds"),
+            ));
+        }
+        cx.state.checks.rounds += usize::from(changes.iter().any(|change| change.new.is_some()));
+        Ok(Round(changes.into()))
     }
-    if cx.state.checks.rounds == ROUNDS_MAX {
-        return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("foreign key actions did not end within {ROUNDS_MAX} rounds")));
+
+    pub fn is_done(&self) -> bool {
+        self.0.is_empty()
     }
-    cx.state.checks.rounds += usize::from(changes.iter().any(|change| change.new.is_some()));
-    cx.cancel.go_on().await?;
-    // Actions are statements of their own: they also reach the rows that this one has written.
-    cx.state.written = Default::default();
-    // The children are read by plain reads, which must see what the statement wrote.
-    cx.txn.begin_statement();
-    let affected = cx.state.affected;
-    actions::run(changes, cx).await?;
-    cx.state.affected = affected;
-    Ok(())
+
+    /// Runs the actions that precede the trigger event with this number.
+    pub async fn run_before(&mut self, event: i64, cx: &mut ExecContext<'_>) -> Result<()> {
+        let due = self.0.iter().take_while(|change| change.after_event < event).count();
+        if due == 0 {
+            return Ok(());
+        }
+        cx.cancel.go_on().await?;
+        // Actions are statements of their own: they also reach the rows that this one has written.
+        cx.state.written = Default::default();
+        // The children are read by plain reads, which must see what the statement wrote.
+        cx.txn.begin_statement();
+        let affected = cx.state.affected;
+        actions::run(self.0.drain(..due).collect(), cx).await?;
+        cx.state.affected = affected;
+        Ok(())
+    }
 }
 
 /// Makes the checks that are noted so far, or hands them to the transaction.
@@ -488,14 +532,20 @@ async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: boo
     }
     parents.check(deferred, cx).await?;
     for (key, values) in orphans {
-        let child_values = actions::to_child_types(&key, &values, cx)?;
-        let referred = children::referred(&key, &child_values, cx).await?;
-        for some in referred.chunks(BATCH_KEYS) {
-            // The key may be there again, from another row.
-            let some: Vec<Vec<Datum>> = some.iter().map(|at| child_values[*at].clone()).collect();
-            if let Some(gone) = parents::missing_parents(&key, &some, cx).await?.first() {
-                return Err(still_referenced(&key, &some[*gone], cx).await?);
-            }
+        check_no_children(&key, &values, cx).await?;
+    }
+    Ok(())
+}
+
+/// [`Check::NoChildren`] for several keys.
+async fn check_no_children(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<()> {
+    let child_values = actions::to_child_types(key, values, cx)?;
+    let referred = children::referred(key, &child_values, cx).await?;
+    for some in referred.chunks(BATCH_KEYS) {
+        // The key may be there again, from another row.
+        let some: Vec<Vec<Datum>> = some.iter().map(|at| child_values[*at].clone()).collect();
+        if let Some(gone) = parents::missing_parents(key, &some, cx).await?.first() {
+            return Err(still_referenced(key, &some[*gone], cx).await?);
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ use crate::exec::columns::{Batch, ColumnBatch, Rest, is_plain, operand};
 use crate::exec::context::{ExecContext, node_id};
 use crate::exec::dml::reentry::WaitingRows;
 use crate::exec::eval::EvalCx;
-use crate::exec::{Columnar, Operator, sequence, subquery, walk};
+use crate::exec::{Columnar, Operator, sequence, setting_order, subquery, walk};
 use crate::functions::Volatility;
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan};
@@ -84,6 +84,7 @@ impl Operator for Values {
         // A row may call `nextval`, so no more are computed than are wanted.
         let wanted = if self.suspends { cx.pace.wanted.clamp(1, BATCH_ROWS as u64) as usize } else { BATCH_ROWS };
         let rows = &rows[..rows.len().min(wanted)];
+        let rows = &rows[..rows.len().min(setting_order::rows_at_once(rows.iter().flatten(), cx))];
         self.position += rows.len();
         let mut out = RowBatch::with_capacity(plan.columns.len(), rows.len());
         let unit = RowBatch { width: 0, len: 1, datums: Vec::new() };
@@ -132,12 +133,13 @@ impl Filter {
     }
 
     /// The next rows to test.
-    async fn candidates(&mut self, input: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<Batch>> {
-        let wanted = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).max(1);
+    async fn candidates(&mut self, input: &Plan, predicate: &Expr, cx: &mut ExecContext<'_>) -> Result<Option<Batch>> {
+        let wanted = if self.acts { usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).max(1) } else { usize::MAX };
+        let wanted = wanted.min(setting_order::rows_at_once([predicate], cx));
         let (rows, first) = match self.untested.take() {
             Some(untested) => untested,
             None => match self.input.next_batch(input, cx).await? {
-                Some(batch) if self.acts && wanted < BATCH_ROWS => (batch.into_rows(), 0),
+                Some(batch) if wanted < BATCH_ROWS => (batch.into_rows(), 0),
                 whole => return Ok(whole),
             },
         };
@@ -159,7 +161,7 @@ impl Columnar for Filter {
             }
             let next = match self.waiting.next() {
                 Some(row) => Some(Batch::Rows(row)),
-                None => self.candidates(input, cx).await?,
+                None => self.candidates(input, predicate, cx).await?,
             };
             let batch = match next {
                 None => return Ok(None),
@@ -210,8 +212,8 @@ pub struct Project {
     suspends: bool,
     /// It calls functions that change something (`nextval`): for no more rows than are wanted.
     acts: bool,
-    /// Input rows that were not wanted yet, or did not fit into the last batch.
-    unwanted: Option<RowBatch>,
+    /// Input rows that were not wanted yet, or did not fit into the last batch, and the first one that is left of them.
+    unwanted: Option<(RowBatch, usize)>,
     /// Each output is the input column of the same number.
     identity: bool,
     rest: Rest,
@@ -265,13 +267,15 @@ impl Columnar for Project {
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
-        let batch = match self.unwanted.take() {
-            Some(unwanted) => Some(Batch::Rows(unwanted)),
-            None => self.input.next_batch(input, cx).await?,
+        let (batch, first) = match self.unwanted.take() {
+            Some((unwanted, first)) => (Some(Batch::Rows(unwanted)), first),
+            None => (self.input.next_batch(input, cx).await?, 0),
         };
-        let mut rows = match batch {
+        let wanted = if self.acts { usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).max(1) } else { usize::MAX };
+        let wanted = wanted.min(setting_order::rows_at_once(exprs, cx));
+        let rows = match batch {
             None => return Ok(None),
-            Some(Batch::Columns(columns)) if exprs.iter().all(is_plain) => {
+            Some(Batch::Columns(columns)) if columns.len <= wanted && exprs.iter().all(is_plain) => {
                 let (columns, failed) = project_columns(exprs, columns, &mut cx.eval());
                 self.failed = failed;
                 return Ok(Some(Batch::Columns(columns)));
@@ -281,19 +285,15 @@ impl Columnar for Project {
         if self.identity && rows.width == exprs.len() {
             return Ok(Some(Batch::Rows(rows)));
         }
-        let wanted = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).max(1);
-        if self.acts && rows.len > wanted {
-            let mut unwanted = rows.clone();
-            unwanted.skip(wanted);
-            rows.truncate(wanted);
-            self.unwanted = Some(unwanted);
-        }
         let exprs: Vec<&Expr> = exprs.iter().collect();
-        let (projected, left) = subquery::project_part(&exprs, self.suspends, rows, cx).await?;
-        if let Some(mut left) = left {
-            self.unwanted.take().iter().flat_map(RowBatch::rows).for_each(|row| left.push(row));
-            self.unwanted = Some(left);
+        if first == 0 && rows.len <= wanted {
+            let (projected, left) = subquery::project_part(&exprs, self.suspends, rows, cx).await?;
+            self.unwanted = left.map(|left| (left, 0));
+            return Ok(Some(Batch::Rows(projected)));
         }
+        let (projected, _) = subquery::project_part(&exprs, self.suspends, rows.part(first, wanted), cx).await?;
+        let next = first + projected.len;
+        self.unwanted = (next < rows.len).then_some((rows, next));
         Ok(Some(Batch::Rows(projected)))
     }
 

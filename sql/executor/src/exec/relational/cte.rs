@@ -31,6 +31,12 @@ pub struct CteBuffer {
     rows: BatchLog,
 }
 
+impl CteBuffer {
+    pub(crate) fn plan(&self) -> &Plan {
+        &self.plan
+    }
+}
+
 /// Sees that batch number `index` of a CTE is there if it exists, and answers it.
 async fn pull(cte: usize, index: usize, cx: &mut ExecContext<'_>) -> Result<Option<Arc<RowBatch>>> {
     if matches!(cte, OLD_TABLE | NEW_TABLE) {
@@ -83,7 +89,7 @@ pub(super) fn alias(original: &Plan, copy: &Plan, pairs: &mut Vec<(usize, usize)
 }
 
 /// Runs a CTE to its end.
-async fn finish(cte: usize, cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) async fn finish(cte: usize, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut index = 0;
     while pull(cte, index, cx).await?.is_some() {
         index += 1;

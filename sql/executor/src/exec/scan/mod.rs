@@ -42,7 +42,7 @@ use super::dml::reentry::WaitingRows;
 use super::dml::written_rows::{may_be_written_later, written_later};
 use super::program::{self, ScanProgram};
 use super::relational::limit::count_of;
-use super::{Columnar, subquery, walk};
+use super::{Columnar, setting_order, subquery, walk};
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Extent, IndexRange, Node, Plan, Scan};
@@ -68,6 +68,8 @@ pub struct ScanOperator {
     state: Option<Box<Started>>,
     filter_suspends: bool,
     waiting: WaitingRows,
+    /// Rows whose filter reads a setting that can still change, and the first one that has not been tested.
+    untested: Option<(RowBatch, usize)>,
     /// The rest of a batch in columns, for a consumer that takes rows.
     rest: Rest,
 }
@@ -169,6 +171,7 @@ impl ScanOperator {
             state: None,
             filter_suspends: scan.filter.as_ref().is_some_and(walk::suspends),
             waiting: WaitingRows::default(),
+            untested: None,
             rest: Rest::default(),
         }
     }
@@ -214,7 +217,8 @@ impl ScanOperator {
         let lock = scan.lock.filter(|_| !cx.pace.locked_above).map(|l| Locking { strength: l.strength, wait: cx.lock_wait(l.wait) });
         let rows = cx.catalog.row_counts.get(&scan.table.id).copied().unwrap_or(0);
         // A program does not report rows that it filters out. So none is sent where it matters whether there was a row.
-        let without = in_points || !elsewhere.is_empty() || matches!(scan.extent, Extent::Firsts(_) | Extent::Under);
+        let without =
+            in_points || filters_lazily(scan, cx) || !elsewhere.is_empty() || matches!(scan.extent, Extent::Firsts(_) | Extent::Under);
         let with_values = if self.filter_suspends { Box::pin(values::with_values(scan, cx)).await?.map(Arc::new) } else { None };
         let mut program = match without {
             true => None,
@@ -295,6 +299,13 @@ impl ScanOperator {
         let Some(program) = ScanProgram::compile(scan, &access.layout, cx)? else { return Ok(None) };
         Ok(Some(PushedProgram { width: program.output_width(), bytes: program.encode()? }))
     }
+}
+
+/// Whether a scan tests each row only when it is wanted, because its filter reads a setting that can change until then.
+fn filters_lazily(scan: &Scan, cx: &ExecContext<'_>) -> bool {
+    let is_paced = cx.state.setting_order.is_interleaved || cx.state.setting_order.is_cursor && cx.pace.wanted < u64::MAX;
+    let names_setting = |filter: &Expr| walk::any(filter, &mut setting_order::names_setting);
+    is_paced && scan.lock.is_none() && scan.aggregate.is_none() && scan.filter.as_ref().is_some_and(names_setting)
 }
 
 /// Whether a scan reads rows of several regions, through which no order goes.
@@ -638,17 +649,22 @@ impl Columnar for ScanOperator {
                 let more = if state.lock_rows == u64::MAX { cx.pace.wanted.saturating_mul(2) } else { state.lock_rows.saturating_mul(4) };
                 state.lock_rows = more.max(AHEAD_ROWS);
             }
-            let mut batch = match self.waiting.next() {
-                Some(row) => row,
+            let (mut batch, first) = match self.waiting.next().map(|row| (row, 0)).or_else(|| self.untested.take()) {
+                Some(rows) => rows,
                 None => {
                     let Some(entries) = state.entries(cx).await.map_err(|e| name_relation(e, &scan.table.name))? else {
                         self.state = Some(state);
                         return Ok(None);
                     };
                     let rows = state.rows(scan.columns.len(), entries, cx).await;
-                    rows.map_err(|e| name_relation(e, &scan.table.name))?
+                    (rows.map_err(|e| name_relation(e, &scan.table.name))?, 0)
                 }
             };
+            if first > 0 || batch.len > 1 && state.filter_here && filters_lazily(scan, cx) {
+                let part = batch.part(first, setting_order::rows_at_once(&scan.filter, cx));
+                let rows = std::mem::replace(&mut batch, part);
+                self.untested = (first + batch.len < rows.len).then_some((rows, first + batch.len));
+            }
             if self.filter_suspends {
                 self.waiting.keep_rest(&mut batch, cx);
             }
@@ -679,6 +695,9 @@ impl Columnar for ScanOperator {
             Some(pieces) => pieces.is_over(),
             None => state.handed.is_empty() && (nothing_left(state) || state.left == Some(0)),
         };
-        self.rest.is_empty() && self.waiting.is_empty() && self.state.as_ref().is_some_and(|state| is_read(state))
+        self.rest.is_empty()
+            && self.waiting.is_empty()
+            && self.untested.is_none()
+            && self.state.as_ref().is_some_and(|state| is_read(state))
     }
 }

@@ -52,6 +52,11 @@ pub struct StatementTriggers {
 }
 
 impl StatementTriggers {
+    /// How many AFTER events the statement has queued.
+    pub(crate) fn queued_events(&self) -> i64 {
+        self.queue.as_ref().map_or(0, |queue| queue.count)
+    }
+
     /// The session's settings have changed.
     pub(crate) fn forget_settings(&mut self) {
         self.is_replica = None;

@@ -2,8 +2,8 @@
 //!
 //! An event is a row of a log that spills. It names its relation and its trigger by OID, and has its own copies of `OLD` and `NEW`.
 //!
-//! In PostgreSQL foreign keys are triggers too, whose names begin with `RI_ConstraintTrigger`. Here their work is done for all rows of one level at once:
-//! after the row triggers whose names sort before theirs, and before all others. The rows that their actions change are the next level.
+//! In PostgreSQL foreign keys are triggers too, whose names begin with `RI_ConstraintTrigger`. The actions of a row run after its row triggers whose
+//! names sort before theirs, and before all others. The checks of new keys are made for all rows of one level at once. The rows that their actions change are the next level.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,13 +23,15 @@ use crate::types::Datum;
 
 /// Relation, trigger, event, number in the statement, generation of its transition tables, OLD, NEW.
 const EVENT_WIDTH: usize = 7;
+/// The position of its number.
+const EVENT_NUMBER: usize = 3;
 const FOREIGN_KEY_TRIGGERS: &str = "RI_ConstraintTrigger";
 
 /// The AFTER events of a running statement.
 pub(super) struct EventQueue {
     /// The events of the next level.
     log: Option<RowLog>,
-    count: i64,
+    pub count: i64,
     /// The number of the last event of each statement trigger and generation. Foreign key actions and CTEs may queue several, and only that one fires.
     last: BTreeMap<(Oid, TriggerEvent, i64), i64>,
     /// An event's trigger precedes the foreign keys.
@@ -79,7 +81,10 @@ pub(super) fn push(firing: &Firing<'_>, cx: &mut ExecContext<'_>) -> Result<()> 
     let new = || Box::new(EventQueue { log: None, count: 0, last: BTreeMap::new(), has_early: false });
     let mut queue = cx.state.triggers.queue.take().unwrap_or_else(new);
     queue.count += 1;
-    queue.has_early |= precedes_foreign_keys(firing.trigger);
+    if precedes_foreign_keys(firing.trigger) {
+        queue.has_early = true;
+        cx.state.checks.put_actions_after(queue.count);
+    }
     let generation = cx.state.triggers.transitions.generation(firing.relation.id, firing.event) as i64;
     if !firing.trigger.for_each_row {
         queue.last.insert((firing.trigger.id, firing.event, generation), queue.count);
@@ -115,7 +120,7 @@ async fn finish_levels(cx: &mut ExecContext<'_>) -> Result<()> {
         let queue = cx.state.triggers.queue.as_mut();
         match queue.and_then(|queue| Some((queue.log.take()?, std::mem::take(&mut queue.has_early)))) {
             Some((log, has_early)) => dispatch.run_level(&log.finish()?, has_early, cx).await?,
-            // No trigger can see the state in between, so the checks wait for the last action.
+            // No trigger can see the state in between, so the checks of new keys wait for the last action.
             None if cx.state.checks.has_actions() => fk::run_actions(cx).await?,
             None => break,
         }
@@ -144,24 +149,47 @@ pub(crate) async fn fire_deferred(is_commit: bool, cx: &mut ExecContext<'_>) -> 
 impl Dispatch {
     /// Fires the events of one level, with one round of foreign key work in its place among them.
     async fn run_level(&mut self, log: &BatchLog, has_early: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+        let mut round = fk::Round::take(cx)?;
+        if !round.is_done() {
+            return self.run_with_actions(log, &mut round, has_early, cx).await;
+        }
         let mut rest = Pass::All;
         if has_early && !cx.state.checks.is_empty() {
             self.run(log, Pass::Early, cx).await?;
             self.finish(cx)?;
             rest = Pass::Late;
         }
-        fk::run_actions(cx).await?;
         fk::run_checks(cx).await?;
         self.run(log, rest, cx).await?;
         self.finish(cx)
     }
 
-    /// At a commit, the deferred key checks and the events take turns in the order in which their statements ran.
+    /// The actions and the events take turns, so a trigger can still change the children of later rows.
+    async fn run_with_actions(&mut self, log: &BatchLog, round: &mut fk::Round, has_early: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+        for index in 0..log.len() {
+            let Some(batch) = log.get(index)? else { break };
+            for at in 0..batch.len {
+                cx.cancel.go_on().await?;
+                let Datum::Int8(number) = batch.row(at)[EVENT_NUMBER] else { return Err(SqlError::internal("a damaged trigger event")) };
+                round.run_before(number, cx).await?;
+                if round.is_done() && !has_early {
+                    fk::run_checks(cx).await?;
+                }
+                self.fire(batch.row(at), Pass::All, cx).await?;
+            }
+        }
+        round.run_before(i64::MAX, cx).await?;
+        fk::run_checks(cx).await?;
+        self.finish(cx)
+    }
+
+    /// The deferred key checks and the events take turns in the order in which their statements ran.
     async fn run_deferred(&mut self, deferred: Vec<Arc<DeferredEvents>>, cx: &mut ExecContext<'_>) -> Result<()> {
-        let mut checks = if self.is_commit { fk::DueChecks::take(cx) } else { fk::DueChecks::default() };
+        let mut checks = fk::DueChecks::take(self.is_commit, cx);
         for events in deferred {
             checks.make_first(events.checks_before, cx).await?;
             self.run(&events.log, Pass::All, cx).await?;
+            self.finish(cx)?;
         }
         checks.make_first(usize::MAX, cx).await
     }
