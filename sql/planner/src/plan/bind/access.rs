@@ -49,7 +49,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let mut bound = Vec::with_capacity(elements.len());
         for e in elements {
-            bound.push(match e {
+            bound.push(match super::row_subquery::bare(e) {
                 ast::Expr::Array(inner) => self.array_of_type(&inner.elem, array, element, typmod, e.span())?,
                 _ => self.expr(e)?,
             });

@@ -6,7 +6,7 @@
 //!   ctid = ANY (array)       id = ANY (ctid_key(array))
 //!   ctid IN (SELECT x …)     id IN (SELECT ctid_key(x) …)
 //! ```
-//! A value that is no key of the table gives NULL instead of false, so only conjuncts are rewritten.
+//! The checksum of the row counts as the key's last column. A value that is no key of the table gives NULL instead of false, so only conjuncts are rewritten.
 
 use sqlparser::tokenizer::Span;
 
@@ -15,6 +15,7 @@ use super::expr::call_expr;
 use crate::functions::ctid::{CTID, KEY_COLUMN};
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::*;
+use crate::plan::system_column::ROW_CHECKSUM;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// The key columns of a `ctid`.
@@ -87,7 +88,9 @@ impl Binder<'_> {
     /// The key columns of a `ctid`, if equal values of them are equal keys. A nondeterministic collation makes different keys equal.
     fn comparable_key<'e>(&self, ctid: &'e Expr) -> Option<&'e [Expr]> {
         let is_plain = |expr: &Expr| {
-            let Expr::Column { ordinal, ty } = expr else { return false };
+            let Expr::Column { ordinal, ty } = expr else {
+                return matches!(expr, Expr::Call { function, .. } if *function == FunctionRef(&ROW_CHECKSUM));
+            };
             let declared = self.cols[*ordinal].origin.and_then(|(table, column)| {
                 self.cx.catalog.relations.get(&table)?.table()?.column(u32::try_from(column).ok()?)?.collation.as_deref()
             });

@@ -77,9 +77,11 @@ impl Binder<'_> {
                 let (to, typmod) = super::types::resolve(data_type).map_err(|x| self.at(e.span(), x))?;
                 let span = expr.span();
                 // `ARRAY[]::int[]`: the elements take the type from outside.
-                if let (E::Array(array), Some(element)) = (&**expr, to.element()) {
-                    let array = self.array_of_type(&array.elem, to, element, typmod, span)?;
-                    return self.array_as_vector(array, to, span);
+                let (base, base_typmod) = to.base_with(typmod);
+                if let (E::Array(array), Some(element)) = (super::row_subquery::bare(expr), base.element()) {
+                    let array = self.array_of_type(&array.elem, base, element, base_typmod, span)?;
+                    let array = self.array_as_vector(array, base, span)?;
+                    return if base == to { Ok(array) } else { self.written_cast(array, to, typmod, span) };
                 }
                 let input = self.expr(expr)?;
                 self.written_cast(input, to, typmod, span)
@@ -238,6 +240,7 @@ impl Binder<'_> {
         // Left-deep chains (`a + b + c …`) are walked in a loop by recursion on the left only: depth is counted there.
         let l = self.expr(left)?;
         let r = self.expr(right)?;
+        let (l, r) = self.citext_operands(op, &name, l, r)?;
         self.operator(&name, l, r, left.span(), right.span())
     }
 
@@ -347,7 +350,8 @@ impl Binder<'_> {
         }
         let types = [left.ty().base(), right.ty().base()];
         let is_moment = |ty: DataType| matches!(ty, DataType::DATE | DataType::TIMESTAMP | DataType::TIMESTAMPTZ);
-        if types.into_iter().any(is_shape) || types[0] != types[1] && types.into_iter().all(is_moment) {
+        let has_no_common_type = types[0] != types[1] && (types.into_iter().all(is_moment) || types[0] == DataType::XID);
+        if types.into_iter().any(is_shape) || has_no_common_type {
             return self.distinct_by_operator(left, right, l, r, negated);
         }
         let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|x| self.at(l, x))?;

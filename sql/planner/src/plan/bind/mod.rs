@@ -8,6 +8,7 @@
 //!   query      WITH, set operations, VALUES, ORDER BY, LIMIT, locking; search: SEARCH and CYCLE
 //!   select     one SELECT: windows, DISTINCT, the select list; output names are in `names`
 //!   system_columns   ctid, xmin, xmax; ctid_lookup: conditions on ctid as conditions on the key
+//!   citext           the operators of `text` over `citext`
 //!   sort_operator    ORDER BY … USING
 //!   group      GROUP BY, grouping sets
 //!   locking    FOR UPDATE and its kin; cursor_key: the keys of a cursor's rows
@@ -34,6 +35,7 @@ mod access;
 mod arbiters;
 mod arguments;
 mod call;
+mod citext;
 mod coerce;
 mod ctid_lookup;
 pub mod cursor_key;

@@ -1,5 +1,7 @@
 //! Queries: WITH, set operations, VALUES, ORDER BY, LIMIT, locking clauses.
 
+use std::ops::ControlFlow;
+
 use sqlparser::ast::{self, LimitClause, OrderByKind, Query, SetExpr, SetOperator, SetQuantifier, Spanned};
 use sqlparser::tokenizer::Span;
 
@@ -33,7 +35,23 @@ pub(super) struct Tail<'q> {
     pub locks: Vec<LockingClause>,
 }
 
-impl Tail<'_> {
+impl<'q> Tail<'q> {
+    /// Whether both have a clause of the same kind.
+    fn overlaps(&self, other: &Tail<'q>) -> bool {
+        let kinds =
+            |tail: &Tail<'q>| [!tail.order.is_empty(), tail.limit.is_some() || tail.limit_clause.is_some(), tail.offset_clause.is_some()];
+        kinds(self).into_iter().zip(kinds(other)).any(|(one, other)| one && other)
+    }
+
+    /// Adds the clauses of `other`, which does not overlap it, but for the locks.
+    fn add(&mut self, other: Tail<'q>) {
+        self.order.extend(other.order);
+        self.limit_clause = self.limit_clause.or(other.limit_clause);
+        self.offset_clause = self.offset_clause.or(other.offset_clause);
+        self.limit = self.limit.take().or(other.limit);
+        self.with_ties |= other.with_ties;
+    }
+
     fn is_empty(&self) -> bool {
         let limits = self.limit.is_some() || self.limit_clause.is_some() || self.offset_clause.is_some();
         self.order.is_empty() && self.locks.is_empty() && !limits
@@ -65,13 +83,14 @@ impl Binder<'_> {
         let result = if self.expr_depth > super::MAX_EXPR_DEPTH * 4 {
             Err(crate::front::too_deep())
         } else {
-            stacker::maybe_grow(512 << 10, 8 << 20, || self.query_inner(query, resolve))
+            stacker::maybe_grow(512 << 10, 8 << 20, || self.query_inner(query, Tail::default(), resolve))
         };
         self.expr_depth -= 8;
         result
     }
 
-    fn query_inner(&mut self, query: &Query, resolve: bool) -> Result<(Rel, Output)> {
+    /// `around`: the clauses after the parentheses around the query.
+    fn query_inner<'q>(&mut self, query: &'q Query, around: Tail<'q>, resolve: bool) -> Result<(Rel, Output)> {
         let pushed = std::mem::take(&mut self.pushed_locks);
         let visible = self.ctes.len();
         let ctes = match &query.with {
@@ -79,6 +98,7 @@ impl Binder<'_> {
             None => Vec::new(),
         };
         let mut tail = Self::tail(query);
+        tail.add(around);
         tail.locks = self.locking_clauses(&query.locks, pushed);
         if tail.with_ties && tail.locks.iter().any(LockingClause::skips) {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "SKIP LOCKED and WITH TIES options cannot be used together"));
@@ -147,10 +167,9 @@ impl Binder<'_> {
                 if tail.is_empty() {
                     return self.query_as(inner, resolve);
                 }
-                // The clauses belong to a SELECT that has none of its own, and see its FROM.
-                if inner.with.is_none() && inner.locks.is_empty() && Self::tail(inner).is_empty() {
-                    tail.locks = std::mem::take(&mut self.pushed_locks);
-                    return self.body(&inner.body, tail, true);
+                // The clauses belong to the query in parentheses, beside its own, and see its FROM.
+                if !tail.overlaps(&Self::tail(inner)) {
+                    return self.query_inner(inner, tail, true);
                 }
                 let (rel, output) = self.query_as(inner, true)?;
                 self.finish_tail(rel, output, tail)
@@ -573,12 +592,48 @@ fn same_types(a: &RecordFields, b: &RecordFields) -> bool {
     a.iter().map(|field| field.1).eq(b.iter().map(|field| field.1))
 }
 
-/// Whether a query names a relation anywhere in it.
+/// Whether a query reads the relation `name` of the scope around it.
 fn refers_to(query: &Query, name: &str) -> bool {
-    use std::ops::ControlFlow;
-    let found: ControlFlow<()> = ast::visit_relations(query, |relation| match &relation.0[..] {
-        [ast::ObjectNamePart::Identifier(ident)] if ident.value == name => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
-    });
-    found.is_break()
+    ast::Visit::visit(query, &mut References { name, hidden: 0 }).is_break()
+}
+
+struct References<'n> {
+    name: &'n str,
+    /// How many of the enclosing queries have a CTE of that name.
+    hidden: usize,
+}
+
+impl References<'_> {
+    /// The WITH clause of a query, if it defines the name, and the position of that definition.
+    fn definition<'q>(&self, query: &'q Query) -> Option<(&'q ast::With, usize)> {
+        let with = query.with.as_ref()?;
+        Some((with, with.cte_tables.iter().position(|cte| cte.alias.name.value == self.name)?))
+    }
+}
+
+impl ast::Visitor for References<'_> {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        let Some((with, at)) = self.definition(query) else { return ControlFlow::Continue(()) };
+        // Without RECURSIVE, a name is hidden only after its definition.
+        if self.hidden == 0 && !with.recursive && with.cte_tables[..=at].iter().any(|cte| refers_to(&cte.query, self.name)) {
+            return ControlFlow::Break(());
+        }
+        self.hidden += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        self.hidden -= usize::from(self.definition(query).is_some());
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &ast::TableFactor) -> ControlFlow<()> {
+        let ast::TableFactor::Table { name, args: None, .. } = factor else { return ControlFlow::Continue(()) };
+        match &name.0[..] {
+            [ast::ObjectNamePart::Identifier(ident)] if self.hidden == 0 && ident.value == self.name => ControlFlow::Break(()),
+            _ => ControlFlow::Continue(()),
+        }
+    }
 }

@@ -98,7 +98,7 @@ impl<'a> Binder<'a> {
     /// Whether policies count for whoever's name it is read in.
     pub(super) fn is_secured(&self, relation: &RelationDescriptor) -> Result<bool> {
         // A query that is only to be stored looks at no rows.
-        if !relation.row_security.enabled || self.recording.is_some() {
+        if !relation.row_security.enabled || self.recording.is_some() || self.options.is_stored {
             return Ok(false);
         }
         let on = self.cx.session.settings.get("row_security").is_none_or(|value| value != "off");

@@ -2,7 +2,7 @@
 //!
 //! | | a row that is read | in RETURNING |
 //! |---|---|---|
-//! | `ctid` | the encoded primary key (`functions::ctid`) | the same |
+//! | `ctid` | the encoded primary key and a checksum of the columns (`functions::ctid`) | the same |
 //! | `xmin` | the ID stored in the row (`catalog::xmin`) | this transaction's ID; for DELETE the stored one |
 //! | `xmax` | refused | 0 for a new row; this transaction's ID for a row that is deleted, or that ON CONFLICT updates |
 
@@ -20,7 +20,7 @@ use crate::error::{Result, SqlState};
 use crate::functions::ctid::CTID;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
-use crate::plan::system_column::{CURRENT_XID, REQUIRE_UNCHANGED, UNRECORDED_XMIN, UNTRACKED_XMIN};
+use crate::plan::system_column::{CURRENT_XID, REQUIRE_UNCHANGED, ROW_CHECKSUM, UNRECORDED_XMIN, UNTRACKED_XMIN};
 use crate::rights::Privileges;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
@@ -45,6 +45,8 @@ pub(crate) struct SystemRow {
     table: Arc<RelationDescriptor>,
     /// The columns of the primary key, in its order.
     key: Vec<ColId>,
+    /// The visible columns that are not in the key.
+    others: Vec<ColId>,
     version: RowVersion,
     /// The statement has named its `ctid`.
     uses_ctid: bool,
@@ -94,7 +96,10 @@ impl Binder<'_> {
         let column = |id: u32| row.get(stored.columns.iter().position(|column| column.id == id)?).copied();
         let key: Option<Vec<ColId>> = stored.primary.keys.iter().map(|key| column(key.column)).collect();
         if let Some(key) = key.filter(|key| !key.is_empty()) {
-            self.system_rows.insert(first.id, SystemRow { table: table.clone(), key, version, uses_ctid: false, tests_ctid: false });
+            let others =
+                stored.columns.iter().zip(row).filter(|(column, id)| !column.hidden && !key.contains(id)).map(|(_, id)| *id).collect();
+            self.system_rows
+                .insert(first.id, SystemRow { table: table.clone(), key, others, version, uses_ctid: false, tests_ctid: false });
         }
     }
 
@@ -129,7 +134,7 @@ impl Binder<'_> {
     }
 
     /// The locked rows of the target of UPDATE or DELETE. PostgreSQL does not change a row that it has found by `ctid` if another transaction has
-    /// updated it since, because the new version has another `ctid`. Here it keeps its `ctid`, so the statement runs again on a new snapshot.
+    /// updated it since, because the new version has another `ctid`. Here an update to equal values keeps the `ctid`, so the statement runs again on a new snapshot.
     pub(super) fn unchanged_if_found_by_ctid(&mut self, locked: Rel, target: &RelEntry) -> Rel {
         let Some(row) = self.system_row(target).filter(|row| row.uses_ctid).cloned() else { return locked };
         filter(locked, call_expr(&REQUIRE_UNCHANGED, self.table_and_key(&row), DataType::BOOL))
@@ -167,7 +172,7 @@ impl Binder<'_> {
         let row = row.clone();
         self.asked.also(row.key[0], Privileges::SELECT);
         let stored = if let RowVersion::Stored(stored) = row.version { stored } else { None };
-        for id in row.key.iter().copied().chain(stored) {
+        for id in row.key.iter().chain(row.others.iter().filter(|_| name == "ctid")).copied().chain(stored) {
             self.spans.entry(id).or_insert_with(|| (span, format!("{}.{name}", entry.name)));
         }
         match name {
@@ -185,10 +190,12 @@ impl Binder<'_> {
     }
 
     fn ctid(&mut self, row: &SystemRow) -> Expr {
-        // It reveals the key.
-        row.key.iter().for_each(|id| self.asked.read(*id));
+        // It reveals the key, and tells whether a guess of the other values is right.
+        row.key.iter().chain(&row.others).for_each(|id| self.asked.read(*id));
         self.has_ctid = true;
-        call_expr(&CTID, row.key.iter().map(|id| self.column_expr(*id)).collect(), DataType::TID)
+        let checksum = call_expr(&ROW_CHECKSUM, row.others.iter().map(|id| self.column_expr(*id)).collect(), DataType::INT8);
+        let parts = row.key.iter().map(|id| self.column_expr(*id)).chain((!row.others.is_empty()).then_some(checksum));
+        call_expr(&CTID, parts.collect(), DataType::TID)
     }
 
     fn xmin(&mut self, row: &SystemRow, span: Span) -> Result<Expr> {
