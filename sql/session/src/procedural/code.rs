@@ -27,6 +27,8 @@ pub struct Code {
     pub options: Options,
     /// The result, if it is the body of a routine.
     pub signature: Option<Signature>,
+    /// A report of each declaration that hides another variable.
+    pub shadowed: Vec<SqlError>,
 }
 
 /// What a block's own words, or the settings `plpgsql.…` of its session, say about all of it.

@@ -53,13 +53,15 @@ pub struct Frame {
     field_collations: Vec<FieldCollations>,
     bytes: usize,
     bytes_max: usize,
+    /// The warnings of the present step.
+    pub(super) warnings: Vec<SqlError>,
 }
 
 impl Frame {
     /// All NULL.
     pub fn new(code: Arc<Code>, bytes_max: usize) -> Self {
         let held = code.variables.iter().map(|variable| empty(&variable.ty)).collect();
-        Frame { code, held, field_collations: Vec::new(), bytes: 0, bytes_max }
+        Frame { code, held, field_collations: Vec::new(), bytes: 0, bytes_max, warnings: Vec::new() }
     }
 
     /// Forgets what a variable holds.

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use super::code::SqlId;
+use super::extra_checks::{CheckLevel, ExtraCheck};
 use super::frame::{Frame, Typed};
 use crate::error::{Result, SqlError};
 use crate::exec::RowBatch;
@@ -127,6 +128,10 @@ pub trait Host {
     fn convert(&self, value: Typed, to: DataType, typmod: i32) -> Result<Datum>;
     /// A value as people read it.
     fn text(&self, value: &Typed) -> String;
+    /// The level of an optional check at present; `None`: it is off.
+    fn extra_check(&self, _check: ExtraCheck) -> Option<CheckLevel> {
+        None
+    }
     /// Tells the client something.
     async fn say(&mut self, severity: &'static str, notice: SqlError) -> Result<()>;
     /// From here on changes can be taken back.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::code::{Code, Handlers, IntoClause, Query, Receiver, SqlId, Step, Target, VariableType};
 use super::conditions::ASSERT_FAILURE;
+use super::extra_checks::{CheckLevel, ExtraCheck};
 use super::frame::{Frame, Typed};
 use super::host::{Host, Outcome, Ran, Rows};
 use super::{diagnostics, values};
@@ -98,6 +99,9 @@ pub async fn run_routine(
             Ok(()) => machine.step(host).await,
             Err(error) => Err(error),
         };
+        for warning in std::mem::take(&mut machine.frame.warnings) {
+            host.say("WARNING", warning).await?;
+        }
         match outcome {
             Ok(Flow::On) => {}
             Ok(Flow::End) => return machine.results.finish(),
@@ -161,7 +165,8 @@ impl Machine {
                 self.frame.set_found(outcome.count > 0);
             }
             Step::Run { sql, into } => {
-                let outcome = host.run(*sql, &self.frame, rows_wanted(into.as_ref())).await?;
+                let counts_rows = into.is_some() && host.extra_check(ExtraCheck::TooManyRows).is_some();
+                let outcome = host.run(*sql, &self.frame, if counts_rows { 2 } else { rows_wanted(into.as_ref()) }).await?;
                 let finished = self.finish(outcome, into.as_ref(), true, host);
                 finished.map_err(|error| self.asked_with(error, || host.parameters(*sql, &self.frame), host))?;
             }
@@ -286,10 +291,16 @@ impl Machine {
         if rows.is_empty() && into.strict {
             return Err(SqlError::new(NO_ROWS, "query returned no rows"));
         }
-        if rows.len() > 1 && strict {
+        let level = || if strict { Some(CheckLevel::Error) } else { host.extra_check(ExtraCheck::TooManyRows).filter(|_| written) };
+        if let Some(level) = (rows.len() > 1).then(level).flatten() {
             let error = SqlError::new(TOO_MANY_ROWS, "query returned more than one row");
             let hint = "Make sure the query returns a single row, or use LIMIT 1.";
-            return Err(if written { error.hint(hint) } else { error });
+            let error = if written { error.hint(hint) } else { error };
+            if level == CheckLevel::Error {
+                return Err(error);
+            }
+            self.frame.warnings.push(error);
+            self.count = 1;
         }
         values::receive_row(&mut self.frame, &into.into, (&columns, host.column_collations()), rows.into_iter().next(), host)
     }

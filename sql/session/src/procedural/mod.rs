@@ -8,6 +8,7 @@
 //!   frame        variables while it runs; values: how they get what they are given
 //!   machine      runs the steps: loops, blocks with handlers, errors
 //!   diagnostics  RAISE, GET DIAGNOSTICS, where errors come from
+//!   extra_checks plpgsql.extra_errors and plpgsql.extra_warnings
 //!   host         what the machine needs of whoever runs it
 //! ```
 //! A block is compiled once and holds no plans: those are its host's, by the numbers of the pieces of SQL. Variables are parameters of the plans
@@ -19,6 +20,7 @@
 pub mod code;
 pub mod conditions;
 mod diagnostics;
+pub mod extra_checks;
 pub mod frame;
 pub mod host;
 mod machine;

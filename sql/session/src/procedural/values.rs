@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::code::{Receiver, Target};
+use super::extra_checks::{CheckLevel, ExtraCheck, uneven_assignment};
 use super::frame::{Frame, Typed, whole};
 use super::host::Host;
 use crate::error::{Result, SqlError, SqlState};
@@ -96,6 +97,7 @@ fn receive(frame: &mut Frame, into: &Receiver, columns: &Arc<[Field]>, row: Opti
     };
     match into {
         Receiver::Values(targets) => {
+            check_width(frame, targets.len(), row.len(), host)?;
             for (at, target) in targets.iter().enumerate() {
                 assign(frame, target, given(at), host)?;
             }
@@ -111,6 +113,7 @@ fn receive(frame: &mut Frame, into: &Receiver, columns: &Arc<[Field]>, row: Opti
                 {
                     return receive(frame, into, &columns, Some(row), host);
                 }
+                check_width(frame, fields.len(), row.len(), host)?;
                 let values = fields.iter().enumerate().map(|(at, field)| host.convert(given(at), field.ty, field.typmod));
                 let values = values.collect::<Result<Vec<_>>>()?;
                 check_domain(frame, *slot, whole(frame.row_type(*slot), &values), host)?;
@@ -118,6 +121,19 @@ fn receive(frame: &mut Frame, into: &Receiver, columns: &Arc<[Field]>, row: Opti
             }
         },
     }
+}
+
+/// `strict_multi_assignment`. It warns of each missing field, and once of too many.
+fn check_width(frame: &mut Frame, wanted: usize, given: usize, host: &impl Host) -> Result<()> {
+    if wanted == given {
+        return Ok(());
+    }
+    match host.extra_check(ExtraCheck::StrictMultiAssignment) {
+        Some(CheckLevel::Error) => return Err(uneven_assignment(CheckLevel::Error)),
+        Some(level) => frame.warnings.extend(std::iter::repeat_n(uneven_assignment(level), wanted.saturating_sub(given).max(1))),
+        None => {}
+    }
+    Ok(())
 }
 
 /// Whether the variable of a FOREACH is an array itself.

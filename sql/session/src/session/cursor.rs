@@ -1,8 +1,8 @@
 //! Cursors: DECLARE, FETCH, MOVE, CLOSE.
 //!
 //! A cursor pulls rows from its plan as they are fetched, and keeps those it has seen to go back over them: a SCROLL or WITH HOLD cursor all
-//! of them, on disk where they are many; one that says neither while they are few; NO SCROLL none. WITH HOLD reads the rest when it
-//! is declared and lives on after the transaction. A cursor that locks rows (FOR UPDATE and its like) locks those that are fetched, and goes forward only.
+//! of them, on disk where they are many; one that says neither while they are few; NO SCROLL none. WITH HOLD reads the rest by the
+//! commit, and lives on after the transaction. A cursor that locks rows (FOR UPDATE and its like) locks those that are fetched, and goes forward only.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use super::extended::{Portal, PortalState, plannable};
 use super::run::Commit;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;
+use crate::exec::setting_order::depends_on_time;
 use crate::exec::spill::BatchLog;
 use crate::front::{Declare, Fetch, FetchDirection};
 use crate::plan::node::{Node, Plan, RowLock};
@@ -176,18 +177,20 @@ impl Session {
                 created: Some(self.env.statement_micros),
             },
         };
+        let mut running = self.running_from_now(&planned);
+        running.execution.follow_settings();
         let portal = Portal {
             parsed: None,
             planned: Some(planned.clone()),
             params: values(),
             fields: Some(fields),
-            state: PortalState::Running(Box::new(self.running_from_now(&planned))),
+            state: PortalState::Running(Box::new(running)),
             cursor: Some(cursor),
             snapshot: None,
         };
         self.portals.insert(declare.name.clone(), portal);
-        if declare.hold {
-            // Its rows must outlive the snapshot: they are read now.
+        if declare.hold && !(self.is_in_block() && depends_on_time(&planned.prepared.plan)) {
+            // The rows would be the same at the commit.
             let Some(mut portal) = self.portals.remove(&declare.name) else { return Ok(()) };
             while self.pull_cursor(&mut portal).await? {}
             self.portals.insert(declare.name.clone(), portal);
@@ -205,6 +208,24 @@ impl Session {
         let outcome = self.end(&mut portal).await;
         self.portals.insert(name.to_owned(), portal);
         outcome.map(|_| ())
+    }
+
+    /// The first cursor WITH HOLD whose rest must be read before the commit.
+    pub(super) fn unread_held_cursor(&self) -> Option<String> {
+        let is_unread = |portal: &Portal| {
+            matches!(portal.state, PortalState::Running(_)) && portal.cursor.as_ref().is_some_and(|c| c.hold && !c.failed)
+        };
+        self.portals.iter().filter(|(_, portal)| is_unread(portal)).map(|(name, _)| name).min().cloned()
+    }
+
+    /// Reads the rest of a cursor WITH HOLD. Its functions may defer more checks.
+    pub(super) fn read_held_cursor(&mut self, name: String) -> futures::future::BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let Some(mut portal) = self.portals.remove(&name) else { return Ok(()) };
+            self.end(&mut portal).await?;
+            self.portals.insert(name, portal);
+            self.run_deferred_checks(false).await
+        })
     }
 
     /// Tells `pg_cursors` what cursors there are.

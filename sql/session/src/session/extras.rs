@@ -45,6 +45,13 @@ impl SystemExtras for Extras {
         self.roster.encryption().await
     }
 
+    fn transactions(&self) -> (u64, u64) {
+        let databases = self.roster.transactions.lock();
+        databases.values().fold((0, 0), |(commits, rollbacks), counts| {
+            (commits + counts.commits.load(Ordering::Relaxed), rollbacks + counts.rollbacks.load(Ordering::Relaxed))
+        })
+    }
+
     fn transactions_in(&self, database: Oid) -> (u64, u64) {
         let counts = self.roster.transactions.lock().get(&database).cloned().unwrap_or_default();
         (counts.commits.load(Ordering::Relaxed), counts.rollbacks.load(Ordering::Relaxed))

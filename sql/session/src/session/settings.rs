@@ -25,6 +25,7 @@ pub use upkeep::refuse_of_server;
 use super::transaction::level_named;
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
+use crate::procedural::extra_checks;
 use crate::types::release::{RELEASE_SETTING, Release};
 
 /// How a value is checked and normalised.
@@ -526,6 +527,12 @@ impl Settings {
             if !name.split('.').all(is_identifier) {
                 let error = SqlError::new(SqlState::INVALID_NAME, format!("invalid configuration parameter name \"{name}\""));
                 return Err(error.detail("Custom parameter names must be two or more simple identifiers separated by dots."));
+            }
+            if extra_checks::SETTINGS.contains(&name) && !extra_checks::is_valid(value) {
+                return Err(SqlError::new(
+                    SqlState::INVALID_PARAMETER_VALUE,
+                    format!("invalid value for parameter \"{name}\": \"{value}\""),
+                ));
             }
             self.put(name, value.to_owned());
             return Ok(name.to_owned());

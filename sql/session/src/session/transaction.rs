@@ -420,6 +420,9 @@ impl Session {
     /// The commit proper; on an error the transaction is left for the caller to run again or abandon.
     pub(super) async fn commit_kv(&mut self) -> Result<()> {
         self.run_deferred_checks(false).await?;
+        while let Some(cursor) = self.unread_held_cursor() {
+            self.read_held_cursor(cursor).await?;
+        }
         if self.txn.is_some() && self.has_temporary() {
             Box::pin(self.apply_on_commit()).await?;
         }

@@ -63,6 +63,11 @@ impl Parser<'_> {
         if self.names.is_declared(self.sight, &name) {
             return self.error("duplicate declaration");
         }
+        if self.names.find(self.sight, &[name.as_str()]).is_some() {
+            let error = SqlError::new(SqlState::of("42712"), format!("variable \"{name}\" shadows a previously defined variable"));
+            let error = self.source.at(error, self.span());
+            self.code.shadowed.push(error);
+        }
         self.at += 1;
         if self.accept(&["alias", "for"]) {
             return self.alias(&name);

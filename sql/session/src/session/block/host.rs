@@ -22,6 +22,7 @@ use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan};
 use crate::plan::walk;
 use crate::procedural::code::{Code, Form, Sql, SqlId};
+use crate::procedural::extra_checks::{CheckLevel, ExtraCheck};
 use crate::procedural::frame::{Frame, Typed};
 use crate::procedural::host::{Around, Outcome, Ran, Rows};
 use crate::procedural::{Host, with_context};
@@ -464,6 +465,10 @@ impl Host for BlockHost<'_> {
 
     fn text(&self, given: &Typed) -> String {
         self.session.with_io(|io| to_text(&given.value, given.ty, *io))
+    }
+
+    fn extra_check(&self, check: ExtraCheck) -> Option<CheckLevel> {
+        check.level(&self.session.env.view.settings)
     }
 
     async fn say(&mut self, severity: &'static str, notice: SqlError) -> Result<()> {

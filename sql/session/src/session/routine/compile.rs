@@ -14,6 +14,7 @@ use crate::front::{self, Parsed, Source};
 use crate::functions::coerce::is_polymorphic;
 use crate::plan::routine::Callee;
 use crate::procedural::code::{Code, Sql, VariableType};
+use crate::procedural::extra_checks::{CheckLevel, ExtraCheck};
 use crate::procedural::frame::Frame;
 use crate::procedural::signature::{FIRST_SLOT, Header, Returns, Signature};
 use crate::procedural::{self, sql_body, with_context};
@@ -218,6 +219,21 @@ impl Session {
         outcome
     }
 
+    /// `shadowed_variables`, which applies only when a routine is created.
+    fn report_shadowed(&mut self, routine: &Routine, code: &Code, before: Option<u32>) -> Result<()> {
+        let (Body::Source(text), Some(level)) = (&routine.body, ExtraCheck::ShadowedVariables.level(&self.env.view.settings)) else {
+            return Ok(());
+        };
+        for report in &code.shadowed {
+            let report = in_source(report.clone(), text, before, &format!("compilation of PL/pgSQL function \"{}\"", routine.name));
+            if level == CheckLevel::Error {
+                return Err(report);
+            }
+            self.env.routines.notices.warn(report);
+        }
+        Ok(())
+    }
+
     async fn check_body(&mut self, routine: &Routine, before: Option<u32>) -> Result<()> {
         let catalog = self.catalog().await?;
         self.lookup(&catalog);
@@ -229,6 +245,7 @@ impl Session {
             ),
         };
         let (code, sql) = self.compile_body(routine, &header, before).await?;
+        self.report_shadowed(routine, &code, before)?;
         if routine.language != Language::Sql || routine.is_polymorphic() {
             return Ok(());
         }

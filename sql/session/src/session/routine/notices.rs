@@ -27,6 +27,10 @@ impl Queue {
         self.notices.is_empty()
     }
 
+    pub(super) fn warn(&mut self, warning: SqlError) {
+        self.notices.push(("WARNING", warning));
+    }
+
     pub(super) fn append(&mut self, later: Queue) {
         self.notices.extend(later.notices);
         self.bytes += later.bytes;
