@@ -65,7 +65,10 @@ impl Gatherer<'_> {
             None => self.target,
         };
         let most = (0..table.columns.len()).map(target).max().unwrap_or(0).max(DEFAULT_TARGET.min(self.target));
-        let computed = computed(table, &*self.expressions, relation)?;
+        let mut computed = computed(table, &*self.expressions, relation)?;
+        // Sampling has no session to run a user's function in. Such a key gets no statistics, and the planner uses its defaults.
+        let called: Vec<usize> = computed.iter().filter(|(_, expr)| crate::plan::walk::suspends(expr)).map(|(at, _)| *at).collect();
+        computed.retain(|(at, _)| !called.contains(at));
         let (session, lookup) = (self.session.clone(), self.lookup.clone());
         let complete = move |row: &mut [Datum]| {
             if computed.is_empty() {
@@ -97,7 +100,7 @@ impl Gatherer<'_> {
             let wanted = target(at);
             // Numbers of rows that nobody sees, and of partitions, whose rows are counted elsewhere.
             let internal = descriptor.hidden && !descriptor.index_expression || descriptor.id == PARTITION_NUMBER;
-            if internal || wanted == 0 {
+            if internal || wanted == 0 || called.contains(&at) {
                 continue;
             }
             let (mut numbers, mut distribution) = column::describe(&sample, at, descriptor.ty, wanted)?;

@@ -443,7 +443,8 @@ impl Session {
         txn.kv.insist(!txn.leased);
         let memory = self.memory_budget();
         let spill = self.db.spill.anew();
-        let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+        let mut lender = self.lender().await?;
+        let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;
         let filled: BoxFuture<'_, Result<()>> = Box::pin(fill_inside(&relation, index, &checks, manner.locks, !manner.unread, &mut cx));
         filled.await
@@ -460,11 +461,13 @@ impl Session {
         let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
         let memory = self.memory_budget();
         let spill = self.db.spill.anew();
-        let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+        let mut lender = self.lender().await?;
+        let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;
         let filled: BoxFuture<'_, Result<Vec<Key>>> = Box::pin(fill(&relation, index, &checks, &mut cx));
         let anew = filled.await?;
         drop(cx);
+        drop(lender);
         self.transaction().kv.rollback().await;
         self.finish_transaction(true);
         Ok(anew)
@@ -480,7 +483,8 @@ impl Session {
         txn.kv.begin_statement();
         let memory = self.memory_budget();
         let spill = self.db.spill.anew();
-        let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
+        let mut lender = self.lender().await?;
+        let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;
         let rest: BoxFuture<'_, Result<Option<Span>>> = Box::pin(backfill_chunk(&relation, index, &checks, chunk, &mut cx));
         rest.await

@@ -26,6 +26,7 @@ use rustc_hash::FxHashSet;
 use self::sorted::{EntrySorter, SortedEntries};
 use super::context::{ExecContext, kv_error, table_of};
 use super::dml::describe::key_text;
+use super::dml::index_calls::computes_with_calls;
 use super::dml::writer::{Entry, TableWriter, UniqueKeys};
 use super::eval::eval_bool;
 use super::scan::ScanOperator;
@@ -85,13 +86,32 @@ impl<'t> Filling<'t> {
         &self.writer.layouts[self.at]
     }
 
+    /// The row with its expressions computed; `None` if the index leaves it out. `calls`: the table's expressions call functions of users.
+    async fn indexed_row<'r>(
+        &self,
+        row: &'r [Datum],
+        checks: &RowChecks,
+        calls: bool,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Option<Cow<'r, [Datum]>>> {
+        if calls {
+            return self.writer.indexed_row(self.at, row, checks, Some(self.writer.relation.owner), cx).await;
+        }
+        if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == self.index.id)
+            && !eval_bool(predicate, row, &mut cx.eval())?
+        {
+            return Ok(None);
+        }
+        self.writer.with_expressions(row, checks, cx).map(Some)
+    }
+
     /// The entries of all rows. `checks`: the table's bound expressions, the predicate of a partial index and expressions in keys among them.
     async fn entries(&self, checks: &RowChecks, lock: Option<LockStrength>, cx: &mut ExecContext<'_>) -> Result<SortedEntries> {
         let layout = self.layout();
         let predicate = checks.predicates.iter().find(|(id, _)| *id == layout.id).map(|(_, predicate)| predicate);
         let computed = self.table.columns.iter().any(|c| c.index_expression && layout.holds(c.id));
         // Expressions may be of any columns.
-        let all = computed || predicate.is_some();
+        let (all, calls) = (computed || predicate.is_some(), computes_with_calls(checks));
         let wanted: Vec<usize> = (0..self.table.columns.len()).filter(|at| all || layout.holds(self.table.columns[*at].id)).collect();
         let columns = wanted.iter().map(|at| self.table.columns[*at].id).collect();
         let plan = rows_of(&self.writer.relation, columns, lock)?;
@@ -101,12 +121,8 @@ impl<'t> Filling<'t> {
         while let Some(batch) = operator.next(&plan, cx).await? {
             for read in batch.rows() {
                 wanted.iter().zip(read).for_each(|(at, datum)| row[*at] = datum.clone());
-                let row = if computed { self.writer.with_expressions(&row, checks, cx)? } else { Cow::Borrowed(&row[..]) };
-                if let Some(predicate) = predicate
-                    && !eval_bool(predicate, &row, &mut cx.eval())?
-                {
-                    continue;
-                }
+                let row = if all { self.indexed_row(&row, checks, calls, cx).await? } else { Some(Cow::Borrowed(&row[..])) };
+                let Some(row) = row else { continue };
                 if layout.terms.is_empty() {
                     sorter.push(|out| {
                         layout.put_key(&row, out)?;
@@ -314,14 +330,9 @@ pub async fn backfill_chunk(
         }
     };
     let mut entries: Vec<(Vec<Datum>, Vec<Entry>)> = Vec::with_capacity(rows.len());
-    let predicate = checks.predicates.iter().find(|(id, _)| *id == filling.index.id).map(|(_, predicate)| predicate);
+    let calls = computes_with_calls(checks);
     for row in &rows {
-        let row = writer.with_expressions(row, checks, cx)?;
-        if let Some(predicate) = predicate
-            && !eval_bool(predicate, &row, &mut cx.eval())?
-        {
-            continue;
-        }
+        let Some(row) = filling.indexed_row(row, checks, calls, cx).await? else { continue };
         let mut of_row = Vec::with_capacity(1);
         writer.put_entries(filling.at, &row, true, &mut of_row)?;
         entries.push((row.into_owned(), of_row));

@@ -40,6 +40,7 @@ use self::finding::Damage;
 use self::table::{CheckedTable, Pages};
 use super::backfill::sorted::{EntrySorter, SortedEntries};
 use super::context::ExecContext;
+use super::dml::index_calls::computes_with_calls;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState};
 use crate::error::Result;
 use crate::types::Datum;
@@ -91,6 +92,14 @@ enum Task {
 }
 
 impl Task {
+    /// The index whose keys it computes.
+    fn index(self) -> Option<u32> {
+        match self {
+            Task::Entries(index) | Task::Unique(index) | Task::Exclusion(index) => Some(index),
+            Task::Readable | Task::Rows | Task::ForeignKey(_) => None,
+        }
+    }
+
     /// The tasks for an index and for the constraint that it implements.
     fn of_index(table: &CheckedTable, index: &IndexDescriptor) -> Vec<Task> {
         if index.id == table.primary.id {
@@ -146,9 +155,16 @@ impl Running {
             Phase::Reading { input, pages, sorter } => {
                 if let Some(page) = pages.next(cx).await? {
                     self.rows_read += page.len() as u64;
+                    let calling = self.task.index().filter(|_| computes_with_calls(&input.checks));
                     for (key, value) in page {
                         cx.cancel.check()?;
-                        self.pass.read_row(&key, &mut input.decode(&key, &value)?, Output { sorter, found }, cx)?;
+                        let mut row = input.decode(&key, &value)?;
+                        if let Some(index) = calling
+                            && !input.call_functions(index, &mut row, cx).await?
+                        {
+                            continue;
+                        }
+                        self.pass.read_row(&key, &mut row, Output { sorter, found }, cx)?;
                     }
                 } else if let Some(next) = self.pass.next_input() {
                     (*pages, *input) = (next.rows(), next);

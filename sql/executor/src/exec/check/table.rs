@@ -13,8 +13,10 @@ use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescr
 use crate::catalog::keys::{index_prefix, partition_prefix};
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::dml::index_calls::{satisfies, value_as};
 use crate::exec::eval::{eval, eval_bool};
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
+use crate::exec::walk::suspends;
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
@@ -86,16 +88,35 @@ impl CheckedTable {
         Ok(row)
     }
 
-    /// Returns whether a row belongs in an index. If it does, the index's expressions are computed into the row.
+    /// The part of [`Self::prepare_for`] that calls functions of users. They run as the table's owner.
+    pub async fn call_functions(&self, index: u32, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
+        let (owner, keys) = (Some(self.relation.owner), &self.index(index)?.keys);
+        if let Some((_, predicate)) = self.checks.predicates.iter().find(|(id, _)| *id == index)
+            && !satisfies(owner, predicate, row, cx).await?
+        {
+            return Ok(false);
+        }
+        for (ordinal, expression) in &self.checks.generated {
+            let column = &self.descriptor.columns[*ordinal];
+            if column.index_expression && keys.iter().any(|key| key.column == column.id) && suspends(expression) {
+                let value = value_as(owner, expression, row, cx).await?;
+                row[*ordinal] = value;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns whether a row belongs in an index. If it does, the index's expressions are computed into the row, after [`Self::call_functions`].
     pub fn prepare_for(&self, layout: &IndexLayout, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
         if let Some((_, predicate)) = self.checks.predicates.iter().find(|(index, _)| *index == layout.id)
+            && !suspends(predicate)
             && !eval_bool(predicate, row, &mut cx.eval())?
         {
             return Ok(false);
         }
         for (ordinal, expression) in &self.checks.generated {
             let column = &self.descriptor.columns[*ordinal];
-            if column.index_expression && layout.holds(column.id) {
+            if column.index_expression && layout.holds(column.id) && !suspends(expression) {
                 row[*ordinal] = eval(expression, row, &mut cx.eval())?;
             }
         }

@@ -2,6 +2,7 @@
 //!
 //! Errors of a partitioned table name the partition that the row is in.
 
+use super::index_calls::computes_with_calls;
 use crate::catalog::descriptor::{ColumnDescriptor, MARKER, Partitioned, RelationDescriptor};
 use crate::catalog::partition::{NOT_NULL, holder};
 use crate::deparse::column_text;
@@ -49,7 +50,11 @@ pub(super) async fn check_with_calls(
     if !calls_functions(checks) {
         return check_constraints(relation, checks, row, cx);
     }
-    complete(relation, checks, row, cx)?;
+    for (ordinal, expr) in &checks.generated {
+        let value = eval_suspending(expr, row, cx).await?;
+        row[*ordinal] = value;
+    }
+    must_be_complete(relation, row, cx)?;
     for (name, expr) in table_checks(checks) {
         let value = eval_suspending(expr, row, cx).await?;
         must_hold(name, &value, relation, row, cx)?;
@@ -57,9 +62,9 @@ pub(super) async fn check_with_calls(
     if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
 }
 
-/// Whether a CHECK constraint calls a function that the session runs.
+/// Whether a CHECK constraint, a computed column or an index calls a function that the session runs.
 pub(super) fn calls_functions(checks: &RowChecks) -> bool {
-    table_checks(checks).any(|(_, expr)| suspends(expr))
+    table_checks(checks).any(|(_, expr)| suspends(expr)) || computes_with_calls(checks)
 }
 
 fn table_checks(checks: &RowChecks) -> impl Iterator<Item = (&str, &Expr)> {
@@ -68,11 +73,16 @@ fn table_checks(checks: &RowChecks) -> impl Iterator<Item = (&str, &Expr)> {
 
 /// Computes generated columns, and checks the partition and NOT NULL.
 fn complete(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-    let table = table_of(relation)?;
     for (ordinal, expr) in &checks.generated {
         let value = eval(expr, row, &mut cx.eval())?;
         row[*ordinal] = value;
     }
+    must_be_complete(relation, row, cx)
+}
+
+/// Checks the partition and NOT NULL of a row whose generated columns are computed.
+fn must_be_complete(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> Result<()> {
+    let table = table_of(relation)?;
     if let Some(partitioned) = &relation.partitioned {
         must_have_partition(relation, partitioned, row, cx)?;
     }

@@ -71,7 +71,7 @@ impl<'a> Upsert<'a> {
         let mut entries = Vec::with_capacity(rows.len());
         let mut keys = Vec::new();
         for row in rows.iter() {
-            let of_row = writer.entries(row, &insert.checks, cx)?;
+            let of_row = writer.entries_with_calls(row, &insert.checks, cx).await?;
             keys.extend(of_row.iter().filter(|e| writer.is_checked(e)).map(|e| e.key.clone()));
             entries.push(of_row);
         }

@@ -16,6 +16,7 @@ pub mod checks;
 mod conflict;
 pub mod delete;
 pub mod describe;
+pub(crate) mod index_calls;
 pub mod insert;
 pub mod key_changes;
 mod key_locks;

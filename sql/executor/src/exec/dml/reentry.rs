@@ -1,4 +1,4 @@
-//! Statements that run other statements while they write: through triggers, volatile functions, or functions in CHECK constraints.
+//! Statements that run other statements while they write: through triggers, volatile functions, or functions in CHECK constraints and indexes.
 //!
 //! A nested statement can read and write the table that the outer one is changing. The outer statement is then *re-entrant*:
 //!
@@ -17,6 +17,7 @@ use meridian_clock::controls::{self, Control};
 use smallvec::SmallVec;
 
 use super::checks::calls_functions;
+use super::index_calls::indexes_name_routines;
 use super::writer::TableWriter;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::trigger::TriggerEvent;
@@ -62,6 +63,7 @@ impl Reentry {
             }
             if let Some((table, events)) = target_of(node) {
                 found.tables.push(table.id);
+                found.calls_routines |= indexes_name_routines(table);
                 found.is_possible |= events.iter().any(|event| table.triggers.may_fire(*event));
             }
             false

@@ -120,7 +120,7 @@ impl RowWriter {
     /// The second half of [`Self::insert`].
     pub async fn write_new(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         if let Some(writer) = &self.table {
-            let entries = writer.entries(row, checks, cx)?;
+            let entries = writer.entries_with_calls(row, checks, cx).await?;
             let keys: Vec<Bytes> = entries.iter().filter(|entry| writer.is_checked(entry)).map(|entry| entry.key.clone()).collect();
             // Only this transaction can have changed a key since it was locked.
             let present =
@@ -227,7 +227,7 @@ impl RowWriter {
         let Some(writer) = &self.table else { return Ok(()) };
         check_policies(UPDATE_POLICY, checks, new, cx).await?;
         check_with_calls(&self.relation, checks, new, cx).await?;
-        let (before, after) = (writer.entries(old, checks, cx)?, writer.entries(new, checks, cx)?);
+        let (before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
         must_be_unchanged(writer, old, "updated", cx)?;
         lock_for_key_change(&before, &after, cx).await?;
         let mut known = UniqueKeys::default();
@@ -255,7 +255,7 @@ impl RowWriter {
 
     async fn remove(&self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
-        let entries = writer.entries(old, checks, cx)?;
+        let entries = writer.entries_with_calls(old, checks, cx).await?;
         must_be_unchanged(writer, old, "deleted", cx)?;
         lock_for_key_change(&entries, &[], cx).await?;
         let mut known = UniqueKeys::default();

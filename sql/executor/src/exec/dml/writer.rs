@@ -9,6 +9,7 @@ use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength};
 use rustc_hash::FxHashMap;
 
 use super::describe::unique_violation;
+use super::index_calls::computes_with_calls;
 use super::key_locks::KeyLocks;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, RelationDescriptor};
 use crate::error::{Result, SqlError};
@@ -388,12 +389,12 @@ impl TableWriter {
 
     /// Deletes rows with their entries.
     pub async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
-        if self.building.is_empty() {
+        if self.building.is_empty() && !computes_with_calls(checks) {
             return self.remove_rows(rows.iter().copied(), checks, cx);
         }
         let (mut entries, mut known) = (Vec::new(), UniqueKeys::default());
         for row in rows {
-            entries.extend(self.entries(row, checks, cx)?);
+            entries.extend(self.entries_with_calls(row, checks, cx).await?);
         }
         Box::pin(self.learn(self.keys_to_learn(&entries, &[]), &mut known, cx)).await?;
         entries.iter().try_for_each(|entry| self.remove_entry(entry, &mut known, cx))

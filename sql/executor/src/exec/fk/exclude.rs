@@ -37,7 +37,8 @@ use crate::catalog::keys::index_prefix;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::describe::key_text;
-use crate::exec::eval::{eval, eval_bool};
+use crate::exec::dml::index_calls::satisfies;
+use crate::exec::eval::eval;
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
 use crate::exec::value;
 use crate::functions::operators_named;
@@ -304,7 +305,7 @@ pub async fn is_excluded(
         let predicate = checks.predicates.iter().find(|(id, _)| *id == excluding.index).map(|(_, predicate)| predicate);
         let asked = arbiters.is_empty() || arbiters.contains(&excluding.index);
         let applies = match predicate {
-            Some(predicate) if asked => eval_bool(predicate, row, &mut cx.eval())?,
+            Some(predicate) if asked => satisfies(None, predicate, row, cx).await?,
             _ => asked,
         };
         if !applies {

@@ -101,6 +101,9 @@ pub(super) fn note(
 /// Whether a row has an entry in an index.
 fn has(index: &IndexDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
     match checks.predicates.iter().find(|(id, _)| *id == index.id) {
+        Some((_, predicate)) if crate::exec::walk::suspends(predicate) => Err(crate::error::SqlError::unsupported(
+            "a function that cannot be inlined in the predicate of a unique index of a REGIONAL BY ROW table",
+        )),
         Some((_, predicate)) => eval_bool(predicate, row, &mut cx.eval()),
         None => Ok(true),
     }

@@ -91,7 +91,8 @@ pub fn stored_text(
     let text = rewritten_text(cx, expr, columns, purpose, expected)?;
     if let Some(message) = purpose.immutability_error() {
         let computed = bind_ast(cx, &Source::new(""), expr, columns, purpose, None)?;
-        if any(&computed, &|e| matches!(e, Expr::ExecutorCall { function, .. } if crate::plan::routine::is_routine(function.0))) {
+        let is_call = |e: &Expr| matches!(e, Expr::ExecutorCall { function, .. } if crate::plan::routine::is_routine(function.0));
+        if purpose == Purpose::Generated && any(&computed, &is_call) {
             let error = SqlError::unsupported(format!("a function that cannot be inlined in {}", purpose.name()));
             return Err(error.hint("Use a function in SQL whose body is one expression without subqueries. If it calls other functions of users, write it as RETURN expression."));
         }

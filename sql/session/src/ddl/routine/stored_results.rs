@@ -20,6 +20,19 @@ fn computes_alike(old: &Routine, new: &Routine) -> bool {
         && keeps_names
 }
 
+/// Whether an immutable function's body is a string in which the name of `callee` stands before a parenthesis.
+fn may_call_by_name(caller: &Routine, callee: &Routine) -> bool {
+    let Body::Source(text) = &caller.body else { return false };
+    if caller.database != callee.database || caller.options.volatility != 'i' {
+        return false;
+    }
+    let (text, name) = (text.to_lowercase(), callee.name.to_lowercase());
+    text.match_indices(&name).any(|(at, _)| {
+        let is_word = !text[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_');
+        is_word && text[at + name.len()..].trim_start_matches('"').trim_start().starts_with('(')
+    })
+}
+
 fn stores_result_of(relation: &RelationDescriptor, routines: &BTreeSet<Oid>) -> bool {
     let Some(table) = relation.table() else { return false };
     let computed = table.columns.iter().filter_map(|column| column.generated.as_ref());
@@ -45,7 +58,9 @@ impl DdlRun<'_> {
     fn with_callers(&self, routine: Oid) -> BTreeSet<Oid> {
         let (mut found, mut pending) = (BTreeSet::from([routine]), vec![routine]);
         while let Some(called) = pending.pop() {
-            let callers = self.catalog().all_routines().filter(|caller| caller.called_routines().contains(&called));
+            let Some(callee) = self.catalog().routine(called) else { continue };
+            let calls = |caller: &Routine| caller.called_routines().contains(&called) || may_call_by_name(caller, callee);
+            let callers = self.catalog().all_routines().filter(|caller| calls(caller));
             pending.extend(callers.map(|caller| caller.id).filter(|id| found.insert(*id)));
         }
         found

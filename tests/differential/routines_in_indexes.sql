@@ -1,0 +1,75 @@
+-- Functions that cannot be inlined, in the keys and predicates of indexes.
+create function slug(t text) returns text language plpgsql immutable as $$ begin return nullif(lower(trim(t)), ''); end $$;
+create function is_even(n int) returns boolean language sql immutable as $$ select 1; select n % 2 = 0 $$;
+create function inverse(n int) returns int language plpgsql immutable as $$ begin return 100 / n; end $$;
+create function shaky(n int) returns int language plpgsql as $$ begin return n; end $$;
+create table parents (id int primary key);
+insert into parents values (1), (2);
+create table posts (id int primary key, title text, score int, parent int references parents on delete cascade on update cascade);
+insert into posts select n, ' Title ' || n, n % 10, 1 + n % 2 from generate_series(1, 40) n;
+insert into posts values (41, '', 0, 1), (42, ' ', 0, 1);
+create index on posts (shaky(score));
+create unique index posts_slug on posts (slug(title));
+create unique index posts_bad on posts (is_even(score));
+create index posts_failing on posts (inverse(score));
+create index posts_inverse on posts (inverse(score)) where score <> 0;
+drop index posts_inverse;
+begin;
+create index posts_even on posts (score) where is_even(id);
+select count(*) from posts where score = 4 and is_even(id);
+commit;
+select indexdef from pg_indexes where tablename = 'posts' order by 1;
+insert into posts values (50, 'TITLE 7', 1, 1);
+insert into posts values (50, 'a', 1, 1), (51, 'A', 1, 1);
+insert into posts values (50, 'TITLE 7', 1, 1) on conflict do nothing;
+insert into posts values (50, 'TITLE 7', 77, 1) on conflict (slug(title)) do update set score = excluded.score returning id, score;
+update posts set title = 'title 9' where id = 8;
+update posts set title = 'Eight', id = 81 where id = 8;
+insert into posts values (52, 'title 8', 4, 2);
+delete from posts where slug(title) = 'title 10';
+insert into posts values (54, 'title 10', 4, 2);
+merge into posts p using (values (11, 'Eleven'), (12, null), (60, 'Sixty')) s (id, title) on p.id = s.id
+  when matched and s.title is null then delete when matched then update set title = s.title when not matched then insert values (s.id, s.title, 4, 1);
+update parents set id = 3 where id = 2;
+analyze posts;
+set enable_seqscan = off;
+select id from posts where slug(title) = 'eight';
+select id from posts where slug(title) = slug(' ELEVEN');
+select id from posts where slug(title) is null order by 1;
+select slug(title) from posts where slug(title) > 'title 4' order by 1;
+select id from posts where score = 4 and is_even(id) order by 1;
+select id from posts where score = 4 and is_even(id) order by 1 for update;
+reset enable_seqscan;
+delete from parents where id = 3;
+insert into posts values (70, 'title 9', 1, 1);
+create extension amcheck;
+select bt_index_check('posts_slug', true), bt_index_check('posts_even', true);
+reindex table posts;
+alter table posts alter score type bigint;
+select count(*), count(slug(title)) from posts;
+drop function slug;
+drop function slug, is_even cascade;
+select indexname from pg_indexes where tablename = 'posts' order by 1;
+
+-- Partitions and exclusion constraints.
+create table events (day int, n int) partition by range (day);
+create table events_1 partition of events for values from (0) to (10);
+create table events_2 partition of events for values from (10) to (20);
+insert into events values (1, 1), (11, 2);
+create index on events (inverse(n));
+update events set day = day + 5, n = n + 3;
+update events set day = 12 where day = 6;
+select day, n from events where inverse(n) = 25;
+insert into events values (1, 0);
+create table rooms (during int4range, n int, exclude using gist (during with &&) where (inverse(n) > 10));
+insert into rooms values ('[1,5)', 1), ('[2,6)', 50);
+insert into rooms values ('[2,3)', 2);
+insert into rooms values ('[2,3)', 2), ('[2,3)', 60) on conflict do nothing;
+
+-- Checks of domains.
+create domain small as int check (inverse(value) > 10);
+create table sizes (s small);
+insert into sizes values (2);
+insert into sizes values (50);
+update sizes set s = s * 30;
+select 3::small;
