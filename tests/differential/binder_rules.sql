@@ -103,3 +103,12 @@ select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'slashed'::re
 set work_mem = '64kB';
 select percentile_disc(0.5) within group (order by g::text) from generate_series(1, 8000) g;
 reset work_mem;
+-- A writing CTE must be at the top level, so reading a view never writes.
+create table written_by_cte (id int);
+select * from (with i as (insert into written_by_cte values (1) returning id) select id from i) x;
+create view writing_view as select * from (with i as (insert into written_by_cte values (2) returning id) select id from i) x;
+select count(*) from written_by_cte;
+-- The modifiers of a column definition list reach CREATE TABLE AS.
+create function one_decimal() returns setof record language sql as $$ select 1.3::numeric(3,1) $$;
+create table from_definition_list as select * from one_decimal() t (x numeric(3,1));
+insert into from_definition_list values (1.26) returning x;

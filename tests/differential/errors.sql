@@ -124,7 +124,7 @@ select row(1, 2) < row(1, 3), (1, null) = (1, null), (1, 2) <> (1, 3), (1, 2) is
 select (1, 'a') = (1, 2);
 select exists (select nocol from t);
 select a from t where a = (select u.a from u where u.d = t.nocol);
-select * from (select a from t) where nocol = 1;
+select * from (select a from t) s where nocol = 1;
 select * from (select a from t) q (x, y);
 select * from generate_series(1, 'x');
 select * from generate_series(1);

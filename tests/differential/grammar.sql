@@ -38,8 +38,6 @@ select * from ((t join s using (id)) join s as z using (id)) order by id;
 select t.id, s.v, z.v from t join s join s z on s.id = z.id on t.id = s.id order by 1;
 select * from (t join s using (id)) as q (k) order by k;
 select q.id, q.* from t join s using (id) as q order by 1;
-select * from (select 1);
-select * from (values (1));
 select * from (t);
 select * from t join s;
 table s;

@@ -32,3 +32,15 @@ create view over_catalog as select conname, conenforced from pg_constraint where
 select viewname, definition from pg_views where schemaname = 'public' order by 1;
 select * from over_catalog;
 do $$ declare c pg_constraint%rowtype; begin select * into c from pg_constraint where conname = 't_b_check'; assert c.conenforced and c.convalidated; end $$;
+create sequence unused start 5;
+create sequence used;
+select nextval('used'), setval('unused', 9, false);
+select seqrelid::regclass::text, last_value, is_called from pg_sequence, pg_get_sequence_data(seqrelid) order by 1;
+select * from pg_get_sequence_data('t');
+set role catalog_member;
+select * from pg_get_sequence_data('used');
+reset role;
+select n, v from pg_available_extensions() e (n, v, c) where n = 'hstore';
+select * from (select 1 as a), (values (2)), lateral (select a + 2 as c);
+create view unnamed as select * from (select id, b from t) where id > 0;
+select pg_get_viewdef('unnamed'), (select count(*) from unnamed);

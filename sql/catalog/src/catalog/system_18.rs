@@ -3,7 +3,8 @@
 //! Rows are always produced with the columns of 15. A column that only 18 has, or that has another type there, is appended to such a row
 //! ([`Layout::added`]). So a plan names its columns by position, and does not depend on the release of the session that runs it.
 //!
-//! A stored definition keeps the shape that it was written for: under 18 it names a system relation as `"@pg18".pg_catalog.name`.
+//! A stored definition keeps the shape that it was written for: it names a relation that has two as `"@pg15".pg_catalog.name` or
+//! `"@pg18".pg_catalog.name`. A definition from before cluster version 8 has no such mark, and means 15.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -15,8 +16,8 @@ use super::system::{self, SystemRelation, SystemTable, known};
 use crate::types::DataType;
 use crate::types::release::Release;
 
-/// Takes the place of the database's name in a stored reference to a relation of this shape.
-pub const STORED_MARK: &str = "@pg18";
+/// These take the place of the database's name in a stored reference to a system relation.
+const MARKS: [(Release, &str); 2] = [(Release::Pg15, "@pg15"), (Release::Pg18, "@pg18")];
 
 /// The OID of the first view that 15 lacks. 18's own OIDs for them belong to other views in 15.
 const FIRST_NEW_OID: Oid = 12_400;
@@ -70,9 +71,16 @@ pub fn layout_of(name: &str) -> Option<&'static Layout> {
     LAYOUTS.get(name)
 }
 
-/// Whether a name in a stored definition has the [`STORED_MARK`].
-pub fn is_marked(name: &ObjectName) -> bool {
-    matches!(&name.0[..], [first, _, _] if first.as_ident().is_some_and(|first| first.value == STORED_MARK))
+/// The release that a name in a stored definition is marked with.
+pub fn marked_release(name: &ObjectName) -> Option<Release> {
+    let [first, _, _] = &name.0[..] else { return None };
+    let first = &first.as_ident()?.value;
+    MARKS.iter().find(|(_, mark)| mark == first).map(|(release, _)| *release)
+}
+
+/// The release whose columns a table has, with its mark. `None` if the releases agree.
+pub fn mark_of(table: &SystemTable) -> Option<(Release, &'static str)> {
+    layout_of(table.name).map(|layout| MARKS[usize::from(layout.relation.columns == table.columns)])
 }
 
 /// As [`system::find`], with the columns of 18.

@@ -30,7 +30,8 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
 use crate::plan::expr::Expr;
 use crate::plan::sequence::{self, Allowed};
-use crate::types::Datum;
+use crate::rights::{Privileges, Rights};
+use crate::types::{Array, DataType, Datum, Record};
 
 /// Attempts of the short transaction before its conflict is reported.
 const ATTEMPTS_MAX: usize = 100;
@@ -137,6 +138,7 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         ("setval", [Datum::Oid(oid), Datum::Int8(value), Datum::Bool(called)]) => setval(*oid, *value, *called, cx).await,
         ("bt_index_check" | "bt_index_parent_check", [Datum::Oid(index), ..]) => super::check::functions::verify_index(*index, cx).await,
         ("pg_sequence_last_value", [Datum::Oid(oid)]) => last_value(*oid, cx).await,
+        ("pg_get_sequence_data", [Datum::Oid(oid)]) => sequence_data(*oid, cx).await,
         (name, [object, rest @ ..]) if super::sizes::is_size_function(name) => super::sizes::call(name, object, rest.first(), cx).await,
         _ if transaction_id::computes(function) => transaction_id::call(function, args, cx).await,
         ("pg_trigger_depth", []) => Ok(Datum::Int4(cx.deferred.triggers.depth)),
@@ -166,11 +168,32 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
 async fn last_value(oid: Oid, cx: &mut ExecContext<'_>) -> Result<Datum> {
     let relation = cx.relation(oid)?;
     sequence_of(&relation)?;
+    Ok(match stored_state(oid, cx).await? {
+        [last, Datum::Bool(true)] => last,
+        _ => Datum::Null,
+    })
+}
+
+/// `pg_get_sequence_data`: NULLs for another kind of relation, and without the SELECT privilege.
+async fn sequence_data(oid: Oid, cx: &mut ExecContext<'_>) -> Result<Datum> {
+    let sequence = cx.relation(oid).ok().filter(|relation| sequence_of(relation).is_ok());
+    let is_readable = sequence.is_some_and(|sequence| {
+        let (catalog, sequence) = cx.for_privileges(&sequence);
+        let role = catalog.role_named(&cx.session.user).map_or(0, |role| role.id);
+        !Rights::new(&catalog, sequence.database, role).on_relation(&sequence, Privileges::SELECT).is_empty()
+    });
+    let values = if is_readable { stored_state(oid, cx).await? } else { [Datum::Null, Datum::Null] };
+    let names = Array { element: DataType::TEXT, dims: vec![(2, 1)], elements: ["last_value", "is_called"].map(Datum::text).into() };
+    Ok(Datum::Record(Record::anonymous(values.into(), [DataType::INT8, DataType::BOOL], Some(names.into()))))
+}
+
+/// `last_value` and `is_called` of a sequence.
+async fn stored_state(oid: Oid, cx: &mut ExecContext<'_>) -> Result<[Datum; 2]> {
     let asked = [super::Asked { column: 0, values: [Datum::Oid(oid)].into() }];
     let states = cx.system.rows(crate::catalog::system::SEQUENCE_STATES.name, &asked, &cx.catalog, &cx.session).await?;
     Ok(match states.iter().find(|state| state.first() == Some(&Datum::Oid(oid))).map(Vec::as_slice) {
-        Some([_, last, _, Datum::Bool(true)]) => last.clone(),
-        _ => Datum::Null,
+        Some([_, last, _, called]) => [last.clone(), called.clone()],
+        _ => [Datum::Null, Datum::Null],
     })
 }
 

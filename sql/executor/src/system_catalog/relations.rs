@@ -14,6 +14,7 @@ use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::functions::{FunctionBody, functions_named, quote_ident, select_common_type};
 use crate::grammar::ast_extensions::{RowsFrom, Sample};
 use crate::types::DataType;
+use crate::types::release::Release;
 
 impl QueryPrinter<'_> {
     /// What names mean in a selection.
@@ -77,7 +78,7 @@ impl QueryPrinter<'_> {
             }
             TableFactor::Derived { lateral, subquery, alias, sample: None } => {
                 let seen = scope.seeing(0..if *lateral { scope.relations.len() } else { 0 });
-                (alias.as_ref(), String::new(), self.columns(subquery, Some(&seen))?)
+                (alias.as_ref(), "unnamed_subquery".to_owned(), self.columns(subquery, Some(&seen))?)
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let inner = self.scope(std::slice::from_ref(&**table_with_joins), Some(scope))?;
@@ -131,7 +132,7 @@ impl QueryPrinter<'_> {
 
     /// The relation that a name in FROM means.
     fn oid_of(&self, name: &ast::ObjectName) -> Option<Oid> {
-        let parts = name.0[usize::from(system_18::is_marked(name))..].to_vec();
+        let parts = name.0[usize::from(system_18::marked_release(name).is_some())..].to_vec();
         pinned::relation_oid(name).or_else(|| self.view.find(&ast::ObjectName(parts).to_string()))
     }
 
@@ -146,7 +147,9 @@ impl QueryPrinter<'_> {
         let columns = match class {
             Class::Relation(r) => shown_columns(r).into_iter().map(|c| ScopeColumn::new(c.name, Some(c.ty))).collect(),
             Class::System(r) => {
-                let marked = system_18::layout_of(r.name).filter(|_| system_18::is_marked(name)).map(|layout| &layout.relation);
+                let marked = system_18::layout_of(r.name)
+                    .filter(|_| system_18::marked_release(name) == Some(Release::Pg18))
+                    .map(|layout| &layout.relation);
                 let written_for = marked.or_else(|| system::relation_named(r.name))?;
                 written_for.columns.iter().map(|(name, ty)| ScopeColumn::new(*name, Some(*ty))).collect()
             }

@@ -116,6 +116,7 @@ fn add_in_zone(moment: &Datum, step: &Interval, zone: &str) -> Result<Datum> {
 }
 
 pub(super) const ENTRIES: &[Entry] = &[
+    ("pg_get_sequence_data", FunctionBody::Executor),
     ("uuidv7", FunctionBody::Executor),
     s("uuid_extract_version", |_, x| Ok(uuid_version(uuid(&x[0])?).map_or(Datum::Null, |version| Datum::Int2(version.into())))),
     s("uuid_extract_timestamp", |_, x| Ok(uuid_timestamp(uuid(&x[0])?).map_or(Datum::Null, Datum::TimestampTz))),

@@ -114,11 +114,10 @@ impl Parser<'_> {
 
     /// One item of FROM with its alias.
     pub(super) fn table_factor(&mut self) -> Result<TableFactor> {
-        let span = self.span();
         let lateral = self.accept(&["lateral"]);
         if self.is(&Token::LParen) {
             return match self.open_table()? {
-                Opened::Query(query) => self.derived(lateral, query, span),
+                Opened::Query(query) => self.derived(lateral, query),
                 Opened::Join(_) if lateral => {
                     self.at -= 1;
                     self.error()
@@ -224,7 +223,6 @@ impl Parser<'_> {
             if p.begins_query_at(0) {
                 return p.query().map(|q| Opened::Query(Box::new(q)));
             }
-            let span = p.span();
             if !p.is(&Token::LParen) {
                 let table = p.table_with_joins()?;
                 // A table alone does not stand in parentheses.
@@ -235,7 +233,7 @@ impl Parser<'_> {
                     return p.query_of(None, SetExpr::Query(query)).map(|q| Opened::Query(Box::new(q)));
                 }
                 Opened::Query(query) if p.is(&Token::RParen) => return Ok(Opened::Query(query)),
-                Opened::Query(query) => p.derived(false, query, span)?,
+                Opened::Query(query) => p.derived(false, query)?,
                 Opened::Join(table) => TableFactor::NestedJoin { table_with_joins: table, alias: p.alias()? },
             };
             p.joins(relation).map(|t| Opened::Join(Box::new(t)))
@@ -244,17 +242,8 @@ impl Parser<'_> {
         Ok(opened)
     }
 
-    fn derived(&mut self, lateral: bool, subquery: Box<Query>, span: Span) -> Result<TableFactor> {
+    fn derived(&mut self, lateral: bool, subquery: Box<Query>) -> Result<TableFactor> {
         let alias = self.alias()?;
-        if alias.is_none() {
-            let (what, example) = match &*subquery.body {
-                SetExpr::Values(_) => ("VALUES", "VALUES"),
-                _ => ("subquery", "SELECT"),
-            };
-            let error = SqlError::new(SqlState::SYNTAX_ERROR, format!("{what} in FROM must have an alias"))
-                .hint(format!("For example, FROM ({example} ...) [AS] foo."));
-            return Err(self.source.at(error, span));
-        }
         Ok(TableFactor::Derived { lateral, subquery, alias, sample: None })
     }
 

@@ -126,7 +126,6 @@ fn errors_are_postgresqls() {
         ("select a b c", "42601 syntax error at or near \"c\" @12"),
         ("select from t where", "42601 syntax error at end of input @20"),
         ("select (1, )", "42601 syntax error at or near \")\" @12"),
-        ("select * from (select 1)", "42601 subquery in FROM must have an alias @15"),
         ("select 1 limit 1, 2", "42601 LIMIT #,# syntax is not supported @10"),
         ("(select 1 order by 1) order by 1", "42601 multiple ORDER BY clauses not allowed @23"),
         ("select user.a", "42601 syntax error at or near \".\" @12"),

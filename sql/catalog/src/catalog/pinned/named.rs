@@ -121,7 +121,7 @@ impl Naming<'_> {
             } else if let Some(pinned) = PinnedRelation::of(factor) {
                 self.relation(factor, &pinned, exact);
             } else if let TableFactor::Table { name, .. } = factor
-                && system_18::is_marked(name)
+                && system_18::marked_release(name).is_some()
             {
                 name.0.remove(0);
             }

@@ -729,6 +729,7 @@ impl Binder<'_> {
         };
         let level = self.scopes.len();
         self.pushed_locks = alias.map_or_else(Vec::new, |a| self.locks_into(&a.name.value));
+        let ctes_before = self.cte_count;
         let result = self.query(query);
         self.scopes.truncate(level);
         if let Some((entries, star)) = saved {
@@ -738,16 +739,22 @@ impl Binder<'_> {
             scope.hidden.clear();
         }
         let (rel, output) = result?;
-        let Some(alias) = alias else {
+        if self.cte_count != ctes_before {
+            super::modify::must_not_write(&rel)?;
+        }
+        // Nodes of cluster version 7 could not read a stored definition without the alias.
+        if alias.is_none() && self.recording.is_some() && !crate::catalog::pinned::is_active(self.cx.catalog) {
             let error = SqlError::new(SqlState::SYNTAX_ERROR, "subquery in FROM must have an alias")
                 .hint("For example, FROM (SELECT ...) [AS] foo.");
             return Err(self.at(query.span(), error));
-        };
+        }
         let (rel, cols) = self.separate_columns(rel, output);
         let kind = RelKind::Subquery;
         let mut entry =
             RelEntry { name: String::new(), schema: None, oid: None, cols, scalar: false, table: None, kind, presence: Default::default() };
-        self.rename(&mut entry, alias)?;
+        if let Some(alias) = alias {
+            self.rename(&mut entry, alias)?;
+        }
         Ok(FromItem::of(rel, entry))
     }
 }

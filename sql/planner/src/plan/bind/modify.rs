@@ -287,6 +287,16 @@ impl Binder<'_> {
 
 /// Refuses a writing CTE in a part of the statement that may run several times, or not to its end.
 pub(super) fn must_write_at_top(rel: &Rel, subqueries: &[Subquery]) -> Result<()> {
+    check_writes(rel, true)?;
+    subqueries.iter().try_for_each(|subquery| must_not_write(&subquery.rel))
+}
+
+/// Refuses a writing CTE anywhere in a subquery.
+pub(super) fn must_not_write(rel: &Rel) -> Result<()> {
+    check_writes(rel, false)
+}
+
+fn check_writes(rel: &Rel, at_top: bool) -> Result<()> {
     fn is_misplaced(rel: &Rel, at_top: bool) -> bool {
         if let Rel::With { ctes, body } = rel {
             return ctes.iter().any(|cte| cte.modifies && !at_top || is_misplaced(&cte.rel, false)) || is_misplaced(body, at_top);
@@ -296,7 +306,7 @@ pub(super) fn must_write_at_top(rel: &Rel, subqueries: &[Subquery]) -> Result<()
         rel.inputs(&mut |input| found = found || stacker::maybe_grow(64 << 10, 1 << 20, || is_misplaced(input, at_top)));
         found
     }
-    if is_misplaced(rel, true) || subqueries.iter().any(|subquery| is_misplaced(&subquery.rel, false)) {
+    if is_misplaced(rel, at_top) {
         let message = "WITH clause containing a data-modifying statement must be at the top level";
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
     }

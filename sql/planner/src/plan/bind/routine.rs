@@ -197,8 +197,12 @@ impl Binder<'_> {
         }
         // A function scan calls a function of one value once too, however many of its fields are read.
         let function = routine::function(call.routine.volatility(), true);
+        let modifiers: Vec<i32> = call.callee.columns.iter().map(|(_, _, typmod)| *typmod).collect();
         let rel = Rel::Function { function, args: call.into_args(), cols: cols.iter().map(|col| col.id).collect(), ordinality };
         let (rel, cols, is_composite) = self.with_fields(rel, cols);
+        for (col, typmod) in cols.iter().zip(modifiers).filter(|_| is_composite) {
+            self.cols[col.id].typmod = typmod;
+        }
         FromItem::of(rel, RelEntry { scalar: !is_composite && !ordinality, ..RelEntry::new(name, cols, RelKind::Function) })
     }
 

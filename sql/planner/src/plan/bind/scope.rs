@@ -221,8 +221,9 @@ impl Binder<'_> {
                 self.must_use(&schema.value)?;
                 self.schema_relation(&schema.value, &relation.value)
             }
-            [_, schema, relation] if system_18::is_marked(name) => {
-                system_18::find(&schema.value, &relation.value).map(|table| Found::System(table, schema.value.clone()))
+            [_, schema, relation] if system_18::marked_release(name).is_some() => {
+                let find = if system_18::marked_release(name) == Some(Release::Pg18) { system_18::find } else { self.cx.system };
+                find(&schema.value, &relation.value).map(|table| Found::System(table, schema.value.clone()))
             }
             [database, schema, relation] => {
                 if database.value != self.cx.session.database {

@@ -21,6 +21,7 @@ use crate::plan::collation::stored::resolve_scalar;
 use crate::plan::expr::Expr;
 use crate::plan::logical::{ColInfo, any, has_subquery};
 use crate::types::casts::{CastContext, CastMethod, ElementCast, find_cast};
+use crate::types::release::Release;
 use crate::types::{DataType, NO_TYPMOD};
 
 /// A column that a stored expression may name; the bound expression's `Column { ordinal }` is its place in the slice.
@@ -381,10 +382,11 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
     }
     crate::front::with_stack(parsed.depth, || {
         let (shape, recording) = bind_query(cx, parsed, &parsed.source, tree, recording)?;
+        let names_18 = std::cell::Cell::new(false);
         let write = |pins: bool| {
             let mut copy: ast::Statement = (**tree).clone();
             recording.write(&mut copy, cx, pins);
-            qualify(cx, &mut copy, &recording);
+            names_18.set(qualify(cx, &mut copy, &recording, pins));
             copy.to_string()
         };
         let text = checked_form(cx, write, |text| {
@@ -393,7 +395,7 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
             let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, parsed, &stored.source, tree, Box::default()))?;
             Ok(again.columns == shape.columns)
         })?;
-        if text.contains(&format!("\"{}\".", system_18::STORED_MARK)) && !pinned::is_active(cx.catalog) {
+        if names_18.get() && !pinned::is_active(cx.catalog) {
             let error = SqlError::unsupported("storing a query over a catalog of PostgreSQL 18 during an upgrade");
             return Err(error.hint("Finish the upgrade of the cluster first."));
         }
@@ -434,8 +436,10 @@ fn bind_query(
     Ok((StoredQuery { text: String::new(), columns, depends_on }, binder.recording.take().unwrap_or_default()))
 }
 
-/// Qualifies the relations that are not pinned: those of the system, and all before cluster version 8.
-fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Recording) {
+/// Qualifies the relations that are not pinned: those of the system, and all before cluster version 8. Returns whether one has the columns of
+/// PostgreSQL 18.
+fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Recording, pins: bool) -> bool {
+    let mut names_18 = false;
     let source = Source::new("");
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, &source, &mut params);
@@ -449,14 +453,16 @@ fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Rec
         }
         let (mark, schema) = match binder.relation(name) {
             Ok(Found::System(table, schema)) => {
-                let is_18 = system_18::layout_of(table.name).is_some_and(|layout| layout.relation.columns == table.columns);
-                (is_18.then(|| identifier(system_18::STORED_MARK)), schema)
+                let mark = system_18::mark_of(&table).filter(|(release, _)| pins || *release == Release::Pg18);
+                names_18 |= mark.is_some_and(|(release, _)| release == Release::Pg18);
+                (mark.map(|(_, mark)| identifier(mark)), schema)
             }
             Ok(Found::Relation(_, schema)) => (None, schema),
             Err(_) => return,
         };
         *name = ObjectName::from(mark.into_iter().chain([identifier(&schema), identifier(&last.value)]).collect::<Vec<_>>());
     });
+    names_18
 }
 
 /// Columns of a table for [`bind_text`], in descriptor order.

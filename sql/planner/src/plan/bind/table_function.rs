@@ -99,6 +99,9 @@ impl Binder<'_> {
         {
             return self.system_item(&table, "pg_catalog".to_owned(), &function, alias);
         }
+        if function == "pg_available_extensions" && args.is_empty() && !ordinality {
+            return self.available_extensions(alias);
+        }
         if let ([_], "coalesce" | "greatest" | "least" | "nullif", false) = (&parts[..], function.as_str(), ordinality) {
             let args = self.args(args, span)?;
             if let Some(value) = self.in_function_arguments(|b| b.pseudo_function(&function, &args.exprs, span))? {
@@ -119,6 +122,17 @@ impl Binder<'_> {
             return self.unsupported(span, "a column definition list for this built-in function");
         }
         self.function_rel(&function, bound, variadic, ordinality, alias, span)
+    }
+
+    /// `pg_available_extensions()`: the view of that name without `installed_version`.
+    fn available_extensions(&mut self, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
+        let missing = || SqlError::internal("no view pg_available_extensions");
+        let table = (self.cx.system)("pg_catalog", "pg_available_extensions").ok_or_else(missing)?;
+        let mut item = self.system_item(&table, "pg_catalog".to_owned(), table.name, None)?;
+        let mut entry = item.entries.pop().ok_or_else(missing)?;
+        entry.cols.retain(|col| col.name != "installed_version");
+        entry.oid = None;
+        self.named_item(FromItem::of(item.rel, entry), alias)
     }
 
     /// The call of a user's function in FROM; `None` if the name means a built-in one.

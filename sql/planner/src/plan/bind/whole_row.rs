@@ -136,8 +136,12 @@ impl Binder<'_> {
         match value {
             Expr::Column { ordinal, .. } => self.records.get(ordinal).cloned(),
             Expr::Row { fields } => Some(fields.iter().enumerate().map(|(n, field)| (format!("f{}", n + 1), known(field.ty()))).collect()),
-            Expr::ExecutorCall { function, args, .. } => super::routine::result_fields(&Callee::of_call(*function, args)?),
-            Expr::Call { function, .. } => Some(output_columns(function.0)).filter(|columns| !columns.is_empty()).map(fields_named),
+            Expr::ExecutorCall { function, args, .. } if crate::plan::routine::is_routine(function.0) => {
+                super::routine::result_fields(&Callee::of_call(*function, args)?)
+            }
+            Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => {
+                Some(output_columns(function.0)).filter(|columns| !columns.is_empty()).map(fields_named)
+            }
             _ => None,
         }
     }
