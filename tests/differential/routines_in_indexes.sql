@@ -73,3 +73,28 @@ insert into sizes values (2);
 insert into sizes values (50);
 update sizes set s = s * 30;
 select 3::small;
+
+-- Conditions that an index answers, and those that it leaves to a filter.
+create function doubled(n int) returns int language plpgsql immutable as $$ begin return n*2; end $$;
+create function words(s text) returns text[] language plpgsql immutable as $$ begin return string_to_array(s,' '); end $$;
+create table docs (id int primary key, s text, n int);
+insert into docs select g, 'a w'||g, g from generate_series(1,500) g;
+create index on docs using gin (words(s));
+create index on docs (doubled(n));
+create index on docs (n) where doubled(id) > 900;
+analyze docs;
+select id from docs where words(s) @> '{w7}';
+select id from docs where doubled(n) = doubled(id) and id < 3;
+select id from docs where doubled(n) in (2,4,7);
+select id from docs where doubled(n) = 2 or doubled(n) = 8;
+select id from docs where doubled(n) between 10 and 20 and doubled(id) <> 12 order by doubled(n) desc limit 3;
+select count(*), max(n) from docs where doubled(n) < 40;
+select count(*) from docs where doubled(id) > 900 and n < 460;
+select a.id, (select id from docs b where doubled(b.n) = doubled(a.id)) from docs a where id < 4;
+select a.id, (select id from docs b where doubled(b.n) = a.id) from docs a where id < 5;
+select a.id, x.id from docs a, lateral (select id from docs b where doubled(b.n) > a.id order by doubled(b.n) limit 1) x where a.id < 5;
+select a.id from docs a join docs b on a.id = b.n where doubled(b.n) = 10;
+select id from docs where doubled(n) = 10 for update;
+update docs set n = n + 1000 where doubled(n) > 990 returning id;
+delete from docs where doubled(n) = 10 returning id;
+select id from docs where doubled(n) = 10;

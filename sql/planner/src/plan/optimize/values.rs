@@ -14,6 +14,8 @@ use super::lower::{Lowerer, Phys};
 use crate::error::Result;
 use crate::plan::expr::{Expr, SubqueryKind};
 use crate::plan::logical::*;
+use crate::plan::node::{Node, Plan};
+use crate::plan::walk;
 
 /// Whether an expression has a value before rows with `own` columns are read, although there are subqueries in it.
 pub(super) fn has_one_value(e: &Expr, subqueries: &[Subquery], own: &ColSet) -> bool {
@@ -44,6 +46,13 @@ fn are_quiet(e: &Expr, subqueries: &[Subquery]) -> bool {
     })
 }
 
+/// Whether the plan of a table has a call outside its subqueries, or searches an inverted index, which tests its conditions again.
+fn may_call_in_scan(plan: &Plan) -> bool {
+    let mut found = matches!(&plan.node, Node::Scan(scan) if scan.search.is_some());
+    walk::for_each_expr(plan, &mut |e| found |= any(e, &|x| matches!(x, Expr::ExecutorCall { .. })));
+    found || walk::inputs(plan).into_iter().any(|(input, _)| may_call_in_scan(input))
+}
+
 /// What running a subquery for each row is taken to cost, as long as nobody has planned it.
 const RUN: f64 = 2.0 * cost::ROUND;
 
@@ -67,12 +76,47 @@ impl Lowerer<'_> {
         limit: Option<f64>,
     ) -> Result<Option<Phys>> {
         let Rel::Table(t) = plain(input) else { return Ok(None) };
+        if let Some(found) = self.by_indexed_calls(t, preds, need, want, limit)? {
+            return Ok(Some(found));
+        }
         let Some((table, above)) = self.with_values(t, preds, need, want, limit) else { return Ok(None) };
         let mut inner = need.clone();
         above.iter().for_each(|p| columns_of(p, &self.subqueries, &mut inner));
         let pass = self.estimates().all(&above).max(1e-6);
         let phys = self.lower(&Rel::Table(Box::new(table)), &inner, want, limit.map(|n| n / pass))?;
         self.filtered(phys, &above).map(Some)
+    }
+
+    /// The same if an index answers conditions that call functions of users. A scan cannot call one, so it gets no others.
+    fn by_indexed_calls(
+        &mut self,
+        t: &TableRel,
+        preds: &[Expr],
+        need: &ColSet,
+        want: &[OrderCol],
+        limit: Option<f64>,
+    ) -> Result<Option<Phys>> {
+        let is_call = |e: &Expr| matches!(e, Expr::ExecutorCall { .. });
+        let is_candidate = |p: &Expr| any(p, &is_call) && !volatile(p);
+        if t.lock.is_some() || !preds.iter().any(is_candidate) {
+            return Ok(None);
+        }
+        let (candidates, mut above): (Vec<Expr>, Vec<Expr>) = preds.iter().cloned().partition(is_candidate);
+        let mut table = TableRel { filter: t.filter.iter().chain(&candidates).cloned().collect(), ..t.clone() };
+        let Some((path, _)) = self.path(&table, &table.filter, need, want, limit) else { return Ok(None) };
+        table.filter.truncate(t.filter.len());
+        for (at, candidate) in candidates.into_iter().enumerate() {
+            if path.used.contains(&(t.filter.len() + at)) { table.filter.push(candidate) } else { above.push(candidate) }
+        }
+        if table.filter.len() == t.filter.len() {
+            return Ok(None);
+        }
+        let mut inner = need.clone();
+        above.iter().for_each(|p| columns_of(p, &self.subqueries, &mut inner));
+        let pass = self.estimates().all(&above).max(1e-6);
+        let phys = self.lower(&Rel::Table(Box::new(table)), &inner, want, limit.map(|n| n / pass))?;
+        // A bound of the index may call a function too, and the final path may differ from the first.
+        if may_call_in_scan(&phys.plan) { Ok(None) } else { self.filtered(phys, &above).map(Some) }
     }
 
     /// A table with those of `preds` that its scan can take on, and the others.

@@ -78,7 +78,8 @@ impl Session {
             let message = "cannot perform COPY FREEZE because the table was not created or truncated in the current subtransaction";
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
-        let target = Target { relation: &relation, columns, given, never_null, null_in_quotes };
+        let parsed = self.parsed_columns(&relation, columns).await?;
+        let target = Target { relation: &relation, columns: &parsed, given, never_null, null_in_quotes };
         let written = self.load(&relation, &target, Input::new(options, &target), filter.as_ref(), commit, sink).await?;
         self.txn.as_ref().map_or(&self.db.changes, |txn| &txn.written).add(relation.id, written);
         Ok(written)

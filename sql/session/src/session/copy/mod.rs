@@ -3,6 +3,7 @@
 //! ```text
 //!   options     what the options mean together, and what is refused
 //!   columns     which columns are copied
+//!   domains     columns that the writer checks, rather than their input function
 //!   from        COPY FROM: the statement
 //!     input       the file as rows of the table, and where in it an error happened
 //!     incoming    bytes → text
@@ -16,6 +17,7 @@
 
 mod binary;
 mod columns;
+mod domains;
 mod fields;
 mod file;
 mod from;
