@@ -120,7 +120,6 @@ select id, a, b from t order by id;
 merge into t as x using (select * from s where id > 3) as y on x.id = y.id when matched and x.a is null then delete when matched then do nothing;
 select id, a, b from t order by id;
 merge into t using s on t.id = s.id when not matched then insert default values;
-merge into t using s on t.id = s.id when not matched by source then delete;
 merge into t using (values (1, 1), (1, 2)) v (id, n) on t.id = v.id when matched then update set a = v.n;
 merge into t using s on t.id = s.id when matched then update set id = 2;
 merge into t using s on t.id = s.id when not matched and t.a > 1 then do nothing;
@@ -129,7 +128,6 @@ merge into t using t on true when matched then delete;
 merge into t using s on t.id = s.id when matched then insert values (1);
 merge into t using s on t.id = s.id when matched and s.v > 200 then update set b = upper(t.b) || s.w, a = default when not matched and s.id > 5 then insert values (s.id, s.v);
 select id, a, b from t order by id;
-with m as (merge into t using s on t.id = s.id when matched then delete) select 1;
 -- cursors
 begin;
 declare c cursor for select b from t where id < 4 order by id;

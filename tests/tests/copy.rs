@@ -175,7 +175,6 @@ const OTHERS: &[&str] = &[
     "COPY t FROM STDIN (FORMAT binary, HEADER)",
     "COPY t FROM STDIN (FORCE_NULL (a))",
     "COPY t FROM STDIN (FORMAT csv, FORCE_NULL a)",
-    "COPY t FROM STDIN (FORMAT csv, FORCE_NULL *)",
     "COPY t FROM STDIN (FORMAT csv, FORCE_NULL (nope))",
     "COPY t (a) FROM STDIN (FORMAT csv, FORCE_NULL (b))",
     "COPY t (a) FROM STDIN (FORMAT csv, FORCE_NOT_NULL (b))",

@@ -24,6 +24,8 @@ use super::advice::{ColumnAdvice, OPTIONS_SINCE, ReplicaIdentity};
 use super::collation::CollationDescriptor;
 use super::descriptor::*;
 use super::locality::{Regions, TableLocality, Zone};
+use super::not_null::NotNullOptions;
+use super::options::SQL_OF_18;
 use super::partition::COLUMN_ORDER;
 use super::store::Descriptor;
 use super::trigger::TRIGGERS;
@@ -51,6 +53,14 @@ const OPTIONS_FIELD: u32 = 9;
 
 /// The number of the field with a database's locale, since [`super::locale::SINCE`].
 const LOCALE_FIELD: u32 = 20;
+
+/// The numbers of the fields since [`SQL_OF_18`]: the ids of virtual columns, the options of NOT NULL constraints by column, the ids of
+/// indexes `WITHOUT OVERLAPS`, the options of foreign keys, and those of a role's memberships.
+const VIRTUAL_COLUMNS_FIELD: u32 = 40;
+const NOT_NULL_FIELD: u32 = 41;
+const WITHOUT_OVERLAPS_FIELD: u32 = 42;
+const KEY_OPTIONS_FIELD: u32 = 43;
+const MEMBERSHIP_OPTIONS_FIELD: u32 = 44;
 
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
 /// Transient fields are in neither head nor tail. A field of the descriptor that is in none of the three lists is a compile error.
@@ -159,6 +169,7 @@ stored_form! {
         settings_of_all: Vec<StoredSetting>,
         settings_of_system: Vec<StoredSetting>,
     }
+    transient { membership_options }
 }
 
 stored_form! {
@@ -193,7 +204,7 @@ stored_form! {
         zone: Option<Box<Zone>>,
         replica_identity: ReplicaIdentity,
     }
-    transient { column_order, triggers, within, xmin_tracking, on_commit }
+    transient { key_options, column_order, triggers, within, xmin_tracking, on_commit }
 }
 
 stored_form! {
@@ -222,7 +233,7 @@ stored_form! {
         statistics_target: Option<u16>,
         advice: ColumnAdvice,
     }
-    transient { options }
+    transient { options, is_virtual, not_null_options }
 }
 
 stored_form! {
@@ -253,7 +264,7 @@ stored_form! {
         beside: Vec<u32>,
         clustered: bool,
     }
-    transient { damaged }
+    transient { damaged, without_overlaps }
 }
 
 /// The tails of a relation and of its columns and indexes. Columns and indexes with a default tail are left out.
@@ -311,6 +322,34 @@ fn column_options(relation: &RelationDescriptor) -> ColumnOptions {
     columns.iter().filter(|column| !column.options.is_empty()).map(|column| (column.id, column.options.clone())).collect()
 }
 
+fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
+    let columns = crate::rights::check::columns(relation);
+    let computed: Vec<u32> = columns.iter().filter(|column| column.is_virtual).map(|column| column.id).collect();
+    writer.field(SQL_OF_18, VIRTUAL_COLUMNS_FIELD, &computed)?;
+    let named = columns.iter().filter(|column| column.not_null_options != NotNullOptions::default());
+    let named: BTreeMap<u32, NotNullOptions> = named.map(|column| (column.id, column.not_null_options.clone())).collect();
+    writer.field(SQL_OF_18, NOT_NULL_FIELD, &named)?;
+    let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
+    let temporal: Vec<u32> = indexes.filter(|index| index.without_overlaps).map(|index| index.id).collect();
+    writer.field(SQL_OF_18, WITHOUT_OVERLAPS_FIELD, &temporal)?;
+    writer.field(SQL_OF_18, KEY_OPTIONS_FIELD, &relation.key_options)
+}
+
+fn read_fields_of_18(relation: &mut RelationDescriptor, fields: &mut Fields) -> postcard::Result<()> {
+    let computed: Vec<u32> = fields.take(VIRTUAL_COLUMNS_FIELD)?;
+    let mut named: BTreeMap<u32, NotNullOptions> = fields.take(NOT_NULL_FIELD)?;
+    for column in relation.own_columns_mut() {
+        column.is_virtual = computed.contains(&column.id);
+        column.not_null_options = named.remove(&column.id).unwrap_or_default();
+    }
+    let temporal: Vec<u32> = fields.take(WITHOUT_OVERLAPS_FIELD)?;
+    if let RelationKind::Table(table) = &mut relation.kind {
+        table.indexes.iter_mut().for_each(|index| index.without_overlaps = temporal.contains(&index.id));
+    }
+    relation.key_options = fields.take(KEY_OPTIONS_FIELD)?;
+    Ok(())
+}
+
 impl Descriptor {
     /// The version since which this kind exists.
     fn since(&self) -> Version {
@@ -350,9 +389,13 @@ impl Descriptor {
                 writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)
             }
             Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
-            Descriptor::Role(role) => writer.field(since, TAIL_FIELD, &RoleTail::of(role)),
+            Descriptor::Role(role) => {
+                writer.field(since, TAIL_FIELD, &RoleTail::of(role))?;
+                writer.field(SQL_OF_18, MEMBERSHIP_OPTIONS_FIELD, &role.membership_options)
+            }
             Descriptor::Relation(relation) => {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
+                write_fields_of_18(relation, writer)?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
                 writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
                 writer.field(super::xmin::SINCE, XMIN_FIELD, &relation.xmin_tracking)?;
@@ -373,9 +416,13 @@ impl Descriptor {
                 database.locale = fields.take(LOCALE_FIELD)?;
             }
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),
-            Descriptor::Role(role) => fields.take::<RoleTail>(TAIL_FIELD)?.apply(role),
+            Descriptor::Role(role) => {
+                fields.take::<RoleTail>(TAIL_FIELD)?.apply(role);
+                role.membership_options = fields.take(MEMBERSHIP_OPTIONS_FIELD)?;
+            }
             Descriptor::Relation(relation) => {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
+                read_fields_of_18(relation, fields)?;
                 let mut options: ColumnOptions = fields.take(OPTIONS_FIELD)?;
                 relation.own_columns_mut().iter_mut().for_each(|column| column.options = options.remove(&column.id).unwrap_or_default());
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;
@@ -520,6 +567,24 @@ mod tests {
         let partition = Descriptor::Relation(Box::new(partition));
         assert_eq!(Descriptor::from_stored(&partition.to_stored(COLUMN_ORDER).unwrap()).unwrap(), partition);
         assert_eq!(partition.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+    }
+
+    #[test]
+    fn the_sql_of_18_is_stored_only_once_every_node_reads_it() {
+        let with_column = |column| {
+            let view = ViewDescriptor { columns: vec![column], ..ViewDescriptor::default() };
+            Descriptor::Relation(Box::new(relation(RelationKind::View(view))))
+        };
+        let not_null_options = NotNullOptions { name: Some("n".into()), ..NotNullOptions::default() };
+        let no_set = crate::catalog::options::MembershipOptions { inherit: None, no_set: true };
+        for descriptor in [
+            with_column(ColumnDescriptor { is_virtual: true, ..ColumnDescriptor::default() }),
+            with_column(ColumnDescriptor { not_null_options, ..ColumnDescriptor::default() }),
+            Descriptor::Role(RoleDescriptor { membership_options: [(7, no_set)].into(), ..RoleDescriptor::default() }),
+        ] {
+            assert_eq!(Descriptor::from_stored(&descriptor.to_stored(SQL_OF_18).unwrap()).unwrap(), descriptor);
+            assert_eq!(descriptor.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+        }
     }
 
     #[test]

@@ -144,6 +144,8 @@ pub struct RoleDescriptor {
     pub valid_until: Option<i64>,
     /// The roles that it is a member of.
     pub memberships: Vec<Membership>,
+    /// The options of those memberships that have any, by the other role.
+    pub membership_options: BTreeMap<Oid, super::options::MembershipOptions>,
     /// `ALTER ROLE … SET`
     pub settings: Vec<StoredSetting>,
     /// `ALTER ROLE ALL SET`: stored with the role `root`, which always exists.
@@ -169,6 +171,7 @@ impl Default for RoleDescriptor {
             bypass_rls: false,
             valid_until: None,
             memberships: Vec::new(),
+            membership_options: BTreeMap::new(),
             settings: Vec::new(),
             settings_of_all: Vec::new(),
             settings_of_system: Vec::new(),
@@ -246,6 +249,8 @@ pub struct RelationDescriptor {
     pub triggers: Triggers,
     /// `ON DELETE SET NULL (columns)` and `SET DEFAULT (columns)`, by the OIDs of foreign keys that do not set all of their columns.
     pub set_on_delete: BTreeMap<Oid, Vec<u32>>,
+    /// `PERIOD` and `NOT ENFORCED`, by the OIDs of the foreign keys that have either.
+    pub key_options: BTreeMap<Oid, super::options::ForeignKeyOptions>,
     /// `CREATE STATISTICS`
     pub statistics: Vec<StatisticsObject>,
     /// `INHERITS`: the tables that it has columns and checks of.
@@ -290,6 +295,7 @@ impl Default for RelationDescriptor {
             policies: Vec::new(),
             triggers: Triggers::default(),
             set_on_delete: BTreeMap::new(),
+            key_options: BTreeMap::new(),
             statistics: Vec::new(),
             parents: Vec::new(),
             heirs: Vec::new(),
@@ -391,8 +397,12 @@ pub struct ColumnDescriptor {
     pub default: Option<String>,
     /// `GENERATED … AS IDENTITY`.
     pub identity: Option<Identity>,
-    /// `GENERATED ALWAYS AS (…) STORED` expression.
+    /// `GENERATED ALWAYS AS (…)` expression.
     pub generated: Option<String>,
+    /// `VIRTUAL`: rows are stored without the generated column, and a statement that reads it computes it.
+    pub is_virtual: bool,
+    /// The name and the options of its NOT NULL constraint.
+    pub not_null_options: super::not_null::NotNullOptions,
     /// The sequence that this column owns (serial, identity).
     pub owned_sequence: Option<Oid>,
     /// What rows written before `ALTER TABLE ADD COLUMN … DEFAULT` read: the value in text form. Rows with the column present do not use it.
@@ -433,6 +443,8 @@ impl Default for ColumnDescriptor {
             default: None,
             identity: None,
             generated: None,
+            is_virtual: false,
+            not_null_options: Default::default(),
             owned_sequence: None,
             missing_value: None,
             hidden: false,
@@ -500,6 +512,8 @@ pub struct IndexDescriptor {
     pub inverted: bool,
     /// The index is of an exclusion constraint: an ordinary one, whatever its method is called. `constraint` says `Unique` then, and `unique` is not set.
     pub exclusion: Option<Exclusion>,
+    /// The exclusion constraint is a primary key or unique constraint whose last column has `WITHOUT OVERLAPS`.
+    pub without_overlaps: bool,
     /// `CONFIGURE ZONE`
     pub zone: Option<Box<Zone>>,
     /// INCLUDE, of the key whose index holds the rows: only shown.
@@ -533,6 +547,7 @@ impl Default for IndexDescriptor {
             only: None,
             inverted: false,
             exclusion: None,
+            without_overlaps: false,
             zone: None,
             beside: Vec::new(),
             clustered: false,
@@ -772,8 +787,12 @@ impl TableDescriptor {
     pub fn ordered_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
         self.kept_indexes().filter(|i| !i.inverted)
     }
-    /// Whether writers compute a generated column: that of an index's expression only for an index with entries.
+    /// Whether writers compute a generated column: that of an index's expression only for an index with entries, and a virtual one only for its constraints.
     pub fn computes(&self, column: &ColumnDescriptor) -> bool {
+        if column.is_virtual {
+            let is_checked = |check: &CheckDescriptor| super::names::columns_used(&check.expression, &self.columns).contains(&column.id);
+            return column.refuses_null() || self.checks.iter().filter(|check| check.is_enforced()).any(is_checked);
+        }
         !column.index_expression || column.partition_key || self.kept_indexes().any(|i| i.keys.iter().any(|k| k.column == column.id))
     }
     /// The primary index and the secondary ones.

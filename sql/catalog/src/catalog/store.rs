@@ -466,7 +466,10 @@ impl CatalogSnapshot {
             Commented::Index(of) => self.relations.get(of).is_some_and(|r| index_oids(r).any(|oid| oid == comment.object)),
             // Those of a partition go with it.
             Commented::Constraint(of) => match table(of) {
-                Some(table) => constraints(table).any(|c| c.oid() == comment.object),
+                Some(table) => {
+                    let mut not_nulls = self.relations.get(of).into_iter().flat_map(|relation| super::not_null::not_null_oids(relation));
+                    constraints(table).any(|c| c.oid() == comment.object) || not_nulls.any(|oid| oid == comment.object)
+                }
                 None => self.relations.contains_key(of),
             },
             Commented::Role => self.roles.contains_key(&comment.object),

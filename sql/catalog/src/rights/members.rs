@@ -3,7 +3,7 @@
 //! A role stores the roles of which it is a member. So finding out what a role may do reads only the role itself and the roles above it, and a new member
 //! of a role invalidates no plan of other roles.
 //!
-//! A member may SET ROLE. To have the privileges of a role without SET ROLE, every membership on the way to it must have INHERIT.
+//! To SET ROLE, every membership on the way to the role must have SET. To have the privileges of a role without SET ROLE, every membership on the way to it must have INHERIT.
 
 use crate::catalog::descriptor::{Oid, RoleDescriptor};
 use crate::catalog::predefined;
@@ -31,18 +31,20 @@ impl<'c> Members<'c> {
 
     /// All roles that a role is a member of, itself first and the nearest next. `inherited`: only those whose privileges it has without SET ROLE.
     pub fn roles_of(&self, member: Oid, inherited: bool) -> Vec<Oid> {
+        self.roles_through(member, |below, above| !inherited || below.inherits(above))
+    }
+
+    /// The roles that are reached by the memberships for which `counts(member, role)` holds.
+    fn roles_through(&self, member: Oid, counts: impl Fn(&RoleDescriptor, Oid) -> bool) -> Vec<Oid> {
         let mut found = vec![member];
         let mut at = 0;
         while let Some(role) = found.get(at).copied() {
             at += 1;
             let Some(descriptor) = self.role(role) else { continue };
-            if inherited && descriptor.no_inherit {
-                continue;
-            }
             let owns = self.catalog.databases.get(&self.database).is_some_and(|database| database.owner == role);
             let above = descriptor.memberships.iter().map(|m| m.role).chain(owns.then_some(predefined::DATABASE_OWNER));
             for other in above.collect::<Vec<_>>() {
-                if !found.contains(&other) {
+                if !found.contains(&other) && counts(descriptor, other) {
                     found.push(other);
                 }
             }
@@ -55,7 +57,12 @@ impl<'c> Members<'c> {
         member == role || self.is_superuser(member) || self.roles_of(member, true).contains(&role)
     }
 
-    /// Whether `member` may SET ROLE to `role`.
+    /// Whether `member` may SET ROLE to `role`, and give objects to it.
+    pub fn can_set_role(&self, member: Oid, role: Oid) -> bool {
+        member == role || self.is_superuser(member) || self.roles_through(member, RoleDescriptor::may_set).contains(&role)
+    }
+
+    /// Whether `member` is a member of `role`, whatever the options of the memberships are.
     pub fn is_member_of(&self, member: Oid, role: Oid) -> bool {
         member == role || self.is_superuser(member) || self.is_named_member_of(member, role)
     }

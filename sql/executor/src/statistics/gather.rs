@@ -100,7 +100,7 @@ impl Gatherer<'_> {
             let wanted = target(at);
             // Numbers of rows that nobody sees, and of partitions, whose rows are counted elsewhere.
             let internal = descriptor.hidden && !descriptor.index_expression || descriptor.id == PARTITION_NUMBER;
-            if internal || wanted == 0 || called.contains(&at) {
+            if internal || descriptor.is_virtual || wanted == 0 || called.contains(&at) {
                 continue;
             }
             let (mut numbers, mut distribution) = column::describe(&sample, at, descriptor.ty, wanted)?;

@@ -371,7 +371,7 @@ fn pg_index(cx: &Cx<'_>) -> Vec<Row> {
                 relation.id,
                 (index.keys.len() + index.included().count()) as i16,
                 index.keys.len() as i16,
-                index.unique || index.deferrable.is_some() && index.exclusion.is_none(),
+                index.unique || index.without_overlaps || index.deferrable.is_some() && index.exclusion.is_none(),
                 index.nulls_not_distinct,
                 matches!(index.constraint, Some(ConstraintKind::Primary(_))),
                 index.exclusion.is_some(),

@@ -41,7 +41,7 @@ fn equality(a: DataType, b: DataType) -> Oid {
 
 fn pg_constraint(cx: &Cx<'_>) -> Vec<Row> {
     let of_tables = cx.tables().flat_map(|(r, t)| constraints(t).map(move |c| constraint_row(cx, r, t, c)));
-    of_tables.chain(user_types::constraints(cx)).chain(super::triggers::constraints(cx)).collect()
+    of_tables.chain(user_types::constraints(cx)).chain(super::triggers::constraints(cx)).chain(super::not_null::constraints(cx)).collect()
 }
 
 fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescriptor, constraint: Constraint<'_>) -> Row {
@@ -59,9 +59,9 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
                     (cells.0, cells.1) = (true, deferrable.initially_deferred);
                 }
                 let kind = match (&index.exclusion, primary) {
-                    (Some(_), _) => 'x',
-                    (None, true) => 'p',
-                    (None, false) => 'u',
+                    (Some(_), _) if !index.without_overlaps => 'x',
+                    (_, true) => 'p',
+                    (_, false) => 'u',
                 };
                 (kind, cells)
             }

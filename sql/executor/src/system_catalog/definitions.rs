@@ -25,7 +25,9 @@ pub fn definition(view: &View, what: &str, oid: Oid, column: i32) -> Option<Stri
         "pg_get_triggerdef" => super::triggers::definition(view, oid, pretty),
         "pg_get_constraintdef" => {
             let Some((_, table, constraint)) = view.constraint(oid) else {
-                return user_types::constraint_definition(view, oid, pretty).or_else(|| super::triggers::constraint_definition(view, oid));
+                let other =
+                    user_types::constraint_definition(view, oid, pretty).or_else(|| super::triggers::constraint_definition(view, oid));
+                return other.or_else(|| super::not_null::constraint_definition(view, oid));
             };
             Some(constraint_definition(view, table, constraint, pretty))
         }
@@ -84,7 +86,8 @@ pub fn index_definition(
     let name = if pretty && view.is_visible(&class, relation.id) { quote_ident(&relation.name) } else { view.qualified_name(&class) };
     let keys = shown_keys(view, table, index, pretty, None);
     let method = index.method.as_deref().unwrap_or("btree");
-    let unique = if index.unique || index.deferrable.is_some() && index.exclusion.is_none() { "UNIQUE " } else { "" };
+    let unique =
+        if index.unique || index.without_overlaps || index.deferrable.is_some() && index.exclusion.is_none() { "UNIQUE " } else { "" };
     // Partitions say themselves which of their indexes belong to it.
     let only = if relation.partitioned.is_some() { "ONLY " } else { "" };
     let text = format!("CREATE {unique}INDEX {} ON {only}{name} USING {method} ({keys})", quote_ident(&index.name));
@@ -166,7 +169,7 @@ fn timing(index: &IndexDescriptor) -> &'static str {
 /// What stands after `CONSTRAINT name`.
 pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: Constraint<'_>, pretty: bool) -> String {
     match constraint {
-        Constraint::Key(_, index, _) if index.exclusion.is_some() => {
+        Constraint::Key(_, index, _) if index.exclusion.is_some() && !index.without_overlaps => {
             let method = index.method.as_deref().unwrap_or("btree");
             let keys = shown_keys(view, table, index, pretty, index.exclusion.as_ref());
             let predicate = index.predicate.as_ref().map(|predicate| view.print(&table.columns, pretty, |p| p.expression(predicate)));
@@ -180,19 +183,25 @@ pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: C
                 (false, true) => "UNIQUE NULLS NOT DISTINCT",
                 (false, false) => "UNIQUE",
             };
-            format!("{kind} ({}){}{}", names(table, &keys), include(table, index), timing(index))
+            let overlaps = if index.without_overlaps { " WITHOUT OVERLAPS" } else { "" };
+            format!("{kind} ({}{overlaps}){}{}", names(table, &keys), include(table, index), timing(index))
         }
         Constraint::Check(check) => {
             let text = check_clause(view, table, check, pretty);
             let private = view.constraint(check.oid).is_some_and(|(relation, ..)| relation.private_checks.contains(&check.oid));
             let inherit = if private { " NO INHERIT" } else { "" };
-            format!("CHECK ({text}){inherit}{}", if check.validated { "" } else { " NOT VALID" })
+            format!("CHECK ({text}){inherit}{}", validity(check.is_enforced(), check.validated))
         }
         Constraint::Foreign(key) => {
             let referenced = view.catalog.relations.get(&key.referenced_table);
             let target = view.shown_name(key.referenced_table).unwrap_or_default();
-            let columns = referenced.and_then(|r| r.table()).map(|t| names(t, &key.referenced_columns)).unwrap_or_default();
-            let mut text = format!("FOREIGN KEY ({}) REFERENCES {target}({columns})", names(table, &key.columns));
+            let options = view.constraint(key.oid).map(|(relation, ..)| relation.options_of_key(key.oid)).unwrap_or_default();
+            let listed = |table: &TableDescriptor, ids: &[u32]| match ids.split_last().filter(|_| options.period) {
+                Some((period, rest)) => format!("{}, PERIOD {}", names(table, rest), column_name(table, *period)),
+                None => names(table, ids),
+            };
+            let columns = referenced.and_then(|r| r.table()).map(|t| listed(t, &key.referenced_columns)).unwrap_or_default();
+            let mut text = format!("FOREIGN KEY ({}) REFERENCES {target}({columns})", listed(table, &key.columns));
             if key.match_full {
                 text += " MATCH FULL";
             }
@@ -204,21 +213,27 @@ pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: C
             if let Some(set) = view.constraint(key.oid).and_then(|(relation, ..)| relation.set_on_delete.get(&key.oid)) {
                 text += &format!(" ({})", names(table, set));
             }
-            for (there, words) in
-                [(key.deferrable, " DEFERRABLE"), (key.initially_deferred, " INITIALLY DEFERRED"), (!key.validated, " NOT VALID")]
-            {
+            for (there, words) in [(key.deferrable, " DEFERRABLE"), (key.initially_deferred, " INITIALLY DEFERRED")] {
                 if there {
                     text += words;
                 }
             }
-            text
+            text + validity(!options.not_enforced, key.validated)
         }
+    }
+}
+
+fn validity(is_enforced: bool, is_validated: bool) -> &'static str {
+    match (is_enforced, is_validated) {
+        (false, _) => " NOT ENFORCED",
+        (true, false) => " NOT VALID",
+        (true, true) => "",
     }
 }
 
 /// The expression of a CHECK.
 pub fn check_clause(view: &View, table: &TableDescriptor, check: &CheckDescriptor, pretty: bool) -> String {
-    view.print(&table.columns, pretty, |p| p.expression(&check.expression))
+    view.print(&table.columns, pretty, |p| p.expression(check.condition()))
 }
 
 /// A function's arguments as `pg_proc` has them: mode, name, type.

@@ -48,6 +48,7 @@ mod gathered;
 mod information_schema;
 pub mod login_rules;
 mod lookup;
+mod not_null;
 mod objects;
 mod operator_classes;
 mod partitions;

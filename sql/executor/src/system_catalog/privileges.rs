@@ -121,9 +121,13 @@ fn has_role(members: &Members<'_>, member: Oid, role: Oid, text: &str) -> Result
         has |= match word.to_ascii_uppercase().as_str() {
             "USAGE" => members.has_privileges_of(member, role),
             "MEMBER" => members.is_member_of(member, role),
-            "USAGE WITH GRANT OPTION" | "USAGE WITH ADMIN OPTION" | "MEMBER WITH GRANT OPTION" | "MEMBER WITH ADMIN OPTION" => {
-                members.is_admin_of(member, role)
-            }
+            "SET" => members.can_set_role(member, role),
+            "USAGE WITH GRANT OPTION"
+            | "USAGE WITH ADMIN OPTION"
+            | "MEMBER WITH GRANT OPTION"
+            | "MEMBER WITH ADMIN OPTION"
+            | "SET WITH GRANT OPTION"
+            | "SET WITH ADMIN OPTION" => members.is_admin_of(member, role),
             _ => return unrecognized(word),
         };
     }

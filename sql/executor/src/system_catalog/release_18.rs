@@ -81,8 +81,15 @@ fn value(cx: &Cx<'_>, table: &str, column: &str, ty: DataType, old: &OldRow<'_>)
     })
 }
 
-fn constraint(_cx: &Cx<'_>, column: &str, _old: &OldRow<'_>) -> Datum {
-    Datum::Bool(column == "conenforced")
+fn constraint(cx: &Cx<'_>, column: &str, old: &OldRow<'_>) -> Datum {
+    let (relation, oid) = (cx.view.catalog.relations.get(&old.oid("conrelid")), old.oid("oid"));
+    // A partition's copy of a constraint has the options of its table's.
+    let table = relation.and_then(|relation| relation.partition.as_ref()).and_then(|of| cx.view.catalog.relations.get(&of.table));
+    let mut owners = relation.map(|relation| (relation, oid)).into_iter().chain(table.map(|table| (table, old.oid("conparentid"))));
+    Datum::Bool(match column {
+        "conenforced" => owners.all(|(owner, oid)| cx.view.shown(owner).is_enforced(oid)),
+        _ => owners.any(|(owner, oid)| cx.view.shown(owner).has_period(oid)),
+    })
 }
 
 fn membership(cx: &Cx<'_>, column: &str, old: &OldRow<'_>) -> Datum {
@@ -90,7 +97,7 @@ fn membership(cx: &Cx<'_>, column: &str, old: &OldRow<'_>) -> Datum {
     match column {
         // A membership has no OID of its own. This one is derived from its key, above the OIDs that are assigned.
         "oid" => Datum::Oid(hash_row(&["roleid", "member", "grantor"].map(|key| old.get(key).clone()), 0) as u32 | 1 << 31),
-        "inherit_option" => Datum::Bool(member.is_some_and(|member| !member.no_inherit)),
-        _ => Datum::Bool(true),
+        "inherit_option" => Datum::Bool(member.is_some_and(|member| member.inherits(old.oid("roleid")))),
+        _ => Datum::Bool(member.is_some_and(|member| member.may_set(old.oid("roleid")))),
     }
 }

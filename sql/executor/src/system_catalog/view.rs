@@ -222,7 +222,12 @@ impl View {
             let of_table = |r: &Arc<RelationDescriptor>| {
                 let constraints = self.shown(r).table().into_iter().flat_map(constraints);
                 let triggers = r.triggers.list.iter().map(|trigger| trigger.id).chain(r.triggers.constraints().map(|c| c.id));
-                constraints.map(|c| c.oid()).chain(triggers).map(|oid| (oid, r.id)).collect::<Vec<_>>()
+                constraints
+                    .map(|c| c.oid())
+                    .chain(triggers)
+                    .chain(crate::catalog::not_null::not_null_oids(r))
+                    .map(|oid| (oid, r.id))
+                    .collect::<Vec<_>>()
             };
             self.catalog.relations.values().flat_map(of_table).collect()
         };
@@ -349,7 +354,9 @@ impl View {
     pub fn referenced_index(&self, key: &ForeignKeyDescriptor) -> Option<&IndexDescriptor> {
         let wanted: std::collections::BTreeSet<u32> = key.referenced_columns.iter().copied().collect();
         let table = self.shown(self.catalog.relations.get(&key.referenced_table)?).table()?;
-        table.all_indexes().find(|i| i.unique && i.keys.iter().map(|k| k.column).collect::<std::collections::BTreeSet<_>>() == wanted)
+        table.all_indexes().find(|i| {
+            (i.unique || i.without_overlaps) && i.keys.iter().map(|k| k.column).collect::<std::collections::BTreeSet<_>>() == wanted
+        })
     }
 }
 

@@ -116,6 +116,18 @@ impl Asking {
         self.places[place.0].columns.push(columns);
     }
 
+    /// Reading `column` asks for the same as reading `original`.
+    pub fn stands_for(&mut self, column: ColId, original: ColId) {
+        for place in &mut self.places {
+            if place.columns.iter().any(|own| own.contains(&original)) {
+                place.columns.push(column..column + 1);
+            }
+            if place.computed.contains(&original) {
+                place.computed.push(column);
+            }
+        }
+    }
+
     /// A column is read.
     pub fn read(&mut self, column: ColId) {
         self.reads.push(column);

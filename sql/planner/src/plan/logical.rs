@@ -175,7 +175,7 @@ pub struct MergeRel {
     pub others: Vec<ColId>,
     /// WHEN clauses over the source.
     pub clauses: Vec<MergeClause>,
-    /// A new row's columns.
+    /// A new row's columns. With RETURNING, three more describe the action.
     pub new_row: Vec<ColId>,
     /// Checks over `new_row`.
     pub checks: RowChecks,
@@ -526,7 +526,7 @@ impl Rel {
             Rel::Insert(i) => i.returning.iter().flatten().map(|r| r.0).collect(),
             Rel::Update(u) => u.returning.iter().flatten().map(|r| r.0).collect(),
             Rel::Delete(d) => d.returning.iter().flatten().map(|r| r.0).collect(),
-            Rel::Merge(_) => Vec::new(),
+            Rel::Merge(m) => MergeClause::returning(&m.clauses).into_iter().flatten().map(|r| r.0).collect(),
         }
     }
 

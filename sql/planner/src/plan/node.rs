@@ -597,7 +597,7 @@ pub struct Insert {
     pub checks: RowChecks,
     /// ON CONFLICT.
     pub conflict: Option<OnConflict>,
-    /// RETURNING over the full new row. With `DO UPDATE`, a boolean behind the row tells whether it was updated.
+    /// RETURNING over the full new row. With `DO UPDATE`, a boolean behind the row tells whether it was updated, and the old row follows.
     pub returning: Option<Vec<Expr>>,
     /// The executor's.
     pub derived: Derived,
@@ -669,7 +669,7 @@ pub struct Merge {
 /// `WHEN [NOT] MATCHED [AND …] THEN …`; expressions see the source row.
 #[derive(Clone, Debug)]
 pub struct MergeClause {
-    /// Whether it is for rows with a match.
+    /// Whether it is for rows of the target: MATCHED or NOT MATCHED BY SOURCE. The predicate tells those two apart.
     pub matched: bool,
     /// AND.
     pub predicate: Option<Expr>,
@@ -688,16 +688,25 @@ pub enum MergeAction {
     Update(Vec<(u32, Expr)>),
     /// INSERT: all stored columns that are not generated.
     Insert(Vec<(u32, Expr)>),
+    /// The RETURNING list, by output column. It is the last clause, and never chosen for a row. Its expressions see
+    /// `written or deleted row ++ name of the action ++ has an old row ++ has a new row ++ source row`.
+    Returning(Vec<(usize, Expr)>),
 }
 
 impl MergeClause {
+    /// The RETURNING list among the clauses of a statement.
+    pub fn returning(clauses: &[MergeClause]) -> Option<&[(usize, Expr)]> {
+        if let MergeAction::Returning(list) = &clauses.last()?.action { Some(list) } else { None }
+    }
+
     /// Its expressions.
     pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
         let values = match &self.action {
             MergeAction::Update(values) | MergeAction::Insert(values) => &values[..],
-            MergeAction::Nothing | MergeAction::Delete => &[],
+            MergeAction::Nothing | MergeAction::Delete | MergeAction::Returning(_) => &[],
         };
-        self.predicate.iter().chain(values.iter().map(|v| &v.1))
+        let returned = Self::returning(std::slice::from_ref(self)).unwrap_or_default();
+        self.predicate.iter().chain(values.iter().map(|v| &v.1)).chain(returned.iter().map(|r| &r.1))
     }
 }
 

@@ -55,9 +55,12 @@ impl DdlRun<'_> {
                     column.identity = Some(if *always { Identity::Always } else { Identity::ByDefault });
                     sequence_options = Some(options.clone());
                 }
-                ColumnProperty::Generated(_) if column.generated.is_some() => return Err(twice("generation clauses")),
+                ColumnProperty::Generated(_) | ColumnProperty::Virtual(_) if column.generated.is_some() => {
+                    return Err(twice("generation clauses"));
+                }
                 // Bound when all columns are known: kept as written until then.
                 ColumnProperty::Generated(expr) => column.generated = Some(expr.to_string()),
+                ColumnProperty::Virtual(expr) => (column.generated, column.is_virtual) = (Some(expr.to_string()), true),
                 ColumnProperty::Harmless(advice) => note(&mut column, &advice.kept)?,
                 ColumnProperty::Constraint(_) => {}
             }

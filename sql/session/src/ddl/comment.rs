@@ -23,6 +23,7 @@ impl DdlRun<'_> {
             ("constraint", Some(on)) => {
                 let (relation, name) = (self.as_shown(self.relation(on)?), self.split_name(name)?.1);
                 let found = relation.table().and_then(|table| constraints(table).find(|c| c.name() == name)).map(|c| c.oid());
+                let found = found.or_else(|| self.not_null_named(&relation, &name).map(|own| own.oid));
                 let missing = || {
                     SqlError::new(
                         SqlState::UNDEFINED_OBJECT,

@@ -9,8 +9,10 @@ use super::regions::beside_regions;
 use super::{DdlRun, Job, JobError, MAX_INDEX_COLUMNS, VALUES};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
+use crate::catalog::options::{ForeignKeyOptions, SQL_OF_18};
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{ConstraintDefinition, ForeignDefinition, KeyDefinition, Rule};
+use crate::front::statement::{ConstraintDefinition, ForeignClauses, ForeignDefinition, KeyDefinition, Rule};
+use crate::types::release::Release;
 use crate::types::{DataType, NO_TYPMOD};
 
 impl DdlRun<'_> {
@@ -19,12 +21,14 @@ impl DdlRun<'_> {
         for constraint in constraints {
             match &constraint.rule {
                 Rule::Key(key) => _ = self.add_key(relation, constraint, key).await?,
-                Rule::Check(expr) => {
-                    self.add_check(relation, constraint.name.clone(), expr, true).await?;
+                Rule::TemporalKey(key) => _ = self.add_temporal_key(relation, constraint, key).await?,
+                Rule::NotNull { .. } => self.declare_not_null(relation, constraint)?,
+                Rule::Check(expr) | Rule::UnenforcedCheck(expr) => {
+                    self.add_declared_check(relation, constraint, expr, true).await?;
                     note_private(relation, constraint);
                 }
                 Rule::Exclude(exclusion) => _ = self.add_exclusion(relation, constraint, exclusion).await?,
-                Rule::Foreign(_) => {}
+                Rule::Foreign(_) | Rule::ForeignWith(..) => {}
                 Rule::UsingIndex { .. } => {
                     return Err(SqlError::unsupported("CREATE TABLE with a constraint USING INDEX"));
                 }
@@ -41,6 +45,9 @@ impl DdlRun<'_> {
         key: &KeyDefinition,
     ) -> Result<u32> {
         let deferrable = deferral(constraint);
+        if key.primary {
+            self.may_be_primary(relation, &key.columns)?;
+        }
         if deferrable.is_some() && relation.by_row().is_some() {
             return Err(beside_regions());
         }
@@ -99,6 +106,7 @@ impl DdlRun<'_> {
             alone,
             ..IndexDescriptor::default()
         };
+        super::generated::refuse_virtual_in_index(table, &index)?;
         if key.primary {
             table.columns.iter_mut().filter(|c| ids.contains(&c.id)).for_each(|column| column.not_null = true);
         }
@@ -115,6 +123,24 @@ impl DdlRun<'_> {
         let id = if holds_rows { table.primary.id } else { table.next_index - 1 };
         must_have_partition_key(relation, id)?;
         Ok(id)
+    }
+
+    /// Adds a CHECK constraint that a statement declares, which may be NOT ENFORCED.
+    pub(super) async fn add_declared_check(
+        &mut self,
+        relation: &mut RelationDescriptor,
+        constraint: &ConstraintDefinition,
+        expr: &ast::Expr,
+        validated: bool,
+    ) -> Result<()> {
+        self.add_check(relation, constraint.name.clone(), expr, validated).await?;
+        if let (Rule::UnenforcedCheck(_), RelationKind::Table(table)) = (&constraint.rule, &mut relation.kind) {
+            if !self.catalog().forms.allows(SQL_OF_18) {
+                return Err(SqlError::unsupported(format!("NOT ENFORCED before cluster version {SQL_OF_18}")));
+            }
+            table.checks.last_mut().into_iter().for_each(CheckDescriptor::stop_enforcing);
+        }
+        Ok(())
     }
 
     /// Adds a CHECK constraint.
@@ -155,7 +181,7 @@ impl DdlRun<'_> {
     /// Adds the foreign keys among `constraints` to a table that is in the catalog already.
     pub(super) async fn add_foreign_keys(&mut self, table: Oid, constraints: &[&ConstraintDefinition], rows_exist: bool) -> Result<()> {
         for constraint in constraints {
-            if let Rule::Foreign(key) = &constraint.rule {
+            if let Rule::Foreign(key) | Rule::ForeignWith(key, _) = &constraint.rule {
                 self.add_foreign_key(table, constraint, key, rows_exist).await?;
             }
         }
@@ -173,7 +199,7 @@ impl DdlRun<'_> {
         let oid = self.store.allocate_oid().await?;
         let Some(relation) = self.catalog().relations.get(&table) else { return Err(SqlError::internal("a key of no table")) };
         let partition = relation.partition.as_ref().map(|of| (table, of.table));
-        let relation = if partition.is_some() { self.as_shown(relation.as_ref().clone()) } else { relation.as_ref().clone() };
+        let mut relation = if partition.is_some() { self.as_shown(relation.as_ref().clone()) } else { relation.as_ref().clone() };
         let (target, target_table) = self.table(&key.target)?;
         if target.partition.is_some() {
             return Err(SqlError::unsupported(format!("a foreign key that refers to a partition, as \"{}\" is,", target.name)));
@@ -190,7 +216,11 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::UNDEFINED_COLUMN, message));
         }
         let ids = column_ids(&own, &relation.name, &key.columns)?;
-        let referenced = self.referenced_columns(&target, &target_table, key)?;
+        let clauses = if let Rule::ForeignWith(_, clauses) = &constraint.rule { *clauses } else { ForeignClauses::default() };
+        let referenced = match super::temporal::referenced_period(&target, key, clauses)? {
+            Some(referenced) => referenced,
+            None => self.referenced_columns(&target, &target_table, key)?,
+        };
         if ids.len() != referenced.len() {
             let message = "number of referencing and referenced columns for foreign key disagree";
             return Err(SqlError::new(SqlState::INVALID_FOREIGN_KEY, message));
@@ -206,6 +236,15 @@ impl DdlRun<'_> {
         };
         comparable(&own, &ids, &target_table, &referenced, &name)?;
         refuse_writing_generated(&own, &ids, action(key.on_delete), action(key.on_update))?;
+        if ids.iter().any(|id| own.column(*id).is_some_and(|column| column.is_virtual)) {
+            return Err(SqlError::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "foreign key constraints on virtual generated columns are not supported",
+            ));
+        }
+        let options = ForeignKeyOptions { period: clauses.period, not_enforced: clauses.not_enforced };
+        let options = (options != ForeignKeyOptions::default()).then_some((oid, options));
+        relation.key_options.extend(options);
         let set_on_delete = set_on_delete(&own, &ids, &key.set_on_delete)?;
         let mut descriptor = ForeignKeyDescriptor {
             oid,
@@ -218,17 +257,18 @@ impl DdlRun<'_> {
             match_full: key.match_full,
             deferrable: constraint.deferrable == Some(true),
             initially_deferred: constraint.initially_deferred,
-            validated: !constraint.not_valid || !rows_exist,
+            validated: !clauses.not_enforced && (!constraint.not_valid || !rows_exist),
         };
-        if rows_exist && !constraint.not_valid {
+        if rows_exist && descriptor.validated {
             let jobs = self.foreign_key_checks(&relation, &own, &target, &target_table, &descriptor);
             self.jobs.extend(jobs);
         }
         descriptor.set_partition(partition.map(|(partition, _)| partition));
-        let stored_in = match partition {
+        let mut stored_in = match partition {
             Some((_, table)) => self.current(table)?,
             None => relation,
         };
+        stored_in.key_options.extend(options);
         self.store_foreign_key(stored_in, descriptor, set_on_delete);
         Ok(())
     }
@@ -305,11 +345,15 @@ impl DdlRun<'_> {
         target_table: &TableDescriptor,
         key: &ForeignKeyDescriptor,
     ) -> Vec<Job> {
+        let has_period = relation.options_of_key(key.oid).period;
         let relation = key.relation(self.catalog(), relation);
         let name = |table: &TableDescriptor, id: u32| table.column(id).map(|c| quote(&c.name)).unwrap_or_default();
         let pairs: Vec<(String, String)> =
             key.columns.iter().zip(&key.referenced_columns).map(|(a, b)| (name(own, *a), name(target_table, *b))).collect();
-        let equal: Vec<String> = pairs.iter().map(|(a, b)| format!("p.{b} = c.{a}")).collect();
+        let mut equal: Vec<String> = pairs.iter().map(|(a, b)| format!("p.{b} = c.{a}")).collect();
+        if let Some((last, (a, b))) = equal.last_mut().zip(pairs.last()).filter(|_| has_period) {
+            *last = format!("p.{b} && c.{a} HAVING c.{a} <@ pg_catalog.range_agg(p.{b})");
+        }
         let present: Vec<String> = pairs.iter().map(|(a, _)| format!("c.{a} IS NOT NULL")).collect();
         let qualified = |r: &RelationDescriptor| self.own_rows(r);
         let query = format!(
@@ -443,7 +487,8 @@ fn comparable(own: &TableDescriptor, ids: &[u32], target: &TableDescriptor, refe
         let (Some(a), Some(b)) = (own.column(*a), target.column(*b)) else { continue };
         if family(a.ty.stored()) != family(b.ty.stored()) {
             let (ta, tb) = (crate::types::format_type(a.ty, NO_TYPMOD), crate::types::format_type(b.ty, NO_TYPMOD));
-            let detail = format!("Key columns \"{}\" and \"{}\" are of incompatible types: {ta} and {tb}.", a.name, b.name);
+            let (own, other) = if Release::is_18() { (" of the referencing table", " of the referenced table") } else { ("", "") };
+            let detail = format!("Key columns \"{}\"{own} and \"{}\"{other} are of incompatible types: {ta} and {tb}.", a.name, b.name);
             let message = format!("foreign key constraint \"{name}\" cannot be implemented");
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message).detail(detail));
         }

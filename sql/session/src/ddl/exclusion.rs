@@ -92,6 +92,7 @@ impl DdlRun<'_> {
             exclusion,
             ..IndexDescriptor::default()
         });
+        table.indexes.last().map_or(Ok(()), |index| super::generated::refuse_virtual_in_index(table, index))?;
         Ok(id)
     }
 }

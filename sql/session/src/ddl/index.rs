@@ -107,6 +107,7 @@ impl DdlRun<'_> {
             only: of,
             ..IndexDescriptor::default()
         };
+        super::generated::refuse_virtual_in_index(table, &index)?;
         index.inverted = has_terms(table, &index);
         let noted = index.is_noted();
         if noted {

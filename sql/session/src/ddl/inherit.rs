@@ -7,12 +7,15 @@ use sqlparser::ast;
 
 use super::DdlRun;
 use super::column::{plain_column, push_column};
+use super::generated::must_be_same_kind;
 use super::names::display;
+use super::not_null::must_have_not_null;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{
     AlterAction, ColumnChange, ColumnDefinition, ColumnProperty, ConstraintDefinition, CreateTable, Persistence, Rule,
 };
+use crate::types::release::Release;
 use crate::types::{DataType, NO_TYPMOD, format_type};
 
 fn wrong_type(message: String) -> SqlError {
@@ -105,7 +108,7 @@ impl DdlRun<'_> {
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("columns of no table")) };
         for column in parents.iter().flat_map(visible) {
             let mut copy = plain_column(column.name.clone(), column.ty, column.typmod);
-            copy.not_null = column.not_null;
+            (copy.not_null, copy.is_virtual) = (column.passes_on_not_null(), column.is_virtual);
             copy.generated.clone_from(&column.generated);
             copy.default = column.default.clone().filter(|_| column.identity.is_none());
             copy.collation.clone_from(&column.collation);
@@ -116,7 +119,7 @@ impl DdlRun<'_> {
             };
             self.notice(SqlState::SUCCESS, format!("merging multiple inherited definitions of column \"{}\"", copy.name));
             same_type(known, &copy, &format!("inherited column \"{}\"", copy.name))?;
-            if known.generated.is_some() != copy.generated.is_some() {
+            if (known.generated.is_some(), known.is_virtual) != (copy.generated.is_some(), copy.is_virtual) {
                 return Err(bad_column(format!("inherited column \"{}\" has a generation conflict", copy.name)));
             }
             known.not_null |= copy.not_null;
@@ -146,6 +149,9 @@ impl DdlRun<'_> {
         let from = &columns[place];
         self.notice(SqlState::SUCCESS, format!("merging column \"{}\" with inherited definition", own.name));
         same_type(from, &own, &format!("column \"{}\"", own.name))?;
+        if own.not_null && from.not_null && self.tracks_not_nulls() {
+            own.not_null_options.is_local = true;
+        }
         own.not_null |= from.not_null;
         inherit_generation(from, &mut own)?;
         own.default = own.default.or_else(|| from.default.clone().filter(|_| own.generated.is_none() && own.identity.is_none()));
@@ -175,8 +181,8 @@ impl DdlRun<'_> {
                 let oid = self.store.allocate_oid().await?;
                 let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("checks of no table")) };
                 match table.checks.iter().find(|own| own.name == check.name) {
-                    None => table.checks.push(CheckDescriptor { oid, validated: true, ..check }),
-                    Some(own) if own.expression == check.expression => {
+                    None => table.checks.push(CheckDescriptor { oid, validated: check.is_enforced(), ..check }),
+                    Some(own) if own.expression == check.expression || own.expression == check.condition() => {
                         self.notice(SqlState::SUCCESS, format!("merging constraint \"{}\" with inherited definition", check.name));
                     }
                     Some(_) => {
@@ -222,12 +228,14 @@ impl DdlRun<'_> {
             if (own.ty, own.typmod) != (column.ty, column.typmod) {
                 return Err(wrong_type(format!("child table \"{heir_name}\" has different type for column \"{name}\"")));
             }
-            if column.not_null && !own.not_null {
-                return Err(wrong_type(format!("column \"{name}\" in child table must be marked NOT NULL")));
-            }
+            must_have_not_null(column, own, &heir_name)?;
+            must_be_same_kind(column, own, SqlState::DATATYPE_MISMATCH)?;
             match (&column.generated, &own.generated) {
                 (Some(_), None) => return Err(wrong_type(format!("column \"{name}\" in child table must be a generated column"))),
-                (Some(above), Some(here)) if above != here => {
+                (None, Some(_)) if own.is_virtual || Release::is_18() => {
+                    return Err(wrong_type(format!("column \"{name}\" in child table must not be a generated column")));
+                }
+                (Some(above), Some(here)) if above != here && !own.is_virtual && !Release::is_18() => {
                     return Err(wrong_type(format!("column \"{name}\" in child table has a conflicting generation expression")));
                 }
                 _ => {}
@@ -238,7 +246,7 @@ impl DdlRun<'_> {
             let name = &check.name;
             match table.checks.iter().find(|own| own.name == *name) {
                 None => return Err(wrong_type(format!("child table is missing constraint \"{name}\""))),
-                Some(own) if own.expression != check.expression => {
+                Some(own) if own.expression != check.expression && own.expression != check.condition() => {
                     let message = format!("child table \"{heir_name}\" has different definition for check constraint \"{name}\"");
                     return Err(wrong_type(message));
                 }
@@ -307,12 +315,21 @@ impl DdlRun<'_> {
             AlterAction::AlterColumn { name, change: ColumnChange::Type { .. } } if column(name) => {
                 format!("cannot alter inherited column \"{name}\"")
             }
+            AlterAction::AlterColumn { change: ColumnChange::DropExpression { .. }, .. } if alone && Release::is_18() => {
+                let message = "ALTER TABLE / DROP EXPRESSION must be applied to child tables too";
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+            }
+            AlterAction::AlterColumn { name, change: ColumnChange::DropExpression { .. } } if column(name) && Release::is_18() => {
+                "cannot drop generation expression from inherited column".into()
+            }
             AlterAction::DropConstraint { name, .. } if check(name) => {
                 format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", relation.name)
             }
             AlterAction::RenameConstraint { from, .. } if check(from) => format!("cannot rename inherited constraint \"{from}\""),
             AlterAction::AddColumn { .. } if alone => "column must be added to child tables too".into(),
-            AlterAction::AddConstraint(constraint) if alone && !constraint.no_inherit && matches!(constraint.rule, Rule::Check(_)) => {
+            AlterAction::AddConstraint(constraint)
+                if alone && !constraint.no_inherit && matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_)) =>
+            {
                 "constraint must be added to child tables too".into()
             }
             AlterAction::RenameColumn { from, .. } if alone => format!("inherited column \"{from}\" must be renamed in child tables too"),
@@ -344,10 +361,13 @@ impl DdlRun<'_> {
                     | ColumnChange::NotNull(_)
                     | ColumnChange::Type { .. }
                     | ColumnChange::DropExpression { .. }
+                    | ColumnChange::SetExpression(_)
                     | ColumnChange::Statistics(_),
                 ..
             } => Some(action.clone()),
-            AlterAction::AddConstraint(constraint) if matches!(constraint.rule, Rule::Check(_)) && !constraint.no_inherit => {
+            AlterAction::AddConstraint(constraint)
+                if matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_)) && !constraint.no_inherit =>
+            {
                 // The heirs' checks have the name that the parent's was given.
                 let now = self.current(before.id).ok()?;
                 let name = now.table()?.checks.last().map(|check| check.name.clone());
@@ -368,9 +388,15 @@ impl DdlRun<'_> {
         let now = self.current(before.id).ok();
         let checks = now.as_ref().and_then(|now| now.table()).map_or(&[][..], |table| &table.checks[..]);
         let mut names = checks.iter().filter(|check| !known(check.oid)).map(|check| check.name.clone());
+        let is_not_null = |c: &ConstraintDefinition| matches!(c.rule, Rule::NotNull { .. });
+        if super::table::constraints_among(&column.properties).any(|c| is_not_null(c) && c.no_inherit) {
+            column
+                .properties
+                .retain(|p| !matches!(p, ColumnProperty::NotNull) && !matches!(p, ColumnProperty::Constraint(c) if is_not_null(c)));
+        }
         for property in &mut column.properties {
             if let ColumnProperty::Constraint(constraint) = property
-                && matches!(constraint.rule, Rule::Check(_))
+                && matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_))
             {
                 constraint.name = names.next().or(constraint.name.take());
             }
@@ -380,7 +406,7 @@ impl DdlRun<'_> {
 
     /// What is in the primary key of a table is NOT NULL in those that inherit from it.
     pub(super) async fn spread_key(&mut self, id: Oid, constraint: &ConstraintDefinition) -> Result<()> {
-        let Rule::Key(key) = &constraint.rule else { return Ok(()) };
+        let (Rule::Key(key) | Rule::TemporalKey(key)) = &constraint.rule else { return Ok(()) };
         if !key.primary || self.only {
             return Ok(());
         }
@@ -481,8 +507,17 @@ fn bad_column(message: String) -> SqlError {
 
 /// A column that is generated in a parent is generated alike in its heirs.
 fn inherit_generation(from: &ColumnDescriptor, own: &mut ColumnDescriptor) -> Result<()> {
-    let Some(expression) = &from.generated else { return Ok(()) };
-    let name = &own.name;
+    let (name, may_override) = (&own.name, own.is_virtual || Release::is_18());
+    let Some(expression) = &from.generated else {
+        if own.generated.is_some() && may_override {
+            let error = bad_column(format!("child column \"{name}\" specifies generation expression"));
+            return Err(error.hint("A child table column cannot be generated unless its parent column is."));
+        }
+        return Ok(());
+    };
+    if own.generated.is_some() && may_override {
+        return must_be_same_kind(from, own, SqlState::INVALID_COLUMN_DEFINITION);
+    }
     if own.generated.is_some() {
         let hint = "Omit the generation expression in the definition of the child table column to inherit the generation expression from the parent table.";
         return Err(bad_column(format!("child column \"{name}\" specifies generation expression")).hint(hint));
@@ -491,7 +526,7 @@ fn inherit_generation(from: &ColumnDescriptor, own: &mut ColumnDescriptor) -> Re
     if let Some(given) = given {
         return Err(bad_column(format!("column \"{name}\" inherits from generated column but specifies {given}")));
     }
-    own.generated = Some(expression.clone());
+    (own.generated, own.is_virtual) = (Some(expression.clone()), from.is_virtual);
     Ok(())
 }
 

@@ -11,6 +11,8 @@ impl DdlRun<'_> {
     /// Copies the columns. NOT NULL always comes along; an identity gets a sequence of its own.
     pub(super) async fn like_columns(&mut self, relation: &mut RelationDescriptor, like: &LikeClause) -> Result<()> {
         let source = self.relation(&like.source)?;
+        let named = if self.tracks_not_nulls() { crate::catalog::not_null::not_nulls(self.catalog(), &source) } else { vec![] };
+        let named: Vec<(u32, String)> = named.into_iter().map(|own| (own.column.id, own.name)).collect();
         let columns = match source.kind {
             RelationKind::Table(table) => table.columns,
             RelationKind::View(view) => view.columns,
@@ -21,8 +23,11 @@ impl DdlRun<'_> {
         };
         for column in columns.into_iter().filter(|c| !c.hidden) {
             let (ty, identity) = (column.ty, column.identity.filter(|_| like.includes("identity")));
-            let mut copy = plain_column(column.name, ty, column.typmod);
-            copy.not_null = column.not_null;
+            let mut copy = plain_column(column.name.clone(), ty, column.typmod);
+            copy.not_null = column.refuses_null();
+            copy.not_null_options.name = named.iter().find(|own| own.0 == column.id).map(|own| own.1.clone());
+            copy.not_null_options.no_inherit = column.not_null_options.no_inherit;
+            copy.is_virtual = column.is_virtual && like.includes("generated");
             copy.comment = column.comment.filter(|_| like.includes("comments"));
             copy.generated = column.generated.filter(|_| like.includes("generated"));
             copy.default = column.default.filter(|_| like.includes("defaults") && column.identity.is_none());
@@ -58,7 +63,7 @@ impl DdlRun<'_> {
                     relation.private_checks.push(oid);
                 }
                 if let RelationKind::Table(table) = &mut relation.kind {
-                    table.checks.push(CheckDescriptor { oid, validated: true, ..check.clone() });
+                    table.checks.push(CheckDescriptor { oid, validated: check.is_enforced(), ..check.clone() });
                 }
             }
         }
@@ -67,7 +72,7 @@ impl DdlRun<'_> {
         }
         for index in from.all_indexes() {
             let copied = match index.constraint {
-                Some(_) if index.exclusion.is_some() => self.like_index(relation, &from, index).await?,
+                Some(_) if index.exclusion.is_some() && !index.without_overlaps => self.like_index(relation, &from, index).await?,
                 Some(kind) => self.like_key(relation, &from, index, matches!(kind, ConstraintKind::Primary(_))).await?,
                 // The hidden key of a table without a primary key.
                 None if index.id == from.primary.id => continue,
@@ -119,7 +124,10 @@ impl DdlRun<'_> {
             not_valid: false,
             no_inherit: false,
         };
-        let id = self.add_key(relation, &constraint, &key).await?;
+        let id = match index.without_overlaps {
+            true => self.add_temporal_key(relation, &constraint, &key).await?,
+            false => self.add_key(relation, &constraint, &key).await?,
+        };
         let added = relation.table().and_then(|t| t.all_indexes().find(|i| i.id == id));
         added.map(|i| i.oid).ok_or_else(|| SqlError::internal("a copied key is missing"))
     }

@@ -49,7 +49,7 @@ impl DdlRun<'_> {
             }
         }
         if let Some(key) = &create.partition_key {
-            if relation.table().is_some_and(|t| t.indexes.iter().any(|i| i.exclusion.is_some())) {
+            if relation.table().is_some_and(|t| t.indexes.iter().any(|i| i.exclusion.is_some() && !i.without_overlaps)) {
                 return Err(on_partitioned_table());
             }
             if !relation.private_checks.is_empty() {
@@ -60,6 +60,7 @@ impl DdlRun<'_> {
         if let Some(locality) = &create.options.locality {
             self.locate(&mut relation, locality).await?;
         }
+        self.check_not_nulls(&relation)?;
         self.finish_primary(&mut relation).await?;
         let id = relation.id;
         self.changes.put_relation(relation);
@@ -241,6 +242,7 @@ impl DdlRun<'_> {
                 refuse_generated_source(text, &frozen)?;
                 let bound = self.analyzer.expression(catalog, Some(&frozen), &expr, column.ty, column.typmod, what)?;
                 column.generated = Some(bound);
+                frozen.table().map_or(Ok(()), |table| super::generated::check_virtual(column, table))?;
             }
         }
         Ok(())

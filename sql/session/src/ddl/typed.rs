@@ -30,6 +30,9 @@ impl DdlRun<'_> {
             if !composite.attributes.iter().flatten().any(|attribute| *attribute.name == *column.name) {
                 return Err(SqlError::new(SqlState::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", column.name)));
             }
+            if column.properties.iter().any(|property| matches!(property, crate::front::statement::ColumnProperty::Virtual(_))) {
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "generated columns are not supported on typed tables"));
+            }
             if said[..at].iter().any(|other| other.name == column.name) {
                 let message = format!("column \"{}\" specified more than once", column.name);
                 return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));

@@ -108,7 +108,9 @@ fn action_mode(action: &AlterAction) -> LockMode {
         | AlterAction::AlterColumn { change: ColumnChange::Statistics(_) | ColumnChange::Harmless(_), .. } => {
             LockMode::ShareUpdateExclusive
         }
-        AlterAction::AddConstraint(constraint) if matches!(constraint.rule, Rule::Foreign(_)) => LockMode::ShareRowExclusive,
+        AlterAction::AddConstraint(constraint) if matches!(constraint.rule, Rule::Foreign(_) | Rule::ForeignWith(..)) => {
+            LockMode::ShareRowExclusive
+        }
         AlterAction::TriggerFiring { .. } => LockMode::ShareRowExclusive,
         _ => LockMode::AccessExclusive,
     }

@@ -163,7 +163,7 @@ fn old_option(r: &mut Reader<'_>) -> Result<CopyOption> {
             } else {
                 return r.error();
             };
-            let all = name == "force_quote" && r.accept_token(&Token::Mul);
+            let all = r.accept_token(&Token::Mul);
             (name, if all { CopyValue::All } else { CopyValue::List(r.names()?) })
         }
         _ => {

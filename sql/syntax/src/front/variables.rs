@@ -326,6 +326,11 @@ impl Variables {
         }
     }
 
+    /// Whether a variable with this name is in sight.
+    pub fn declares(&self, name: &str) -> bool {
+        self.names.find(self.sight, &[name]).is_some()
+    }
+
     /// What the first names mean, and how many they are: the others lead on into the value.
     ///
     /// # Errors

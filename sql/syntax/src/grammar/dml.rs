@@ -6,7 +6,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Token;
 
-use super::ast_extensions::{Arbiter, ArbiterKey, ExprNode, Step};
+use super::ast_extensions::{Arbiter, ArbiterKey, ExprNode, ReturnedRow, ReturningAliases, Step};
 use super::parser::Parser;
 use crate::error::Result;
 
@@ -76,7 +76,21 @@ impl Parser<'_> {
     }
 
     pub(super) fn returning(&mut self) -> Result<Option<Vec<SelectItem>>> {
-        if self.accept(&["returning"]) { self.select_list().map(Some) } else { Ok(None) }
+        if !self.accept(&["returning"]) {
+            return Ok(None);
+        }
+        let span = self.span();
+        if !self.accept(&["with"]) {
+            return self.select_list().map(Some);
+        }
+        let aliases = self.parens(|p| {
+            let row = p.one_of(&[("old", ReturnedRow::Old), ("new", ReturnedRow::New)])?;
+            p.expect(&["as"])?;
+            Ok((row, p.name()?))
+        })?;
+        // Stored text has a comma here.
+        self.at += usize::from(self.is(&Token::Comma));
+        Ok(Some(std::iter::once(ReturningAliases { aliases }.into_item(span)).chain(self.select_list()?).collect()))
     }
 
     fn on_conflict(&mut self) -> Result<OnConflict> {

@@ -1,8 +1,8 @@
 //! MERGE.
 
 use sqlparser::ast::{
-    Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, MergeUpdateExpr, MergeUpdateKind, Parens,
-    TableFactor, Values,
+    Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, MergeUpdateExpr, MergeUpdateKind, OutputClause,
+    Parens, TableFactor, Values,
 };
 use sqlparser::tokenizer::Token;
 
@@ -11,7 +11,7 @@ use super::parser::Parser;
 use crate::error::Result;
 
 impl Parser<'_> {
-    /// `MERGE INTO t USING s ON … WHEN [NOT] MATCHED [AND …] THEN …`
+    /// `MERGE INTO t USING s ON … WHEN [NOT] MATCHED [BY SOURCE | TARGET] [AND …] THEN … [RETURNING …]`
     pub(super) fn merge(&mut self) -> Result<Merge> {
         let merge_token = self.attached();
         self.at += 1;
@@ -28,7 +28,9 @@ impl Parser<'_> {
         if clauses.is_empty() {
             return self.error();
         }
-        Ok(Merge { merge_token, optimizer_hints: Vec::new(), into: true, table, source, on, clauses, output: None })
+        let returning_token = self.attached_last();
+        let output = self.returning()?.map(|select_items| OutputClause::Returning { returning_token, select_items });
+        Ok(Merge { merge_token, optimizer_hints: Vec::new(), into: true, table, source, on, clauses, output })
     }
 
     fn merge_source(&mut self) -> Result<TableFactor> {
@@ -44,23 +46,30 @@ impl Parser<'_> {
         self.at += 1;
         let matched = !self.accept(&["not"]);
         self.expect(&["matched"])?;
-        let clause_kind = if matched { MergeClauseKind::Matched } else { MergeClauseKind::NotMatched };
+        let clause_kind = if matched {
+            MergeClauseKind::Matched
+        } else if self.accept(&["by"]) {
+            self.one_of(&[("source", MergeClauseKind::NotMatchedBySource), ("target", MergeClauseKind::NotMatched)])?
+        } else {
+            MergeClauseKind::NotMatched
+        };
+        let has_target = clause_kind != MergeClauseKind::NotMatched;
         let predicate = if self.accept(&["and"]) { Some(self.expr()?) } else { None };
         self.expect(&["then"])?;
         let action = match self.word() {
-            "update" if matched => {
+            "update" if has_target => {
                 let update_token = self.attached();
                 self.at += 1;
                 self.expect(&["set"])?;
                 let kind = MergeUpdateKind::Set(self.assignments()?);
                 MergeAction::Update(MergeUpdateExpr { update_token, kind, update_predicate: None, delete_predicate: None })
             }
-            "delete" if matched => {
+            "delete" if has_target => {
                 let delete_token = self.attached();
                 self.at += 1;
                 MergeAction::Delete { delete_token }
             }
-            "insert" if !matched => MergeAction::Insert(self.merge_insert()?),
+            "insert" if !has_target => MergeAction::Insert(self.merge_insert()?),
             "do" => {
                 let do_token = self.attached();
                 self.at += 1;

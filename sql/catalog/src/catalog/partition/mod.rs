@@ -233,6 +233,9 @@ fn numbered(numbers: &[i32]) -> String {
     }
 }
 
+/// `=` of `integer` in `pg_operator`.
+const INT4_EQUAL_OPERATOR: Oid = 96;
+
 /// The name of the hidden column.
 pub fn number_name() -> String {
     format!("{MARKER}partition")
@@ -266,6 +269,7 @@ pub fn lead(relation: &mut RelationDescriptor) {
     for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
         if index.keys.first().is_none_or(|k| k.column != PARTITION_NUMBER) {
             index.keys.insert(0, IndexKey { column: PARTITION_NUMBER, descending: false, nulls_first: false });
+            index.exclusion.iter_mut().for_each(|exclusion| exclusion.operators.insert(0, ("=".to_owned(), INT4_EQUAL_OPERATOR)));
             if let Some(only) = &mut index.only {
                 only.predicate = index.predicate.take();
             }
@@ -316,6 +320,9 @@ pub fn unlead(relation: &mut RelationDescriptor) {
     }
     if let RelationKind::Table(table) = &mut relation.kind {
         for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
+            if let Some(exclusion) = index.exclusion.as_mut().filter(|_| index.keys.first().is_some_and(|k| k.column == PARTITION_NUMBER)) {
+                exclusion.operators.remove(0);
+            }
             index.keys.retain(|k| k.column != PARTITION_NUMBER);
             if let Some(only) = &index.only {
                 index.predicate.clone_from(&only.predicate);

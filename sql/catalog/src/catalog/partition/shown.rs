@@ -63,15 +63,16 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
     let here = |oid: &mut Oid| *oid = of.constraints.get(oid).copied().unwrap_or(*oid);
     shown.checks.iter_mut().for_each(|check| here(&mut check.oid));
     shown.foreign_keys.retain(|key| key.partition().is_none_or(|only| path.iter().any(|(_, part)| part.relation == only)));
-    let mut set_on_delete = BTreeMap::new();
+    let (mut set_on_delete, mut key_options) = (BTreeMap::new(), BTreeMap::new());
     for key in &mut shown.foreign_keys {
-        let columns = table.set_on_delete.get(&key.oid);
+        let (columns, options) = (table.set_on_delete.get(&key.oid), table.key_options.get(&key.oid));
         here(&mut key.oid);
         key.set_partition(None);
+        key_options.extend(options.map(|options| (key.oid, *options)));
         set_on_delete.extend(columns.map(|columns| (key.oid, columns.clone())));
     }
     (shown.referenced_by, shown.storage_id) = (vec![], partition.id);
-    let mut out = RelationDescriptor { kind: RelationKind::Table(shown), set_on_delete, ..partition.clone() };
+    let mut out = RelationDescriptor { kind: RelationKind::Table(shown), set_on_delete, key_options, ..partition.clone() };
     out.partitioned = division(table, partition.id).map(|division| Partitioned { division: division.clone(), next: partitioned.next });
     if out.partitioned.is_none()
         && let RelationKind::Table(table) = &mut out.kind

@@ -31,12 +31,14 @@ pub(super) struct RowsPass {
 impl RowsPass {
     pub fn new(table: &Arc<CheckedTable>) -> Self {
         let columns = table.descriptor().columns.iter().enumerate();
-        let not_null = columns.filter(|(_, column)| column.not_null && !column.index_expression).map(|(at, _)| at).collect();
+        let not_null =
+            columns.filter(|(_, column)| column.not_null && !column.index_expression && !column.is_virtual).map(|(at, _)| at).collect();
         // The bound constraints are in the order of their names.
         let mut stored: Vec<_> = table.descriptor().checks.iter().enumerate().collect();
         stored.sort_by_key(|&(_, check)| &check.name);
         let checks = stored.into_iter().zip(&table.checks.checks).enumerate();
-        let checks = checks.filter(|(_, ((_, check), (_, bound)))| is_validated(table, check) && !can_change(bound));
+        let checks =
+            checks.filter(|(_, ((_, check), (_, bound)))| is_validated(table, check) && !can_change(bound) && !reads_virtual(table, bound));
         let checks = checks.map(|(bound, ((at, _), _))| (bound, at)).collect();
         RowsPass { table: table.clone(), not_null, checks, verifies_partition: true }
     }
@@ -52,6 +54,12 @@ fn is_validated(table: &CheckedTable, check: &CheckDescriptor) -> bool {
     let Some(divided) = table.relation.divided().filter(|_| check.oid == 0) else { return check.validated };
     let mut originals = parts(&divided.division).into_iter().flat_map(|part| &part.checks);
     !originals.any(|original| !original.validated && original.name == check.name && check.expression.contains(&original.expression))
+}
+
+/// Stored rows lack virtual columns.
+fn reads_virtual(table: &CheckedTable, check: &Expr) -> bool {
+    let is_virtual = |ordinal: usize| table.descriptor().columns.get(ordinal).is_some_and(|column| column.is_virtual);
+    walk::any(check, &mut |expr| matches!(expr, Expr::Column { ordinal, .. } if is_virtual(*ordinal)))
 }
 
 /// A row may rightly have passed `CHECK (due > now())` when it was written, and fail it today.

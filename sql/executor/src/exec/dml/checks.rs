@@ -87,7 +87,7 @@ fn must_be_complete(relation: &RelationDescriptor, row: &[Datum], cx: &ExecConte
         must_have_partition(relation, partitioned, row, cx)?;
     }
     for (column, datum) in table.columns.iter().zip(row.iter()) {
-        if column.not_null && matches!(datum, Datum::Null) {
+        if matches!(datum, Datum::Null) && column.refuses_null() {
             return Err(is_null(relation, &column.name, row, cx));
         }
     }
@@ -224,7 +224,7 @@ fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_
         .into_iter()
         .filter_map(|at| columns.get(at).zip(row.get(at)))
         .map(|(c, d)| {
-            let mut text = value::to_text(d, c.ty, &cx.session);
+            let mut text = if c.is_virtual { "virtual".to_owned() } else { value::to_text(d, c.ty, &cx.session) };
             if text.len() > FIELD_BYTES_MAX {
                 let cut = (0..=FIELD_BYTES_MAX).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
                 text.truncate(cut);

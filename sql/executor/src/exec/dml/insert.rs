@@ -177,9 +177,20 @@ impl Operator for InsertOperator {
     }
 }
 
-/// Whether RETURNING sees, behind each row, whether `DO UPDATE` has written it.
-pub(super) fn returns_update_flag(insert: &Insert) -> bool {
+/// Whether RETURNING sees, behind each row, whether `DO UPDATE` has written it, and the row that it has replaced.
+fn returns_update_flag(insert: &Insert) -> bool {
     insert.returning.is_some() && insert.conflict.as_ref().is_some_and(|conflict| conflict.update.is_some())
+}
+
+/// Appends what [`returns_update_flag`] describes to a row that was written.
+pub(super) fn append_replaced(insert: &Insert, row: &mut Vec<Datum>, old: Option<Vec<Datum>>) {
+    if !returns_update_flag(insert) {
+        return;
+    }
+    let width = row.len();
+    row.push(Datum::Bool(old.is_some()));
+    row.extend(old.unwrap_or_default());
+    row.resize(2 * width + 1, Datum::Null);
 }
 
 /// The position of each source column in the table's row.
@@ -273,15 +284,16 @@ impl State {
         let (writer, touched) = (&*self.writer, &mut self.touched);
         let upsert = Upsert { writer, insert, conflict };
         let mut locked = upsert.lock(&mut rows, cx).await?;
-        let has_flag = returns_update_flag(insert);
-        let mut written = RowBatch::new(writer.reader.width + usize::from(has_flag));
-        for (row, entries) in rows.into_iter().zip(std::mem::take(&mut locked.entries)) {
+        let width = writer.reader.width;
+        let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });
+        for (mut row, entries) in rows.into_iter().zip(std::mem::take(&mut locked.entries)) {
             let (update, old) = match upsert.met(&row, &entries, &locked, cx).await? {
                 Met::Nothing => {
                     touched.insert(writer.primary_key(&row)?);
                     writer.insert(&row, entries, &mut locked.known, cx)?;
                     fk::note_insert(&insert.table, &row, cx)?;
-                    written.push_owned(row.into_iter().chain(has_flag.then_some(Datum::Bool(false))));
+                    append_replaced(insert, &mut row, None);
+                    written.push_owned(row);
                     continue;
                 }
                 Met::Skip => continue,
@@ -300,7 +312,8 @@ impl State {
             writer.change(&before, &new, after, &mut locked.known, cx)?;
             touched.extend([key, writer.primary_key(&new)?]);
             fk::note_update(&insert.table, &old, &new, cx)?;
-            written.push_owned(new.into_iter().chain(has_flag.then_some(Datum::Bool(true))));
+            append_replaced(insert, &mut new, Some(old));
+            written.push_owned(new);
         }
         Ok(written)
     }

@@ -3,6 +3,7 @@
 //! The source joins the data with the target without a lock. Rows that a clause changes are then locked, and must be as they were read: a change in
 //! between could decide otherwise about everything above, so the statement is run again.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use meridian_txn::api::{Columns, Get, Got, KvError, LockStrength, LockWait, Locking, RetryCause};
 use rustc_hash::FxHashSet;
 
-use super::checks::check_row;
+use super::checks::{check_constraints, check_views};
 use super::reentry::already_modified;
 use super::row_by_row::RowByRow;
 use super::writer::{Entry, TableWriter, UniqueKeys};
@@ -20,9 +21,9 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::relational::basic::mismatch;
-use crate::exec::{Operator, cancel, fk, subquery, value};
+use crate::exec::{Operator, cancel, fk, sequence, subquery, value, walk};
 use crate::plan::expr::Expr;
-use crate::plan::node::{Merge, MergeAction, Node, Plan};
+use crate::plan::node::{Merge, MergeAction, MergeClause, Node, Plan};
 use crate::types::Datum;
 
 /// State of a `Merge`.
@@ -31,6 +32,8 @@ pub struct MergeOperator {
     by_row: RowByRow,
     /// Primary keys of target rows that have been changed: none may be a second time.
     changed: FxHashSet<Bytes>,
+    /// Source rows that are taken one at a time.
+    waiting: VecDeque<RowBatch>,
 }
 
 /// What is to be done with a row.
@@ -43,8 +46,49 @@ enum Change {
 impl MergeOperator {
     /// Over a source.
     pub fn new(source: Box<dyn Operator>) -> Self {
-        MergeOperator { source, by_row: RowByRow::default(), changed: FxHashSet::default() }
+        MergeOperator { source, by_row: RowByRow::default(), changed: FxHashSet::default(), waiting: VecDeque::new() }
     }
+
+    async fn next_source(&mut self, merge: &Merge, singly: bool, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        while self.waiting.is_empty() {
+            match self.source.next(&merge.source, cx).await? {
+                Some(batch) if singly => self.waiting.extend(batch.rows().map(RowBatch::of_row)),
+                whole => return Ok(whole),
+            }
+        }
+        Ok(self.waiting.pop_front())
+    }
+}
+
+/// The action of the first clause that applies to a row. `matched`: whether it has a row of the target; `None` if only the predicates tell.
+pub(super) async fn action_for<'p>(
+    merge: &'p Merge,
+    matched: Option<bool>,
+    row: &[Datum],
+    cx: &mut ExecContext<'_>,
+) -> Result<Option<&'p MergeAction>> {
+    for clause in &merge.clauses {
+        if matched.is_some_and(|matched| matched != clause.matched) || matches!(clause.action, MergeAction::Returning(_)) {
+            continue;
+        }
+        let Some(predicate) = &clause.predicate else { return Ok(Some(&clause.action)) };
+        if matches!(subquery::eval_suspending(predicate, row, cx).await?, Datum::Bool(true)) {
+            return Ok(Some(&clause.action));
+        }
+    }
+    Ok(None)
+}
+
+/// What RETURNING sees of a `row` that an action has written or deleted.
+pub(super) fn returned_row(mut row: Vec<Datum>, action: &MergeAction, source: &[Datum]) -> Vec<Datum> {
+    let (name, has_old, has_new) = match action {
+        MergeAction::Insert(_) => ("INSERT", false, true),
+        MergeAction::Update(_) => ("UPDATE", true, true),
+        _ => ("DELETE", true, false),
+    };
+    row.extend([Datum::text(name), Datum::Bool(has_old), Datum::Bool(has_new)]);
+    row.extend_from_slice(source);
+    row
 }
 
 /// The clause that applies to each row, and the target rows that are to be changed, locked. Their keys are added to `changed`.
@@ -64,17 +108,7 @@ pub(super) async fn choose<'p>(
     for (at, row) in batch.rows().enumerate() {
         cancel::check()?;
         let matched = !matches!(row[key], Datum::Null);
-        let mut action = None;
-        for clause in merge.clauses.iter().filter(|c| c.matched == matched) {
-            let applies = match &clause.predicate {
-                Some(predicate) => matches!(subquery::eval_suspending(predicate, row, cx).await?, Datum::Bool(true)),
-                None => true,
-            };
-            if applies {
-                action = Some(&clause.action);
-                break;
-            }
-        }
+        let action = action_for(merge, Some(matched), row, cx).await?;
         if matches!(action, Some(MergeAction::Update(_) | MergeAction::Delete)) {
             let key = writer.primary_key(&row[..width])?;
             if !changed.insert(key.clone()) || cx.state.written.contains(&key) {
@@ -108,6 +142,25 @@ fn changed_twice() -> SqlError {
 }
 
 impl Change {
+    /// Writes the change. Returns the row that was written or deleted.
+    fn apply(self, merge: &Merge, writer: &TableWriter, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
+        self.record(writer, &mut cx.state.written)?;
+        match self {
+            Change::Insert { row, entries } => {
+                writer.insert(&row, entries, known, cx)?;
+                fk::note_insert(&merge.table, &row, cx).map(|()| row)
+            }
+            Change::Update { old, before, new, after } => {
+                writer.change(&before, &new, after, known, cx)?;
+                fk::note_update(&merge.table, &old, &new, cx).map(|()| new)
+            }
+            Change::Delete { old, entries } => {
+                entries.iter().try_for_each(|entry| writer.remove_entry(entry, known, cx))?;
+                fk::note_delete(&merge.table, &old, cx).map(|()| old)
+            }
+        }
+    }
+
     /// Records the change among the statement's writes. A subquery may have run a CTE that has changed the row since it was chosen.
     fn record(&self, writer: &TableWriter, written: &mut WrittenRows) -> Result<()> {
         if let Change::Update { old, .. } | Change::Delete { old, .. } = self {
@@ -151,7 +204,7 @@ async fn change(
     let table = table_of(&merge.table)?;
     let width = table.columns.len();
     Ok(match action {
-        MergeAction::Nothing => None,
+        MergeAction::Nothing | MergeAction::Returning(_) => None,
         MergeAction::Delete => {
             let old = source[..width].to_vec();
             Some(Change::Delete { entries: writer.entries(&old, &merge.checks, cx)?, old })
@@ -160,14 +213,14 @@ async fn change(
             let old = source[..width].to_vec();
             let mut new = old.clone();
             fill(table, values, source, &mut new, cx).await?;
-            check_row(&merge.table, &merge.checks, &mut new, cx)?;
+            check_constraints(&merge.table, &merge.checks, &mut new, cx)?;
             let (before, after) = (writer.entries(&old, &merge.checks, cx)?, writer.entries(&new, &merge.checks, cx)?);
             Some(Change::Update { old, before, new, after })
         }
         MergeAction::Insert(values) => {
             let mut row = vec![Datum::Null; width];
             fill(table, values, source, &mut row, cx).await?;
-            check_row(&merge.table, &merge.checks, &mut row, cx)?;
+            check_constraints(&merge.table, &merge.checks, &mut row, cx)?;
             Some(Change::Insert { entries: writer.entries(&row, &merge.checks, cx)?, row })
         }
     })
@@ -176,12 +229,15 @@ async fn change(
 #[async_trait]
 impl Operator for MergeOperator {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if cx.state.reentry.is_possible {
+        let Node::Merge(merge) = &plan.node else { return Err(mismatch()) };
+        let returning: Vec<&Expr> = MergeClause::returning(&merge.clauses).into_iter().flatten().map(|(_, expr)| expr).collect();
+        // RETURNING must see the sequences as each row left them.
+        let reads_sequences = returning.iter().any(|expr| sequence::is_used_in(Some(std::slice::from_ref(*expr))));
+        if cx.state.reentry.is_possible || super::row_writer::is_view(&merge.table) {
             return self.by_row.next(&mut *self.source, plan, cx).await;
         }
-        let Node::Merge(merge) = &plan.node else { return Err(mismatch()) };
         let writer: Arc<TableWriter> = merge.derived.get(|| TableWriter::new(&merge.table))?;
-        let Some(batch) = self.source.next(&merge.source, cx).await? else { return Ok(None) };
+        let Some(batch) = self.next_source(merge, reads_sequences, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
         writer.prepare(cx).await?;
         let chosen = choose(merge, &writer, &batch, &mut self.changed, cx).await?;
@@ -194,32 +250,29 @@ impl Operator for MergeOperator {
                 Change::Update { before, after, .. } => keys.extend(writer.keys_to_learn(before, after)),
                 Change::Delete { entries, .. } => keys.extend(writer.keys_to_learn(entries, &[])),
             }
-            changes.push(change);
+            changes.push((change, action, row));
         }
         let mut known = UniqueKeys::default();
         writer.learn(keys, &mut known, cx).await?;
-        for change in changes {
-            change.record(&writer, &mut cx.state.written)?;
-            match change {
-                Change::Insert { row, entries } => {
-                    writer.insert(&row, entries, &mut known, cx)?;
-                    fk::note_insert(&merge.table, &row, cx)?;
-                }
-                Change::Update { old, before, new, after } => {
-                    writer.change(&before, &new, after, &mut known, cx)?;
-                    fk::note_update(&merge.table, &old, &new, cx)?;
-                }
-                Change::Delete { old, entries } => {
-                    entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
-                    fk::note_delete(&merge.table, &old, cx)?;
-                }
+        let mut returned = RowBatch::new(writer.reader.width + 3 + batch.width);
+        for (change, action, source) in changes {
+            let row = change.apply(merge, &writer, &mut known, cx)?;
+            if !matches!(action, MergeAction::Delete) {
+                check_views(&merge.table, &merge.checks, &row, cx).await?;
             }
             cx.state.affected += 1;
+            if !returning.is_empty() {
+                returned.push_owned(returned_row(row, action, source));
+            }
         }
-        Ok(Some(RowBatch::new(0)))
+        if returning.is_empty() {
+            return Ok(Some(RowBatch::new(0)));
+        }
+        let suspends = walk::any_suspends(returning.iter().copied());
+        subquery::project(&returning, suspends, &returned, cx).await.map(Some)
     }
 
     fn exhausted(&self) -> bool {
-        !self.by_row.has_begun() && self.source.exhausted()
+        !self.by_row.has_begun() && self.waiting.is_empty() && self.source.exhausted()
     }
 }

@@ -14,7 +14,7 @@ use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
 use super::conflict::{Met, Upsert, affected_twice};
-use super::insert::{fill_row, returns_update_flag, source_ordinals};
+use super::insert::{append_replaced, fill_row, source_ordinals};
 use super::reentry::{calls_volatile, must_be_unchanged, target_of};
 use super::row_writer::{RowWriter, UpdatedBy, is_view};
 use super::writer::TableWriter;
@@ -28,7 +28,7 @@ use crate::exec::relational::basic::mismatch;
 use crate::exec::spill::RowStore;
 use crate::exec::{Operator, sequence, subquery, walk};
 use crate::plan::expr::Expr;
-use crate::plan::node::{Derived, Insert, Merge, MergeAction, Node, OnConflict, Plan, RowChecks};
+use crate::plan::node::{Derived, Insert, Merge, MergeAction, MergeClause, Node, OnConflict, Plan, RowChecks};
 use crate::types::Datum;
 
 /// The part of a writing operator that runs it in a re-entrant statement.
@@ -50,17 +50,22 @@ struct Running {
 /// What all four nodes have.
 struct Parts<'p> {
     source: &'p Plan,
-    returning: Option<&'p [Expr]>,
+    returning: Option<Vec<&'p Expr>>,
     derived: &'p Derived,
 }
 
 impl<'p> Parts<'p> {
     fn of(plan: &'p Plan) -> Result<Self> {
+        let listed = |returning: &'p Option<Vec<Expr>>| returning.as_ref().map(|exprs| exprs.iter().collect());
         Ok(match &plan.node {
-            Node::Insert(node) => Parts { source: &node.source, returning: node.returning.as_deref(), derived: &node.derived },
-            Node::Update(node) => Parts { source: &node.source, returning: node.returning.as_deref(), derived: &node.derived },
-            Node::Delete(node) => Parts { source: &node.source, returning: node.returning.as_deref(), derived: &node.derived },
-            Node::Merge(node) => Parts { source: &node.source, returning: None, derived: &node.derived },
+            Node::Insert(node) => Parts { source: &node.source, returning: listed(&node.returning), derived: &node.derived },
+            Node::Update(node) => Parts { source: &node.source, returning: listed(&node.returning), derived: &node.derived },
+            Node::Delete(node) => Parts { source: &node.source, returning: listed(&node.returning), derived: &node.derived },
+            Node::Merge(node) => Parts {
+                source: &node.source,
+                returning: MergeClause::returning(&node.clauses).map(|list| list.iter().map(|r| &r.1).collect()),
+                derived: &node.derived,
+            },
             _ => return Err(mismatch()),
         })
     }
@@ -139,7 +144,7 @@ impl Running {
         let sees_sequences = cx.state.reentry.calls_volatile
             || is_view(relation)
             || events.iter().any(|event| relation.triggers.may_change_rows(*event))
-            || sequence::is_used_in(parts.returning);
+            || parts.returning.iter().flatten().any(|expr| sequence::is_used_in(Some(std::slice::from_ref(*expr))));
         let interleaves =
             calls_volatile(parts.source) || cx.state.setting_order.is_interleaved || (sees_sequences && uses_sequences(parts.source));
         let index_expressions =
@@ -194,7 +199,7 @@ impl Running {
                 self.writer.lock_ahead(&batch.rows().collect::<Vec<_>>(), cx).await?;
             }
         }
-        let returning: Option<Vec<&Expr>> = Parts::of(plan)?.returning.map(|exprs| exprs.iter().collect());
+        let returning = Parts::of(plan)?.returning;
         let suspends = walk::any_suspends(returning.iter().flatten().copied());
         let mut returned = RowBatch::new(returning.as_ref().map_or(0, Vec::len));
         for at in 0..batch.len {
@@ -218,7 +223,7 @@ impl Running {
                 Some(conflict) => Box::pin(self.upsert(insert, conflict, &mut row, cx)).await?,
                 None => self.writer.insert(&mut row, &insert.checks, cx).await?,
             },
-            Node::Merge(merge) => Box::pin(self.merge(merge, source, cx)).await?,
+            Node::Merge(merge) => return Box::pin(self.merge(merge, source, cx)).await,
             _ if self.is_written(&source[..width], cx)? => false,
             Node::Update(update) => {
                 merge::fill(table, &update.assignments, source, &mut row, cx).await?;
@@ -250,7 +255,7 @@ impl Running {
                 table.prepare(cx).await?;
                 table.insert(row, entries, &mut locked.known, cx)?;
                 self.writer.inserted(row, &insert.checks, cx).await?;
-                row.extend(returns_update_flag(insert).then_some(Datum::Bool(false)));
+                append_replaced(insert, row, None);
                 return Ok(true);
             }
             Met::Skip => return Ok(false),
@@ -262,31 +267,36 @@ impl Running {
         let Some(new) = upsert.updated(update, &old, row, cx).await? else { return Ok(false) };
         *row = new;
         let is_updated = self.writer.update(&old, row, UpdatedBy::Conflict, &insert.checks, cx).await?;
-        row.extend(returns_update_flag(insert).then_some(Datum::Bool(true)));
+        append_replaced(insert, row, Some(old));
         Ok(is_updated)
     }
 
-    async fn merge(&mut self, merge: &Merge, source: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
-        let (writer, table) = (self.writer.table.clone().ok_or_else(mismatch)?, table_of(&merge.table)?);
-        let chosen = merge::choose(merge, &writer, &RowBatch::of_row(source), &mut FxHashSet::default(), cx).await?;
+    async fn merge(&mut self, merge: &Merge, source: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
+        let (writer, table) = (self.writer.table.clone(), table_of(&merge.table)?);
+        let chosen = match &writer {
+            Some(writer) => merge::choose(merge, writer, &RowBatch::of_row(source), &mut FxHashSet::default(), cx).await?.pop().flatten(),
+            None => merge::action_for(merge, None, source, cx).await?,
+        };
+        let Some(action) = chosen else { return Ok(None) };
         let old = &source[..table.columns.len()];
-        match chosen.into_iter().flatten().next() {
-            None | Some(MergeAction::Nothing) => Ok(false),
-            Some(MergeAction::Delete) => self.writer.delete(old, &merge.checks, cx).await,
-            Some(MergeAction::Update(values)) => {
-                let mut new = old.to_vec();
-                merge::fill(table, values, source, &mut new, cx).await?;
-                if !merge.table.triggers.may_change_rows(TriggerEvent::Update) {
+        let mut row = old.to_vec();
+        let is_changed = match action {
+            MergeAction::Nothing | MergeAction::Returning(_) => false,
+            MergeAction::Delete => self.writer.delete(old, &merge.checks, cx).await?,
+            MergeAction::Update(values) => {
+                merge::fill(table, values, source, &mut row, cx).await?;
+                if let Some(writer) = writer.filter(|_| !merge.table.triggers.may_change_rows(TriggerEvent::Update)) {
                     must_be_unchanged(&writer, old, "updated or deleted", cx)?;
                 }
-                self.writer.update(old, &mut new, UpdatedBy::Update, &merge.checks, cx).await
+                self.writer.update(old, &mut row, UpdatedBy::Update, &merge.checks, cx).await?
             }
-            Some(MergeAction::Insert(values)) => {
-                let mut new = vec![Datum::Null; old.len()];
-                merge::fill(table, values, source, &mut new, cx).await?;
-                self.writer.insert(&mut new, &merge.checks, cx).await
+            MergeAction::Insert(values) => {
+                row.fill(Datum::Null);
+                merge::fill(table, values, source, &mut row, cx).await?;
+                self.writer.insert(&mut row, &merge.checks, cx).await?
             }
-        }
+        };
+        Ok(is_changed.then(|| merge::returned_row(row, action, source)))
     }
 }
 

@@ -152,6 +152,9 @@ async fn lock_referenced(
 async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&ParentChange], cx: &mut ExecContext<'_>) -> Result<()> {
     let descriptor = key.descriptor()?;
     let table = table_of(parent)?;
+    if key.has_period() {
+        return super::temporal::note_parents(parent, key, changes, cx);
+    }
     if cx.pace.isolation == Isolation::ReadCommitted {
         lock_referenced(table, descriptor, changes, cx).await?;
     }

@@ -135,13 +135,23 @@ async fn by_rows(key: &ForeignKey, keys: &[Vec<Datum>], at_once: usize, cx: &mut
 
 /// Whole rows of the child whose foreign key is one of `keys` (in child types), locked if asked.
 pub async fn rows(key: &ForeignKey, keys: &[Vec<Datum>], lock: Option<LockStrength>, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
+    rows_by(key, &key.descriptor()?.columns, keys, lock, cx).await
+}
+
+/// The same by some of the foreign key's columns.
+pub async fn rows_by(
+    key: &ForeignKey,
+    columns: &[u32],
+    keys: &[Vec<Datum>],
+    lock: Option<LockStrength>,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Vec<Datum>>> {
     if keys.is_empty() {
         return Ok(Vec::new());
     }
     insist(key, cx)?;
     let table = table_of(&key.child)?;
-    let descriptor = key.descriptor()?;
-    let plan = scan_plan(key, table, &descriptor.columns, keys, lock);
+    let plan = scan_plan(key, table, columns, keys, lock);
     let Node::Scan(scan) = &plan.node else { return Ok(Vec::new()) };
     let wanted: FxHashSet<&[Datum]> = keys.iter().map(Vec::as_slice).collect();
     let mut operator = ScanOperator::new(scan);
@@ -149,7 +159,7 @@ pub async fn rows(key: &ForeignKey, keys: &[Vec<Datum>], lock: Option<LockStreng
     let mut memory = cx.memory.reservation();
     while let Some(batch) = operator.next(&plan, cx).await? {
         for row in batch.rows() {
-            if wanted.contains(values_of(table, &descriptor.columns, row).as_slice()) {
+            if wanted.contains(values_of(table, columns, row).as_slice()) {
                 memory.require(value::row_size(row), "A foreign key action")?;
                 found.push(row.to_vec());
             }

@@ -34,6 +34,7 @@ use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Lo
 use super::{Timing, values_of};
 use crate::catalog::descriptor::{ConstraintKind, Exclusion, IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
+use crate::catalog::partition::{holder, index_name};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::describe::key_text;
@@ -65,7 +66,7 @@ impl Excluding {
 
     pub(super) fn timing(&self) -> Option<Timing> {
         let index = index_of(self.relation.table()?, self.index).ok()?;
-        let Some(ConstraintKind::Unique(oid)) = index.constraint else { return None };
+        let (ConstraintKind::Unique(oid) | ConstraintKind::Primary(oid)) = index.constraint?;
         let deferrable = index.deferrable;
         Some(Timing { oid, deferrable: deferrable.is_some(), initially_deferred: deferrable.is_some_and(|d| d.initially_deferred) })
     }
@@ -266,11 +267,14 @@ impl<'a> Rule<'a> {
         Ok(met)
     }
 
-    fn error(&self, message: String, detail: String, cx: &ExecContext<'_>) -> SqlError {
-        SqlError::new(SqlState::EXCLUSION_VIOLATION, message)
+    /// `23P01` about a row with this key, in the name of its partition.
+    fn error(&self, message: &str, detail: String, key: &[Datum], cx: &ExecContext<'_>) -> SqlError {
+        let holder = holder(&cx.catalog, self.relation, key.first());
+        let name = index_name(holder, self.index);
+        SqlError::new(SqlState::EXCLUSION_VIOLATION, format!("{message} \"{name}\""))
             .detail(detail)
-            .of_relation(&cx.catalog, self.relation)
-            .constraint(&self.index.name)
+            .of_relation(&cx.catalog, holder)
+            .constraint(name)
     }
 }
 
@@ -288,9 +292,9 @@ pub(super) async fn check(excluding: &Excluding, rows: &[Vec<Datum>], cx: &mut E
     let rule = Rule::new(excluding)?;
     let Some(met) = rule.met(rows, true, cx).await? else { return Ok(()) };
     let text = |key: &[Datum]| key_text(rule.table, rule.index, key);
-    let message = format!("conflicting key value violates exclusion constraint \"{}\"", rule.index.name);
+    let message = "conflicting key value violates exclusion constraint";
     let detail = format!("Key {} conflicts with existing key {}.", text(&met.new), text(&met.there));
-    Err(rule.error(message, detail, cx))
+    Err(rule.error(message, detail, &met.new, cx))
 }
 
 /// Whether a row that is not written yet would exclude another, by one of the constraints of these indexes, or of any: `ON CONFLICT DO NOTHING`.
@@ -351,8 +355,8 @@ pub async fn validate(relation: &Arc<RelationDescriptor>, index: u32, cx: &mut E
             for other in &members {
                 if rule.excludes(other, &own, cx)? {
                     let text = |key: &[Datum]| key_text(rule.table, rule.index, key);
-                    let message = format!("could not create exclusion constraint \"{}\"", rule.index.name);
-                    return Err(rule.error(message, format!("Key {} conflicts with key {}.", text(other), text(&own)), cx));
+                    let message = "could not create exclusion constraint";
+                    return Err(rule.error(message, format!("Key {} conflicts with key {}.", text(other), text(&own)), &own, cx));
                 }
             }
             if rule.neighbours {

@@ -10,6 +10,7 @@
 //! * A parent's check or action first asks which keys anybody refers to ([`children`]): mostly that is nobody.
 //! * Unique constraints that can be put off are checked along with them ([`unique`]), and exclusion constraints ([`exclude`]).
 //! * Unique keys of rows that name their region hold over all regions ([`regional`]).
+//! * A foreign key with a PERIOD asks for parents that cover it ([`temporal`]).
 //! * Deferred checks go to [`DeferredChecks`] and are made by the session before it commits, or on SET CONSTRAINTS … IMMEDIATE.
 
 mod actions;
@@ -17,6 +18,7 @@ mod children;
 pub mod exclude;
 mod parents;
 pub mod regional;
+mod temporal;
 mod unique;
 
 use std::pin::Pin;
@@ -59,6 +61,10 @@ impl ForeignKey {
     /// The descriptor.
     pub fn descriptor(&self) -> Result<&ForeignKeyDescriptor> {
         table_of(&self.child)?.foreign_keys.get(self.index).ok_or_else(|| SqlError::internal("a foreign key is gone"))
+    }
+
+    fn has_period(&self) -> bool {
+        self.descriptor().is_ok_and(|key| self.child.options_of_key(key.oid).period)
     }
 
     fn timing(&self) -> Option<Timing> {
@@ -261,8 +267,7 @@ pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut E
     }
     unique::note(relation, table, None, row, cx);
     regional::note(relation, table, None, row, cx)?;
-    note_excluding(relation, table, None, row, cx);
-    Ok(())
+    note_excluding(relation, table, None, row, cx)
 }
 
 /// The partitions that one row is in, looked up when the first foreign key of a single partition asks.
@@ -286,9 +291,11 @@ fn note_excluding(
     old: Option<&[Datum]>,
     new: &[Datum],
     cx: &mut ExecContext<'_>,
-) {
+) -> Result<()> {
+    temporal::refuse_empty_period(relation, table, new, cx)?;
     let notes = exclude::notes(relation, table, old, new);
     cx.state.checks.checks.extend(notes.into_iter().map(|(by, row)| Check::Exclude { by, row }));
+    Ok(())
 }
 
 /// Whether a foreign key checks or acts when `row` of `relation` changes. As in PostgreSQL, DISABLE TRIGGER ALL and the replica role switch that off.
@@ -307,7 +314,10 @@ fn note_child(
 ) -> Result<()> {
     let key = &table.foreign_keys[index];
     // A schema change that copies rows keeps those that a NOT VALID key has let stay.
-    if !is_enforced(key, relation, row, cx) || cx.state.triggers.is_internal && !key.validated {
+    if relation.options_of_key(key.oid).not_enforced
+        || !is_enforced(key, relation, row, cx)
+        || cx.state.triggers.is_internal && !key.validated
+    {
         return Ok(());
     }
     let value = |id: &u32| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null);
@@ -345,7 +355,7 @@ pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Dat
     }
     unique::note(relation, table, Some(old), new, cx);
     regional::note(relation, table, Some(old), new, cx)?;
-    note_excluding(relation, table, Some(old), new, cx);
+    note_excluding(relation, table, Some(old), new, cx)?;
     if !table.referenced_by.is_empty() {
         let moved = referencing(relation, cx)?.iter().any(|key| {
             key.descriptor().is_ok_and(|d| {
@@ -393,7 +403,7 @@ pub fn referencing(parent: &RelationDescriptor, cx: &ExecContext<'_>) -> Result<
     for oid in children {
         let Some(child) = cx.catalog.relations.get(&oid) else { continue };
         for (index, key) in table_of(child)?.foreign_keys.iter().enumerate() {
-            if key.referenced_table == parent.id {
+            if key.referenced_table == parent.id && !child.options_of_key(key.oid).not_enforced {
                 keys.push(ForeignKey { child: child.clone(), index });
             }
         }
@@ -540,6 +550,12 @@ async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: boo
 /// [`Check::NoChildren`] for several keys.
 async fn check_no_children(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<()> {
     let child_values = actions::to_child_types(key, values, cx)?;
+    if key.has_period() {
+        return match Box::pin(temporal::still_needed(key, &child_values, cx)).await? {
+            Some(at) => Err(still_referenced(key, &child_values[at], cx).await?),
+            None => Ok(()),
+        };
+    }
     let referred = children::referred(key, &child_values, cx).await?;
     for some in referred.chunks(BATCH_KEYS) {
         // The key may be there again, from another row.

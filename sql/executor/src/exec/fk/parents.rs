@@ -79,7 +79,7 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
         let Wanted { key, keys } = &cx.state.checks.parents.0[place];
         // A table that refers to itself may still get the parents.
         let own = key.descriptor()?.referenced_table == key.child.id;
-        if keys.len() < REMEMBERED || own || cx.deferred.puts_off(key.timing()) {
+        if keys.len() < REMEMBERED || own || key.has_period() || cx.deferred.puts_off(key.timing()) {
             continue;
         }
         let parent = ParentKey::new(key, cx)?;
@@ -99,6 +99,10 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
 
 /// Numbers of the keys without a parent, ascending. The parents found stay locked.
 async fn missing_among(key: &ForeignKey, keys: &KeyMap, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+    if key.has_period() {
+        let values: Vec<Vec<Datum>> = (0..keys.len()).map(|n| keys.key(n).to_vec()).collect();
+        return Box::pin(super::temporal::uncovered(key, &values, cx)).await;
+    }
     let parent = ParentKey::new(key, cx)?;
     if let Some(places) = parent.places.clone() {
         let wanted = (0..keys.len()).map(|n| parent.parts(keys.key(n), cx)).collect::<Result<Vec<_>>>()?;

@@ -101,7 +101,7 @@ impl IndexLayout {
         let mut suffix_values = Vec::new();
         if primary {
             // Expressions of indexes are computed when they are needed.
-            for column in table.columns.iter().filter(|c| !exact_in_key(c.id, &keys) && !c.index_expression) {
+            for column in table.columns.iter().filter(|c| !exact_in_key(c.id, &keys) && !c.index_expression && !c.is_virtual) {
                 values.push(value_part(column.id)?);
             }
         } else if terms.is_empty() {

@@ -33,6 +33,8 @@ pub(crate) struct Holder {
     pub relation: Arc<RelationDescriptor>,
     /// The position of each of its visible columns.
     positions: Vec<usize>,
+    /// The positions of virtual columns, which are NULL to triggers.
+    virtual_columns: Vec<usize>,
     /// For each trigger, whether its `UPDATE OF` list lets the statement fire it.
     is_concerned: Vec<bool>,
 }
@@ -56,7 +58,8 @@ impl Holder {
         let recomputes_all = relation.triggers.list.iter().any(|t| t.for_each_row && t.is(TriggerTiming::Before, TriggerEvent::Update));
         let is_updated = |name: &String| assigned.contains(name) || is_recomputed(stored, name, assigned, recomputes_all);
         let is_concerned = relation.triggers.list.iter().map(|t| t.columns.is_empty() || t.columns.iter().any(is_updated)).collect();
-        Ok(Arc::new(Holder { relation, positions, is_concerned }))
+        let virtual_columns = (0..stored.columns.len()).filter(|at| stored.columns[*at].is_virtual).collect();
+        Ok(Arc::new(Holder { relation, positions, virtual_columns, is_concerned }))
     }
 
     fn triggers(&self, timing: TriggerTiming, event: TriggerEvent, for_each_row: bool) -> impl Iterator<Item = &Trigger> + Send {
@@ -73,7 +76,7 @@ impl Holder {
     }
 
     fn visible(&self, row: &[Datum]) -> Vec<Datum> {
-        self.positions.iter().map(|at| row[*at].clone()).collect()
+        self.positions.iter().map(|at| if self.virtual_columns.contains(at) { Datum::Null } else { row[*at].clone() }).collect()
     }
 
     /// Queues the AFTER ROW triggers for a row that was written.

@@ -22,15 +22,18 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 
 /// Every constraint with its table. The standard does not know those that exclude.
 fn all<'c>(cx: &'c Cx<'_>) -> impl Iterator<Item = (&'c RelationDescriptor, &'c TableDescriptor, Constraint<'c>)> {
-    let standard = |c: &Constraint<'_>| !matches!(c, Constraint::Key(_, index, _) if index.exclusion.is_some());
+    let standard = |c: &Constraint<'_>| !matches!(c, Constraint::Key(_, index, _) if index.exclusion.is_some() && !index.without_overlaps);
     cx.tables().flat_map(move |(r, t)| constraints(t).filter(standard).map(move |c| (r, t, c)))
 }
 
 /// NOT NULL is a CHECK to the standard: its made-up name, and its column.
 fn not_nulls<'c>(cx: &'c Cx<'_>) -> impl Iterator<Item = (&'c RelationDescriptor, String, &'c ColumnDescriptor)> {
     cx.tables().filter(|(r, _)| r.materialized.is_none()).flat_map(|(r, t)| {
-        let columns = t.columns.iter().filter(|c| c.not_null && !c.hidden);
-        columns.map(move |c| (r, format!("{}_{}_{}_not_null", r.schema, r.id, c.id), c))
+        let named = crate::system_catalog::not_null::shown(&cx.view, r);
+        t.columns.iter().filter(|c| c.refuses_null() && !c.hidden).map(move |c| {
+            let name = named.iter().find(|own| own.column.id == c.id).map(|own| own.name.clone());
+            (r, name.unwrap_or_else(|| format!("{}_{}_{}_not_null", r.schema, r.id, c.id)), c)
+        })
     })
 }
 
@@ -50,7 +53,7 @@ fn table_constraints(cx: &Cx<'_>) -> Vec<Row> {
             _ => None,
         };
         let (deferrable, deferred) = (yes_no(deferrable), yes_no(deferred));
-        row![database, schema(r), c.name(), database, schema(r), &r.name, kind, deferrable, deferred, "YES", nulls]
+        row![database, schema(r), c.name(), database, schema(r), &r.name, kind, deferrable, deferred, yes_no(r.is_enforced(c.oid())), nulls]
     });
     let not_null =
         not_nulls(cx).map(|(r, name, _)| row![database, schema(r), name, database, schema(r), &r.name, "CHECK", "NO", "NO", "YES", ()]);

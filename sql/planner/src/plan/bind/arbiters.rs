@@ -40,7 +40,7 @@ impl Binder<'_> {
         };
         let stored = target.relation.table().map_or(&[][..], |table| &table.columns);
         let cols = stored.iter().zip(new_row).map(|(column, id)| ScopeCol { name: column.name.clone(), id: *id }).collect();
-        let row = RelEntry { cols, ..self.row_entry(&target.relation, &target.relation.name).1 };
+        let row = RelEntry { cols, ..self.row_entry(&target.relation, &target.relation.name)?.1 };
         let wanted = elements.iter().map(|element| self.arbiter_key(element, table, proposed, &row)).collect::<Result<Vec<_>>>()?;
         let mut keys: Vec<u32> = wanted.iter().map(|key| key.column).collect();
         keys.sort_unstable();

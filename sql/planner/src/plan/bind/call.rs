@@ -86,6 +86,7 @@ impl Binder<'_> {
         let is_call = matches!(f.args, FunctionArguments::List(_)) && !is_syntax(&f.name);
         match if is_call { self.candidates(&f.name)? } else { None } {
             Some(candidates) => self.function_among(&candidates, f),
+            None if super::returning::is_merge_action(f) => self.merge_action_call(name_span(&f.name)),
             None => self.built_in_function(f),
         }
     }

@@ -385,10 +385,10 @@ impl Binder<'_> {
                     let first = self.cols.len();
                     let called = alias.map_or(&relation.name, |alias| &alias.name.value);
                     let (rel, entry, members) = if only || relation.heirs.is_empty() {
-                        let (rel, entry) = self.table_in_from(&relation, &schema);
+                        let (rel, entry) = self.table_in_from(&relation, &schema)?;
                         (rel, entry, Vec::new())
                     } else {
-                        self.rows_of_all(&relation, &schema, called)
+                        self.rows_of_all(&relation, &schema, called)?
                     };
                     self.reads(relation.id, first);
                     let commands = self.commands_in_from(&relation, alias);
@@ -398,7 +398,7 @@ impl Binder<'_> {
                 }
                 RelationKind::View(_) if relation.partition.is_some() => {
                     let first = self.cols.len();
-                    let (rel, mut entry) = self.table_in_from(&self.with_rows(&relation), &schema);
+                    let (rel, mut entry) = self.table_in_from(&self.with_rows(&relation), &schema)?;
                     entry.oid = Some(relation.id);
                     self.reads(relation.id, first);
                     let commands = self.commands_in_from(&relation, alias);
@@ -509,7 +509,7 @@ impl Binder<'_> {
     }
 
     /// A table with a number for each column.
-    pub(super) fn table(&mut self, relation: &Arc<RelationDescriptor>, schema: &str) -> (Rel, RelEntry) {
+    pub(super) fn table(&mut self, relation: &Arc<RelationDescriptor>, schema: &str) -> Result<(Rel, RelEntry)> {
         let (mut ids, mut cols) = (Vec::new(), Vec::new());
         let mut unlisted = None;
         self.collated |= crate::catalog::collation::is_ordered_by_icu(self.cx.catalog, relation);
@@ -521,7 +521,7 @@ impl Binder<'_> {
                     ty: c.ty,
                     typmod: c.typmod,
                     origin: Some((relation.id, c.id as i16)),
-                    not_null: c.not_null,
+                    not_null: c.not_null && !c.is_virtual,
                 });
                 let id = self.cols.len() - 1;
                 ids.push((id, c.id));
@@ -549,9 +549,12 @@ impl Binder<'_> {
             kind: RelKind::Relation,
             presence: Default::default(),
         };
+        if let Some(table) = relation.table() {
+            self.bind_virtual_columns(table, &ids, &entry)?;
+        }
         let filter = self.in_partition(relation, ids.first().map(|c| c.0)).into_iter().collect();
         let rel = TableRel { table: relation.clone(), alias: relation.name.clone(), cols: ids, filter, lock: None };
-        (Rel::Table(Box::new(rel)), entry)
+        Ok((Rel::Table(Box::new(rel)), entry))
     }
 
     fn view(

@@ -418,7 +418,7 @@ impl Grouping {
 fn table_with(entries: &[RelEntry], id: ColId) -> Option<&RelEntry> {
     entries.iter().find_map(|entry| match (&entry.kind, &entry.table) {
         (RelKind::Join(inner), _) => table_with(inner, id),
-        (_, Some((_, cols))) if cols.iter().any(|col| col.0 == id) => Some(entry),
+        (_, Some((_, cols))) if cols.iter().any(|col| col.0 == id) || entry.cols.iter().any(|col| col.id == id) => Some(entry),
         _ => None,
     })
 }

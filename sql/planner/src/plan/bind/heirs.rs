@@ -93,15 +93,20 @@ impl Binder<'_> {
 
     /// The rows of a table and of its heirs, and where each of these tables has its columns. Those are listed only if the query locks the rows or
     /// belongs to a cursor. `called`: the table's name in FROM.
-    pub(super) fn rows_of_all(&mut self, table: &Arc<RelationDescriptor>, schema: &str, called: &str) -> (Rel, RelEntry, Vec<RowSource>) {
+    pub(super) fn rows_of_all(
+        &mut self,
+        table: &Arc<RelationDescriptor>,
+        schema: &str,
+        called: &str,
+    ) -> Result<(Rel, RelEntry, Vec<RowSource>)> {
         let is_keyed = !self.locks_into(called).is_empty() || self.top().cursor_members.is_some();
-        let (rel, first) = self.table(table, schema);
+        let (rel, first) = self.member_rows(table, schema)?;
         let names: Vec<String> = first.cols.iter().map(|column| column.name.clone()).collect();
         let mut key_types = Vec::new();
         let parent = self.member(&first, &names, is_keyed.then_some(&mut key_types));
         let mut heirs = Vec::new();
         for heir in self.heirs(table) {
-            let (rel, entry) = self.table(&heir, schema);
+            let (rel, entry) = self.member_rows(&heir, schema)?;
             heirs.push((rel, self.member(&entry, &names, is_keyed.then_some(&mut key_types))));
         }
         let mut all = self.rows_of_one(rel, &parent, &key_types);
@@ -120,7 +125,13 @@ impl Binder<'_> {
             members.clone_from(&sources);
         }
         let cols = names.into_iter().zip(ids).map(|(name, id)| ScopeCol { name, id }).collect();
-        (rel, RelEntry { cols, table: None, ..first }, sources)
+        Ok((rel, RelEntry { cols, table: None, ..first }, sources))
+    }
+
+    fn member_rows(&mut self, table: &Arc<RelationDescriptor>, schema: &str) -> Result<(Rel, RelEntry)> {
+        let (rel, mut entry) = self.table(table, schema)?;
+        let computed = self.separate_virtual_columns(&mut entry);
+        Ok((self.with_columns(rel, computed), entry))
     }
 
     /// Finds the named columns of one table. With `key_types`, each other column of its primary key gets a position of its type there.

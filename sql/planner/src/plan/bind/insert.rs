@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::query::Output;
+use super::returning::{Changed, Version};
 use super::scope::{RelEntry, Scope, ScopeCol, name_span};
 use super::system_columns::{RowVersion, simplify_xmax_tests};
 use super::target::Source;
@@ -294,14 +295,14 @@ impl Binder<'_> {
     ) -> Result<(Rel, Output)> {
         let relation = target.relation.clone();
         let alias = insert.table_alias.as_ref().map_or_else(|| target.named().name.clone(), |a| a.alias.value.clone());
-        let (mut new_row, mut entry) = self.row_entry(&relation, &alias);
+        let (mut new_row, mut entry) = self.row_entry(&relation, &alias)?;
         self.are_columns_of(target.place, &new_row);
         entry.schema = insert.table_alias.is_none().then(|| target.schema.clone());
         let mut checks = self.row_checks(&table, &new_row, &entry)?;
         checks.checks.extend(self.view_checks(target, &entry)?);
         let entry = self.entry_as_named(target, &entry)?;
-        let (existing, conflict) = match &insert.on {
-            None => (Vec::new(), None),
+        let (existing, old_entry, conflict) = match &insert.on {
+            None => (Vec::new(), None, None),
             Some(OnInsert::OnConflict(on)) => self.on_conflict(on, target, &target.as_updated(&table), &new_row, &entry)?,
             Some(_) => return self.fail(insert.span(), SqlState::SYNTAX_ERROR, "syntax error at or near \"duplicate\""),
         };
@@ -312,8 +313,9 @@ impl Binder<'_> {
                 self.add_system_columns(&entry, &relation, &new_row, RowVersion::Inserted(updated));
                 new_row.extend(updated);
                 let star = entry.cols.clone();
-                self.scopes.push(Scope { entries: vec![entry], star, ..Scope::default() });
-                let result = self.returning(items);
+                self.scopes.push(Scope { entries: vec![entry.clone()], star, ..Scope::default() });
+                let old = old_entry.as_ref().zip(updated).map_or(Version::Never(&entry), |(old, updated)| Version::If(old, updated));
+                let result = self.returning_changed(items, Changed { old, new: Version::Always(&entry), action: None });
                 self.scopes.pop();
                 let (mut exprs, output) = result?;
                 exprs.iter_mut().for_each(|(_, expr)| simplify_xmax_tests(expr));
@@ -351,6 +353,7 @@ impl Binder<'_> {
         source
     }
 
+    /// The columns of the row in the way, their names, and the clause.
     fn on_conflict(
         &mut self,
         on: &ast::OnConflict,
@@ -358,11 +361,11 @@ impl Binder<'_> {
         table: &TableDescriptor,
         new_row: &[ColId],
         proposed: &RelEntry,
-    ) -> Result<(Vec<ColId>, Option<OnConflict>)> {
+    ) -> Result<(Vec<ColId>, Option<RelEntry>, Option<OnConflict>)> {
         let (relation, alias) = (&named.relation, &proposed.name);
         let arbiters = self.arbiters(on, named, table, new_row, proposed)?;
         let update = match &on.action {
-            OnConflictAction::DoNothing => return Ok((Vec::new(), Some(OnConflict { arbiters, update: None }))),
+            OnConflictAction::DoNothing => return Ok((Vec::new(), None, Some(OnConflict { arbiters, update: None }))),
             OnConflictAction::DoUpdate(update) => update,
         };
         if on.conflict_target.is_none() {
@@ -370,7 +373,7 @@ impl Binder<'_> {
                 .hint("For example, ON CONFLICT (column_name).");
             return Err(error);
         }
-        let (existing, target) = self.row_entry(relation, alias);
+        let (existing, target) = self.row_entry(relation, alias)?;
         self.are_columns_of(named.place, &existing);
         let target = self.entry_as_named(named, &target)?;
         self.add_system_columns(&target, relation, &existing, RowVersion::Matched);
@@ -378,7 +381,7 @@ impl Binder<'_> {
         // PostgreSQL refuses an unqualified column as ambiguous. Programs written against earlier releases mean the target by it.
         let star = target.cols.clone();
         self.scopes.push(Scope {
-            entries: vec![target, excluded],
+            entries: vec![target.clone(), excluded],
             star,
             no_aggregates: Some("UPDATE"),
             no_windows: Some("UPDATE"),
@@ -405,7 +408,7 @@ impl Binder<'_> {
         let predicate = self.conflict_condition(relation, &existing, &assignments, predicate);
         self.asked.in_name_of(around);
         let update = ConflictUpdate { assignments, predicate: predicate? };
-        Ok((existing, Some(OnConflict { arbiters, update: Some(update) })))
+        Ok((existing, Some(target), Some(OnConflict { arbiters, update: Some(update) })))
     }
 }
 

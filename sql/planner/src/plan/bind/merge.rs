@@ -2,6 +2,9 @@
 //!
 //! The data source is on the left of an outer join with the target: rows of the source without a match have NULL for the target's columns. Which
 //! clause applies to a row is decided when it is there (`exec::dml::merge`).
+//!
+//! With NOT MATCHED BY SOURCE the join also keeps the target's rows. A marker column of the source is NULL in those, and the predicates of the
+//! clauses test it. A view with INSTEAD OF triggers has no key that shows a match, so it gets such a marker too.
 
 use std::sync::Arc;
 
@@ -12,10 +15,12 @@ use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::query::Output;
-use super::scope::{Scope, name_span};
+use super::returning::{Changed, Version, only_if, truth};
+use super::scope::{Found, RelEntry, Scope, ScopeCol, name_span};
 use super::system_columns::RowVersion;
 use super::target::Source;
-use super::view_target::Access;
+use super::view_target::{Access, Target, not_updatable};
+use super::whole_row::Presence;
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
 use crate::catalog::trigger::TriggerEvent;
@@ -25,6 +30,25 @@ use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, MergeAction, MergeClause};
 use crate::rights::{PolicyCommand, Privileges};
+use crate::types::{DataType, NO_TYPMOD};
+
+/// Columns that are NULL where the join has found no row of one side.
+#[derive(Clone, Copy)]
+struct Markers {
+    source: Option<ColId>,
+    target: Option<ColId>,
+}
+
+impl Markers {
+    /// The predicate of a clause, which is evaluated only for the rows of its kind.
+    fn guard(self, kind: MergeClauseKind, predicate: Option<Expr>) -> Option<Expr> {
+        let has = |marker: Option<ColId>, negated: bool| {
+            marker.map(|ordinal| Expr::IsNull { input: Box::new(Expr::Column { ordinal, ty: DataType::BOOL }), negated })
+        };
+        let tests = [has(self.source, kind != MergeClauseKind::NotMatchedBySource), has(self.target, kind != MergeClauseKind::NotMatched)];
+        tests.into_iter().flatten().fold(predicate, |predicate, test| Some(only_if(test, predicate.unwrap_or(truth(true)))))
+    }
+}
 
 impl Binder<'_> {
     /// `MERGE INTO t USING s ON … WHEN …`
@@ -34,109 +58,202 @@ impl Binder<'_> {
         let depth = self.scopes.len();
         let result = self.merge_inner(merge);
         self.scopes.truncate(depth - 1);
-        Ok((result?, Vec::new()))
+        result
     }
 
-    fn merge_inner(&mut self, merge: &ast::Merge) -> Result<Rel> {
+    fn merge_inner(&mut self, merge: &ast::Merge) -> Result<(Rel, Output)> {
         check_reachable(&merge.clauses).or_else(|(span, message)| self.fail(span, SqlState::SYNTAX_ERROR, message))?;
+        let has_kind = |kind: MergeClauseKind| merge.clauses.iter().any(|clause| clause.clause_kind == kind);
+        let (keeps_source, keeps_target) = (has_kind(MergeClauseKind::NotMatched), has_kind(MergeClauseKind::NotMatchedBySource));
         let source = self.bind_from(&[TableWithJoins { relation: merge.source.clone(), joins: Vec::new() }])?;
-        let others = source.outputs();
-        let into = TableWithJoins { relation: merge.table.clone(), joins: Vec::new() };
-        let (written, target_rel, target) = self.modified(&into, Access::Update)?;
-        self.lock_targets.push(object_locks::Target::written(written.relation.id, true, true));
-        if written.is_view() || written.relation.triggers.replaces(TriggerEvent::Update) {
-            let message = format!("cannot execute MERGE on relation \"{}\"", written.named().name);
-            let error = SqlError::new(SqlState::WRONG_OBJECT_TYPE, message).detail("This operation is not supported for views.");
-            return Err(self.at(merge.table.span(), error));
+        let (source, source_marker) = self.marked_if(keeps_target, source);
+        if let Some(marker) = source_marker {
+            let entries = self.scope()?.entries.iter_mut();
+            entries
+                .filter(|entry| matches!(entry.presence, Presence::Always))
+                .for_each(|entry| entry.presence = Presence::MarkedBy(marker));
         }
+        let (written, target_rel, target, entry) = self.merge_target(merge)?;
         let relation = written.relation.clone();
-        let only = matches!(&merge.table, TableFactor::Table { inheritance: Some(ast::TableInheritance::Only { .. }), .. });
-        if !only && !relation.heirs.is_empty() {
-            return self.unsupported(merge.table.span(), "MERGE into a table that others inherit from");
-        }
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
-        let entry = self.target_entry()?;
-        self.add_system_columns(&entry, &relation, &target, RowVersion::Matched);
-        let scope = self.scope()?;
-        let name = scope.entries.last().map(|e| e.name.clone()).unwrap_or_default();
-        if scope.entries.iter().filter(|e| e.name == name).count() > 1 {
-            let error = SqlError::new(SqlState::DUPLICATE_ALIAS, format!("name \"{name}\" specified more than once"))
-                .detail("The name is used both as MERGE target table and data source.");
-            return Err(self.at(merge.table.span(), error));
-        }
         let condition = self.restricted("JOIN conditions", |b| {
             let bound = b.expr(&merge.on)?;
             b.boolean(bound, "JOIN/ON", merge.on.span())
         })?;
         let mut on = Vec::new();
         conjuncts(condition, &mut on);
-        let inserts = merge.clauses.iter().any(|c| c.clause_kind != MergeClauseKind::Matched);
-        let kind = if inserts { JoinKind::Left } else { JoinKind::Inner };
-        let mut clauses = Vec::with_capacity(merge.clauses.len());
-        for clause in &merge.clauses {
-            let bound = self.merge_clause(clause, &relation, &table, &target)?;
-            match &bound.action {
-                MergeAction::Nothing => self.asked.needs(written.place, Privileges::SELECT),
-                MergeAction::Delete => self.asked.needs(written.place, Privileges::DELETE),
-                MergeAction::Update(values) => self.asked.written(written.place, Privileges::UPDATE, values.iter().map(|v| v.0)),
-                MergeAction::Insert(_) => self.asked.written(written.place, Privileges::INSERT, inserted(clause, &relation, &table)),
-            }
-            clauses.push(bound);
-        }
-        let shown = self.asked.is_read(written.place);
+        let mut clauses = merge.clauses.iter().map(|c| self.merge_clause(c, &written, &table, &target)).collect::<Result<Vec<_>>>()?;
+        let (mut new_row, new_entry) = self.row_entry(&relation, &entry.name)?;
+        self.are_columns_of(written.place, &new_row);
+        let mut checks = self.row_checks(&table, &new_row, &new_entry)?;
+        checks.checks.extend(self.view_checks(&written, &new_entry)?);
+        let (returning, output) = self.merge_returning(merge, &written, &entry, &new_entry, &mut new_row)?;
+        let (shown, returns) = (self.asked.is_read(written.place), returning.is_some());
         // Rows that the role may not see match nothing.
         let target_rel = if shown { self.target_rows(target_rel, &written, &target, PolicyCommand::Select, false)? } else { target_rel };
-        let source = Rel::Join { left: Box::new(source), right: Box::new(target_rel), kind, on };
+        let (target_rel, target_marker) = self.marked_if(table.primary.keys.is_empty(), target_rel);
+        let others = source.outputs().into_iter().chain(target_marker).collect();
+        let (left, right, kind) = match (keeps_source, keeps_target) {
+            (false, false) => (source, target_rel, JoinKind::Inner),
+            (true, false) => (source, target_rel, JoinKind::Left),
+            (false, true) => (target_rel, source, JoinKind::Left),
+            (true, true) => (source, target_rel, JoinKind::Full),
+        };
+        let source = Rel::Join { left: Box::new(left), right: Box::new(right), kind, on };
         let around = self.asked.in_name_of(written.by);
-        let secured = clauses.iter_mut().try_for_each(|clause| self.merge_condition(&relation, &target, clause, shown));
+        let secured = clauses.iter_mut().try_for_each(|clause| self.merge_condition(&relation, &target, clause, shown, returns));
         self.asked.in_name_of(around);
         secured?;
-        let (new_row, entry) = self.row_entry(&relation, &name);
-        let mut checks = self.row_checks(&table, &new_row, &entry)?;
+        let markers = Markers { source: source_marker, target: target_marker };
+        for (clause, written) in clauses.iter_mut().zip(&merge.clauses) {
+            clause.predicate = markers.guard(written.clause_kind, clause.predicate.take());
+        }
         let has = |wanted: fn(&MergeAction) -> bool| clauses.iter().any(|clause| wanted(&clause.action));
         if has(|action| matches!(action, MergeAction::Insert(_))) && relation.triggers.may_change_rows(TriggerEvent::Insert) {
-            checks.checks.extend(self.policy_checks(&written, &new_row, PolicyCommand::Insert, false)?);
+            checks.checks.extend(self.policy_checks(&written, &new_row, PolicyCommand::Insert, shown && returns)?);
         }
         if has(|action| matches!(action, MergeAction::Update(_))) && relation.triggers.may_change_rows(TriggerEvent::Update) {
             checks.checks.extend(self.policy_checks(&written, &new_row, PolicyCommand::Update, shown)?);
         }
-        Ok(Rel::Merge(Box::new(MergeRel { table: relation, source, target, others, clauses, new_row, checks })))
+        clauses.extend(returning);
+        Ok((Rel::Merge(Box::new(MergeRel { table: relation, source, target, others, clauses, new_row, checks })), output))
+    }
+
+    /// `rel` with one more column that is never NULL, if `is_needed`.
+    fn marked_if(&mut self, is_needed: bool, rel: Rel) -> (Rel, Option<ColId>) {
+        if !is_needed {
+            return (rel, None);
+        }
+        let marker = self.column("?present?", DataType::BOOL, NO_TYPMOD);
+        (self.with_columns(rel, vec![(marker, truth(true))]), Some(marker))
+    }
+
+    /// Puts the target into the scope. Returns it with its rows, their columns and their names.
+    fn merge_target(&mut self, merge: &ast::Merge) -> Result<(Target, Rel, Vec<ColId>, RelEntry)> {
+        let access = self.merge_access(merge)?;
+        let into = TableWithJoins { relation: merge.table.clone(), joins: Vec::new() };
+        let around = self.changed.take();
+        let (written, rel, target) = self.modified(&into, access)?;
+        if std::mem::replace(&mut self.changed, around).is_some_and(|table| !table.heirs.is_empty()) {
+            return self.unsupported(merge.table.span(), "MERGE into a table that others inherit from");
+        }
+        self.lock_targets.push(object_locks::Target::written(written.relation.id, true, true));
+        let entry = self.target_entry()?;
+        self.add_system_columns(&entry, &written.relation, &target, RowVersion::Matched);
+        if self.scope()?.entries.iter().filter(|other| other.name == entry.name).count() > 1 {
+            let error = SqlError::new(SqlState::DUPLICATE_ALIAS, format!("name \"{}\" specified more than once", entry.name))
+                .detail("The name is used both as MERGE target table and data source.");
+            return Err(self.at(merge.table.span(), error));
+        }
+        Ok((written, rel, target, entry))
+    }
+
+    /// The access by which the target is resolved. Through views, all actions must reach the same table, or the same INSTEAD OF triggers' view.
+    fn merge_access(&mut self, merge: &ast::Merge) -> Result<Access> {
+        let of_clause = |clause: &ast::MergeClause| match clause.action {
+            Action::Insert(_) => Some(Access::Insert),
+            Action::Update(_) => Some(Access::Update),
+            Action::Delete { .. } => Some(Access::Delete),
+            Action::DoNothing { .. } => None,
+        };
+        let accesses: Vec<Access> = merge.clauses.iter().filter_map(of_clause).collect();
+        let TableFactor::Table { name, .. } = &merge.table else { return Ok(Access::Update) };
+        let Found::Relation(named, _) = self.relation(name)? else { return Ok(Access::Update) };
+        if named.materialized.is_some() {
+            let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot execute MERGE on relation \"{}\"", named.name));
+            return Err(error.detail("This operation is not supported for materialized views."));
+        }
+        if !matches!(named.kind, RelationKind::View(_)) || named.partition.is_some() {
+            return Ok(Access::Update);
+        }
+        let asked = std::mem::take(&mut self.asked);
+        self.asked.in_name_of(asked.name());
+        let reached: Result<Vec<_>> = accesses.iter().map(|access| self.merge_reaches(name, *access)).collect();
+        self.asked = asked;
+        let reached = reached?;
+        let is_mixed = reached.iter().any(|relation| relation.id != reached[0].id);
+        if let Some(view) = reached.iter().find(|relation| is_mixed && relation.table().is_some_and(|table| table.primary.keys.is_empty()))
+        {
+            return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot merge into view \"{}\"", view.name))
+                .detail("MERGE is not supported for views with INSTEAD OF triggers for some actions but not all.")
+                .hint("To enable merging into the view, either provide a full set of INSTEAD OF triggers or drop the existing INSTEAD OF triggers."));
+        }
+        let with_trigger = [Access::Insert, Access::Update].into_iter().find(|access| named.triggers.replaces(access.event()));
+        Ok(accesses.first().copied().or(with_trigger).unwrap_or(Access::Delete))
+    }
+
+    /// The relation that one action writes.
+    fn merge_reaches(&mut self, name: &ast::ObjectName, access: Access) -> Result<Arc<RelationDescriptor>> {
+        self.writable(name, access).map(|target| target.relation).map_err(|error| match error.code {
+            SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE => {
+                let (_, gerund, event) = access.words();
+                error.hint(format!("To enable {gerund} the view using MERGE, provide an INSTEAD OF {event} trigger."))
+            }
+            _ => error,
+        })
+    }
+
+    /// RETURNING, in which the target stands for the row that was written or deleted. Appends the columns that describe the action to `new_row`.
+    fn merge_returning(
+        &mut self,
+        merge: &ast::Merge,
+        written: &Target,
+        old: &RelEntry,
+        new: &RelEntry,
+        new_row: &mut Vec<ColId>,
+    ) -> Result<(Option<MergeClause>, Output)> {
+        let Some(ast::OutputClause::Returning { select_items, .. }) = &merge.output else { return Ok((None, Vec::new())) };
+        let new = RelEntry { schema: old.schema.clone(), ..self.entry_as_named(written, new)? };
+        self.add_system_columns(&new, &written.relation, new_row, RowVersion::Matched);
+        let action = self.column("merge_action", DataType::TEXT, NO_TYPMOD);
+        let [has_old, has_new] = ["?old?", "?new?"].map(|name| self.column(name, DataType::BOOL, NO_TYPMOD));
+        new_row.extend([action, has_old, has_new]);
+        let scope = self.scope()?;
+        scope.star.truncate(scope.star.len() - old.cols.len());
+        scope.star.extend(new.cols.iter().cloned());
+        scope.entries.pop();
+        scope.entries.push(new.clone());
+        let changed = Changed { old: Version::If(old, has_old), new: Version::If(&new, has_new), action: Some(action) };
+        let (list, output) = self.returning_changed(select_items, changed)?;
+        Ok((Some(MergeClause { matched: false, predicate: None, action: MergeAction::Returning(list) }), output))
     }
 
     fn merge_clause(
         &mut self,
         clause: &ast::MergeClause,
-        relation: &Arc<RelationDescriptor>,
+        written: &Target,
         table: &TableDescriptor,
         target: &[ColId],
     ) -> Result<MergeClause> {
-        let matched = clause.clause_kind == MergeClauseKind::Matched;
-        // Without a match there is no row of the target to speak of.
-        let hidden = if matched { None } else { Some(self.hide_target()?) };
-        let result = self.merge_action(clause, relation, table, target);
-        if let Some((entry, star)) = hidden {
-            let scope = self.scope()?;
-            scope.entries.push(entry);
-            scope.star = star;
-            scope.hidden.clear();
-        }
+        let (entries, star) = self.hide_missing_side(clause.clause_kind)?;
+        let result = self.merge_action(clause, written, table, target);
+        let scope = self.scope()?;
+        (scope.entries, scope.star) = (entries, star);
+        scope.hidden.clear();
         let (predicate, action) = result?;
-        Ok(MergeClause { matched, predicate, action })
+        Ok(MergeClause { matched: clause.clause_kind != MergeClauseKind::NotMatched, predicate, action })
     }
 
-    fn hide_target(&mut self) -> Result<(super::scope::RelEntry, Vec<super::scope::ScopeCol>)> {
+    /// Hides the side of the join that a kind of clause has no row of. Returns the names that were in the scope.
+    fn hide_missing_side(&mut self, kind: MergeClauseKind) -> Result<(Vec<RelEntry>, Vec<ScopeCol>)> {
+        let target = self.target_entry()?;
         let scope = self.scope()?;
-        let entry = scope.entries.pop().ok_or_else(|| SqlError::internal("MERGE without a target"))?;
-        let star = scope.star.clone();
-        scope.star.retain(|c| !entry.cols.iter().any(|own| own.id == c.id));
-        scope.hidden = vec![entry.name.clone()];
-        Ok((entry, star))
+        let all = (scope.entries.clone(), scope.star.clone());
+        let (last, first_column) = (scope.entries.len() - 1, scope.star.len() - target.cols.len());
+        let (entries, star) = match kind {
+            MergeClauseKind::Matched => return Ok(all),
+            MergeClauseKind::NotMatchedBySource => (0..last, 0..first_column),
+            _ => (last..last + 1, first_column..scope.star.len()),
+        };
+        scope.hidden = scope.entries.drain(entries).map(|entry| entry.name).collect();
+        scope.star.drain(star);
+        Ok(all)
     }
 
     fn merge_action(
         &mut self,
         clause: &ast::MergeClause,
-        relation: &Arc<RelationDescriptor>,
+        written: &Target,
         table: &TableDescriptor,
         target: &[ColId],
     ) -> Result<(Option<Expr>, MergeAction)> {
@@ -148,26 +265,32 @@ impl Binder<'_> {
             })?),
         };
         let action = match &clause.action {
-            Action::DoNothing { .. } => MergeAction::Nothing,
-            Action::Delete { .. } => MergeAction::Delete,
+            Action::DoNothing { .. } => {
+                self.asked.needs(written.place, Privileges::SELECT);
+                MergeAction::Nothing
+            }
+            Action::Delete { .. } => {
+                self.asked.needs(written.place, Privileges::DELETE);
+                MergeAction::Delete
+            }
             Action::Update(update) => {
                 let MergeUpdateKind::Set(list) = &update.kind else { return Err(SqlError::internal("UPDATE without SET")) };
-                MergeAction::Update(self.restricted("UPDATE", |b| b.assignments(relation, table, list, target))?)
+                let values = self.restricted("UPDATE", |b| b.assignments(written.named(), &written.as_updated(table), list, target))?;
+                self.asked.written(written.place, Privileges::UPDATE, values.iter().map(|value| value.0));
+                MergeAction::Update(values)
             }
-            Action::Insert(insert) => MergeAction::Insert(self.restricted("VALUES", |b| b.merge_insert(insert, relation, table))?),
+            Action::Insert(insert) => MergeAction::Insert(self.restricted("VALUES", |b| b.merge_insert(insert, written, table))?),
         };
         Ok((predicate, action))
     }
 
     /// The values of all stored columns that are not generated.
-    fn merge_insert(
-        &mut self,
-        insert: &ast::MergeInsertExpr,
-        relation: &Arc<RelationDescriptor>,
-        table: &TableDescriptor,
-    ) -> Result<Vec<(u32, Expr)>> {
+    fn merge_insert(&mut self, insert: &ast::MergeInsertExpr, written: &Target, stored: &TableDescriptor) -> Result<Vec<(u32, Expr)>> {
+        written.refuse_computed_defaults()?;
+        let (relation, table) = (written.named(), &written.as_named(stored));
         let mut targets: Vec<u32> = Vec::new();
         for name in &insert.columns {
+            self.refuse_computed(relation, table, name, "merge into")?;
             let column = self.target_column(relation, table, name)?;
             if targets.contains(&column.id) {
                 let message = format!("column \"{}\" specified more than once", column.name);
@@ -177,7 +300,7 @@ impl Binder<'_> {
         }
         let explicit = !targets.is_empty();
         if !explicit {
-            targets = relation.visible_positions().into_iter().map(|at| table.columns[at].id).collect();
+            targets = written.all_columns(stored).into_iter().map(|at| table.columns[at].id).collect();
         }
         let values = match &insert.kind {
             MergeInsertKind::Values(values) => values.rows.first().map_or(&[][..], |r| &r.content),
@@ -185,15 +308,19 @@ impl Binder<'_> {
         };
         let values = self.sources(values)?;
         let place = values.get(targets.len()).or(values.first()).map_or_else(Span::empty, Source::span);
+        if let Some((_, name)) = written.first_computed().filter(|(at, _)| !explicit && values.len() > *at) {
+            return Err(not_updatable("merge into", &name, &relation.name));
+        }
         if values.len() > targets.len() {
             return self.fail(place, SqlState::SYNTAX_ERROR, "INSERT has more expressions than target columns");
         }
         if explicit && values.len() < targets.len() {
             return self.fail(place, SqlState::SYNTAX_ERROR, "INSERT has more target columns than expressions");
         }
+        self.asked.written(written.place, Privileges::INSERT, targets.iter().copied().take(values.len()));
         let overriding = MergeOverriding::of(insert).map(|clause| clause.kind);
         let mut out = Vec::with_capacity(table.columns.len());
-        for column in &table.columns {
+        for column in &table.columns[..stored.columns.len()] {
             let given = targets.iter().position(|t| *t == column.id).and_then(|at| values.get(at)).filter(|e| !e.is_default());
             let given = given.filter(|_| !(overriding == Some(InsertOverriding::User) && column.identity.is_some()));
             if let Some(e) = given {
@@ -209,33 +336,6 @@ impl Binder<'_> {
             out.push((column.id, value));
         }
         Ok(out)
-    }
-}
-
-/// The columns that a clause gives values for.
-fn inserted(clause: &ast::MergeClause, relation: &RelationDescriptor, table: &TableDescriptor) -> Vec<u32> {
-    let Action::Insert(insert) = &clause.action else { return Vec::new() };
-    if !insert.columns.is_empty() {
-        let name = |name: &ast::ObjectName| table.column_named(&name.0.last()?.as_ident()?.value).map(|c| c.id);
-        return insert.columns.iter().filter_map(name).collect();
-    }
-    let given = match &insert.kind {
-        MergeInsertKind::Values(values) => values.rows.first().map_or(0, |row| {
-            // A star may stand for all the remaining columns.
-            if row.content.iter().any(is_star) { usize::MAX } else { row.content.len() }
-        }),
-        _ => 0,
-    };
-    relation.visible_positions().into_iter().take(given).map(|at| table.columns[at].id).collect()
-}
-
-/// Whether an expression is `t.*` or `(r).*`.
-fn is_star(e: &ast::Expr) -> bool {
-    match e {
-        ast::Expr::CompoundFieldAccess { access_chain, .. } => {
-            matches!(access_chain.last(), Some(ast::AccessExpr::Dot(ast::Expr::Wildcard(_))))
-        }
-        _ => matches!(e, ast::Expr::QualifiedWildcard(..)),
     }
 }
 

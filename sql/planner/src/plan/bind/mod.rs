@@ -23,6 +23,8 @@
 //!   partition  a partition's rows by its name
 //!   insert, modify, merge   INSERT; UPDATE and DELETE; MERGE
 //!   arbiters                the target of ON CONFLICT
+//!   returning               `old`, `new` and `merge_action()` in RETURNING
+//!   virtual_columns         generated columns that are computed when they are read
 //!   rights     what the statement asks for; row security
 //!   variables  what a procedural block around the statement declares
 //!   table_expressions       generated columns, index expressions and predicates outside a statement
@@ -64,6 +66,7 @@ mod recorded_rows;
 mod recording;
 mod records;
 mod recursion;
+mod returning;
 mod rewrite;
 mod rights;
 mod routine;
@@ -83,6 +86,7 @@ pub mod trigger;
 mod variables;
 pub mod view_reads;
 mod view_target;
+mod virtual_columns;
 mod whole_row;
 
 use std::sync::Arc;

@@ -5,6 +5,7 @@ use sqlparser::ast::{self, FromTable, Spanned, TableFactor, TableWithJoins, Upda
 use sqlparser::tokenizer::Span;
 
 use super::query::Output;
+use super::returning::{Changed, Version};
 use super::rights::row_of;
 use super::scope::{RelEntry, Scope, name_span};
 use super::select::filter;
@@ -56,14 +57,14 @@ impl Binder<'_> {
         self.asked.written(written.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
         let condition = self.modify_where(update.selection.as_ref(), &written, &target)?;
         // The new row, under the target's names, for checks and RETURNING.
-        let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name);
+        let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name)?;
         self.are_columns_of(written.place, &new_row);
         new_entry.schema = entry.schema.clone();
         let mut checks = self.row_checks(&table, &new_row, &new_entry)?;
         checks.checks.extend(self.view_checks(&written, &new_entry)?);
         let new_entry = self.entry_as_named(&written, &new_entry)?;
         self.add_system_columns(&new_entry, &relation, &new_row, RowVersion::Updated);
-        let (returning, output) = self.modify_returning(update.returning.as_deref(), Some(new_entry))?;
+        let (returning, output) = self.modify_returning(update.returning.as_deref(), &entry, Some(&new_entry))?;
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
         let (rel, mut others) = joined(target_rel, from, condition);
@@ -81,6 +82,10 @@ impl Binder<'_> {
         } else {
             source = self.new_rows(source, &written, &target, &mut others, &mut assignments, shown)?;
         }
+        // The columns of the old row that RETURNING names pass by the update, like those of FROM.
+        let mut returned = ColSet::default();
+        returning.iter().flatten().for_each(|(_, expr)| columns_of(expr, &self.subqueries, &mut returned));
+        others.extend(target.iter().filter(|id| returned.contains(*id)));
         let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
         self.lock_targets.push(object_locks::Target::updated_with_triggers(&relation, &table, &assigned));
         let rel = UpdateRel { table: relation, source, target, others, assignments, new_row, checks, returning };
@@ -111,7 +116,7 @@ impl Binder<'_> {
         let using = self.others(delete.using.as_deref().unwrap_or(&[]))?;
         let condition = self.modify_where(delete.selection.as_ref(), &written, &target)?;
         self.set_row_version(&entry, RowVersion::Deleted(xmin));
-        let (returning, output) = self.modify_returning(delete.returning.as_deref(), None)?;
+        let (returning, output) = self.modify_returning(delete.returning.as_deref(), &entry, None)?;
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Delete, shown)?;
         let (rel, mut others) = joined(target_rel, using, condition);
@@ -135,7 +140,7 @@ impl Binder<'_> {
         self.lock_targets.extend(written.view_locks());
         let (mut rel, own) = match written.relation.triggers.replaces(access.event()) {
             true => self.rows_of_target_view(written.relation.id, &written.schema)?,
-            false => self.table(&written.relation, &written.schema),
+            false => self.table(&written.relation, &written.schema)?,
         };
         let mut entry = self.entry_as_named(&written, &own)?;
         entry.name.clone_from(&written.named().name);
@@ -191,7 +196,8 @@ impl Binder<'_> {
             Err(error) => Err(error),
             Ok(true) => {
                 let mut row = target.to_vec();
-                let mut exprs: Vec<Computed> = source.outputs().into_iter().map(|c| (c, self.column_expr(c))).collect();
+                let mut exprs: Vec<Computed> =
+                    source.outputs().into_iter().map(|c| (c, Expr::Column { ordinal: c, ty: self.cols[c].ty })).collect();
                 for (column, value) in assignments.iter_mut() {
                     let id = self.column("new", value.ty(), -1);
                     let computed = std::mem::replace(value, self.column_expr(id));
@@ -268,7 +274,8 @@ impl Binder<'_> {
     fn modify_returning(
         &mut self,
         items: Option<&[ast::SelectItem]>,
-        new_entry: Option<RelEntry>,
+        old_entry: &RelEntry,
+        new_entry: Option<&RelEntry>,
     ) -> Result<(Option<Vec<Computed>>, Output)> {
         let Some(items) = items else { return Ok((None, Vec::new())) };
         if let Some(entry) = new_entry
@@ -278,9 +285,10 @@ impl Binder<'_> {
             for (at, col) in entry.cols.iter().enumerate().take(width) {
                 scope.star[at] = col.clone();
             }
-            scope.entries[0] = entry;
+            scope.entries[0] = entry.clone();
         }
-        let (exprs, output) = self.returning(items)?;
+        let new = new_entry.map_or(Version::Never(old_entry), Version::Always);
+        let (exprs, output) = self.returning_changed(items, Changed { old: Version::Always(old_entry), new, action: None })?;
         Ok((Some(exprs), output))
     }
 }

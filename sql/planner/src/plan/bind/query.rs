@@ -465,10 +465,7 @@ impl Binder<'_> {
                     format!("WITH query name \"{name}\" specified more than once"),
                 );
             }
-            let modifies = matches!(&*cte.query.body, SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_));
-            if let SetExpr::Merge(_) = &*cte.query.body {
-                return self.fail(cte.alias.name.span, SqlState::FEATURE_NOT_SUPPORTED, "MERGE not supported in WITH query");
-            }
+            let modifies = matches!(&*cte.query.body, SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_));
             self.cte_count += 1;
             let id = self.cte_count;
             let recursive = with.recursive && refers_to(&cte.query, &name);

@@ -6,6 +6,7 @@
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::returning::truth;
 use super::scope::{RelEntry, RelKind, Scope, ScopeCol};
 use super::view_target::Target;
 use crate::catalog::descriptor::*;
@@ -352,13 +353,14 @@ impl<'a> Binder<'a> {
         self.secured(condition, policies, assignments, mark)
     }
 
-    /// The same of a clause of MERGE. `target`: the columns of the row that it is about. `shown`: the statement reads one.
+    /// The same of a clause of MERGE. `target`: the columns of the row that it is about. `shown`: the statement reads one. `returns`: it has RETURNING.
     pub(super) fn merge_condition(
         &mut self,
         relation: &RelationDescriptor,
         target: &[ColId],
         clause: &mut MergeClause,
         shown: bool,
+        returns: bool,
     ) -> Result<()> {
         if matches!(clause.action, MergeAction::Nothing) || !self.is_secured(relation)? {
             return Ok(());
@@ -366,7 +368,7 @@ impl<'a> Binder<'a> {
         let mark = self.subqueries.len();
         let row = row_of(relation, target);
         let (policies, values) = match &clause.action {
-            MergeAction::Nothing => return Ok(()),
+            MergeAction::Nothing | MergeAction::Returning(_) => return Ok(()),
             MergeAction::Delete => (self.changeable(relation, &row, PolicyCommand::Delete, Met::Merging)?, &[][..]),
             MergeAction::Update(values) => {
                 let mut policies = self.changeable(relation, &row, PolicyCommand::Update, Met::Merging)?;
@@ -379,7 +381,7 @@ impl<'a> Binder<'a> {
             MergeAction::Insert(_) if relation.triggers.may_change_rows(TriggerEvent::Insert) => return Ok(()),
             MergeAction::Insert(values) => {
                 let after = self.row_after(relation, target, values);
-                (self.refusals(relation, &after, PolicyCommand::Insert, false)?, &values[..])
+                (self.refusals(relation, &after, PolicyCommand::Insert, shown && returns)?, &values[..])
             }
         };
         clause.predicate = self.secured(clause.predicate.clone(), policies, values, mark)?;
@@ -421,10 +423,6 @@ pub(super) fn row_of(relation: &RelationDescriptor, columns: &[ColId]) -> Vec<Sc
     let known = relation.table().map_or(&[][..], |table| &table.columns);
     let column = |at: usize| Some(ScopeCol { name: known[at].name.clone(), id: *columns.get(at)? });
     relation.visible_positions().into_iter().filter_map(column).collect()
-}
-
-fn truth(value: bool) -> Expr {
-    Expr::Const { value: Datum::Bool(value), ty: DataType::BOOL }
 }
 
 /// `allowed OR refuse(…)`: NULL is refused like FALSE.

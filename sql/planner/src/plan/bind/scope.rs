@@ -334,6 +334,13 @@ impl Binder<'_> {
         Ok(first)
     }
 
+    /// The `tableoid` of a relation's rows.
+    pub(super) fn table_oid(&self, entry: &RelEntry) -> Option<Expr> {
+        let column = entry.cols.first().and_then(|first| self.oids_of_heirs.get(&first.id));
+        let constant = || entry.oid.map(|oid| Expr::Const { value: Datum::Oid(oid), ty: DataType::OID });
+        column.map(|oid| self.column_expr(*oid)).or_else(|| self.oids_of_partitions(entry)).or_else(constant)
+    }
+
     fn system_column(&mut self, name: &str, level: usize, relation: Option<usize>, span: Span) -> Result<Option<Expr>> {
         match name {
             "tableoid" => {
@@ -342,13 +349,7 @@ impl Binder<'_> {
                 if let Some(first) = entry.and_then(|e| e.cols.first()).filter(|_| self.view_depth == 0) {
                     self.asked.also(first.id, crate::rights::Privileges::SELECT);
                 }
-                if let Some(oid) = entry.and_then(|e| self.oids_of_heirs.get(&e.cols.first()?.id)) {
-                    return Ok(Some(self.column_expr(*oid)));
-                }
-                if let Some(oids) = entry.and_then(|e| self.oids_of_partitions(e)) {
-                    return Ok(Some(oids));
-                }
-                Ok(entry.and_then(|e| e.oid).map(|oid| Expr::Const { value: Datum::Oid(oid), ty: DataType::OID }))
+                Ok(entry.and_then(|entry| self.table_oid(entry)))
             }
             ROWID_NAME => {
                 let entries = &self.scopes[level].entries;

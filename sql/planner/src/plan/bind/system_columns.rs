@@ -52,6 +52,8 @@ pub(crate) struct SystemRow {
     uses_ctid: bool,
     /// It has done so in a condition.
     tests_ctid: bool,
+    /// The condition under which the row exists, for `old` and `new` in RETURNING.
+    exists: Option<Expr>,
 }
 
 /// The table at the bottom of some filters.
@@ -96,10 +98,17 @@ impl Binder<'_> {
         let column = |id: u32| row.get(stored.columns.iter().position(|column| column.id == id)?).copied();
         let key: Option<Vec<ColId>> = stored.primary.keys.iter().map(|key| column(key.column)).collect();
         if let Some(key) = key.filter(|key| !key.is_empty()) {
-            let others =
-                stored.columns.iter().zip(row).filter(|(column, id)| !column.hidden && !key.contains(id)).map(|(_, id)| *id).collect();
-            self.system_rows
-                .insert(first.id, SystemRow { table: table.clone(), key, others, version, uses_ctid: false, tests_ctid: false });
+            let others = stored
+                .columns
+                .iter()
+                .zip(row)
+                .filter(|(column, id)| !column.hidden && !column.is_virtual && !key.contains(id))
+                .map(|(_, id)| *id)
+                .collect();
+            self.system_rows.insert(
+                first.id,
+                SystemRow { table: table.clone(), key, others, version, uses_ctid: false, tests_ctid: false, exists: None },
+            );
         }
     }
 
@@ -114,16 +123,24 @@ impl Binder<'_> {
     }
 
     /// A table in FROM.
-    pub(super) fn table_in_from(&mut self, relation: &Arc<RelationDescriptor>, schema: &str) -> (Rel, RelEntry) {
-        let (mut rel, mut entry) = self.table(relation, schema);
+    pub(super) fn table_in_from(&mut self, relation: &Arc<RelationDescriptor>, schema: &str) -> Result<(Rel, RelEntry)> {
+        let (mut rel, mut entry) = self.table(relation, schema)?;
+        let computed = self.separate_virtual_columns(&mut entry);
         if let (Some(stored), Some((_, cols))) = (self.add_scanned_system_columns(&mut rel, &entry), &mut entry.table) {
             cols.push((stored, XMIN_COLUMN));
         }
-        (rel, entry)
+        Ok((self.with_columns(rel, computed), entry))
     }
 
     fn system_row(&mut self, entry: &RelEntry) -> Option<&mut SystemRow> {
         self.system_rows.get_mut(&entry.cols.first()?.id)
+    }
+
+    /// Gives `entry` the system columns of `original` where `exists` holds, and NULL elsewhere.
+    pub(super) fn add_optional_system_columns(&mut self, entry: &RelEntry, original: &RelEntry, exists: &Expr) {
+        if let (Some(first), Some(row)) = (entry.cols.first(), self.system_row(original).cloned()) {
+            self.system_rows.insert(first.id, SystemRow { exists: Some(exists.clone()), ..row });
+        }
     }
 
     /// From here on `entry` stands for another version of its rows.
@@ -175,11 +192,18 @@ impl Binder<'_> {
         for id in row.key.iter().chain(row.others.iter().filter(|_| name == "ctid")).copied().chain(stored) {
             self.spans.entry(id).or_insert_with(|| (span, format!("{}.{name}", entry.name)));
         }
-        match name {
-            "ctid" => Ok(Some(self.ctid(&row))),
-            "xmin" => self.xmin(&row, span).map(Some),
-            _ => self.xmax(&row, span).map(Some),
-        }
+        let value = match name {
+            _ if matches!(row.exists, Some(Expr::Const { value: Datum::Bool(false), .. })) => {
+                Self::null(if name == "ctid" { DataType::TID } else { DataType::XID })
+            }
+            "ctid" => self.ctid(&row),
+            "xmin" => self.xmin(&row, span)?,
+            _ => self.xmax(&row, span)?,
+        };
+        Ok(Some(match row.exists {
+            Some(exists) => super::returning::only_if(exists, value),
+            None => value,
+        }))
     }
 
     /// Whether the WHERE or a join condition of the query that has `entry` is being bound.

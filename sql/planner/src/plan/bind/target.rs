@@ -180,8 +180,8 @@ impl Binder<'_> {
     }
 
     /// A table's columns under numbers that stand for a row of it.
-    pub(super) fn row_entry(&mut self, relation: &Arc<RelationDescriptor>, name: &str) -> (Vec<ColId>, RelEntry) {
-        let (rel, mut entry) = self.table(relation, "");
+    pub(super) fn row_entry(&mut self, relation: &Arc<RelationDescriptor>, name: &str) -> Result<(Vec<ColId>, RelEntry)> {
+        let (rel, mut entry) = self.table(relation, "")?;
         if let (Some(oids), Some(first)) = (self.oids_of_partitions(&entry), entry.cols.first()) {
             let id = self.column("tableoid", DataType::OID, NO_TYPMOD);
             self.computed.insert(id, oids);
@@ -193,7 +193,7 @@ impl Binder<'_> {
         entry.table = entry.table.filter(|(table, _)| table.partitioned.is_some());
         let ids = rel.outputs();
         // Hidden columns can be named by stored expressions only.
-        (ids, entry)
+        Ok((ids, entry))
     }
 
     /// Everything a new version of a row must pass; expressions over `row`.

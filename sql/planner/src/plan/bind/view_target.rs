@@ -52,7 +52,7 @@ impl Access {
         }
     }
 
-    fn words(self) -> (&'static str, &'static str, &'static str) {
+    pub fn words(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Access::Insert => ("insert into", "inserting into", "INSERT"),
             Access::Update => ("update", "updating", "UPDATE"),

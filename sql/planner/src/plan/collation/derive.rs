@@ -378,7 +378,10 @@ impl<'a> Pass<'a> {
                 self.note_returning(u.returning.as_deref());
             }
             Rel::Delete(d) => self.note_returning(d.returning.as_deref()),
-            Rel::Merge(m) => self.note_row(&m.table, &m.new_row),
+            Rel::Merge(m) => {
+                self.note_row(&m.table, &m.new_row);
+                self.note_returning(crate::plan::node::MergeClause::returning(&m.clauses));
+            }
             _ => {}
         }
     }

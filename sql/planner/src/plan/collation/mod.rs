@@ -264,6 +264,8 @@ impl Pass<'_> {
                     self.all(&mut clause.predicate)?;
                     if let MergeAction::Update(values) | MergeAction::Insert(values) = &mut clause.action {
                         self.all(values.iter_mut().map(|v| &mut v.1))?;
+                    } else if let MergeAction::Returning(list) = &mut clause.action {
+                        self.all(list.iter_mut().map(|r| &mut r.1))?;
                     }
                 }
             }

@@ -173,7 +173,8 @@ impl Lowerer<'_> {
                 Some(OnConflict { arbiters: arbiters.clone(), update })
             }
         };
-        let (returning, layout) = self.returning(i.returning.as_ref(), &i.new_row)?;
+        let returned: Vec<ColId> = i.new_row.iter().chain(&i.existing).copied().collect();
+        let (returning, layout) = self.returning(i.returning.as_ref(), &returned)?;
         let (rows, cost) = (source.rows, source.cost + cost::ROUND + source.rows * cost::FETCH);
         let node = Node::Insert(Box::new(Insert {
             table: i.table.clone(),
@@ -234,7 +235,7 @@ impl Lowerer<'_> {
         let need: ColSet = row.iter().copied().collect();
         let source = self.lower(&m.source, &need, &[], None)?;
         let source = self.exactly(source, &row);
-        let mut clauses = Vec::with_capacity(m.clauses.len());
+        let (mut clauses, mut layout) = (Vec::with_capacity(m.clauses.len()), Vec::new());
         for clause in &m.clauses {
             let mut values = |list: &[(u32, Expr)]| -> Result<Vec<(u32, Expr)>> {
                 list.iter().map(|(id, e)| Ok((*id, self.expr(&super::fold::fold(e.clone(), self.cx), &row)?))).collect()
@@ -244,13 +245,19 @@ impl Lowerer<'_> {
                 MergeAction::Delete => MergeAction::Delete,
                 MergeAction::Update(list) => MergeAction::Update(values(list)?),
                 MergeAction::Insert(list) => MergeAction::Insert(values(list)?),
+                MergeAction::Returning(list) => {
+                    let returned: Vec<ColId> = m.new_row.iter().chain(&row).copied().collect();
+                    let (exprs, columns) = self.returning(Some(list), &returned)?;
+                    layout = columns;
+                    MergeAction::Returning(exprs.into_iter().flatten().enumerate().collect())
+                }
             };
             clauses.push(MergeClause { matched: clause.matched, predicate: self.option(clause.predicate.as_ref(), &row)?, action });
         }
         let checks = self.checks(&m.checks, &m.new_row)?;
         let (rows, cost) = (source.rows, source.cost + cost::ROUND + source.rows * cost::FETCH);
         let node = Node::Merge(Box::new(Merge { table: m.table.clone(), source, clauses, checks, derived: Derived::default() }));
-        Ok(Phys { plan: self.plan(node, &[], rows, cost), layout: Vec::new(), order: Vec::new() })
+        Ok(Phys { plan: self.plan(node, &layout, rows, cost), layout, order: Vec::new() })
     }
 }
 

@@ -8,6 +8,7 @@ use crate::catalog::partition::each_part;
 use crate::ddl::advice::identifies;
 use crate::ddl::column::{forget_unused_expressions, may_be_identity, refuse_generated_source, visible_column};
 use crate::ddl::constraint::undefined_column;
+use crate::ddl::generated::{check_virtual, not_for_virtual};
 use crate::ddl::index::discard;
 use crate::ddl::inherit::note_private;
 use crate::ddl::names::quote;
@@ -18,6 +19,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ColumnChange, ColumnDefinition, ColumnProperty, ConstraintDefinition, Rule, SequenceOption};
 use crate::types::DataType;
 use crate::types::casts::{CastContext, find_cast};
+use crate::types::release::Release;
 
 impl DdlRun<'_> {
     pub(super) async fn alter_add_column(&mut self, id: Oid, if_not_exists: bool, definition: &ColumnDefinition) -> Result<()> {
@@ -47,14 +49,15 @@ impl DdlRun<'_> {
                     let index = self.add_key(&mut relation, constraint, key).await?;
                     self.hide_until_filled(&mut relation, index);
                 }
-                Rule::Check(expr) => {
-                    self.add_check(&mut relation, constraint.name.clone(), expr, true).await?;
+                Rule::NotNull { .. } => self.declare_not_null(&mut relation, constraint)?,
+                Rule::Check(expr) | Rule::UnenforcedCheck(expr) => {
+                    self.add_declared_check(&mut relation, constraint, expr, true).await?;
                     note_private(&mut relation, constraint);
                     let check = relation.table().and_then(|t| t.checks.last().cloned());
                     self.changes.put_relation(relation.clone());
                     self.jobs.extend(check.map(|c| self.check_rows(&relation, &c)));
                 }
-                Rule::Foreign(_) | Rule::UsingIndex { .. } | Rule::Exclude(_) => {}
+                Rule::Foreign(_) | Rule::ForeignWith(..) | Rule::TemporalKey(_) | Rule::UsingIndex { .. } | Rule::Exclude(_) => {}
             }
         }
         // Rows that were there have the constant, unless they get a value of their own.
@@ -87,7 +90,8 @@ impl DdlRun<'_> {
             refuse_generated_source(text, &frozen)?;
             let bound = self.analyzer.expression(self.changes.snapshot(), Some(&frozen), &expr, ty, typmod, "GENERATED")?;
             descriptor.generated = Some(bound);
-            return Ok(Some("DEFAULT".into()));
+            frozen.table().map_or(Ok(()), |table| check_virtual(descriptor, table))?;
+            return Ok((!descriptor.is_virtual).then(|| "DEFAULT".into()));
         }
         if descriptor.owned_sequence.is_some() {
             return Ok(Some("DEFAULT".into()));
@@ -104,7 +108,7 @@ impl DdlRun<'_> {
     }
 
     /// An index on a table with rows is filled before readers use it.
-    pub(super) fn hide_until_filled(&mut self, relation: &mut RelationDescriptor, index: u32) {
+    pub(in crate::ddl) fn hide_until_filled(&mut self, relation: &mut RelationDescriptor, index: u32) {
         if let RelationKind::Table(table) = &mut relation.kind
             && let Some(descriptor) = table.indexes.iter_mut().find(|i| i.id == index)
         {
@@ -230,7 +234,7 @@ impl DdlRun<'_> {
         match change {
             ColumnChange::NotNull(true) if column.not_null => return Ok(()),
             ColumnChange::NotNull(true) => {
-                column.not_null = true;
+                (column.not_null, column.not_null_options.not_valid) = (true, false);
                 self.jobs.push(self.not_null_rows(&frozen, name));
             }
             ColumnChange::NotNull(false) if column.identity.is_some() => {
@@ -247,15 +251,20 @@ impl DdlRun<'_> {
             ColumnChange::NotNull(false) if frozen.by_row().is_some_and(|by_row| by_row.column == column.id) => {
                 return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, format!("column \"{name}\" names the region of each row")));
             }
-            ColumnChange::NotNull(false) => column.not_null = false,
+            ColumnChange::NotNull(false) => (column.not_null, column.not_null_options) = (false, Default::default()),
             ColumnChange::Default(default) => {
                 refuse_default(column, &frozen.name, default.is_none())?;
                 column.default = self.default_text(column, default.as_deref())?;
             }
             ColumnChange::Type { .. } => return self.change_types(frozen, &[(name, change)]).await,
+            ColumnChange::SetExpression(expr) => return Box::pin(self.set_expression(frozen, name, expr)).await,
+            ColumnChange::DropExpression { .. } if column.is_virtual => {
+                return Err(not_for_virtual("DROP EXPRESSION", "", name, &frozen.name));
+            }
             ColumnChange::DropExpression { if_exists } => {
                 if column.generated.take().is_none() {
-                    let message = format!("column \"{name}\" of relation \"{}\" is not a stored generated column", frozen.name);
+                    let stored = if Release::is_18() { "" } else { "stored " };
+                    let message = format!("column \"{name}\" of relation \"{}\" is not a {stored}generated column", frozen.name);
                     if !if_exists {
                         return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
                     }
@@ -311,7 +320,7 @@ impl DdlRun<'_> {
     }
 
     /// The checks of the validated foreign keys from and to these columns, whose values a rewrite changes.
-    fn checks_of_keys_over(&self, relation: &RelationDescriptor, columns: &[u32]) -> Result<Vec<crate::ddl::Job>> {
+    pub(in crate::ddl) fn checks_of_keys_over(&self, relation: &RelationDescriptor, columns: &[u32]) -> Result<Vec<crate::ddl::Job>> {
         let current = |id: Oid| if id == relation.id { Ok(relation.clone()) } else { self.current(id) };
         let is_changed = |table: Oid, ids: &[u32]| table == relation.id && ids.iter().any(|id| columns.contains(id));
         let referring = relation.table().into_iter().flat_map(|table| &table.referenced_by).filter(|id| **id != relation.id);
@@ -382,6 +391,10 @@ impl DdlRun<'_> {
         let RelationKind::Table(table) = &mut new.kind else { return Err(not_a_table(&old.name)) };
         let frozen = table.clone();
         let column = visible_column(table, name, &old.name)?;
+        if using.is_some() && column.generated.is_some() && (column.is_virtual || Release::is_18()) {
+            return Err(SqlError::new(SqlState::INVALID_COLUMN_DEFINITION, "cannot specify USING when altering type of generated column")
+                .detail(format!("Column \"{name}\" is a generated column.")));
+        }
         if let (Some(_), Some(sequence)) = (column.identity, column.owned_sequence) {
             may_be_identity(ty)?;
             self.change_sequence(sequence, &[SequenceOption::As(asked.clone())])?;
@@ -408,6 +421,7 @@ impl DdlRun<'_> {
         let changes_expressions = column.collation != collation && is_in_expression(&frozen, column.id);
         let widened = using.is_none() && !changes_expressions && stored_alike(column.ty, column.typmod, ty, typmod);
         (column.ty, column.typmod, column.collation) = (ty, typmod, collation);
+        check_virtual(column, &frozen)?;
         if widened {
             return Ok(None);
         }
@@ -452,7 +466,12 @@ fn refuse_default(column: &ColumnDescriptor, table: &str, drop: bool) -> Result<
         _ => return Ok(()),
     };
     let error = SqlError::new(SqlState::SYNTAX_ERROR, format!("column \"{}\" of relation \"{table}\" is {what}", column.name));
-    Err(if drop { error.hint(hint) } else { error })
+    Err(match (drop, column.generated.is_some()) {
+        (true, _) if column.is_virtual => error,
+        (true, _) => error.hint(hint),
+        (false, true) if Release::is_18() => error.hint("Use ALTER TABLE ... ALTER COLUMN ... SET EXPRESSION instead."),
+        (false, _) => error,
+    })
 }
 
 /// Whether values of the old type are stored exactly as values of the new one, in rows and in keys, and are all allowed there.

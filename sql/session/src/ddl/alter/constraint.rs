@@ -37,12 +37,16 @@ impl DdlRun<'_> {
                 Ok(())
             }
             Rule::UsingIndex { primary, index } => self.constraint_of_index(relation, constraint, *primary, index).await,
-            Rule::Check(_) if constraint.no_inherit && relation.partitioned.is_some() => Err(no_private_check(&relation)),
-            Rule::Check(expr) => {
+            Rule::TemporalKey(key) => self.alter_add_temporal_key(relation, constraint, key).await,
+            Rule::NotNull { .. } => Err(not_a_table(&relation.name)),
+            Rule::Check(_) | Rule::UnenforcedCheck(_) if constraint.no_inherit && relation.partitioned.is_some() => {
+                Err(no_private_check(&relation))
+            }
+            Rule::Check(expr) | Rule::UnenforcedCheck(expr) => {
                 if self.has_from_parent(&relation, constraint, expr)? {
                     return Ok(());
                 }
-                self.add_check(&mut relation, constraint.name.clone(), expr, !constraint.not_valid).await?;
+                self.add_declared_check(&mut relation, constraint, expr, !constraint.not_valid).await?;
                 note_private(&mut relation, constraint);
                 let check = relation.table().and_then(|t| t.checks.last().cloned());
                 self.changes.put_relation(relation.clone());
@@ -51,7 +55,7 @@ impl DdlRun<'_> {
                 }
                 Ok(())
             }
-            Rule::Foreign(key) => self.add_foreign_key(id, constraint, key, true).await,
+            Rule::Foreign(key) | Rule::ForeignWith(key, _) => self.add_foreign_key(id, constraint, key, true).await,
         }
     }
 
@@ -174,6 +178,9 @@ impl DdlRun<'_> {
         let mut relation = self.current(id)?;
         let frozen = relation.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Err(not_a_table(&frozen.name)) };
+        if crate::catalog::constraint::constraints(table).any(|own| own.name() == name && !frozen.is_enforced(own.oid())) {
+            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot validate NOT ENFORCED constraint"));
+        }
         let jobs: Vec<Job>;
         if let Some(check) = table.checks.iter_mut().find(|c| c.name == name) {
             jobs = (!check.validated).then(|| self.check_rows(&frozen, check)).into_iter().collect();
@@ -194,6 +201,28 @@ impl DdlRun<'_> {
         self.jobs.extend(jobs);
         self.changes.put_relation(relation);
         Ok(())
+    }
+
+    /// `ALTER CONSTRAINT … [NOT] ENFORCED`. A foreign key that is enforced again is validated.
+    pub(super) fn set_enforced(&mut self, id: Oid, name: &str, enforced: Option<bool>) -> Result<()> {
+        let mut relation = self.current(id)?;
+        let (table_name, others) = (relation.name.clone(), super::super::constraint::constraint_names(&relation));
+        let RelationKind::Table(table) = &mut relation.kind else { return Err(not_a_table(&table_name)) };
+        let Some((key, enforced)) = table.foreign_keys.iter_mut().find(|key| key.name == name).zip(enforced) else {
+            let message = match enforced {
+                _ if !others.iter().any(|other| other == name) => return Err(undefined_constraint(name, &table_name)),
+                Some(_) => format!("cannot alter enforceability of constraint \"{name}\" of relation \"{table_name}\""),
+                None => format!("constraint \"{name}\" of relation \"{table_name}\" is not a not-null constraint"),
+            };
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+        };
+        let options = relation.key_options.entry(key.oid).or_default();
+        if options.not_enforced != enforced {
+            return Ok(());
+        }
+        (options.not_enforced, key.validated) = (!enforced, false);
+        self.changes.put_relation(relation);
+        if enforced { self.validate_constraint(id, name) } else { Ok(()) }
     }
 
     pub(in crate::ddl) fn alter_constraint(&mut self, id: Oid, name: &str, deferrable: bool, initially_deferred: bool) -> Result<()> {

@@ -37,14 +37,16 @@ pub fn pass(action: &AlterAction, reads: bool) -> u8 {
         AlterAction::AlterColumn { change, .. } => match change {
             C::Default(None) | C::NotNull(false) | C::DropIdentity { .. } | C::DropExpression { .. } => 0,
             C::Type { .. } => 1,
+            C::SetExpression(_) => 3,
             C::NotNull(true) => 4,
             C::Default(_) | C::AddIdentity { .. } => 6,
             _ => 7,
         },
         AlterAction::AddColumn { .. } => 3,
         AlterAction::AddConstraint(constraint) => match constraint.rule {
-            Rule::Check(_) => 6,
-            Rule::Foreign(_) => 7,
+            Rule::NotNull { .. } => 4,
+            Rule::Check(_) | Rule::UnenforcedCheck(_) => 6,
+            Rule::Foreign(_) | Rule::ForeignWith(..) => 7,
             _ => 5,
         },
         _ => 7,
@@ -180,6 +182,9 @@ impl DdlRun<'_> {
     }
 
     pub(super) async fn alter(&mut self, id: Oid, action: &AlterAction) -> Result<()> {
+        if Box::pin(self.alter_not_null(id, action)).await? {
+            return Ok(());
+        }
         if self.is_to_alter(id, action).await? { self.alter_with_heirs(id, action).await } else { Ok(()) }
     }
 
@@ -231,6 +236,10 @@ impl DdlRun<'_> {
             AlterAction::ValidateConstraint(name) => self.validate_constraint(id, name),
             AlterAction::AlterConstraint { name, deferrable, initially_deferred } => {
                 self.alter_constraint(id, name, *deferrable, *initially_deferred)
+            }
+            AlterAction::AlterConstraintOptions { name, timing, enforced, inherit } => {
+                self.set_enforced(id, name, enforced.filter(|_| inherit.is_none()))?;
+                timing.map_or(Ok(()), |(deferrable, deferred)| self.alter_constraint(id, name, deferrable, deferred))
             }
             AlterAction::RenameColumn { from, to } => self.rename_column(id, from, to),
             AlterAction::RenameConstraint { from, to } => self.rename_constraint(id, from, to),

@@ -83,7 +83,7 @@ impl DdlRun<'_> {
         if child.locality.is_some() {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with a locality"));
         }
-        if own.indexes.iter().any(|index| index.exclusion.is_some()) {
+        if own.indexes.iter().any(|index| index.exclusion.is_some() && !index.without_overlaps) {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with an exclusion constraint"));
         }
         if own.referenced_by.iter().any(|by| *by != child.id) {
@@ -114,7 +114,10 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, problem));
         }
         for key in &own.foreign_keys {
-            if key.partition().is_some() || !shown.foreign_keys.iter().any(|other| same_key((own, key), (shown, other))) {
+            let is_same = |other: &ForeignKeyDescriptor| {
+                same_key((own, key), (shown, other)) && child.options_of_key(key.oid) == whole.options_of_key(other.oid)
+            };
+            if key.partition().is_some() || !shown.foreign_keys.iter().any(is_same) {
                 self.must_allow_own_foreign_keys()?;
                 keep_foreign_key(table, child, own, key)?;
             }
@@ -176,6 +179,7 @@ impl DdlRun<'_> {
         }
         relation.kind = RelationKind::View(window);
         relation.set_on_delete.clear();
+        relation.key_options.clear();
         (relation.partitioned, relation.partition) = (None, Some(of));
         self.move_columns(&mut relation, &moved)?;
         self.changes.put_relation(relation);
@@ -308,6 +312,7 @@ impl DdlRun<'_> {
         (relation.kind, relation.partitioned, relation.partition) = (new.kind, new.partitioned, None);
         (relation.policies, relation.statistics, relation.column_order) = (new.policies, new.statistics, Vec::new());
         relation.set_on_delete = new.set_on_delete;
+        relation.key_options = new.key_options;
         relation.triggers.list.retain(|trigger| trigger.parent.is_none());
         self.changes.put_relation(relation);
         targets.into_iter().for_each(|target| self.note_reference(target, id));
@@ -355,6 +360,7 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
     let is_key_below = |key: &&ForeignKeyDescriptor| below.iter().any(|part| key.partition() == Some(part.relation));
     let keys_below: Vec<_> = table.table().iter().flat_map(|t| &t.foreign_keys).filter(is_key_below).cloned().collect();
     new.set_on_delete.extend(keys_below.iter().filter_map(|key| Some((key.oid, table.set_on_delete.get(&key.oid)?.clone()))));
+    new.key_options.extend(keys_below.iter().filter_map(|key| Some((key.oid, *table.key_options.get(&key.oid)?))));
     new.partition = None;
     if let RelationKind::Table(table) = &mut new.kind {
         table.storage_id = storage;
@@ -437,6 +443,7 @@ fn keep_foreign_key(
     kept.set_partition(key.partition().or(Some(child.id)));
     let set_on_delete = child.set_on_delete.get(&key.oid).map(|ids| there(ids)).transpose()?;
     table.set_on_delete.extend(set_on_delete.map(|ids| (key.oid, ids)));
+    table.key_options.extend(child.key_options.get(&key.oid).map(|options| (key.oid, *options)));
     if let RelationKind::Table(there) = &mut table.kind {
         there.foreign_keys.push(kept);
     }
@@ -512,9 +519,8 @@ fn fitting_columns(parent: &RelationDescriptor, child: &RelationDescriptor) -> R
             let message = format!("child table \"{}\" has different collation for column \"{name}\"", child.name);
             return Err(SqlError::new(SqlState::of("42P21"), message));
         }
-        if column.not_null && !same.not_null {
-            return Err(wrong(format!("column \"{name}\" in child table must be marked NOT NULL")));
-        }
+        crate::ddl::not_null::must_have_not_null(column, same, &child.name)?;
+        crate::ddl::generated::must_be_same_kind(column, same, SqlState::DATATYPE_MISMATCH)?;
         match (&column.generated, &same.generated) {
             (Some(_), None) => return Err(wrong(format!("column \"{name}\" in child table must be a generated column"))),
             (None, Some(_)) => return Err(wrong(format!("column \"{name}\" in child table must not be a generated column"))),

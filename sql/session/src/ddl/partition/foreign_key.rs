@@ -70,7 +70,9 @@ impl DdlRun<'_> {
 pub(in crate::ddl) fn merge_foreign_keys(table: &mut RelationDescriptor, new: &ForeignKeyDescriptor) {
     let is_below = |partition: Oid| new.partition().is_none_or(|above| above != partition && lineage(table, partition).contains(&above));
     let is_replaced = |key: &&ForeignKeyDescriptor| {
-        key.partition().is_some_and(is_below) && **key == ForeignKeyDescriptor { oid: key.oid, name: key.name.clone(), ..new.clone() }
+        key.partition().is_some_and(is_below)
+            && table.options_of_key(key.oid) == table.options_of_key(new.oid)
+            && **key == ForeignKeyDescriptor { oid: key.oid, name: key.name.clone(), ..new.clone() }
     };
     let equal: Vec<&ForeignKeyDescriptor> = table.table().iter().flat_map(|own| &own.foreign_keys).filter(is_replaced).collect();
     let is_first = |key: &ForeignKeyDescriptor| {

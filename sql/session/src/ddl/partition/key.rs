@@ -183,7 +183,9 @@ fn must_have_class(by: PartitionBy, ty: DataType) -> Result<()> {
 pub(super) fn unique_indexes(table: &TableDescriptor) -> Vec<u32> {
     let declared = |i: &&IndexDescriptor| {
         let keys = i.declared();
-        (i.unique || i.deferrable.is_some()) && !keys.is_empty() && keys.iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden))
+        (i.unique || i.deferrable.is_some() || i.without_overlaps)
+            && !keys.is_empty()
+            && keys.iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden))
     };
     table.all_indexes().filter(declared).map(|i| i.id).collect()
 }
@@ -203,6 +205,10 @@ pub(in crate::ddl) fn must_have_partition_key(relation: &RelationDescriptor, ind
                 let message = format!("unsupported {kind} constraint with partition key definition");
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                     .detail(format!("{kind} constraints cannot be used when partition keys include expressions.")));
+            }
+            if index.without_overlaps && index.keys.last().is_some_and(|period| period.column == column.id) {
+                let message = format!("cannot match partition key to index on column \"{}\" using non-equal operator \"&&\"", column.name);
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
             }
             if !index.declared().iter().any(|k| k.column == column.id) {
                 let message = "unique constraint on partitioned table must include all partitioning columns";

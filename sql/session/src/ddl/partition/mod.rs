@@ -140,7 +140,9 @@ impl DdlRun<'_> {
                     ColumnProperty::Default(expr) => change(ColumnChange::Default(Some(expr.clone()))),
                     ColumnProperty::Constraint(constraint) => AlterAction::AddConstraint(Box::new(constraint.clone())),
                     ColumnProperty::Identity { .. } => return Err(SqlError::unsupported("an identity that only a partition has")),
-                    ColumnProperty::Generated(_) => return Err(SqlError::unsupported("a generated column that only a partition has")),
+                    ColumnProperty::Generated(_) | ColumnProperty::Virtual(_) => {
+                        return Err(SqlError::unsupported("a generated column that only a partition has"));
+                    }
                 });
             }
         }
@@ -165,7 +167,7 @@ fn window_on(table: &RelationDescriptor, parent: Oid) -> ViewDescriptor {
 }
 
 /// The work that finds a row which a partition may not have.
-fn must_be_empty(rows: String, message: String, relation: &RelationDescriptor) -> Job {
+pub(super) fn must_be_empty(rows: String, message: String, relation: &RelationDescriptor) -> Job {
     let error = JobError { code: SqlState::CHECK_VIOLATION, message, detail: None, table: relation.id, constraint: None, column: None };
     Job::MustBeEmpty { query: format!("SELECT 1 FROM {rows} LIMIT 1"), error: Box::new(error) }
 }

@@ -49,14 +49,14 @@ impl DdlRun<'_> {
                 if !constraints(table).any(|c| c.name() == name) {
                     return Err(undefined_constraint(name, &partition.name));
                 }
-                if let Some(check) = table.checks.iter().find(|c| c.name == *name && !c.validated) {
+                if let Some(check) = table.checks.iter().find(|c| c.name == *name && !c.validated && c.is_enforced()) {
                     self.jobs.push(self.check_rows(&partition, check));
                     self.change_part(&partition, |part| {
                         part.checks.iter_mut().filter(|c| c.name == *name).for_each(|c| c.validated = true);
                     })?;
                 }
             }
-            AlterAction::AlterConstraint { name, .. } => {
+            AlterAction::AlterConstraint { name, .. } | AlterAction::AlterConstraintOptions { name, .. } => {
                 let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", partition.name);
                 return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                     .hint("You may alter the constraint it derives from instead."));
@@ -76,7 +76,7 @@ impl DdlRun<'_> {
                 Rule::UsingIndex { .. } => {
                     return unsupported("ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables".into());
                 }
-                Rule::Foreign(key) if self.only => {
+                Rule::Foreign(key) | Rule::ForeignWith(key, _) if self.only => {
                     let (name, target) = (&relation.name, display(&key.target));
                     return unsupported(format!(
                         "cannot use ONLY for foreign key on partitioned table \"{name}\" referencing relation \"{target}\""
@@ -91,7 +91,7 @@ impl DdlRun<'_> {
         let message = match action {
             AlterAction::AddColumn { .. } => "column must be added to child tables too".into(),
             AlterAction::DropColumn { .. } => "cannot drop column from only the partitioned table when partitions exist".into(),
-            AlterAction::AddConstraint(constraint) if matches!(constraint.rule, Rule::Check(_)) => {
+            AlterAction::AddConstraint(constraint) if matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_)) => {
                 "constraint must be added to child tables too".into()
             }
             AlterAction::AlterColumn { change: ColumnChange::NotNull(true), .. } => "constraint must be added to child tables too".into(),
@@ -117,7 +117,7 @@ impl DdlRun<'_> {
     }
 
     /// Changes what the table knows of a partition.
-    pub(super) fn change_part(&mut self, partition: &RelationDescriptor, change: impl FnOnce(&mut Part)) -> Result<()> {
+    pub(in crate::ddl) fn change_part(&mut self, partition: &RelationDescriptor, change: impl FnOnce(&mut Part)) -> Result<()> {
         let of = partition.partition.as_ref().ok_or_else(|| SqlError::internal("a partition that is none"))?;
         let mut table = self.current(of.table)?;
         let part = table.partitioned.as_mut().and_then(|p| p.division.part_mut(partition.id));
@@ -153,6 +153,7 @@ impl DdlRun<'_> {
             }
             ColumnChange::NotNull(false) => {}
             ColumnChange::Type { .. } => return refuse(format!("cannot alter inherited column \"{name}\"")),
+            ColumnChange::SetExpression(_) => return Err(SqlError::unsupported("a generation expression that only a partition has")),
             ColumnChange::DropExpression { .. } => return refuse("cannot drop generation expression from inherited column".into()),
             ColumnChange::AddIdentity { .. } | ColumnChange::SetIdentity { .. } | ColumnChange::DropIdentity { .. } => {
                 return Err(SqlError::unsupported("an identity that only a partition has"));
@@ -172,16 +173,18 @@ impl DdlRun<'_> {
     async fn add_own_constraint(&mut self, partition: &RelationDescriptor, constraint: &ConstraintDefinition) -> Result<()> {
         match &constraint.rule {
             Rule::Key(key) => self.key_of_partition(partition, constraint, key).await,
-            Rule::Check(expr) => {
+            Rule::TemporalKey(_) => Err(SqlError::unsupported("a key WITHOUT OVERLAPS that only a partition has")),
+            Rule::NotNull { .. } => Err(SqlError::internal("a not-null constraint among the others")),
+            Rule::Check(expr) | Rule::UnenforcedCheck(expr) => {
                 let mut shown = self.as_table(partition)?;
-                self.add_check(&mut shown, constraint.name.clone(), expr, !constraint.not_valid).await?;
+                self.add_declared_check(&mut shown, constraint, expr, !constraint.not_valid).await?;
                 let Some(check) = shown.table().and_then(|t| t.checks.last().cloned()) else { return Ok(()) };
                 if !constraint.not_valid {
                     self.jobs.push(self.check_rows(partition, &check));
                 }
                 self.change_part(partition, |part| part.checks.push(check))
             }
-            Rule::Foreign(key) => {
+            Rule::Foreign(key) | Rule::ForeignWith(key, _) => {
                 self.must_allow_own_foreign_keys()?;
                 self.add_foreign_key(partition.id, constraint, key, true).await
             }

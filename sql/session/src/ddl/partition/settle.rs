@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::catalog::descriptor::*;
+use crate::catalog::not_null::NotNullOptions;
 use crate::catalog::partition::{division, has_index, parts};
 use crate::ddl::DdlRun;
 use crate::ddl::index::unused;
@@ -155,6 +156,9 @@ fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Divi
     let known = own.iter().find(|c| c.id == column.id);
     let inherited = || if column.identity.is_some() { None } else { column.default.clone() };
     let grants = known.map(|c| c.grants.clone()).unwrap_or_default();
+    let not_null = column.not_null || path.iter().any(|(_, part)| part.not_null.contains(&column.id));
+    let not_valid = !not_null && column.refuses_null();
+    let own_options = known.filter(|_| not_null || not_valid).map(|c| c.not_null_options.clone());
     ColumnDescriptor {
         default: known.map_or_else(inherited, |c| c.default.clone()),
         comment: known.and_then(|c| c.comment.clone()),
@@ -164,7 +168,8 @@ fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Divi
         statistics_target: known.and_then(|c| c.statistics_target),
         options: known.map(|c| c.options.clone()).unwrap_or_default(),
         advice: known.filter(|c| c.ty == column.ty).unwrap_or(column).advice.clone(),
-        not_null: column.not_null || path.iter().any(|(_, part)| part.not_null.contains(&column.id)),
+        not_null,
+        not_null_options: NotNullOptions { not_valid, ..own_options.unwrap_or_default() },
         grants,
         ..column.clone()
     }

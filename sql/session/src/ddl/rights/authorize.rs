@@ -199,7 +199,7 @@ impl DdlRun<'_> {
 
     /// A foreign key asks for REFERENCES on the columns that it is onto.
     fn may_constrain(&self, constraint: &ConstraintDefinition) -> Result<()> {
-        let Rule::Foreign(foreign) = &constraint.rule else { return Ok(()) };
+        let (Rule::Foreign(foreign) | Rule::ForeignWith(foreign, _)) = &constraint.rule else { return Ok(()) };
         let Some((target, _)) = self.named(&foreign.target) else { return Ok(()) };
         let rights = self.rights();
         if rights.on_relation(&target, Privileges::REFERENCES).has(Privileges::REFERENCES) {
@@ -207,7 +207,11 @@ impl DdlRun<'_> {
         }
         let Some(table) = target.table() else { return Ok(()) };
         let named: Vec<u32> = foreign.referenced.iter().filter_map(|name| table.column_named(name).map(|c| c.id)).collect();
-        let columns = if named.is_empty() { table.primary.declared().iter().map(|k| k.column).collect() } else { named };
+        let columns = if named.is_empty() {
+            table.primary_key().unwrap_or(&table.primary).declared().iter().map(|k| k.column).collect()
+        } else {
+            named
+        };
         let by_column = columns.iter().all(|column| !rights.on_column(&target, *column, Privileges::REFERENCES).is_empty());
         if by_column { Ok(()) } else { Err(denied(word(&target), &target.name)) }
     }
@@ -234,7 +238,7 @@ impl DdlRun<'_> {
         self.may_create_schemas()?;
         let Some(owner) = &create.owner else { return Ok(()) };
         let owner = self.role_oid(owner)?;
-        if self.rights().members.is_member_of(self.role, owner) {
+        if self.rights().members.can_set_role(self.role, owner) {
             return Ok(());
         }
         Err(refused(format!("must be member of role \"{}\"", self.role_name(owner))))
@@ -245,7 +249,7 @@ impl DdlRun<'_> {
             return Err(refused("permission denied to create database"));
         }
         match options.iter().find(|(option, _)| option == "owner") {
-            Some((_, owner)) if !self.rights().members.is_member_of(self.role, self.role_oid(owner)?) => {
+            Some((_, owner)) if !self.rights().members.can_set_role(self.role, self.role_oid(owner)?) => {
                 Err(refused(format!("must be member of role \"{owner}\"")))
             }
             _ => Ok(()),

@@ -38,7 +38,7 @@ impl DdlRun<'_> {
         let asked = privileges(&change.privileges, kind.all(), word_of(kind))?.unwrap_or(kind.all());
         let owners = if roles.is_empty() { vec![self.role] } else { self.role_oids(roles)? };
         for owner in &owners {
-            if !self.rights().members.is_member_of(self.role, *owner) {
+            if !self.rights().members.can_set_role(self.role, *owner) && !self.rights().members.has_privileges_of(self.role, *owner) {
                 return Err(refused(format!("must be member of role \"{}\"", self.role_name(*owner))));
             }
         }

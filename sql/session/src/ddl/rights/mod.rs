@@ -37,6 +37,7 @@ impl DdlRun<'_> {
         match statement {
             RightsStatement::Privileges(change, target) => self.change_privileges(change, target),
             RightsStatement::Roles(change) => self.change_members(change),
+            RightsStatement::RolesWith(change, options) => self.change_membership_options(change, *options),
             RightsStatement::Defaults { roles, schemas, kind, change } => self.change_defaults(roles, schemas, *kind, change).await,
             RightsStatement::Setting { of, name, value } => self.change_setting(of, name.as_deref(), value.as_ref()),
             RightsStatement::DatabaseLimit { name, limit } => self.limit_database(name, *limit),

@@ -1,14 +1,16 @@
 //! CREATE, ALTER, DROP and RENAME of roles; roles in roles.
 
 use crate::catalog::descriptor::*;
+use crate::catalog::options::{MembershipOptions, SQL_OF_18};
 use crate::catalog::store::Descriptor;
 use crate::ddl::{Constant, DdlRun};
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{RoleGrant, RoleOption};
+use crate::front::statement::{RoleGrant, RoleGrantOptions, RoleOption};
 use crate::functions::quote_literal;
 use crate::rights::acl::invalid_grant;
 use crate::rights::check::refused;
 use crate::rights::{Membership, predefined};
+use crate::types::release::Release;
 use crate::types::{DataType, NO_TYPMOD};
 
 use super::password::stored_password;
@@ -128,7 +130,13 @@ impl DdlRun<'_> {
                 RoleOption::CreateRole(on) => role.create_role = *on,
                 RoleOption::Login(on) => role.login = *on,
                 RoleOption::ConnectionLimit(limit) => role.connection_limit = *limit,
-                RoleOption::Inherit(on) => role.no_inherit = !on,
+                RoleOption::Inherit(on) => {
+                    // At release 18 the attribute is only the default for later grants.
+                    if Release::is_18() && role.no_inherit == *on && self.catalog().forms.allows(SQL_OF_18) {
+                        role.fix_inheritance();
+                    }
+                    role.no_inherit = !on;
+                }
                 RoleOption::Replication(on) => role.replication = *on,
                 RoleOption::BypassRls(on) => role.bypass_rls = *on,
                 RoleOption::ValidUntil(text) => role.valid_until = Some(self.moment(text)?),
@@ -245,6 +253,7 @@ impl DdlRun<'_> {
         let members: Vec<RoleDescriptor> = self.catalog().roles.values().filter(|r| is_member(r)).map(|r| r.as_ref().clone()).collect();
         for mut member in members {
             member.memberships.retain(|m| m.role != gone);
+            member.membership_options.remove(&gone);
             self.changes.put(Descriptor::Role(member));
         }
     }
@@ -268,7 +277,37 @@ impl DdlRun<'_> {
                     member.memberships[at].admin = false;
                 } else {
                     member.memberships.remove(at);
+                    member.membership_options.remove(&role.id);
                 }
+                self.changes.put(Descriptor::Role(member));
+            }
+        }
+        Ok(())
+    }
+
+    /// GRANT … WITH options, and REVOKE … OPTION FOR.
+    pub(super) fn change_membership_options(&mut self, change: &RoleGrant, options: RoleGrantOptions) -> Result<()> {
+        let notices = self.notices.len();
+        if change.grant {
+            self.add_members(&change.roles, &change.members, change.grantor.as_deref(), change.admin)?;
+            // Changing the options of an existing membership is not worth a notice.
+            self.notices.truncate(notices);
+        }
+        for name in &change.roles {
+            let role = self.find_role(name)?;
+            self.may_change_members(&role, self.role)?;
+            for member in &change.members {
+                let mut member = self.find_role(member)?;
+                let Some(membership) = member.memberships.iter_mut().find(|m| m.role == role.id) else {
+                    let message = format!("role \"{}\" is not a member of role \"{}\"", member.name, role.name);
+                    self.notices.push(("WARNING", SqlError::new(SqlState::WARNING, message)));
+                    continue;
+                };
+                membership.admin = options.admin.unwrap_or(membership.admin);
+                let stored = member.membership_options.entry(role.id).or_default();
+                stored.inherit = options.inherit.or(stored.inherit);
+                stored.no_set = options.set.map_or(stored.no_set, |set| !set);
+                member.membership_options.retain(|_, options| *options != MembershipOptions::default());
                 self.changes.put(Descriptor::Role(member));
             }
         }

@@ -12,6 +12,8 @@ pub struct Fields {
     text: String,
     /// Where each stands; `None` is NULL.
     places: Vec<Option<Range<usize>>>,
+    /// The numbers of the fields that are the DEFAULT marker.
+    pub defaults: Vec<usize>,
 }
 
 impl Fields {
@@ -29,6 +31,7 @@ impl Fields {
     pub fn read(&mut self, line: &str, options: &Options) -> Result<()> {
         self.text.clear();
         self.places.clear();
+        self.defaults.clear();
         match options.format {
             Format::Csv => self.read_csv(line, options),
             _ => self.read_text(line, options),
@@ -38,6 +41,12 @@ impl Fields {
     /// What was added to the text since `begin` is the next field.
     fn end_field(&mut self, begin: usize) {
         self.places.push(Some(begin..self.text.len()));
+    }
+
+    /// The next field is the DEFAULT marker.
+    fn end_default(&mut self) {
+        self.defaults.push(self.places.len());
+        self.places.push(None);
     }
 
     fn read_text(&mut self, line: &str, options: &Options) -> Result<()> {
@@ -55,6 +64,8 @@ impl Fields {
             let begin = self.text.len();
             if raw == options.null {
                 self.places.push(None);
+            } else if options.default.as_deref() == Some(raw) {
+                self.end_default();
             } else {
                 if escapes {
                     self.text.push_str(&unescaped(raw)?)
@@ -92,6 +103,8 @@ impl Fields {
             if !quoted && line[start..at] == options.null {
                 self.text.truncate(begin);
                 self.places.push(None);
+            } else if !quoted && options.default.as_deref() == Some(&line[start..at]) {
+                self.end_default();
             } else {
                 self.end_field(begin);
             }

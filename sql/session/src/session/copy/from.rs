@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use sqlparser::ast::{self, Spanned};
 
 use super::columns::Source;
-use super::input::{Input, Target};
+use super::input::{Input, Target, is_bad_value};
 use super::options::{Direction, Format, Options};
 use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor, RelationKind};
 use crate::catalog::partition;
@@ -132,7 +132,14 @@ impl Session {
             }
         }
         let checks = expressions.row_checks(relation)?;
-        let per_row: Vec<&Expr> = defaults.iter().map(|(_, default)| default).chain(filter).collect();
+        let mut marked = vec![];
+        for at in target.given.iter().filter(|_| input.has_default_marker()) {
+            marked.push((*at, expressions.column_default(relation, target.columns[*at].id)?));
+        }
+        // For each field of a domain, the expression that checks it.
+        let check_of = |(field, at): (usize, &usize)| Some((field, checks.generated.iter().find(|check| check.0 == *at)?.1.clone()));
+        let domains: Vec<(usize, Expr)> = target.given.iter().enumerate().filter(|_| input.ignores_errors()).filter_map(check_of).collect();
+        let per_row: Vec<&Expr> = defaults.iter().chain(&marked).map(|(_, default)| default).chain(filter).collect();
         // The same one for all rows.
         let mut row = vec![];
         let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
@@ -161,6 +168,14 @@ impl Session {
             writer.enter(&mut cx);
             let written = async {
                 while input.next(target, &mut row, io, last)? {
+                    if let Some(field) = outside_domain(&domains, &input, &row, &mut cx)? {
+                        input.skip(target, field)?;
+                        continue;
+                    }
+                    for field in input.default_fields() {
+                        let filled = fill_defaults(&mut row, &marked[*field..=*field], &mut cx).await;
+                        filled.map_err(|error| input.place(target, error))?;
+                    }
                     let written = write_row(&mut writer, &input, &mut row, &defaults, filter, &mut cx).await;
                     written.map_err(|error| input.place(target, error))?;
                     // The number of rows in the piece is not known. So each request for sequence numbers asks for twice as many as the one before.
@@ -171,6 +186,10 @@ impl Session {
             let written = written.await;
             sequence::give_back(&mut cx).await;
             writer.leave(&mut cx);
+            let summary = input.summary().filter(|_| last && written.is_ok());
+            for notice in std::mem::take(&mut input.notices).into_iter().chain(summary) {
+                sink.notice("NOTICE", &notice).await?;
+            }
             written?;
             if last {
                 let finished: BoxFuture<'_, Result<u64>> = Box::pin(writer.finish(&mut cx));
@@ -179,6 +198,30 @@ impl Session {
             state = cx.state;
         }
     }
+}
+
+/// The first field of the row that violates its domain.
+fn outside_domain(domains: &[(usize, Expr)], input: &Input, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<usize>> {
+    for (field, check) in domains.iter().filter(|(field, _)| !input.default_fields().contains(field)) {
+        match eval(check, row, &mut cx.eval()) {
+            Err(error) if is_bad_value(&error) => return Ok(Some(*field)),
+            other => other?,
+        };
+    }
+    Ok(None)
+}
+
+async fn fill_defaults(row: &mut [Datum], defaults: &[(usize, Expr)], cx: &mut ExecContext<'_>) -> Result<()> {
+    for (at, default) in defaults {
+        row[*at] = match default {
+            Expr::Const { value, .. } => value.clone(),
+            other => {
+                let value: BoxFuture<'_, Result<Datum>> = Box::pin(eval_suspending(other, &[], cx));
+                value.await?
+            }
+        };
+    }
+    Ok(())
 }
 
 /// Writes the row that was read last, unless the condition leaves it out.
@@ -190,15 +233,7 @@ async fn write_row(
     filter: Option<&Expr>,
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
-    for (at, default) in defaults {
-        row[*at] = match default {
-            Expr::Const { value, .. } => value.clone(),
-            other => {
-                let value: BoxFuture<'_, Result<Datum>> = Box::pin(eval_suspending(other, &[], cx));
-                value.await?
-            }
-        };
-    }
+    fill_defaults(row, defaults, cx).await?;
     if let Some(filter) = filter
         && !matches!(eval(filter, row, &mut cx.eval())?, Datum::Bool(true))
     {

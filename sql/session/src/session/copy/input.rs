@@ -3,7 +3,7 @@
 use super::binary::{self, Rows};
 use super::fields::Fields;
 use super::lines::{Found, Lines};
-use super::options::{Format, Header, Options};
+use super::options::{Format, Header, Options, Verbosity};
 use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor};
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
@@ -30,6 +30,18 @@ pub struct Target<'r> {
 pub struct Input {
     options: Options,
     source: Source,
+    skipped: u64,
+    /// Notices about skipped rows that have not been sent yet.
+    pub notices: Vec<SqlError>,
+}
+
+/// What reading a line has given.
+enum Read {
+    /// Nothing: more input is needed, or it has ended.
+    Nothing,
+    Row,
+    /// The field with this number is no value of its column's type.
+    Rejected(usize),
 }
 
 enum Source {
@@ -71,7 +83,7 @@ impl Input {
             Format::Binary => Source::Binary(Rows::new(target.given.len())),
             _ => Source::Text { lines: Lines::new(&options), fields: Fields::default(), header: options.header },
         };
-        Input { options, source }
+        Input { options, source, skipped: 0, notices: Vec::new() }
     }
 
     /// More of it.
@@ -103,12 +115,72 @@ impl Input {
 
     /// Reads the next row: all columns of the table, those that the file does not give as NULL. `false`: feed more, or, after `last`, the end.
     pub fn next(&mut self, target: &Target<'_>, row: &mut Vec<Datum>, io: Io<'_>, last: bool) -> Result<bool> {
-        let read = match &mut self.source {
-            Source::Text { lines, fields, header } => read_text(&self.options, lines, fields, header, target, row, io, last),
-            Source::Binary(rows) => read_binary(self.options.encoding, rows, target, row, last),
-        };
-        read.map_err(|error| self.place(target, error))
+        loop {
+            let read = match &mut self.source {
+                Source::Text { lines, fields, header } => read_text(&self.options, lines, fields, header, target, row, io, last),
+                Source::Binary(rows) => {
+                    read_binary(self.options.encoding, rows, target, row, last).map(|found| if found { Read::Row } else { Read::Nothing })
+                }
+            };
+            match read.map_err(|error| self.place(target, error))? {
+                Read::Nothing => return Ok(false),
+                Read::Row => return Ok(true),
+                Read::Rejected(field) => self.skip(target, field)?,
+            }
+        }
     }
+
+    /// Whether the file may give the DEFAULT marker for a column.
+    pub fn has_default_marker(&self) -> bool {
+        self.options.default.is_some()
+    }
+
+    /// Whether rows with bad values are skipped.
+    pub fn ignores_errors(&self) -> bool {
+        self.options.ignores_errors
+    }
+
+    /// The numbers of the fields of the last row that are the DEFAULT marker.
+    pub fn default_fields(&self) -> &[usize] {
+        match &self.source {
+            Source::Text { fields, .. } => &fields.defaults,
+            Source::Binary(_) => &[],
+        }
+    }
+
+    /// Counts the last row as skipped because of one of its fields.
+    pub fn skip(&mut self, target: &Target<'_>, field: usize) -> Result<()> {
+        let Source::Text { fields, .. } = &self.source else { return Ok(()) };
+        let value = fields.iter().nth(field).flatten().map_or_else(|| "null input".to_owned(), |text| format!("\"{}\"", shortened(text)));
+        let (table, line, column) = (&target.relation.name, self.number(), &target.columns[target.given[field]].name);
+        self.skipped += 1;
+        if self.options.verbosity == Verbosity::Verbose {
+            let message = format!("skipping row due to data type incompatibility at line {line} for column \"{column}\": {value}");
+            self.notices.push(placed(SqlError::new(SqlState::SUCCESS, message), format!("COPY {table}")));
+        }
+        let Some(limit) = self.options.reject_limit.filter(|limit| self.skipped > *limit) else { return Ok(()) };
+        let message = format!("skipped more than REJECT_LIMIT ({limit}) rows due to data type incompatibility");
+        let error = SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, message);
+        Err(placed(error, format!("COPY {table}, line {line}, column {column}: {value}")))
+    }
+
+    /// The notice with the number of skipped rows.
+    pub fn summary(&self) -> Option<SqlError> {
+        let rows = match self.skipped {
+            _ if self.options.verbosity == Verbosity::Silent => return None,
+            0 => return None,
+            1 => "1 row was".to_owned(),
+            many => format!("{many} rows were"),
+        };
+        Some(SqlError::new(SqlState::SUCCESS, format!("{rows} skipped due to data type incompatibility")))
+    }
+}
+
+/// Whether an error says that a text is no value of its type or domain, which ON_ERROR can ignore.
+pub fn is_bad_value(error: &SqlError) -> bool {
+    let code = error.code.as_str();
+    // Names of objects, as `regclass` reads them, and the syntax of `tsquery` and the like have class 42.
+    code.starts_with("22") || code.starts_with("23") || code.starts_with("42") && error.code != SqlState::INSUFFICIENT_PRIVILEGE
 }
 
 #[allow(clippy::too_many_arguments)]
@@ -121,12 +193,12 @@ fn read_text(
     row: &mut Vec<Datum>,
     io: Io<'_>,
     last: bool,
-) -> Result<bool> {
+) -> Result<Read> {
     loop {
         match lines.next(last)? {
-            Found::Nothing => return Ok(false),
+            Found::Nothing => return Ok(Read::Nothing),
             // A file without a line has no names either.
-            Found::End if *header != Header::Match => return Ok(false),
+            Found::End if *header != Header::Match => return Ok(Read::Nothing),
             _ => {}
         }
         let line = lines.text().unwrap_or_default();
@@ -140,8 +212,7 @@ fn read_text(
             Header::None => {}
         }
         target.read_fields(fields, line, options)?;
-        target.fill(row, fields, lines.number, &options.null, io)?;
-        return Ok(true);
+        return target.fill(row, fields, lines.number, options, io);
     }
 }
 
@@ -195,31 +266,48 @@ impl Target<'_> {
     }
 
     /// The row that these fields are.
-    fn fill(&self, row: &mut Vec<Datum>, fields: &Fields, number: u64, null: &str, io: Io<'_>) -> Result<()> {
+    fn fill(&self, row: &mut Vec<Datum>, fields: &Fields, number: u64, options: &Options, io: Io<'_>) -> Result<Read> {
+        let null = options.null.as_str();
         row.clear();
         row.resize(self.columns.len(), Datum::Null);
         if self.given.is_empty() {
-            return Ok(());
+            return Ok(Read::Row);
         }
         if fields.len() > self.given.len() {
             return Err(bad("extra data after last expected column".into()));
         }
-        let mut fields = fields.iter();
+        let (defaults, mut fields) = (&fields.defaults, fields.iter());
         for (at, place) in self.given.iter().enumerate() {
             let column = &self.columns[*place];
             let Some(field) = fields.next() else {
                 return Err(bad(format!("missing data for column \"{}\"", column.name)));
             };
             let field = match field {
+                None if defaults.contains(&at) => {
+                    must_have_default(column)?;
+                    None
+                }
                 None if self.never_null[at] => Some(null),
                 Some(text) if self.null_in_quotes[at] && text == null => None,
                 other => other,
             };
             let Some(text) = field else { continue };
-            row[*place] = parse_text(column.ty, column.typmod, text, io).map_err(|error| {
-                placed(error, format!("COPY {}, line {number}, column {}: \"{}\"", self.relation.name, column.name, shortened(text)))
-            })?;
+            row[*place] = match parse_text(column.ty, column.typmod, text, io) {
+                Ok(value) => value,
+                Err(error) if options.ignores_errors && is_bad_value(&error) => return Ok(Read::Rejected(at)),
+                Err(error) => {
+                    let place = format!("COPY {}, line {number}, column {}: \"{}\"", self.relation.name, column.name, shortened(text));
+                    return Err(placed(error, place));
+                }
+            };
         }
-        Ok(())
+        Ok(Read::Row)
     }
+}
+
+fn must_have_default(column: &ColumnDescriptor) -> Result<()> {
+    if column.default.is_some() || column.identity.is_some() || column.ty.is_domain() {
+        return Ok(());
+    }
+    Err(bad("unexpected default marker in COPY data".into()).detail(format!("Column \"{}\" has no default value.", column.name)))
 }

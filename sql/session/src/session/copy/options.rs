@@ -3,6 +3,7 @@
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{CopyOption, CopyValue};
+use crate::types::release::Release;
 
 /// What a file looks like.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,6 +47,18 @@ pub enum Direction {
     Out,
 }
 
+/// Which notices tell of skipped rows (LOG_VERBOSITY).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Verbosity {
+    /// None.
+    Silent,
+    /// One at the end, with their number.
+    #[default]
+    Summary,
+    /// Also one for each row.
+    Verbose,
+}
+
 /// Options with their defaults filled in and checked.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -71,6 +84,14 @@ pub struct Options {
     pub force_not_null: Option<Columns>,
     /// FORCE_NULL
     pub force_null: Option<Columns>,
+    /// DEFAULT: how a field that takes its column's default is written.
+    pub default: Option<String>,
+    /// `ON_ERROR ignore`: a row is skipped if a field is no value of its type.
+    pub ignores_errors: bool,
+    /// REJECT_LIMIT: how many rows may be skipped.
+    pub reject_limit: Option<u64>,
+    /// LOG_VERBOSITY
+    pub verbosity: Verbosity,
 }
 
 /// Options as given.
@@ -87,6 +108,10 @@ struct Given {
     force_not_null: Option<Columns>,
     force_null: Option<Columns>,
     encoding: Option<Encoding>,
+    default: Option<String>,
+    ignores_errors: Option<bool>,
+    reject_limit: Option<u64>,
+    verbosity: Option<Verbosity>,
 }
 
 fn unsupported(message: impl Into<String>) -> SqlError {
@@ -173,7 +198,7 @@ fn format(option: &CopyOption) -> Result<Format> {
 fn columns(option: &CopyOption) -> Result<Columns> {
     match &option.value {
         CopyValue::List(names) => Ok(Columns::Named(names.clone())),
-        CopyValue::All if option.name == "force_quote" => Ok(Columns::All),
+        CopyValue::All => Ok(Columns::All),
         _ => Err(at(option, invalid(format!("argument to option \"{}\" must be a list of column names", option.name)))),
     }
 }
@@ -181,6 +206,38 @@ fn columns(option: &CopyOption) -> Result<Columns> {
 fn encoding(option: &CopyOption) -> Result<Encoding> {
     let named = Encoding::named(&text(option)?);
     named.ok_or_else(|| at(option, invalid(format!("argument to option \"{}\" must be a valid encoding name", option.name))))
+}
+
+fn on_error(option: &CopyOption, direction: Direction) -> Result<bool> {
+    let value = text(option)?;
+    if direction == Direction::Out {
+        return Err(at(option, invalid("COPY ON_ERROR cannot be used with COPY TO")));
+    }
+    match value.to_ascii_lowercase().as_str() {
+        "stop" => Ok(false),
+        "ignore" => Ok(true),
+        _ => Err(at(option, invalid(format!("COPY ON_ERROR \"{value}\" not recognized")))),
+    }
+}
+
+fn reject_limit(option: &CopyOption) -> Result<u64> {
+    let limit: i64 = match &option.value {
+        CopyValue::Text(text) | CopyValue::Number(text) => text.trim().parse().map_err(|_| {
+            SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type bigint: \"{text}\""))
+        })?,
+        _ => return Err(syntax(format!("{} requires a numeric value", option.name))),
+    };
+    u64::try_from(limit).ok().filter(|limit| *limit > 0).ok_or_else(|| invalid(format!("REJECT_LIMIT ({limit}) must be greater than zero")))
+}
+
+fn verbosity(option: &CopyOption) -> Result<Verbosity> {
+    let value = text(option)?;
+    match value.to_ascii_lowercase().as_str() {
+        "silent" => Ok(Verbosity::Silent),
+        "default" => Ok(Verbosity::Summary),
+        "verbose" => Ok(Verbosity::Verbose),
+        _ => Err(at(option, invalid(format!("COPY LOG_VERBOSITY \"{value}\" not recognized")))),
+    }
 }
 
 fn given(options: &[CopyOption], direction: Direction) -> Result<Given> {
@@ -198,6 +255,10 @@ fn given(options: &[CopyOption], direction: Direction) -> Result<Given> {
             "force_not_null" => once(&mut all.force_not_null, option, columns)?,
             "force_null" => once(&mut all.force_null, option, columns)?,
             "encoding" => once(&mut all.encoding, option, encoding)?,
+            "default" => once(&mut all.default, option, text)?,
+            "on_error" => once(&mut all.ignores_errors, option, |option| on_error(option, direction))?,
+            "reject_limit" => once(&mut all.reject_limit, option, reject_limit)?,
+            "log_verbosity" => once(&mut all.verbosity, option, verbosity)?,
             name => return Err(at(option, syntax(format!("option \"{name}\" not recognized")))),
         }
     }
@@ -236,6 +297,9 @@ impl Options {
         if binary && given.null.is_some() {
             return Err(syntax("cannot specify NULL in BINARY mode"));
         }
+        if binary && given.default.is_some() {
+            return Err(syntax("cannot specify DEFAULT in BINARY mode"));
+        }
         let null = given.null.clone().unwrap_or_else(|| if csv { String::new() } else { "\\N".into() });
         let delimiter = delimiter(given.delimiter.as_deref(), &null, csv)?;
         let header = given.header.unwrap_or_default();
@@ -245,10 +309,27 @@ impl Options {
         let (quote, escape) = quotes(&given, delimiter, csv)?;
         check_forced(&given, direction, csv)?;
         if null.as_bytes().contains(&delimiter) {
-            return Err(unsupported("COPY delimiter must not appear in the NULL specification"));
+            return Err(match Release::is_18() {
+                true => invalid("COPY delimiter character must not appear in the NULL specification"),
+                false => unsupported("COPY delimiter must not appear in the NULL specification"),
+            });
         }
         if csv && null.as_bytes().contains(&quote) {
-            return Err(unsupported("CSV quote character must not appear in the NULL specification"));
+            let message = "CSV quote character must not appear in the NULL specification";
+            return Err(if Release::is_18() { invalid(message) } else { unsupported(message) });
+        }
+        if Release::is_18() && given.freeze == Some(true) && direction == Direction::Out {
+            return Err(invalid("COPY FREEZE cannot be used with COPY TO"));
+        }
+        if let Some(default) = &given.default {
+            check_default(default, &null, delimiter, csv.then_some(quote), direction)?;
+        }
+        let ignores_errors = given.ignores_errors.unwrap_or(false);
+        if binary && ignores_errors {
+            return Err(syntax("only ON_ERROR STOP is allowed in BINARY mode"));
+        }
+        if given.reject_limit.is_some() && !ignores_errors {
+            return Err(invalid("COPY REJECT_LIMIT requires ON_ERROR to be set to IGNORE"));
         }
         Ok(Options {
             format,
@@ -262,6 +343,10 @@ impl Options {
             force_quote: given.force_quote,
             force_not_null: given.force_not_null,
             force_null: given.force_null,
+            default: given.default,
+            ignores_errors,
+            reject_limit: given.reject_limit,
+            verbosity: given.verbosity.unwrap_or_default(),
         })
     }
 
@@ -288,14 +373,14 @@ fn delimiter(given: Option<&str>, null: &str, csv: bool) -> Result<u8> {
 
 fn quotes(given: &Given, delimiter: u8, csv: bool) -> Result<(u8, u8)> {
     if !csv && given.quote.is_some() {
-        return Err(unsupported("COPY quote available only in CSV mode"));
+        return Err(needs_csv("quote"));
     }
     let quote = one_byte("quote", given.quote.as_deref().unwrap_or("\""))?;
     if csv && delimiter == quote {
         return Err(invalid("COPY delimiter and quote must be different"));
     }
     if !csv && given.escape.is_some() {
-        return Err(unsupported("COPY escape available only in CSV mode"));
+        return Err(needs_csv("escape"));
     }
     let escape = given.escape.as_deref().map_or(Ok(quote), |escape| one_byte("escape", escape))?;
     Ok((quote, escape))
@@ -309,11 +394,40 @@ fn check_forced(given: &Given, direction: Direction, csv: bool) -> Result<()> {
     ];
     for (columns, what, side, using) in forced {
         if columns.is_some() && !csv {
-            return Err(unsupported(format!("COPY {what} available only in CSV mode")));
+            return Err(needs_csv(what));
         }
         if columns.is_some() && side != direction {
-            return Err(unsupported(format!("COPY {what} only available using {using}")));
+            let name = what.to_ascii_uppercase().replace(' ', "_");
+            return Err(match (Release::is_18(), direction) {
+                (false, _) => unsupported(format!("COPY {what} only available using {using}")),
+                (true, Direction::In) => unsupported(format!("COPY {name} cannot be used with COPY FROM")),
+                (true, Direction::Out) => invalid(format!("COPY {name} cannot be used with COPY TO")),
+            });
         }
     }
     Ok(())
+}
+
+fn needs_csv(option: &str) -> SqlError {
+    match Release::is_18() {
+        true => unsupported(format!("COPY {} requires CSV mode", option.to_ascii_uppercase().replace(' ', "_"))),
+        false => unsupported(format!("COPY {option} available only in CSV mode")),
+    }
+}
+
+/// `quote`: that of a CSV.
+fn check_default(default: &str, null: &str, delimiter: u8, quote: Option<u8>, direction: Direction) -> Result<()> {
+    if default.contains(['\r', '\n']) {
+        Err(invalid("COPY default representation cannot use newline or carriage return"))
+    } else if direction == Direction::Out {
+        Err(unsupported("COPY DEFAULT cannot be used with COPY TO"))
+    } else if default.as_bytes().contains(&delimiter) {
+        Err(unsupported("COPY delimiter character must not appear in the DEFAULT specification"))
+    } else if quote.is_some_and(|quote| default.as_bytes().contains(&quote)) {
+        Err(unsupported("CSV quote character must not appear in the DEFAULT specification"))
+    } else if default == null {
+        Err(unsupported("NULL specification and DEFAULT specification cannot be the same"))
+    } else {
+        Ok(())
+    }
 }

@@ -158,6 +158,10 @@ fn check_source(relation: &RelationDescriptor, shown: &RelationDescriptor) -> Re
         return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot copy from partitioned table \"{name}\""))
             .hint("Try the COPY (SELECT ...) TO variant."));
     }
+    if relation.materialized.as_ref().is_some_and(|view| !view.populated) {
+        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot copy from unpopulated materialized view \"{name}\""))
+            .hint("Use the REFRESH MATERIALIZED VIEW command."));
+    }
     match relation.kind {
         RelationKind::View(_) if relation.partition.is_some() => Ok(()),
         RelationKind::Table(_) => Ok(()),

@@ -105,7 +105,7 @@ impl Settings {
                 Some("none") => None,
                 Some(value) => {
                     let role = role(value)?;
-                    if !members.is_member_of(next.session.id, role.id) {
+                    if !members.can_set_role(next.session.id, role.id) {
                         return Err(refused(format!("permission denied to set role \"{value}\"")));
                     }
                     Some(role)

@@ -4,9 +4,9 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Token;
 
 use super::advice::{self, cluster_on, of_index_column, replica_identity, reset_of_column, without_cluster};
-use super::column::{column, generation_time, identity_options, is_constraint, table_constraint};
+use super::column::{column, enforcement, generation_time, identity_options, is_constraint, table_constraint};
 use super::partition::bound;
-use super::parts::{cascade, in_element, parameter_names, parameters};
+use super::parts::{cascade, in_element, parameter_names, parameters, parenthesised_expr};
 use super::region::{configure, locality};
 use super::sequence::{sequence_option, sequence_options};
 use super::unsupported;
@@ -266,7 +266,27 @@ fn alter(r: &mut Reader<'_>) -> Result<AlterAction> {
 
 fn alter_constraint(r: &mut Reader<'_>) -> Result<AlterAction> {
     let name = r.name()?;
-    let (deferrable, initially_deferred) = deferrability(r)?;
+    let (mut timing, mut enforced, mut inherit) = (None, None, None);
+    loop {
+        let start = r.at;
+        if let Some(said) = enforcement(r) {
+            if enforced.replace(said) == Some(!said) {
+                return Err(r.source.at(SqlError::new(SqlState::SYNTAX_ERROR, "conflicting constraint properties"), r.tokens[start].span));
+            }
+        } else if r.accept(&["inherit"]) || r.accept(&["no", "inherit"]) {
+            inherit = Some(r.at == start + 1);
+        } else {
+            let said = deferrability(r)?;
+            if r.at == start {
+                break;
+            }
+            timing = Some(said);
+        }
+    }
+    if enforced.is_some() || inherit.is_some() {
+        return Ok(AlterAction::AlterConstraintOptions { name, timing, enforced, inherit });
+    }
+    let (deferrable, initially_deferred) = timing.unwrap_or_default();
     Ok(AlterAction::AlterConstraint { name, deferrable, initially_deferred })
 }
 
@@ -348,7 +368,10 @@ fn set_of_column(r: &mut Reader<'_>) -> Result<ColumnChange> {
         return new_type(r);
     }
     if r.accept(&["statistics"]) {
-        return Ok(ColumnChange::Statistics(r.integer()?));
+        return Ok(ColumnChange::Statistics(if r.accept(&["default"]) { -1 } else { r.integer()? }));
+    }
+    if r.accept(&["expression", "as"]) {
+        return parenthesised_expr(r).map(ColumnChange::SetExpression);
     }
     if let Some(advice) = advice::of_column(r)? {
         return Ok(ColumnChange::Harmless(advice));

@@ -11,6 +11,17 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::*;
 use crate::front::tokens::Reader;
 
+/// What [`Rule::ForeignWith`] says beyond a plain foreign key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ForeignClauses {
+    /// PERIOD stands before the last referencing column.
+    pub period: bool,
+    /// PERIOD stands before the last referenced column.
+    pub referenced_period: bool,
+    /// NOT ENFORCED
+    pub not_enforced: bool,
+}
+
 /// A column: name, type, and what follows.
 pub(super) fn column(r: &mut Reader<'_>) -> Result<ColumnDefinition> {
     let name = r.name()?;
@@ -33,17 +44,74 @@ fn column_rest(r: &mut Reader<'_>, name: String, ty: ast::DataType) -> Result<Co
 
 /// What follows a column's type.
 pub(super) fn properties(r: &mut Reader<'_>, column: &mut ColumnDefinition) -> Result<()> {
+    let mut said_enforced = false;
     while !r.done() && !matches!(r.peek(), Some(Token::Comma | Token::RParen)) {
+        let start = r.at;
+        if let Some(enforced) = enforcement(r) {
+            let last = match column.properties.last_mut() {
+                Some(ColumnProperty::Constraint(constraint)) => Some(&mut constraint.rule),
+                _ => None,
+            };
+            let message = if std::mem::replace(&mut said_enforced, true) {
+                "multiple ENFORCED/NOT ENFORCED clauses not allowed".to_owned()
+            } else if last.is_some_and(|rule| enforce(rule, enforced)) {
+                continue;
+            } else {
+                format!("misplaced {}ENFORCED clause", if enforced { "" } else { "NOT " })
+            };
+            return Err(r.source.at(SqlError::new(SqlState::SYNTAX_ERROR, message), r.tokens[start].span));
+        }
         if r.accept(&["collate"]) {
             column.collation = Some(r.object_name()?);
         } else if matches!(r.word(), Some("storage" | "compression")) {
             column.properties.extend(advice::of_column(r)?.map(ColumnProperty::Harmless));
         } else if !privacy_of_last(r, &mut column.properties) && !timing_of_last(r, &mut column.properties)? {
-            let property = property(r, &column.name)?;
+            let name = if r.accept(&["constraint"]) { Some(r.name()?) } else { None };
+            let property = property(r, name.clone(), &column.name)?;
+            let no_inherit = matches!(property, ColumnProperty::NotNull) && r.accept(&["no", "inherit"]);
+            if matches!(property, ColumnProperty::NotNull) && (name.is_some() || no_inherit) {
+                let rule = Rule::NotNull { column: column.name.clone(), is_table_constraint: false };
+                column.properties.push(ColumnProperty::Constraint(ConstraintDefinition { no_inherit, ..constraint(name, rule) }));
+            }
             column.properties.push(property);
+            said_enforced = false;
         }
     }
     Ok(())
+}
+
+/// `[NOT] ENFORCED`, if that comes next.
+pub(super) fn enforcement(r: &mut Reader<'_>) -> Option<bool> {
+    if r.accept(&["enforced"]) { Some(true) } else { r.accept(&["not", "enforced"]).then_some(false) }
+}
+
+/// Applies `[NOT] ENFORCED` to a rule. `false`: it is neither a check nor a foreign key.
+fn enforce(rule: &mut Rule, enforced: bool) -> bool {
+    match rule {
+        Rule::Check(expr) if !enforced => *rule = Rule::UnenforcedCheck(expr.clone()),
+        Rule::Foreign(key) if !enforced => {
+            *rule = Rule::ForeignWith(key.clone(), ForeignClauses { not_enforced: true, ..Default::default() })
+        }
+        Rule::ForeignWith(_, clauses) => clauses.not_enforced = !enforced,
+        Rule::Check(_) | Rule::UnenforcedCheck(_) | Rule::Foreign(_) => {}
+        _ => return false,
+    }
+    true
+}
+
+/// `(a, b WITHOUT OVERLAPS)` if `of_key`, else `(a, PERIOD b)`: the names, and whether the last one is so marked.
+fn columns_with_period(r: &mut Reader<'_>, of_key: bool) -> Result<(Vec<String>, bool)> {
+    r.expect_token(&Token::LParen)?;
+    let mut names = vec![];
+    loop {
+        let is_before_name = matches!(r.tokens.get(r.at + 1).map(|next| &next.token), Some(Token::Word(_)));
+        let period = !of_key && !names.is_empty() && is_before_name && r.accept(&["period"]);
+        names.push(r.name()?);
+        let is_marked = period || of_key && r.accept(&["without", "overlaps"]);
+        if is_marked || !r.accept_token(&Token::Comma) {
+            return r.expect_token(&Token::RParen).map(|()| (names, is_marked));
+        }
+    }
 }
 
 /// `NO INHERIT` belongs to the check before it.
@@ -55,7 +123,7 @@ fn privacy_of_last(r: &mut Reader<'_>, properties: &mut [ColumnProperty]) -> boo
 }
 
 fn privacy(r: &mut Reader<'_>, constraint: &mut ConstraintDefinition) -> bool {
-    let said = matches!(constraint.rule, Rule::Check(_)) && r.accept(&["no", "inherit"]);
+    let said = matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_) | Rule::NotNull { .. }) && r.accept(&["no", "inherit"]);
     constraint.no_inherit |= said;
     said
 }
@@ -99,8 +167,7 @@ fn timing(r: &mut Reader<'_>, constraint: &mut ConstraintDefinition) -> Result<b
     Ok(true)
 }
 
-fn property(r: &mut Reader<'_>, column: &str) -> Result<ColumnProperty> {
-    let name = if r.accept(&["constraint"]) { Some(r.name()?) } else { None };
+fn property(r: &mut Reader<'_>, name: Option<String>, column: &str) -> Result<ColumnProperty> {
     if r.accept(&["not", "null"]) {
         return Ok(ColumnProperty::NotNull);
     }
@@ -122,7 +189,7 @@ fn property(r: &mut Reader<'_>, column: &str) -> Result<ColumnProperty> {
     } else if r.accept(&["check"]) {
         Rule::Check(parenthesised_expr(r)?)
     } else if r.accept(&["references"]) {
-        references(r, own())?
+        references(r, (own(), false))?
     } else {
         return r.error();
     };
@@ -145,8 +212,11 @@ fn generated(r: &mut Reader<'_>) -> Result<ColumnProperty> {
         let error = SqlError::new(SqlState::SYNTAX_ERROR, "for a generated column, GENERATED ALWAYS must be specified");
         return Err(r.source.at(error, r.tokens[r.at - 1].span));
     }
-    r.expect(&["stored"])?;
-    Ok(ColumnProperty::Generated(expr))
+    if r.accept(&["stored"]) {
+        return Ok(ColumnProperty::Generated(expr));
+    }
+    r.accept(&["virtual"]);
+    Ok(ColumnProperty::Virtual(expr))
 }
 
 /// `ALWAYS` or `BY DEFAULT`
@@ -187,9 +257,9 @@ fn key_parameters(r: &mut Reader<'_>, mut key: KeyDefinition) -> Result<Rule> {
 }
 
 /// What follows REFERENCES.
-fn references(r: &mut Reader<'_>, columns: Vec<String>) -> Result<Rule> {
+fn references(r: &mut Reader<'_>, (columns, period): (Vec<String>, bool)) -> Result<Rule> {
     let target = r.object_name()?;
-    let referenced = if r.peek() == Some(&Token::LParen) { name_list(r)? } else { vec![] };
+    let (referenced, referenced_period) = if r.peek() == Some(&Token::LParen) { columns_with_period(r, false)? } else { (vec![], false) };
     let mut match_full = false;
     if r.accept(&["match"]) {
         if r.word() == Some("partial") {
@@ -217,7 +287,9 @@ fn references(r: &mut Reader<'_>, columns: Vec<String>) -> Result<Rule> {
             on_update = action;
         }
     }
-    Ok(Rule::Foreign(ForeignDefinition { columns, target, referenced, match_full, on_delete, set_on_delete, on_update }))
+    let key = ForeignDefinition { columns, target, referenced, match_full, on_delete, set_on_delete, on_update };
+    let clauses = ForeignClauses { period, referenced_period, not_enforced: false };
+    Ok(if clauses == ForeignClauses::default() { Rule::Foreign(key) } else { Rule::ForeignWith(key, clauses) })
 }
 
 /// What happens, and to which columns if not to all.
@@ -241,6 +313,7 @@ pub(super) fn is_constraint(r: &Reader<'_>) -> bool {
     let parenthesis = |n: usize| r.tokens.get(r.at + n).is_some_and(|t| t.token == Token::LParen);
     match r.word() {
         Some("constraint" | "foreign" | "primary" | "unique" | "check") => true,
+        Some("not") => r.word_at(1) == Some("null"),
         // `exclude` may be a column's name.
         Some("exclude") => parenthesis(1) || r.word_at(1) == Some("using"),
         _ => false,
@@ -256,13 +329,18 @@ pub(super) fn table_constraint(r: &mut Reader<'_>) -> Result<ConstraintDefinitio
             Rule::UsingIndex { primary, index: r.name()? }
         } else {
             let nulls_not_distinct = !primary && nulls_not_distinct(r);
-            let columns = name_list(r)?;
-            key_parameters(r, KeyDefinition { primary, nulls_not_distinct, columns, ..KeyDefinition::default() })?
+            let (columns, without_overlaps) = columns_with_period(r, true)?;
+            match key_parameters(r, KeyDefinition { primary, nulls_not_distinct, columns, ..KeyDefinition::default() })? {
+                Rule::Key(key) if without_overlaps => Rule::TemporalKey(key),
+                plain => plain,
+            }
         }
+    } else if r.accept(&["not", "null"]) {
+        Rule::NotNull { column: r.name()?, is_table_constraint: true }
     } else if r.accept(&["check"]) {
         Rule::Check(parenthesised_expr(r)?)
     } else if r.accept(&["foreign", "key"]) {
-        let columns = name_list(r)?;
+        let columns = columns_with_period(r, false)?;
         r.expect(&["references"])?;
         references(r, columns)?
     } else if r.accept(&["exclude"]) {
@@ -274,6 +352,17 @@ pub(super) fn table_constraint(r: &mut Reader<'_>) -> Result<ConstraintDefinitio
     loop {
         if r.accept(&["not", "valid"]) {
             constraint.not_valid = true;
+        } else if let Some(enforced) = enforcement(r) {
+            if !enforce(&mut constraint.rule, enforced) {
+                let kind = match &constraint.rule {
+                    Rule::NotNull { .. } => "NOT NULL",
+                    Rule::Exclude(_) => "EXCLUDE",
+                    _ if primary => "PRIMARY KEY",
+                    _ => "UNIQUE",
+                };
+                let message = format!("{kind} constraints cannot be marked {}ENFORCED", if enforced { "" } else { "NOT " });
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+            }
         } else if !privacy(r, &mut constraint) && !timing(r, &mut constraint)? {
             return Ok(constraint);
         }

@@ -6,8 +6,11 @@ use sqlparser::ast;
 pub use super::absent::{AbsentForm, AbsentKind, AbsentObject, DropAbsent};
 pub use super::advice::{Advice, Identifying, Kept};
 pub use super::collation::{CollationAction, CollationStatement};
+pub use super::column::ForeignClauses;
 pub use super::region::{LocalityClause, RegionChange, RegionStatement, RegionsShown, ZoneChange, ZoneTarget};
-pub use super::rights::{GrantTarget, PolicyDefinition, PrivilegeChange, RightsStatement, RoleGrant, SettingOf, SettingValue};
+pub use super::rights::{
+    GrantTarget, PolicyDefinition, PrivilegeChange, RightsStatement, RoleGrant, RoleGrantOptions, SettingOf, SettingValue,
+};
 pub use super::routine::{
     AggregateOption, CreateRoutine, ParameterDefinition, ParameterType, RoutineAction, RoutineBody, RoutineName, RoutineOption,
     RoutineStatement, RoutineWord,
@@ -361,6 +364,8 @@ pub enum ColumnProperty {
     },
     /// `GENERATED ALWAYS AS (…) STORED`
     Generated(Box<ast::Expr>),
+    /// `GENERATED ALWAYS AS (…) [VIRTUAL]`
+    Virtual(Box<ast::Expr>),
     /// A constraint of this column.
     Constraint(ConstraintDefinition),
     /// STORAGE and COMPRESSION.
@@ -402,6 +407,19 @@ pub enum Rule {
     Foreign(ForeignDefinition),
     /// EXCLUDE.
     Exclude(Box<ExclusionDefinition>),
+    /// `NOT NULL column`, or a column's NOT NULL with a name or with NO INHERIT.
+    NotNull {
+        /// The column.
+        column: String,
+        /// It stands by itself, and not behind the column.
+        is_table_constraint: bool,
+    },
+    /// A key whose last column has WITHOUT OVERLAPS.
+    TemporalKey(KeyDefinition),
+    /// `CHECK (…) NOT ENFORCED`
+    UnenforcedCheck(Box<ast::Expr>),
+    /// A foreign key with PERIOD or NOT ENFORCED.
+    ForeignWith(ForeignDefinition, ForeignClauses),
 }
 
 /// PRIMARY KEY or UNIQUE.
@@ -770,6 +788,17 @@ pub enum AlterAction {
     },
     /// VALIDATE CONSTRAINT.
     ValidateConstraint(String),
+    /// ALTER CONSTRAINT with `[NOT] ENFORCED` or `[NO] INHERIT`.
+    AlterConstraintOptions {
+        /// Its name.
+        name: String,
+        /// DEFERRABLE and INITIALLY DEFERRED, if the statement says anything about them.
+        timing: Option<(bool, bool)>,
+        /// `[NOT] ENFORCED`
+        enforced: Option<bool>,
+        /// `[NO] INHERIT`
+        inherit: Option<bool>,
+    },
     /// INHERIT.
     Inherit(ast::ObjectName),
     /// NO INHERIT.
@@ -873,6 +902,8 @@ pub enum ColumnChange {
         /// IF EXISTS.
         if_exists: bool,
     },
+    /// `SET EXPRESSION AS (…)`
+    SetExpression(Box<ast::Expr>),
     /// DROP EXPRESSION.
     DropExpression {
         /// IF EXISTS.

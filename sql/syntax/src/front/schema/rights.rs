@@ -18,6 +18,8 @@ pub enum RightsStatement {
     Privileges(PrivilegeChange, GrantTarget),
     /// GRANT or REVOKE of roles.
     Roles(RoleGrant),
+    /// The same with options other than `WITH ADMIN OPTION` and `ADMIN OPTION FOR`.
+    RolesWith(RoleGrant, RoleGrantOptions),
     /// ALTER DEFAULT PRIVILEGES.
     Defaults {
         /// FOR ROLE
@@ -117,6 +119,47 @@ pub struct RoleGrant {
     pub group: bool,
 }
 
+/// `WITH ADMIN | INHERIT | SET …`. `REVOKE … OPTION FOR` sets its option to false.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RoleGrantOptions {
+    /// ADMIN
+    pub admin: Option<bool>,
+    /// INHERIT
+    pub inherit: Option<bool>,
+    /// SET
+    pub set: Option<bool>,
+}
+
+impl RoleGrantOptions {
+    /// Reads the name of an option, and returns its place.
+    fn named(&mut self, r: &mut Reader<'_>) -> Result<&mut Option<bool>> {
+        match r.name()?.as_str() {
+            "admin" => Ok(&mut self.admin),
+            "inherit" => Ok(&mut self.inherit),
+            "set" => Ok(&mut self.set),
+            other => {
+                let error = SqlError::new(SqlState::SYNTAX_ERROR, format!("unrecognized role option \"{other}\""));
+                Err(r.source.at(error, r.tokens[r.at - 1].span))
+            }
+        }
+    }
+
+    /// Reads the list after WITH.
+    fn read(&mut self, r: &mut Reader<'_>) -> Result<()> {
+        loop {
+            let option = self.named(r)?;
+            let value = r.accept(&["option"]) || r.accept(&["true"]);
+            if !value {
+                r.expect(&["false"])?;
+            }
+            *option = Some(value);
+            if !r.accept_token(&Token::Comma) {
+                return Ok(());
+            }
+        }
+    }
+}
+
 /// What privileges are on.
 #[derive(Clone, Debug)]
 pub enum GrantTarget {
@@ -205,7 +248,7 @@ impl RightsStatement {
                 }
             }
             RightsStatement::Roles(RoleGrant { group: true, .. }) => "ALTER ROLE",
-            RightsStatement::Roles(change) => {
+            RightsStatement::Roles(change) | RightsStatement::RolesWith(change, _) => {
                 if change.grant {
                     "GRANT ROLE"
                 } else {
@@ -291,8 +334,13 @@ pub(super) fn grant(r: &mut Reader<'_>) -> Result<Ddl> {
     }
     let option = !grant && r.accept(&["grant", "option", "for"]);
     let admin = !grant && !option && r.accept(&["admin", "option", "for"]);
+    let mut options = RoleGrantOptions::default();
+    if !grant && !option && !admin && r.word_at(1) == Some("option") && r.word_at(2) == Some("for") {
+        *options.named(r)? = Some(false);
+        r.at += 2;
+    }
     let said = privileges(r)?;
-    if !admin && r.accept(&["on"]) {
+    if !admin && options == RoleGrantOptions::default() && r.accept(&["on"]) {
         let target = target(r)?;
         let change = rest_of_change(r, grant, option, said)?;
         return Ok(rights(RightsStatement::Privileges(change, target)));
@@ -305,13 +353,21 @@ pub(super) fn grant(r: &mut Reader<'_>) -> Result<Ddl> {
     }
     r.expect(&[if grant { "to" } else { "from" }])?;
     let members = roles(r)?;
-    let admin = admin || grant && r.accept(&["with", "admin", "option"]);
+    if grant && r.accept(&["with"]) {
+        options.read(r)?;
+    }
+    let admin = admin || options.admin.take_if(|admin| *admin).is_some();
     let grantor = granted_by(r)?;
     if !grant {
         cascade(r);
     }
     let roles = said.into_iter().map(|(name, _)| name).collect();
-    Ok(rights(RightsStatement::Roles(RoleGrant { grant, admin, roles, members, grantor, group: false })))
+    let change = RoleGrant { grant, admin, roles, members, grantor, group: false };
+    Ok(rights(if options == RoleGrantOptions::default() {
+        RightsStatement::Roles(change)
+    } else {
+        RightsStatement::RolesWith(change, options)
+    }))
 }
 
 /// What follows the objects.

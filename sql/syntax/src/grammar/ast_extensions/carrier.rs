@@ -18,20 +18,21 @@
 //! | `ArbiterKey` | the element; with a class, under COLLATE with the tag before the name of the class |
 //! | `Sample` | the quantity is the call; a seed that is not a constant is the call's FILTER * |
 //! | `MergeOverriding` | the insert's predicate |
+//! | `ReturningAliases` | the first item of the list, so a comma follows it * |
 
 use std::borrow::Cow;
 
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     CastKind, ConflictTarget, DataType, Expr, FunctionArg, FunctionArgExpr, Ident, InsertOverriding, LockClause, LockType, MergeInsertExpr,
-    ObjectName, ObjectNamePart, ObjectNamePartFunction, Query, Setting, TableSample, TableSampleModifier, TableSampleQuantity,
+    ObjectName, ObjectNamePart, ObjectNamePartFunction, Query, SelectItem, Setting, TableSample, TableSampleModifier, TableSampleQuantity,
     TableSampleSeed, TableSampleSeedModifier, Value, ValueWithSpan, WindowFrame, WindowFrameBound as Bound,
 };
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{
-    Arbiter, ArbiterKey, AssignmentPath, Cycle, Exclusion, ExprNode, FrameEnd, Locking, MarkValues, MergeOverriding, RowsFrom,
-    RowsFromFunction, Sample, Search, SearchOrder, Step, Strength,
+    Arbiter, ArbiterKey, AssignmentPath, Cycle, Exclusion, ExprNode, FrameEnd, Locking, MarkValues, MergeOverriding, ReturnedRow,
+    ReturningAliases, RowsFrom, RowsFromFunction, Sample, Search, SearchOrder, Step, Strength,
 };
 use crate::grammar::call::function;
 use crate::grammar::names::{object, object_of};
@@ -89,6 +90,9 @@ tags! {
     OperatorClass "OPERATOR CLASS",
     OverridingSystem "SYSTEM",
     OverridingUser "USER",
+    ReturningWith "WITH",
+    OldAs "OLD AS",
+    NewAs "NEW AS",
 }
 
 impl Tag {
@@ -471,5 +475,28 @@ impl MergeOverriding {
             (Tag::OverridingUser, None) => Some(MergeOverriding { kind: InsertOverriding::User }),
             _ => None,
         }
+    }
+}
+
+impl ReturningAliases {
+    /// The item that stands before the list.
+    pub(in crate::grammar) fn into_item(self, span: Span) -> SelectItem {
+        let alias = |(row, name): (ReturnedRow, Ident)| {
+            let (tag, span) = (if row == ReturnedRow::Old { Tag::OldAs } else { Tag::NewAs }, name.span);
+            tag.before(Expr::Identifier(name), span)
+        };
+        SelectItem::UnnamedExpr(Tag::ReturningWith.before(Expr::Tuple(self.aliases.into_iter().map(alias).collect()), span))
+    }
+
+    /// The clause, if `item` is one.
+    pub fn of(item: &SelectItem) -> Option<Self> {
+        let SelectItem::UnnamedExpr(expr) = item else { return None };
+        let (Tag::ReturningWith, Some(Expr::Tuple(aliases))) = tagged(expr)? else { return None };
+        let alias = |alias: &Expr| match tagged(alias)? {
+            (Tag::OldAs, Some(Expr::Identifier(name))) => Some((ReturnedRow::Old, name.clone())),
+            (Tag::NewAs, Some(Expr::Identifier(name))) => Some((ReturnedRow::New, name.clone())),
+            _ => None,
+        };
+        Some(ReturningAliases { aliases: aliases.iter().map(alias).collect::<Option<_>>()? })
     }
 }

@@ -205,3 +205,19 @@ pub struct Sample<'a> {
 pub struct MergeOverriding {
     pub kind: InsertOverriding,
 }
+
+/// `WITH (OLD AS o, NEW AS n)` at the start of a RETURNING list.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReturningAliases {
+    /// In the order in which they are written.
+    pub aliases: Vec<(ReturnedRow, Ident)>,
+}
+
+/// The versions of a changed row that RETURNING can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReturnedRow {
+    /// OLD
+    Old,
+    /// NEW
+    New,
+}

@@ -1,0 +1,24 @@
+-- Virtual generated columns and SET EXPRESSION.
+create table g (a int primary key, b int generated always as (a * 2), c int generated always as (a + 1) stored);
+insert into g values (1), (2) returning *;
+insert into g values (2000000000);
+select a from g;
+select b from g;
+delete from g where a > 2;
+select x, g.b from (values (1), (7)) v (x) left join g on g.a = x;
+select a, b, count(*) from g group by a;
+update g set a = a + 10 where b = 2 returning old.b, new.b;
+select * from g where b = 4 for update;
+alter table g add column d int generated always as (5) virtual not null;
+alter table g alter b set expression as (a * 3), alter c set expression as (-a);
+select g from g;
+create index on g (b);
+alter table g alter b drop expression;
+select attname, attgenerated from pg_attribute where attrelid = 'g'::regclass and attnum > 0;
+create table h (a int, b int generated always as (nullif(a, 0)) not null check (b < 5));
+insert into h values (0);
+insert into h values (9);
+insert into h values (1);
+create table h1 () inherits (h);
+insert into h1 values (2);
+select * from h;
