@@ -342,3 +342,31 @@ fn the_same_bytes_give_the_same_rows_or_the_same_error() -> Result<()> {
     ensure!(differences.is_empty(), "{} of {} cases are answered differently:\n{}", differences.len(), cases.len(), differences.concat());
     Ok(())
 }
+
+/// PostgreSQL 15 lacks these options. The expected rows and SQLSTATEs are those of PostgreSQL 18.
+#[test]
+fn bad_values_are_skipped_and_default_markers_are_filled_in() -> Result<()> {
+    let meridian = Meridian::start()?;
+    let mut client = Client::connect(meridian.port, USER, DATABASE)?;
+    ensure!(client.simple(TABLES)?.error.is_none());
+    for (options, file, expected) in [
+        ("ON_ERROR ignore", "1,a,x\nz,b,x\n3,c,x\n", "(1,a,2,x) (3,c,6,x)"),
+        ("ON_ERROR ignore, REJECT_LIMIT 1", "1,a,x\nz,b,x\n", "(1,a,2,x)"),
+        ("ON_ERROR ignore, REJECT_LIMIT 1", "y,a,x\nz,b,x\n", "22P02"),
+        ("ON_ERROR ignore", "5,no,x\n", "23514"),
+        ("ON_ERROR ignore", "5,a\n", "22P04"),
+        ("ON_ERROR stop", "z,b,x\n", "22P02"),
+        ("REJECT_LIMIT 1", "", "22023"),
+        ("DEFAULT 'D'", "6,a,D\n7,a,\"D\"\n", "(6,a,12,none) (7,a,14,D)"),
+        ("DEFAULT 'D'", "8,D,x\n", "22P04"),
+    ] {
+        let sql = format!("DELETE FROM k; COPY k FROM STDIN (FORMAT csv, {options})");
+        let copied = client.copy(&sql, file.as_bytes().chunks(5))?;
+        let found = match copied.error.into_iter().find(|(letter, _)| *letter == 'C') {
+            Some((_, code)) => code,
+            None => client.simple("SELECT string_agg(k::text, ' ' ORDER BY a) FROM k")?.rows[0][0].clone().unwrap_or_default(),
+        };
+        ensure!(found == expected, "{options} with {file:?} gives {found}, not {expected}");
+    }
+    Ok(())
+}

@@ -7,14 +7,14 @@ use sqlparser::ast::{
     JoinOperator, ObjectName, Query, SetExpr, TableAlias, TableAliasColumnDef, TableFactor, TableFunctionArgs, TableInheritance,
     TableSampleKind, TableWithJoins,
 };
-use sqlparser::tokenizer::{Span, Token};
+use sqlparser::tokenizer::Token;
 
 use super::ast_extensions::{RowsFrom, RowsFromFunction, Sample};
 use super::call::{function, is_variadic};
 use super::keywords::Class;
 use super::names::object;
 use super::parser::{Parser, keyword};
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::Result;
 
 /// What a parenthesis in FROM holds.
 enum Opened {

@@ -129,6 +129,9 @@ pub fn reference_name(table: &RelationDescriptor, partition: Oid, child: &Relati
     let mut all = vec![];
     walk(own, &partitioned.division, &mut all);
     let Some(place) = all.iter().position(|relation| *relation == partition) else { return key.shown_name().to_owned() };
+    if crate::types::release::Release::is_18() {
+        return object_name(key.shown_name(), "", &(place + 1).to_string());
+    }
     let columns: Vec<&str> = key.columns.iter().filter_map(|id| from.column(*id)).map(|c| c.name.as_str()).collect();
     let numbered = |n: usize| object_name(&child.name, &columns.join("_"), &if n == 0 { "fkey".to_owned() } else { format!("fkey{n}") });
     // The first number is that of the constraint itself, if it was not named otherwise.

@@ -13,7 +13,7 @@ use sqlparser::tokenizer::{Location, Span};
 use super::Binder;
 use super::names::name_of;
 use super::recorded_rows::{Conversion, RecordedRows};
-use super::scope::{Found, RelEntry, ScopeCol, idents, name_span};
+use super::scope::{Found, RelEntry, RelKind, ScopeCol, idents, name_span};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned::named::constraint_of;
 use crate::catalog::pinned::{self, PinnedColumn, PinnedRelation, identifier, keeps_old_names};
@@ -160,7 +160,8 @@ impl Binder<'_> {
     pub(super) fn reference_to(&self, col: &ScopeCol) -> Option<Reference> {
         let is_only = |cols: &[ScopeCol]| cols.iter().filter(|c| c.name == col.name).map(|c| c.id).eq([col.id]);
         let mut entries = self.scopes.iter().rev().flat_map(|scope| &scope.entries);
-        let Some(owner) = entries.find(|entry| entry.cols.iter().any(|c| c.id == col.id && c.name == col.name)) else {
+        let owner = entries.find(|entry| entry.cols.iter().any(|c| c.id == col.id && c.name == col.name));
+        let Some(owner) = owner.filter(|owner| !(owner.name.is_empty() && matches!(owner.kind, RelKind::Subquery))) else {
             return is_only(&self.scopes.last()?.star).then(|| (None, col.name.clone()));
         };
         let scope = self.scopes.iter().rev().find(|scope| scope.entries.iter().any(|entry| entry.name == owner.name))?;
