@@ -50,7 +50,7 @@ select a.id from t a where a.v = (select max(b.v) from t b where b.g = a.g) orde
 select a.id from t a where (select count(*) from t b where b.v > a.v) = 1;
 select id, case when exists (select 1 from u where k = id) then 'yes' else 'no' end from t order by id;
 select g, (select string_agg(s, ',' order by s) from t b where b.g = a.g) from (select distinct g from t) a order by g;
-select * from (select id from t) order by id;
+select * from (select id from t) s order by id;
 select id from t where v = (select w from u);
 select id from t where v in (select k, w from u);
 select (select id from t where t.id = u.k) as tid, count(*) from u group by 1 order by 1;

@@ -33,3 +33,14 @@ insert into ps values ('[1,2)', '[2,3)');
 alter table ps add foreign key (id, period during) references pr (id, period during);
 insert into ps values ('[1,2)', '[2,9)');
 delete from pr;
+-- A partition cannot leave while it covers part of a child's period.
+create table lease (id int4range, d int4range, primary key (id, d without overlaps)) partition by list (id);
+create table lease_1 partition of lease for values in ('[1,2)');
+create table visit (id int4range, d int4range, foreign key (id, period d) references lease);
+insert into lease values ('[1,2)', '[1,9)');
+insert into visit values ('[1,2)', '[2,7)');
+alter table lease detach partition lease_1;
+-- An enforced check does not merge into one that is not.
+create table checked (a int);
+create table unchecked (a int constraint small check (a < 9) not enforced) inherits (checked);
+alter table checked add constraint small check (a < 9);

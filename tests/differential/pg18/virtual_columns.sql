@@ -22,3 +22,10 @@ insert into h values (1);
 create table h1 () inherits (h);
 insert into h1 values (2);
 select * from h;
+-- A transition table is read through a column that is not virtual.
+create table audited (a int, b int generated always as (a * 2));
+create table audit (a int);
+create function audit_rows() returns trigger language plpgsql as $$ begin insert into audit select a from fresh; return null; end $$;
+create trigger audit_rows after insert on audited referencing new table as fresh execute function audit_rows();
+insert into audited values (4);
+select * from audit;

@@ -194,7 +194,9 @@ impl QueryPrinter<'_> {
                 (Scope { outer: Some(&around), ..Scope::default() }, text)
             }
             SetExpr::SetOperation { .. } => {
-                let mut text = self.set_operation(&query.body, &around, names, visible)?;
+                // The operands are no outermost queries.
+                let operands = Scope { outer: Some(&around), ..Scope::default() };
+                let mut text = self.set_operation(&query.body, &operands, names, visible)?;
                 let columns = self.columns(query, outer)?;
                 text += &self.order_of_set(query.order_by.as_ref(), &columns)?;
                 text += &self.limit(query, &around)?;

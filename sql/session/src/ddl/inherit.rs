@@ -478,6 +478,9 @@ impl DdlRun<'_> {
                 if (own.ty, own.typmod) != (ty, typmod) {
                     return Err(wrong_type(format!("child table \"{name}\" has different type for column \"{}\"", column.name)));
                 }
+                if own.is_virtual || column.properties.iter().any(|property| matches!(property, ColumnProperty::Virtual(_))) {
+                    return Err(SqlError::unsupported(format!("merging a virtual generated column with a column of child \"{name}\"")));
+                }
                 own.declared = true;
                 self.notice(SqlState::SUCCESS, format!("merging definition of column \"{}\" for child \"{name}\"", column.name));
                 self.changes.put_relation(relation);
@@ -489,7 +492,12 @@ impl DdlRun<'_> {
             }
             AlterAction::AddConstraint(constraint) => {
                 let known = inherited_checks(&relation).find(|check| Some(&check.name) == constraint.name.as_ref());
-                let Some(check) = known.map(|check| check.name.clone()) else { return Ok(true) };
+                let Some(known) = known else { return Ok(true) };
+                let check = known.name.clone();
+                if matches!(constraint.rule, Rule::Check(_)) && !known.is_enforced() {
+                    let message = format!("constraint \"{check}\" conflicts with NOT ENFORCED constraint on relation \"{name}\"");
+                    return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
+                }
                 self.notice(SqlState::SUCCESS, format!("merging constraint \"{check}\" with inherited definition"));
                 Ok(false)
             }
@@ -515,6 +523,9 @@ fn inherit_generation(from: &ColumnDescriptor, own: &mut ColumnDescriptor) -> Re
         }
         return Ok(());
     };
+    if own.is_virtual && from.is_virtual && own.generated != from.generated {
+        return Err(SqlError::unsupported("a child table's own expression for a virtual generated column"));
+    }
     if own.generated.is_some() && may_override {
         return must_be_same_kind(from, own, SqlState::INVALID_COLUMN_DEFINITION);
     }

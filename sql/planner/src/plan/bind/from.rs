@@ -367,6 +367,7 @@ impl Binder<'_> {
             return self.cte_item(&cte, alias);
         }
         if let Some((rel, mut entry)) = self.transition_table(name) {
+            let rel = self.virtual_columns_of_transition(rel, &mut entry)?;
             let of_column = |col: &ScopeCol| self.cx.catalog.recorded_field_collation(DataType(entry.oid?), &col.name).map(str::to_owned);
             let collations: Vec<Option<String>> = entry.cols.iter().map(of_column).collect();
             let rel = self.declare_collations(rel, &mut entry.cols, &collations, name.span())?;

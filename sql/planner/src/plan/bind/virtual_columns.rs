@@ -20,6 +20,25 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// Computes the virtual columns of a transition table, whose rows have NULL in their place.
+    pub(super) fn virtual_columns_of_transition(&mut self, rel: Rel, entry: &mut RelEntry) -> Result<Rel> {
+        let relations = &self.cx.catalog.relations;
+        let relation = entry.oid.and_then(|oid| relations.get(&oid));
+        let relation = relation.and_then(|relation| relations.get(&relation.partition.as_ref()?.table)).or(relation);
+        let table = relation.and_then(|relation| relation.table());
+        let Some(table) = table.filter(|table| table.columns.iter().any(|column| column.is_virtual)) else { return Ok(rel) };
+        let (stored, mut exprs) = (entry.clone(), Vec::new());
+        for col in &mut entry.cols {
+            let mut value = self.column_expr(col.id);
+            if let Some(column) = table.column_named(&col.name).filter(|column| column.is_virtual) {
+                value = self.virtual_value(table, column, &stored)?;
+                col.id = self.column(col.name.clone(), column.ty, column.typmod);
+            }
+            exprs.push((col.id, value));
+        }
+        Ok(Rel::Project { input: Box::new(rel), exprs })
+    }
+
     fn virtual_value(&mut self, table: &TableDescriptor, column: &ColumnDescriptor, entry: &RelEntry) -> Result<Expr> {
         let (value, span) = self.stored(column.generated.as_deref().unwrap_or("NULL"), Some(entry.clone()))?;
         let value = self.assign(value, &column.name, column.ty, column.typmod, span)?;

@@ -122,6 +122,11 @@ impl DdlRun<'_> {
                 keep_foreign_key(table, child, own, key)?;
             }
         }
+        let parent_takes_null = |c: &ColumnDescriptor| shown.column_named(&c.name).is_some_and(|other| !other.refuses_null());
+        if own.columns.iter().any(|c| c.refuses_null() && !c.not_null && parent_takes_null(c)) {
+            let error = SqlError::unsupported("attaching a table with a NOT VALID not-null constraint that its parent lacks");
+            return Err(error.hint("Validate the constraint first."));
+        }
         let id_there = |id: u32| own.column(id).and_then(|c| shown.column_named(&c.name)).map(|c| c.id);
         let may_be_null = |c: &&ColumnDescriptor| c.not_null && shown.column_named(&c.name).is_some_and(|other| !other.not_null);
         let not_null = own.columns.iter().filter(|c| !c.hidden).filter(may_be_null).filter_map(|c| id_there(c.id)).collect();
@@ -276,7 +281,9 @@ impl DdlRun<'_> {
                 let name = |table: &TableDescriptor, id: u32| table.column(id).map(|c| quote(&c.name)).unwrap_or_default();
                 let pairs: Vec<(String, String)> =
                     key.columns.iter().zip(&key.referenced_columns).map(|(a, b)| (name(from, *a), name(own, *b))).collect();
-                let equal: Vec<String> = pairs.iter().map(|(a, b)| format!("c.{a} = p.{b}")).collect();
+                let period = child.options_of_key(key.oid).period.then(|| pairs.len() - 1);
+                let operator = |at: usize| if period == Some(at) { "&&" } else { "=" };
+                let equal: Vec<String> = pairs.iter().enumerate().map(|(at, (a, b))| format!("c.{a} {} p.{b}", operator(at))).collect();
                 let values: Vec<String> = pairs.iter().map(|(_, b)| format!("p.{b}::text")).collect();
                 let referring = key.relation(self.catalog(), &child).clone();
                 let (rows, here) = (self.qualified(&referring), self.qualified(partition));
