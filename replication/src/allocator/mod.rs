@@ -312,14 +312,25 @@ impl View<'_> {
 
     /// Voters away from nodes that leave, and from where none may be. From there they go even if nothing can take their place.
     fn vacate(&self) -> Option<Action> {
+        let mut going: Vec<NodeId> = self.voters.iter().copied().filter(|node| self.must_go(*node)).collect();
+        going.sort_by_key(|node| (*node == self.us, *node));
+        // A leaving voter without a replacement must not hold up one that stands where none may be.
+        let mut tried = going.iter().enumerate().filter(|(at, node)| *at == 0 || !self.wanted.allows(self.place(**node)));
+        tried.find_map(|(_, node)| self.vacate_voter(*node))
+    }
+
+    fn must_go(&self, node: NodeId) -> bool {
+        self.duty(node) == Duty::Leaving || !self.wanted.allows(self.place(node))
+    }
+
+    /// The next step that takes the voter away from a node, if one is possible.
+    fn vacate_voter(&self, gone: NodeId) -> Option<Action> {
         let banned = |node: NodeId| !self.wanted.allows(self.place(node));
-        let must_go = |node: &NodeId| self.duty(*node) == Duty::Leaving || banned(*node);
-        let gone = self.voters.iter().copied().filter(must_go).min_by_key(|node| (*node == self.us, *node))?;
         let rest = without(&self.voters, gone);
         let why = if banned(gone) { Why::Wish } else { Why::Leaving };
         if gone == self.us {
             // A leader cannot remove itself. So another voter must take the lease first, and if none can, a new one is added.
-            let at_home: Vec<NodeId> = rest.iter().copied().filter(|node| !must_go(node)).collect();
+            let at_home: Vec<NodeId> = rest.iter().copied().filter(|node| !self.must_go(*node)).collect();
             let heir = self.emptiest(&self.heirs(&at_home)).map(|to| Action::TransferLease { to, why });
             return heir.or_else(|| self.best_addition(&self.voters).map(Action::Add));
         }
