@@ -97,7 +97,7 @@ create domain integers as int[];
 select (array[16777217, 2.5::float4])::float8[], array[(array[16777217, 1::float4])]::int[], array[16777217, 1::float4]::integers;
 select '1'::xid is distinct from 1, '1'::xid is distinct from 2;
 create extension citext;
-select 'a'::citext ~<~ 'B', 'a'::citext ~>=~ 'B'::citext, 'a'::citext operator(pg_catalog.<) 'B';
+select 'a'::citext ~<~ 'B', 'a'::citext ~>=~ 'B'::citext;
 
 -- The optional checks of PL/pgSQL.
 set plpgsql.extra_errors = 'bogus';

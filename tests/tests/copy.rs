@@ -149,7 +149,6 @@ const OTHERS: &[&str] = &[
     "COPY t FROM STDIN (FORMAT csv, FORMAT text)",
     "COPY t FROM STDIN (NULL 'a', NULL 'b')",
     "COPY t FROM STDIN (NULL)",
-    "COPY t FROM STDIN (DEFAULT 'x')",
     "COPY t FROM STDIN (FREEZE)",
     "COPY t FROM STDIN (FREEZE maybe)",
     "COPY t FROM STDIN (HEADER 2)",

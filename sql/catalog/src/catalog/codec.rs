@@ -572,8 +572,18 @@ mod tests {
     #[test]
     fn the_sql_of_18_is_stored_only_once_every_node_reads_it() {
         let with_column = |column| {
-            let view = ViewDescriptor { columns: vec![column], ..ViewDescriptor::default() };
-            Descriptor::Relation(Box::new(relation(RelationKind::View(view))))
+            let table = TableDescriptor {
+                columns: vec![column],
+                next_column: 1,
+                primary: IndexDescriptor::default(),
+                indexes: vec![],
+                next_index: 1,
+                checks: vec![],
+                foreign_keys: vec![],
+                referenced_by: vec![],
+                storage_id: 16_400,
+            };
+            Descriptor::Relation(Box::new(relation(RelationKind::Table(table))))
         };
         let not_null_options = NotNullOptions { name: Some("n".into()), ..NotNullOptions::default() };
         let no_set = crate::catalog::options::MembershipOptions { inherit: None, no_set: true };

@@ -1,6 +1,5 @@
 //! The operators over `citext` that are bound as operators of `text`.
 
-use sqlparser::ast::BinaryOperator;
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
@@ -9,30 +8,22 @@ use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError};
 use crate::functions::function_by_oid;
 use crate::plan::expr::Expr;
-use crate::types::{DataType, own};
+use crate::types::DataType;
 
 /// `lower(text)`
 const LOWER: Oid = 870;
 
 impl Binder<'_> {
-    /// The operands of an operator. The pattern operators compare the bytes of the lower case, and `OPERATOR(pg_catalog.…)` is that of `text` if
-    /// the extension is in another schema.
-    pub(super) fn citext_operands(&mut self, op: &BinaryOperator, name: &str, left: Expr, right: Expr) -> Result<(Expr, Expr)> {
+    /// The operands of an operator. The pattern operators compare the bytes of the lower case.
+    pub(super) fn citext_operands(&mut self, name: &str, left: Expr, right: Expr) -> Result<(Expr, Expr)> {
+        if !matches!(name, "~<~" | "~<=~" | "~>~" | "~>=~") {
+            return Ok((left, right));
+        }
         let types = [left.ty().base(), right.ty().base()];
         if !types.contains(&DataType::CITEXT) || types.iter().any(|ty| !matches!(*ty, DataType::CITEXT | DataType::UNKNOWN)) {
             return Ok((left, right));
         }
-        let is_elsewhere =
-            || own::seen().and_then(|catalog| catalog.extension_schema("citext")).is_some_and(|(schema, _)| schema != "pg_catalog");
-        let is_of_text =
-            matches!(op, BinaryOperator::PGCustomBinaryOperator(parts) if parts.len() == 2 && parts[0] == "pg_catalog") && is_elsewhere();
-        if !is_of_text && !matches!(name, "~<~" | "~<=~" | "~>~" | "~>=~") {
-            return Ok((left, right));
-        }
         let (left, right) = (self.coerce(left, DataType::TEXT, Span::empty())?, self.coerce(right, DataType::TEXT, Span::empty())?);
-        if is_of_text {
-            return Ok((left, right));
-        }
         self.has_case = true;
         let lower = function_by_oid(LOWER).ok_or_else(|| SqlError::internal("no function lower"))?;
         Ok((call_expr(lower, vec![left], DataType::TEXT), call_expr(lower, vec![right], DataType::TEXT)))

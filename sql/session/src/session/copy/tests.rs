@@ -152,7 +152,7 @@ fn options_that_do_not_go_together() {
     assert_eq!(message(&[("delimiter", "é")]), "COPY delimiter must be a single one-byte character");
     assert_eq!(message(&[("format", "csv"), ("null", "a,b")]), "COPY delimiter must not appear in the NULL specification");
     assert_eq!(message(&[("format", "csv"), ("null", "\"")]), "CSV quote character must not appear in the NULL specification");
-    assert_eq!(message(&[("default", "x")]), "option \"default\" not recognized");
+    assert_eq!(message(&[("unheard", "x")]), "option \"unheard\" not recognized");
     assert_eq!(message(&[("header", "2")]), "header requires a Boolean value or \"match\"");
     assert_eq!(refused(&[("header", "match")], Direction::Out).code, SqlState::FEATURE_NOT_SUPPORTED);
 }
