@@ -1,7 +1,7 @@
 //! Schema changes.
 //!
 //! ```text
-//!   nodes        the syntax nodes of these statements
+//!   nodes        the syntax nodes of these statements; those of constraints are in `constraint_nodes`
 //!   parts        what several of them have in common: bounded reading, `WITH (…)`, expressions among keywords
 //!   table        CREATE TABLE, CREATE TABLE AS, SELECT INTO
 //!   column       columns and constraints, for CREATE and ALTER TABLE alike
@@ -27,6 +27,7 @@ mod advice;
 mod alter;
 mod collation;
 mod column;
+mod constraint_nodes;
 mod index;
 pub(in crate::front) mod nodes;
 mod object;
