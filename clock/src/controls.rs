@@ -98,11 +98,17 @@ pub enum Control {
     NotificationLoss,
     /// N5: listeners end when their gateway is evicted. Off: they go on without a subscription.
     NotificationLease,
+    /// P1: the writer of a child with a `PERIOD` locks the parents that cover it. Off: it only reads them.
+    PeriodLocks,
+    /// X1: a table begins to record `xmin` only when its open writers have ended. Off: at once.
+    XminWaitsForWriters,
+    /// A row's `ctid` changes with its values. Off: it is the key alone.
+    CtidChecksum,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 44] = [
+    pub const ALL: [Control; 47] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -147,6 +153,9 @@ impl Control {
         Control::NotificationOrder,
         Control::NotificationLoss,
         Control::NotificationLease,
+        Control::PeriodLocks,
+        Control::XminWaitsForWriters,
+        Control::CtidChecksum,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).
