@@ -7,9 +7,12 @@ use super::among::among;
 use super::{EvalCx, Pending, Slot, SubRows, eval, invoke};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
-use crate::plan::expr::{Expr, SubqueryKind};
+use crate::functions::registry::ComparisonKind;
+use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
+use crate::plan::optimize::comparison;
 use crate::plan::routine;
 use crate::types::limits;
+use crate::types::other::is_shape;
 use crate::types::{Array, DataType, Datum, Other};
 use crate::value;
 
@@ -248,7 +251,7 @@ pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum
         SubqueryKind::AnyAll { left, function, all } => {
             let (ty, left) = (left.ty(), eval(left, row, cx)?);
             match &rows.set {
-                Some((set, has_null)) if !*all && is_equality(function.0.oid, function.0.name) => {
+                Some((set, has_null)) if !*all && is_equality(*function) => {
                     Ok(member(&value::as_member(&left, ty), set, *has_null, rows.len))
                 }
                 _ => fold(&left, rows.datums.iter().step_by(rows.width.max(1)), function.0, *all, cx),
@@ -278,18 +281,17 @@ pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum
 /// Whether the rows of a subquery with this many columns can be probed by hash.
 fn is_hashable(kind: &SubqueryKind, width: usize) -> bool {
     match kind {
-        SubqueryKind::AnyAll { function, all: false, .. } => width == 1 && is_equality(function.0.oid, function.0.name),
-        SubqueryKind::RowIn { functions, .. } => width == functions.len() && functions.iter().all(|f| is_equality(f.0.oid, f.0.name)),
+        SubqueryKind::AnyAll { function, all: false, .. } => width == 1 && is_equality(*function),
+        SubqueryKind::RowIn { functions, .. } => width == functions.len() && functions.iter().copied().all(is_equality),
         _ => false,
     }
 }
 
-/// Whether equal values are those that hash alike; not so for geometric types.
-fn is_equality(oid: u32, name: &str) -> bool {
-    if matches!(name, "box_eq" | "lseg_eq" | "line_eq" | "path_n_eq" | "circle_eq") {
-        return false;
-    }
-    name == "=" || name.ends_with("eq") || matches!(super::fast::operation(oid), Some(super::fast::Operation::Compare(false, true, false)))
+/// Whether a function is an `=` that holds exactly for the values that a hash set takes for equal.
+fn is_equality(function: FunctionRef) -> bool {
+    let is_number = |ty: &DataType| matches!(*ty, DataType::INT2 | DataType::INT4 | DataType::INT8 | DataType::FLOAT4 | DataType::FLOAT8);
+    let hash_alike = matches!(function.0.args, [a, b] if !is_shape(*a) && (a == b || is_number(a) && is_number(b)));
+    hash_alike && comparison(function) == Some(ComparisonKind::Eq)
 }
 
 fn member(left: &Datum, set: &value::DatumSet, has_null: bool, len: usize) -> Datum {
