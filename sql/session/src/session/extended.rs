@@ -9,7 +9,7 @@ use meridian_clock::heavy;
 use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
 use super::filled_in::{contained, with_values};
 use super::plan_cache::Planned;
-use super::prepared_literals::CompositeLiterals;
+use super::prepared_literals::PreparedLiterals;
 use super::run::{Commit, Ran, Running, indeterminate, tag};
 use super::{Session, enter_for_bytes, redact, show};
 use crate::error::{Result, SqlError, SqlState};
@@ -36,13 +36,13 @@ pub struct Statement {
     planned: parking_lot::Mutex<Option<Arc<Planned>>>,
     /// What a statement without a plan contains whose parameters are its own: the query of DECLARE, for instance.
     contained: Option<Box<Statement>>,
-    /// Its composite literals, as they were read when it was prepared.
-    literals: CompositeLiterals,
+    /// Its literals, as they were read when it was prepared.
+    literals: PreparedLiterals,
 }
 
 impl Statement {
     fn new(parsed: Option<Parsed>, declared: Vec<Option<DataType>>) -> Self {
-        Statement { parsed, declared, planned: parking_lot::Mutex::new(None), contained: None, literals: CompositeLiterals::default() }
+        Statement { parsed, declared, planned: parking_lot::Mutex::new(None), contained: None, literals: PreparedLiterals::default() }
     }
 }
 
@@ -137,7 +137,7 @@ impl Session {
             }
             if plannable(parsed) {
                 let planned = self.planned_and_locked(&statement).await?;
-                statement.literals = self.composite_literals(parsed, &planned.parameters).await?;
+                statement.literals = self.prepared_literals(parsed, &planned.parameters).await?;
                 // The client was told of these types: they stay, whatever becomes of the columns.
                 let declared = |at: usize| statement.declared.get(at).copied().flatten();
                 let types = planned.parameters.iter().enumerate();
@@ -177,7 +177,8 @@ impl Session {
         {
             return Ok(planned.clone());
         }
-        let planned = match self.with_present_literals(parsed, &statement.literals, &catalog) {
+        let parameters = last.as_ref().map_or(&[][..], |last| &last.parameters);
+        let planned = match self.with_present_literals(parsed, &statement.literals, parameters, &catalog) {
             None => Box::pin(self.plan(parsed, &statement.declared, true)).await?,
             Some(rewritten) => {
                 let mut planned = Box::pin(self.plan_anew(&catalog, &rewritten, &statement.declared, Some(self.env.role), &[])).await?;
@@ -241,7 +242,7 @@ impl Session {
             // One that does not exist (yet) has no columns to tell of: the error is EXECUTE's own.
             let fields = match self.statement_named(name) {
                 Ok(target) => match &target.parsed {
-                    Some(_) if !target.literals.is_empty() => self.planned(&target).await?.fields.clone(),
+                    Some(_) if target.literals.has_composites() => self.planned(&target).await?.fields.clone(),
                     Some(inner) if plannable(inner) => self.plan(inner, &target.declared, true).await?.fields.clone(),
                     _ => None,
                 },

@@ -1,30 +1,37 @@
-//! Composite literals of prepared statements, when their type gains or loses attributes.
+//! Literals of prepared statements keep the values that they had when the statement was prepared.
 //!
-//! A literal lists its fields by position, and a statement is bound again after a schema change. So the statement keeps the values that it read
-//! first, and is then bound with their present text.
+//! A statement is bound again after a schema change or a `SET`. A composite literal lists its fields by position, so its type may have gained or
+//! lost attributes since. A date or a time may be read under another time zone or style. Such literals get a text that means their first value.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use sqlparser::ast::{self, Expr, Value};
+use sqlparser::tokenizer::Location;
 
 use super::Session;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::types::references::TypedLiteral;
+use crate::catalog::types::references::{TypedLiteral, is_read_by_settings};
 use crate::error::Result;
 use crate::front::{Ast, Parsed, Statement};
 use crate::plan::PlanContext;
 use crate::plan::bind::stored;
-use crate::types::{DataType, to_text};
+use crate::types::{DataType, SessionView, to_text};
 use crate::value::neutral_session;
 
-/// Each literal, with the text that its value had when it was read.
+/// What a statement remembers of its first binding.
 #[derive(Default)]
-pub(super) struct CompositeLiterals(Vec<(TypedLiteral, String)>);
+pub(super) struct PreparedLiterals {
+    /// Each composite literal, with the text that its value had when it was read.
+    composites: Vec<(TypedLiteral, String)>,
+    /// `TimeZone`, `DateStyle` and `IntervalStyle`. `None`: the statement has no string literal.
+    settings: Option<[String; 3]>,
+}
 
-impl CompositeLiterals {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+impl PreparedLiterals {
+    pub(super) fn has_composites(&self) -> bool {
+        !self.composites.is_empty()
     }
 }
 
@@ -32,63 +39,122 @@ fn present_text(literal: &TypedLiteral) -> String {
     to_text(&literal.value, literal.ty, neutral_session())
 }
 
+fn input_settings(view: &SessionView) -> [&String; 3] {
+    [&view.timezone, &view.datestyle, &view.intervalstyle]
+}
+
 impl Session {
-    /// The composite literals of a statement whose parameters have these types.
-    pub(super) async fn composite_literals(&mut self, parsed: &Parsed, parameters: &[DataType]) -> Result<CompositeLiterals> {
-        if !["'(", "\"(", "{("].iter().any(|start| parsed.text().contains(start)) {
-            return Ok(CompositeLiterals::default());
-        }
-        let catalog = self.catalog().await?;
-        let lookup = self.lookup(&catalog);
+    fn read_literals(
+        &mut self,
+        parsed: &Parsed,
+        types: &[DataType],
+        catalog: &Arc<CatalogSnapshot>,
+        view: &SessionView,
+    ) -> Vec<TypedLiteral> {
+        let lookup = self.lookup(catalog);
         let cx = PlanContext {
-            catalog: &catalog,
+            catalog,
             database: self.database,
-            session: &self.env.view,
+            session: view,
             lookup: Some(&*lookup),
             now: self.txn.as_ref().map(|txn| txn.start_micros),
             system: crate::catalog::system::find,
             role: Some(self.env.role),
             values: &[],
         };
+        stored::literals(&cx, parsed, types)
+    }
+
+    /// The literals of a statement whose parameters have these types.
+    pub(super) async fn prepared_literals(&mut self, parsed: &Parsed, parameters: &[DataType]) -> Result<PreparedLiterals> {
+        let text = parsed.text();
+        let settings = (text.contains('\'') || text.contains("$$")).then(|| input_settings(&self.env.view).map(String::clone));
+        if !["'(", "\"(", "{("].iter().any(|start| text.contains(start)) {
+            return Ok(PreparedLiterals { composites: Vec::new(), settings });
+        }
+        let (catalog, view) = (self.catalog().await?, self.env.view.clone());
         let is_composite = |literal: &TypedLiteral| literal.ty.element().unwrap_or(literal.ty).base().is_composite();
         let with_text = |literal: TypedLiteral| {
             let text = present_text(&literal);
             (literal, text)
         };
-        Ok(CompositeLiterals(stored::literals(&cx, parsed, parameters).into_iter().filter(is_composite).map(with_text).collect()))
+        let composites = self.read_literals(parsed, parameters, &catalog, &view).into_iter().filter(is_composite).map(with_text).collect();
+        Ok(PreparedLiterals { composites, settings })
     }
 
-    /// The statement with the text that the values of its literals have under `catalog`. `None`: that is the same as before.
+    /// The statement with literals that mean their first values under `catalog` and the present settings. `None`: they do as they are.
     pub(super) fn with_present_literals(
-        &self,
+        &mut self,
         parsed: &Parsed,
-        literals: &CompositeLiterals,
+        literals: &PreparedLiterals,
+        parameters: &[DataType],
         catalog: &Arc<CatalogSnapshot>,
     ) -> Option<Parsed> {
-        literals.0.first()?;
-        // This makes the catalog's types those that values are printed with.
-        self.lookup(catalog);
-        let exists = |literal: &TypedLiteral| crate::types::own::type_name(literal.ty).is_some();
-        let changed = |(literal, before): &&(TypedLiteral, String)| exists(literal) && present_text(literal) != *before;
-        let changed: Vec<&TypedLiteral> = literals.0.iter().filter(changed).map(|(literal, _)| literal).collect();
-        changed.first()?;
-        let rewritten = |tree: &ast::Statement| {
-            let mut copy = tree.clone();
-            let _ = ast::visit_expressions_mut(&mut copy, |expr| {
-                if let Expr::Value(value) | Expr::TypedString(ast::TypedString { value, .. }) = expr
-                    && let Some(literal) = changed.iter().find(|literal| literal.at == value.span.start)
-                {
-                    value.value = Value::SingleQuotedString(present_text(literal));
-                }
-                ControlFlow::<()>::Continue(())
-            });
-            Ast::new(copy, parsed.depth)
-        };
-        let statement = crate::front::with_stack(parsed.depth, || match &parsed.statement {
-            Statement::Query { ast, as_of } => Some(Statement::Query { ast: rewritten(ast), as_of: as_of.clone() }),
-            Statement::Dml(ast) => Some(Statement::Dml(rewritten(ast))),
-            _ => None,
-        })?;
-        Some(Parsed { statement, ..parsed.clone() })
+        let mut texts = self.changed_composites(literals, catalog);
+        if let Some(settings) = literals.settings.as_ref().filter(|first| first.each_ref() != input_settings(&self.env.view)) {
+            let reshaped = with_texts(parsed, &texts);
+            texts.extend(self.changed_times(reshaped.as_ref().unwrap_or(parsed), settings, parameters, catalog));
+        }
+        with_texts(parsed, &texts)
     }
+
+    fn changed_composites(&mut self, literals: &PreparedLiterals, catalog: &Arc<CatalogSnapshot>) -> Vec<(Location, String)> {
+        if literals.has_composites() {
+            // This makes the catalog's types those that values are printed with.
+            self.lookup(catalog);
+        }
+        let existing = literals.composites.iter().filter(|(literal, _)| crate::types::own::type_name(literal.ty).is_some());
+        existing.filter_map(|(literal, before)| Some((literal.at, present_text(literal))).filter(|(_, text)| text != before)).collect()
+    }
+
+    /// The literals that the present settings read otherwise than `first`.
+    fn changed_times(
+        &mut self,
+        parsed: &Parsed,
+        first: &[String; 3],
+        parameters: &[DataType],
+        catalog: &Arc<CatalogSnapshot>,
+    ) -> Vec<(Location, String)> {
+        let present = self.env.view.clone();
+        let [timezone, datestyle, intervalstyle] = first.clone();
+        let printing = SessionView { timezone: timezone.clone(), ..neutral_session().clone() };
+        let mut literals =
+            self.read_literals(parsed, parameters, catalog, &SessionView { timezone, datestyle, intervalstyle, ..(*present).clone() });
+        literals.retain(|literal| is_read_by_settings(literal.ty));
+        if literals.is_empty() {
+            return Vec::new();
+        }
+        let now = self.read_literals(parsed, parameters, catalog, &present);
+        let now = now.iter().filter(|literal| is_read_by_settings(literal.ty));
+        if literals.iter().map(|literal| &literal.value).eq(now.map(|literal| &literal.value)) {
+            return Vec::new();
+        }
+        // `'…' BETWEEN day AND moment` reads one literal as two types. The text of the more exact one serves both.
+        literals.sort_by_key(|literal| (literal.ty != DataType::TIMESTAMPTZ, literal.ty != DataType::TIMETZ, literal.ty == DataType::DATE));
+        literals.iter().map(|literal| (literal.at, to_text(&literal.value, literal.ty, &printing))).collect()
+    }
+}
+
+/// The statement with other texts for the literals at some places; the first text for a place counts. `None`: there are none.
+fn with_texts(parsed: &Parsed, texts: &[(Location, String)]) -> Option<Parsed> {
+    texts.first()?;
+    let texts: BTreeMap<Location, &String> = texts.iter().rev().map(|(at, text)| (*at, text)).collect();
+    let rewritten = |tree: &ast::Statement| {
+        let mut copy = tree.clone();
+        let _ = ast::visit_expressions_mut(&mut copy, |expr| {
+            if let Expr::Value(value) | Expr::TypedString(ast::TypedString { value, .. }) = expr
+                && let Some(text) = texts.get(&value.span.start)
+            {
+                value.value = Value::SingleQuotedString((*text).clone());
+            }
+            ControlFlow::<()>::Continue(())
+        });
+        Ast::new(copy, parsed.depth)
+    };
+    let statement = crate::front::with_stack(parsed.depth, || match &parsed.statement {
+        Statement::Query { ast, as_of } => Some(Statement::Query { ast: rewritten(ast), as_of: as_of.clone() }),
+        Statement::Dml(ast) => Some(Statement::Dml(rewritten(ast))),
+        _ => None,
+    })?;
+    Some(Parsed { statement, ..parsed.clone() })
 }

@@ -2,6 +2,7 @@
 //!
 //! An error in folding is left to run time: the expression may never be reached (`CASE`), and PostgreSQL reports it then too.
 
+use crate::catalog::types::references::is_read_by_settings;
 use crate::error::Result;
 use crate::functions::{EvalContext, FunctionBody, NoCatalog, Volatility};
 use crate::plan::PlanContext;
@@ -45,10 +46,10 @@ fn immutable_cast(from: DataType, to: DataType) -> bool {
     if by_zone(from) != by_zone(to) || reg(from) || reg(to) {
         return false;
     }
-    let datetime = |t: T| matches!(t, T::TIMESTAMP | T::TIMESTAMPTZ | T::DATE | T::TIME | T::TIMETZ | T::INTERVAL);
-    // I/O conversions of dates and times go through DateStyle and IntervalStyle.
-    let by_settings = datetime(from) && to.is_string() || from.is_string() && datetime(to);
-    let in_arrays = from.element().is_some_and(datetime) || to.element().is_some_and(datetime);
+    // I/O conversions of dates and times go through DateStyle and IntervalStyle, and `now` is the time of the transaction. Rows can contain them.
+    let may_hold_times = |t: T| is_read_by_settings(t.base()) || t.element().unwrap_or(t).base().is_composite();
+    let by_settings = may_hold_times(from) && to.is_string() || from.is_string() && may_hold_times(to);
+    let in_arrays = [from, to].into_iter().any(|t| t.element().is_some() && is_read_by_settings(t));
     !by_settings && !in_arrays
 }
 
