@@ -44,7 +44,8 @@ pub fn before(file: &Path, today: &BTreeSet<String>) -> BTreeSet<String> {
         let name = file.strip_prefix("/").unwrap_or(file).to_string_lossy().replace('/', ".");
         std::fs::write(Path::new(&dir).join(name), today.iter().map(|line| format!("{line}\n")).collect::<String>()).unwrap();
     }
-    std::fs::read_to_string(file).unwrap_or_default().lines().map(str::to_owned).collect()
+    let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+    text.lines().map(str::to_owned).collect()
 }
 
 fn lines(registry: &Registry) -> BTreeSet<String> {
