@@ -45,7 +45,7 @@ fn steps(steps: Vec<Piece>) -> Piece {
 impl Generator<'_> {
     pub fn case(&self) -> Case {
         let depth = self.dice.pick(&[1, 1, 1, 2, 2]);
-        let (family, script) = match self.dice.below(100) {
+        let (family, script) = match self.dice.below(112) {
             0..=58 => ("query", self.statement(&Scope::default(), depth)),
             59..=70 => ("writes", self.transaction(self.writes())),
             71..=73 => ("policies", self.transaction(self.policies())),
@@ -56,7 +56,9 @@ impl Generator<'_> {
             88..=90 => ("prepared", self.transaction(self.prepared())),
             91..=92 => ("pipeline", self.pipeline()),
             93 => ("large value", self.transaction(self.large_value())),
-            _ => ("constant", self.constant()),
+            94..=99 => ("constant", self.constant()),
+            100..=106 => ("routine", self.transaction(self.routine())),
+            _ => ("triggers", self.transaction(self.triggers())),
         };
         Case { family, script }
     }
@@ -66,7 +68,7 @@ impl Generator<'_> {
         all![format!("begin isolation level {level}\n"), body, "\nrollback"]
     }
 
-    fn small_table(&self) -> Table {
+    pub fn small_table(&self) -> Table {
         self.dice.among(self.schema.tables.iter().filter(|table| table.size() <= 300)).expect("every schema has small tables").clone()
     }
 

@@ -201,6 +201,10 @@ impl Table {
         }
     }
 
+    pub fn is_partitioned_by(&self, column: &Column) -> bool {
+        self.partition_key.contains(&column.name)
+    }
+
     pub fn size(&self) -> u64 {
         self.listed_rows.len() as u64 + self.computed_rows
     }

@@ -49,7 +49,7 @@ impl Generator<'_> {
     }
 
     /// A value that the column's type can hold.
-    fn assigned(&self, column: &Column, scope: &Scope, depth: u32) -> Piece {
+    pub fn assigned(&self, column: &Column, scope: &Scope, depth: u32) -> Piece {
         let same_type = self.dice.among(scope.values.iter().filter(|value| value.of == Some(column.of)));
         match (self.dice.below(3), same_type) {
             (0, Some(value)) => value.text.as_str().into(),
