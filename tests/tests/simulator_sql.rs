@@ -79,6 +79,16 @@ fn notifications_arrive_once_and_in_order_or_end_their_listener() {
     }
 }
 
+#[test]
+fn temporal_keys_and_optimistic_locks_hold_under_faults() {
+    watch_panics();
+    for (scenario, seed) in ["periods", "optimistic_locks"].into_iter().flat_map(|scenario| (1..=3).map(move |seed| (scenario, seed))) {
+        let faults = Some(vec![Fault::Crash, Fault::IsolateLeader, Fault::LeaseMove]);
+        let report = run(Plan::with(seed, Overrides { scenarios: Some(vec![scenario.into()]), faults, ..sql() }), false);
+        assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
+    }
+}
+
 /// Runs the seeds on two threads, and panics with what was wrong.
 fn all_right(seeds: &[u64]) {
     watch_panics();

@@ -15,6 +15,8 @@ mod locks;
 mod migrations;
 mod moved_rows;
 mod notifications;
+mod optimistic_locks;
+mod periods;
 mod privileges;
 mod snapshots;
 mod triggers;
@@ -71,8 +73,13 @@ pub const ALL: [(&str, Constructor); 12] = [
 ];
 
 /// Scenarios that run only when they are asked for by name. A new entry of [`ALL`] would give the recorded seeds other scenarios.
-pub const ON_REQUEST: [(&str, Constructor); 3] =
-    [("triggers", triggers::new), ("writing_ctes", writing_ctes::new), ("notifications", notifications::new)];
+pub const ON_REQUEST: [(&str, Constructor); 5] = [
+    ("triggers", triggers::new),
+    ("writing_ctes", writing_ctes::new),
+    ("notifications", notifications::new),
+    ("periods", periods::new),
+    ("optimistic_locks", optimistic_locks::new),
+];
 
 /// The scenarios of a seed: consecutive seeds take turns, and some get a second one, whose DDL and locks must not disturb the first.
 pub fn draw(seed: u64, rng: &mut Rng) -> Vec<String> {
