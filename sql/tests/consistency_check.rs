@@ -428,3 +428,28 @@ fn the_functions_need_a_grant_and_show_values_only_to_readers() {
         }
     });
 }
+
+#[test]
+fn periods_and_partitions_limit_which_parents_count() {
+    simulated(async {
+        let mut bench = Bench::new(
+            "create table p (k int4range, at int4range, primary key (k, at without overlaps)); \
+             insert into p values ('[1,2)', '[0,5)'), ('[1,2)', '[5,9)'), ('[1,2)', '[9,20)'), ('[2,3)', '[0,20)'); \
+             create table c (id int primary key, k int4range, at int4range, foreign key (k, period at) references p); \
+             insert into c values (1, '[1,2)', '[1,8)'), (2, '[1,2)', '[8,12)'), (3, '[2,3)', '[1,2)'), (4, null, '[50,60)'); \
+             create table t (kind int, id int, at int4range, unique (kind, id)) partition by list (kind); \
+             create table t1 partition of t (unique (id), exclude using gist (at with &&)) for values in (1); \
+             create table t2 partition of t default; insert into t values (1, 1, '[1,2)'), (1, 2, '[2,3)'), (2, 1, '[1,3)'); \
+             create table r (id int primary key references t1 (id)); insert into r values (1), (2)",
+        )
+        .await;
+        for table in ["c", "t", "r"] {
+            assert_eq!(bench.findings(table).await, [""; 0]);
+        }
+        bench.resurrect("c", "delete from c; delete from p where at = '[9,20)' or k = '[2,3)'").await;
+        assert_eq!(bench.findings("c").await, ["orphan c_k_at_fkey (id)=(2)", "orphan c_k_at_fkey (id)=(3)"]);
+        bench.repair("c").await;
+        bench.resurrect("r", "delete from r; delete from t1 where id = 1").await;
+        assert_eq!(bench.findings("r").await, ["orphan r_id_fkey (id)=(1)"]);
+    });
+}

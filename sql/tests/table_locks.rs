@@ -574,3 +574,37 @@ fn a_lapsed_lease_alone_fails_no_transaction() {
         assert_eq!(at_once(&mut b, "select count(*) from t").await, "2");
     });
 }
+
+#[test]
+fn two_transactions_do_not_give_statistics_objects_one_name() {
+    simulated(async {
+        let (_gateways, [mut a, b, _]) = sessions("create table t (a int, b int); create table u (a int, b int)").await;
+        a.all("begin; create statistics s on a, b from t").await;
+        let second = waiting(b, "create statistics s on a, b from u").await;
+        a.all("commit").await;
+        assert_eq!(second.end().await.1, "42710");
+    });
+}
+
+#[test]
+fn a_child_keeps_its_parent_in_the_referenced_partition() {
+    simulated(async {
+        let setup = "create table p (kind int, id int) partition by list (kind); create table p1 partition of p (primary key (id)) \
+                     for values in (1); create table p2 partition of p default; insert into p values (1, 1); \
+                     create table c (id int references p1)";
+        for change in ["update p set kind = 2", "delete from p"] {
+            let (_gateways, [mut a, b, _]) = sessions(setup).await;
+            a.all("begin; insert into c values (1)").await;
+            let parent = waiting(b, change).await;
+            a.all("commit").await;
+            let (b, outcome) = parent.end().await;
+            assert_eq!(outcome, "23503", "{change}");
+
+            a.all("delete from c").await;
+            a.all(&format!("begin; {change}")).await;
+            let child = waiting(b, "insert into c values (1)").await;
+            a.all("commit").await;
+            assert_eq!(child.end().await.1, "23503", "{change}");
+        }
+    });
+}

@@ -62,6 +62,9 @@ const WITHOUT_OVERLAPS_FIELD: u32 = 42;
 const KEY_OPTIONS_FIELD: u32 = 43;
 const MEMBERSHIP_OPTIONS_FIELD: u32 = 44;
 
+/// The number of the field with the options of a table's checks, since [`SQL_OF_18`].
+const CHECK_OPTIONS_FIELD: u32 = 65;
+
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
 /// Transient fields are in neither head nor tail. A field of the descriptor that is in none of the three lists is a compile error.
 macro_rules! stored_form {
@@ -204,7 +207,7 @@ stored_form! {
         zone: Option<Box<Zone>>,
         replica_identity: ReplicaIdentity,
     }
-    transient { key_options, column_order, triggers, within, xmin_tracking, on_commit }
+    transient { key_options, check_options, column_order, triggers, within, xmin_tracking, on_commit }
 }
 
 stored_form! {
@@ -332,6 +335,7 @@ fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> std
     let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
     let temporal: Vec<u32> = indexes.filter(|index| index.without_overlaps).map(|index| index.id).collect();
     writer.field(SQL_OF_18, WITHOUT_OVERLAPS_FIELD, &temporal)?;
+    writer.field(SQL_OF_18, CHECK_OPTIONS_FIELD, &relation.check_options)?;
     writer.field(SQL_OF_18, KEY_OPTIONS_FIELD, &relation.key_options)
 }
 
@@ -346,6 +350,7 @@ fn read_fields_of_18(relation: &mut RelationDescriptor, fields: &mut Fields) -> 
     if let RelationKind::Table(table) = &mut relation.kind {
         table.indexes.iter_mut().for_each(|index| index.without_overlaps = temporal.contains(&index.id));
     }
+    relation.check_options = fields.take(CHECK_OPTIONS_FIELD)?;
     relation.key_options = fields.take(KEY_OPTIONS_FIELD)?;
     Ok(())
 }
@@ -587,7 +592,9 @@ mod tests {
         };
         let not_null_options = NotNullOptions { name: Some("n".into()), ..NotNullOptions::default() };
         let no_set = crate::catalog::options::MembershipOptions { inherit: None, no_set: true };
+        let check_options = [(7, crate::catalog::options::CheckOptions { not_enforced: true, declared: false })].into();
         for descriptor in [
+            Descriptor::Relation(Box::new(RelationDescriptor { check_options, ..RelationDescriptor::default() })),
             with_column(ColumnDescriptor { is_virtual: true, ..ColumnDescriptor::default() }),
             with_column(ColumnDescriptor { not_null_options, ..ColumnDescriptor::default() }),
             Descriptor::Role(RoleDescriptor { membership_options: [(7, no_set)].into(), ..RoleDescriptor::default() }),

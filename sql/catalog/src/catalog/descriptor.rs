@@ -249,8 +249,10 @@ pub struct RelationDescriptor {
     pub triggers: Triggers,
     /// `ON DELETE SET NULL (columns)` and `SET DEFAULT (columns)`, by the OIDs of foreign keys that do not set all of their columns.
     pub set_on_delete: BTreeMap<Oid, Vec<u32>>,
-    /// `PERIOD` and `NOT ENFORCED`, by the OIDs of the foreign keys that have either.
+    /// The options of the foreign keys that have any, by OID.
     pub key_options: BTreeMap<Oid, super::options::ForeignKeyOptions>,
+    /// The options of the checks that have any, by OID. A partitioned table also has those of its partitions' own checks.
+    pub check_options: BTreeMap<Oid, super::options::CheckOptions>,
     /// `CREATE STATISTICS`
     pub statistics: Vec<StatisticsObject>,
     /// `INHERITS`: the tables that it has columns and checks of.
@@ -296,6 +298,7 @@ impl Default for RelationDescriptor {
             triggers: Triggers::default(),
             set_on_delete: BTreeMap::new(),
             key_options: BTreeMap::new(),
+            check_options: BTreeMap::new(),
             statistics: Vec::new(),
             parents: Vec::new(),
             heirs: Vec::new(),
@@ -791,7 +794,7 @@ impl TableDescriptor {
     pub fn computes(&self, column: &ColumnDescriptor) -> bool {
         if column.is_virtual {
             let is_checked = |check: &CheckDescriptor| super::names::columns_used(&check.expression, &self.columns).contains(&column.id);
-            return column.refuses_null() || self.checks.iter().filter(|check| check.is_enforced()).any(is_checked);
+            return column.refuses_null() || self.checks.iter().any(is_checked);
         }
         !column.index_expression || column.partition_key || self.kept_indexes().any(|i| i.keys.iter().any(|k| k.column == column.id))
     }

@@ -224,6 +224,9 @@ impl<'a> ChangeLocks<'a> {
     /// Locks what the step has changed. `mode`: for tables, views and types that stay; `None` if the change does not concern their users.
     pub fn changed(&mut self, mode: Option<LockMode>) {
         for (kind, oid) in self.changes.touched() {
+            if kind == Kind::Relation {
+                self.statistics_names(oid);
+            }
             // A comment has the OID of its object, which two transactions may comment on.
             if kind != Kind::Comment && !self.is_shared(kind, oid) {
                 continue;
@@ -244,6 +247,17 @@ impl<'a> ChangeLocks<'a> {
             let container = if kind == Kind::Schema { Kind::Database } else { Kind::Schema };
             if self.is_shared(container, within) {
                 self.locks.insert(Lockable::Name(kind, within, name.to_owned()).lock(LockMode::Exclusive));
+            }
+        }
+    }
+
+    /// Locks the names that the step gives to statistics objects of a table.
+    fn statistics_names(&mut self, table: Oid) {
+        let objects = |catalog: &'a CatalogSnapshot| uses::unnoted(|| catalog.relations.get(&table)).map_or(&[][..], |r| &r.statistics[..]);
+        let (before, after) = (objects(self.before), objects(self.changes.snapshot()));
+        for object in after.iter().filter(|new| before.iter().all(|old| (old.schema, &old.name) != (new.schema, &new.name))) {
+            if self.is_shared(Kind::Schema, object.schema) {
+                self.locks.insert(Lockable::Name(Kind::Statistics, object.schema, object.name.clone()).lock(LockMode::Exclusive));
             }
         }
     }

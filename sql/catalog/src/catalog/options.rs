@@ -1,9 +1,11 @@
 //! What descriptors store of the SQL that PostgreSQL 16 to 18 have added. All of it waits for [`SQL_OF_18`].
 
+use std::borrow::Cow;
+
 use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
-use super::descriptor::{CheckDescriptor, IndexDescriptor, Oid, RelationDescriptor, RoleDescriptor};
+use super::descriptor::{CheckDescriptor, IndexDescriptor, Oid, RelationDescriptor, RoleDescriptor, TableDescriptor};
 
 /// The cluster version from which virtual columns, temporal and unenforced constraints, and options of memberships can be stored.
 pub const SQL_OF_18: Version = Version::GATEWAY_LEASES;
@@ -43,6 +45,17 @@ pub struct ForeignKeyOptions {
     pub period: bool,
     /// `NOT ENFORCED`
     pub not_enforced: bool,
+    /// The partition that it refers to. Its descriptor names the table that stores the partition's rows, and that table's columns.
+    pub referenced_partition: Option<Oid>,
+}
+
+/// What a CHECK constraint has beyond its descriptor.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckOptions {
+    /// `NOT ENFORCED`
+    pub not_enforced: bool,
+    /// The table has declared it, even if it also inherits it.
+    pub declared: bool,
 }
 
 impl RelationDescriptor {
@@ -53,8 +66,30 @@ impl RelationDescriptor {
 
     /// Whether its constraint with this OID is enforced: `pg_constraint.conenforced`.
     pub fn is_enforced(&self, constraint: Oid) -> bool {
-        let checks = self.table().into_iter().flat_map(|table| &table.checks);
-        !self.options_of_key(constraint).not_enforced && checks.filter(|check| check.oid == constraint).all(CheckDescriptor::is_enforced)
+        !self.options_of_key(constraint).not_enforced && !self.options_of_check(constraint).not_enforced
+    }
+
+    /// The options of its CHECK constraint with this OID.
+    pub fn options_of_check(&self, check: Oid) -> CheckOptions {
+        self.check_options.get(&check).copied().unwrap_or_default()
+    }
+
+    /// The checks that writers evaluate, in the order of their names, each with its position in the table's list.
+    pub fn enforced_checks(&self) -> Vec<(usize, &CheckDescriptor)> {
+        let checks = self.table().into_iter().flat_map(|table| &table.checks).enumerate();
+        let mut checks: Vec<_> = checks.filter(|(_, check)| self.is_enforced(check.oid)).collect();
+        checks.sort_by_key(|&(_, check)| &check.name);
+        checks
+    }
+
+    /// `table`, which describes the rows of this relation, without the checks that are `NOT ENFORCED`.
+    pub fn as_enforced<'t>(&self, table: &'t TableDescriptor) -> Cow<'t, TableDescriptor> {
+        if table.checks.iter().all(|check| self.is_enforced(check.oid)) {
+            return Cow::Borrowed(table);
+        }
+        let mut table = table.clone();
+        table.checks.retain(|check| self.is_enforced(check.oid));
+        Cow::Owned(table)
     }
 
     /// Whether its constraint with this OID has `WITHOUT OVERLAPS` or `PERIOD`: `pg_constraint.conperiod`.
@@ -72,27 +107,5 @@ impl IndexDescriptor {
         let keys = self.declared();
         let has_all = keys.len() == columns.len() && keys.iter().all(|key| columns.contains(&key.column));
         self.without_overlaps && self.only.is_none() && has_all && keys.last().map(|key| key.column) == columns.last().copied()
-    }
-}
-
-/// A `NOT ENFORCED` check is stored inside this expression, whose value is NULL for every row. So whatever copies, renames or evaluates
-/// checks needs no case for it.
-const UNENFORCED: (&str, &str) = ("CASE WHEN 'NOT ENFORCED' IS NULL THEN ", " END");
-
-impl CheckDescriptor {
-    /// The condition as it was declared.
-    pub fn condition(&self) -> &str {
-        self.expression.strip_prefix(UNENFORCED.0).and_then(|rest| rest.strip_suffix(UNENFORCED.1)).unwrap_or(&self.expression)
-    }
-
-    /// Whether rows must satisfy it.
-    pub fn is_enforced(&self) -> bool {
-        self.condition().len() == self.expression.len()
-    }
-
-    /// Makes it `NOT ENFORCED`.
-    pub fn stop_enforcing(&mut self) {
-        self.expression = format!("{}{}{}", UNENFORCED.0, self.condition(), UNENFORCED.1);
-        self.validated = false;
     }
 }

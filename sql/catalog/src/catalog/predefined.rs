@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::descriptor::{Oid, ROOT_ROLE_OID, RoleDescriptor};
 use crate::privileges::Membership;
+use crate::types::release::Release;
 
 /// The owner of the current database is its one member.
 pub const DATABASE_OWNER: Oid = 6171;
@@ -29,6 +30,8 @@ pub const CHECKPOINT: Oid = 4544;
 pub const READ_SERVER_FILES: Oid = 4569;
 /// Copies to them.
 pub const WRITE_SERVER_FILES: Oid = 4570;
+/// Has MAINTAIN on all relations. Release 15 does not list it.
+pub const MAINTAIN: Oid = 6337;
 
 static ROLES: LazyLock<Vec<Arc<RoleDescriptor>>> = LazyLock::new(|| {
     let role = |id: Oid, name: &str, of: &[Oid]| {
@@ -59,12 +62,13 @@ static ROLES: LazyLock<Vec<Arc<RoleDescriptor>>> = LazyLock::new(|| {
         role(DATABASE_OWNER, "pg_database_owner", &[]),
         role(READ_ALL_DATA, "pg_read_all_data", &[]),
         role(WRITE_ALL_DATA, "pg_write_all_data", &[]),
+        role(MAINTAIN, "pg_maintain", &[]),
     ]
 });
 
-/// All of them, by OID.
+/// Those of the session's release, by OID.
 pub fn all() -> &'static [Arc<RoleDescriptor>] {
-    &ROLES
+    &ROLES[..ROLES.partition_point(|role| role.id < MAINTAIN || Release::is_18())]
 }
 
 /// The one of an OID.
@@ -74,7 +78,7 @@ pub fn role(oid: Oid) -> Option<&'static Arc<RoleDescriptor>> {
 
 /// The one of a name.
 pub fn named(name: &str) -> Option<&'static Arc<RoleDescriptor>> {
-    if name.starts_with("pg_") { ROLES.iter().find(|role| role.name == name) } else { None }
+    if name.starts_with("pg_") { all().iter().find(|role| role.name == name) } else { None }
 }
 
 /// Names that no role of a user has.

@@ -129,7 +129,15 @@ impl<'c> Rights<'c> {
         if !writes.is_empty() && !found.meets(writes) && self.has(predefined::WRITE_ALL_DATA) {
             found |= writes;
         }
+        if asked.has(P::MAINTAIN) && !found.has(P::MAINTAIN) && self.has(predefined::MAINTAIN) {
+            found |= P::MAINTAIN;
+        }
         found
+    }
+
+    /// Whether the role may run VACUUM, ANALYZE, CLUSTER, REINDEX and REFRESH on a relation. The owner always may.
+    pub fn maintains(&self, relation: &RelationDescriptor) -> bool {
+        self.has(relation.owner) || self.on_relation(relation, Privileges::MAINTAIN).has(Privileges::MAINTAIN)
     }
 
     /// What of `asked` the role may do with a column beside what it may do with the relation.

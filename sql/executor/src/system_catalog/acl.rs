@@ -15,7 +15,7 @@ impl View {
     /// An access control list, as `aclitem[]`.
     pub fn acl(&self, items: &[AclItem]) -> Datum {
         let name = |role| self.role_name(role).map(str::to_owned);
-        array(DataType::ACLITEM, items.iter().map(|item| item.text(&name)))
+        array(DataType::ACLITEM, items.iter().filter(|item| !item.held.of_release().is_empty()).map(|item| item.text(&name)))
     }
 
     /// The access control list of an object; NULL if it has the defaults.

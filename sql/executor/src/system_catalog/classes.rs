@@ -327,6 +327,7 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
             row.has_index = shown_indexes(table).next().is_some();
             // Foreign keys are triggers in PostgreSQL: clients look for them only where there are some.
             row.has_triggers |= !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
+            row.has_triggers |= row.partition && !crate::catalog::partition::referring_relations(&cx.view.catalog, relation).is_empty();
             if relation.materialized.is_some() {
                 (row.kind, row.has_rules) = ('m', true);
             }

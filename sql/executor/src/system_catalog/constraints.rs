@@ -89,7 +89,11 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
     let parent = above.filter(|_| !matches!(constraint, Constraint::Check(_))).unwrap_or(0);
     let inherited = match constraint {
         Constraint::Check(check) if relation.partition.is_none() => {
-            cx.view.inherited(relation, |parent| parent.checks.iter().any(|other| other.name == check.name))
+            let passes_on = |parent: &RelationDescriptor| {
+                let mut checks = parent.table().into_iter().flat_map(|table| &table.checks);
+                checks.any(|other| other.name == check.name && !parent.private_checks.contains(&other.oid))
+            };
+            relation.parents.iter().filter_map(|id| cx.view.catalog.relations.get(id)).filter(|parent| passes_on(parent)).count() as i32
         }
         _ => i32::from(above.is_some()),
     };
@@ -115,7 +119,7 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
         actions.0,
         actions.1,
         actions.2,
-        inherited == 0,
+        inherited == 0 || relation.partition.is_none() && relation.options_of_check(constraint.oid()).declared,
         inherited,
         no_inherit && above.is_none() && !(kind == 'f' && relation.partitioned.is_some()),
         key,
@@ -132,7 +136,7 @@ fn constraint_row(cx: &Cx<'_>, relation: &RelationDescriptor, table: &TableDescr
 /// `conpfeqop`, `conppeqop`, `conffeqop`.
 fn foreign_operators(cx: &Cx<'_>, table: &TableDescriptor, key: &ForeignKeyDescriptor) -> [Datum; 3] {
     let ty = |t: Option<&TableDescriptor>, id: u32| t.and_then(|t| t.column(id)).map_or(DataType(0), |c| c.ty);
-    let referenced = cx.view.catalog.relations.get(&key.referenced_table).and_then(|r| r.table());
+    let referenced = cx.view.catalog.relations.get(&key.referenced_table).and_then(|r| cx.view.shown(r).table());
     let pairs: Vec<(DataType, DataType)> =
         key.columns.iter().zip(&key.referenced_columns).map(|(f, p)| (ty(referenced, *p), ty(Some(table), *f))).collect();
     [

@@ -188,12 +188,13 @@ pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: C
         }
         Constraint::Check(check) => {
             let text = check_clause(view, table, check, pretty);
-            let private = view.constraint(check.oid).is_some_and(|(relation, ..)| relation.private_checks.contains(&check.oid));
+            let relation = view.constraint(check.oid).map(|(relation, ..)| relation);
+            let private = relation.is_some_and(|relation| relation.private_checks.contains(&check.oid));
             let inherit = if private { " NO INHERIT" } else { "" };
-            format!("CHECK ({text}){inherit}{}", validity(check.is_enforced(), check.validated))
+            format!("CHECK ({text}){inherit}{}", validity(relation.is_none_or(|relation| relation.is_enforced(check.oid)), check.validated))
         }
         Constraint::Foreign(key) => {
-            let referenced = view.catalog.relations.get(&key.referenced_table);
+            let referenced = view.catalog.relations.get(&key.referenced_table).map(|r| view.shown(r));
             let target = view.shown_name(key.referenced_table).unwrap_or_default();
             let options = view.constraint(key.oid).map(|(relation, ..)| relation.options_of_key(key.oid)).unwrap_or_default();
             let listed = |table: &TableDescriptor, ids: &[u32]| match ids.split_last().filter(|_| options.period) {
@@ -233,7 +234,7 @@ fn validity(is_enforced: bool, is_validated: bool) -> &'static str {
 
 /// The expression of a CHECK.
 pub fn check_clause(view: &View, table: &TableDescriptor, check: &CheckDescriptor, pretty: bool) -> String {
-    view.print(&table.columns, pretty, |p| p.expression(check.condition()))
+    view.print(&table.columns, pretty, |p| p.expression(&check.expression))
 }
 
 /// A function's arguments as `pg_proc` has them: mode, name, type.

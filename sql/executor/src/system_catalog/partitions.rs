@@ -48,14 +48,18 @@ impl Shown {
 impl View {
     /// A relation as it is shown: partitions are tables, and no index begins with their numbers.
     pub fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
-        let made = match (&relation.partition, relation.divided()) {
-            (None, None) => return relation,
-            (Some(of), _) => self
-                .divided
-                .get(relation.id, || partition::as_table(relation, self.catalog.relations.get(&of.table)?).map(partition::renumbered)),
-            (None, Some(_)) => self.divided.get(relation.id, || Some(partition::as_declared(relation))),
+        let refers_to_partition = relation.key_options.values().any(|options| options.referenced_partition.is_some());
+        if relation.partition.is_none() && relation.divided().is_none() && !refers_to_partition {
+            return relation;
+        }
+        let make = || {
+            let shown = match &relation.partition {
+                Some(of) => partition::renumbered(partition::as_table(relation, self.catalog.relations.get(&of.table)?)?),
+                None => partition::as_declared(relation),
+            };
+            Some(partition::with_referenced_partitions(&self.catalog, shown))
         };
-        made.unwrap_or(relation)
+        self.divided.get(relation.id, make).unwrap_or(relation)
     }
 
     /// How many of the tables that a relation inherits from have something, a partition's own table among them.

@@ -49,7 +49,7 @@ fn parse(kind: ObjectKind, text: &str) -> Result<Asked> {
             Some(name) => (name, true),
             None => (upper.as_str(), false),
         };
-        let privilege = match Privileges::by_name(name).filter(|one| kind.all().has(*one)) {
+        let privilege = match Privileges::by_name(name).filter(|one| kind.all_of_any_release().has(*one)) {
             Some(privilege) => privilege,
             // It means nothing any more.
             None if name == "RULE" && kind == ObjectKind::Table => Privileges::NONE,

@@ -233,6 +233,7 @@ pub(super) fn note(column: &mut ColumnDescriptor, kept: &Kept) -> Result<()> {
     };
     let advice = &mut column.advice;
     match kept {
+        Kept::Storage(word) if word == "default" => advice.storage = None,
         Kept::Storage(word) => {
             let Some((_, letter)) = STORAGES.iter().find(|known| known.0 == word.to_lowercase()) else {
                 return invalid(format!("invalid storage type \"{word}\""));

@@ -138,7 +138,10 @@ impl DdlRun<'_> {
             if !self.catalog().forms.allows(SQL_OF_18) {
                 return Err(SqlError::unsupported(format!("NOT ENFORCED before cluster version {SQL_OF_18}")));
             }
-            table.checks.last_mut().into_iter().for_each(CheckDescriptor::stop_enforcing);
+            if let Some(check) = table.checks.last_mut() {
+                check.validated = false;
+                relation.check_options.entry(check.oid).or_default().not_enforced = true;
+            }
         }
         Ok(())
     }
@@ -201,8 +204,10 @@ impl DdlRun<'_> {
         let partition = relation.partition.as_ref().map(|of| (table, of.table));
         let mut relation = if partition.is_some() { self.as_shown(relation.as_ref().clone()) } else { relation.as_ref().clone() };
         let (target, target_table) = self.table(&key.target)?;
-        if target.partition.is_some() {
-            return Err(SqlError::unsupported(format!("a foreign key that refers to a partition, as \"{}\" is,", target.name)));
+        let referenced_partition = target.partition.as_ref().map(|_| target.id);
+        let clauses = if let Rule::ForeignWith(_, clauses) = &constraint.rule { *clauses } else { ForeignClauses::default() };
+        if referenced_partition.is_some() {
+            self.may_refer_to_partition(clauses.period)?;
         }
         let own = relation.table().cloned().ok_or_else(|| SqlError::internal("a key of no table"))?;
         let kinds = (self.is_temporary(&relation), self.is_temporary(&target));
@@ -216,7 +221,6 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::UNDEFINED_COLUMN, message));
         }
         let ids = column_ids(&own, &relation.name, &key.columns)?;
-        let clauses = if let Rule::ForeignWith(_, clauses) = &constraint.rule { *clauses } else { ForeignClauses::default() };
         let referenced = match super::temporal::referenced_period(&target, key, clauses)? {
             Some(referenced) => referenced,
             None => self.referenced_columns(&target, &target_table, key)?,
@@ -242,7 +246,7 @@ impl DdlRun<'_> {
                 "foreign key constraints on virtual generated columns are not supported",
             ));
         }
-        let options = ForeignKeyOptions { period: clauses.period, not_enforced: clauses.not_enforced };
+        let options = ForeignKeyOptions { period: clauses.period, not_enforced: clauses.not_enforced, referenced_partition };
         let options = (options != ForeignKeyOptions::default()).then_some((oid, options));
         relation.key_options.extend(options);
         let set_on_delete = set_on_delete(&own, &ids, &key.set_on_delete)?;
@@ -250,7 +254,7 @@ impl DdlRun<'_> {
             oid,
             name,
             columns: ids,
-            referenced_table: target.id,
+            referenced_table: target.partition.as_ref().map_or(target.id, |of| of.table),
             referenced_columns: referenced,
             on_delete: action(key.on_delete),
             on_update: action(key.on_update),
@@ -346,6 +350,8 @@ impl DdlRun<'_> {
         key: &ForeignKeyDescriptor,
     ) -> Vec<Job> {
         let has_period = relation.options_of_key(key.oid).period;
+        let partition = relation.options_of_key(key.oid).referenced_partition.and_then(|id| self.catalog().relations.get(&id));
+        let target = partition.map_or(target, |partition| partition);
         let relation = key.relation(self.catalog(), relation);
         let name = |table: &TableDescriptor, id: u32| table.column(id).map(|c| quote(&c.name)).unwrap_or_default();
         let pairs: Vec<(String, String)> =

@@ -6,11 +6,13 @@ use super::regions::beside_regions;
 use super::{DdlRun, MAX_INDEX_COLUMNS};
 use crate::catalog::descriptor::*;
 use crate::catalog::operator_class::scalar_class;
+use crate::catalog::options::SQL_OF_18;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ConstraintDefinition, ExclusionDefinition, IndexElement, IndexTarget};
 use crate::functions::{OperatorDef, resolve_operator};
 use crate::system_catalog::default_family;
 use crate::types::other::is_shape;
+use crate::types::release::Release;
 use crate::types::{DataType, NO_TYPMOD};
 
 impl DdlRun<'_> {
@@ -22,7 +24,7 @@ impl DdlRun<'_> {
         exclusion: &ExclusionDefinition,
     ) -> Result<u32> {
         if relation.partitioned.is_some() {
-            return Err(on_partitioned_table());
+            self.may_exclude_over_partitions()?;
         }
         if relation.by_row().is_some() {
             return Err(beside_regions());
@@ -68,6 +70,7 @@ impl DdlRun<'_> {
         let options = self.storage_options(&exclusion.with, Some(method.as_deref().unwrap_or("btree")))?;
         self.tablespace(exclusion.tablespace.as_deref());
         let (oid, constraint_oid) = (self.store.allocate_oid().await?, self.store.allocate_oid().await?);
+        let alone = self.only && relation.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty());
         let (deferrable, exclusion) = (deferral(constraint), Some(excluding));
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("a constraint of no table")) };
         keys.iter().try_for_each(|key| must_be_indexable(table, key.column))?;
@@ -90,16 +93,21 @@ impl DdlRun<'_> {
             options,
             deferrable,
             exclusion,
+            alone,
             ..IndexDescriptor::default()
         });
         table.indexes.last().map_or(Ok(()), |index| super::generated::refuse_virtual_in_index(table, index))?;
+        super::partition::must_have_partition_key(relation, id)?;
         Ok(id)
     }
-}
 
-/// `0A000`
-pub(super) fn on_partitioned_table() -> SqlError {
-    SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "exclusion constraints are not supported on partitioned tables")
+    /// `0A000` at release 15, which has no exclusion constraints on partitioned tables.
+    pub(super) fn may_exclude_over_partitions(&self) -> Result<()> {
+        if Release::is_18() && self.catalog().forms.allows(SQL_OF_18) {
+            return Ok(());
+        }
+        Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "exclusion constraints are not supported on partitioned tables"))
+    }
 }
 
 /// What keeps an operator from excluding: rows exclude each other both ways, and an access method has its own few operators for each type.

@@ -8,15 +8,16 @@ use sqlparser::ast;
 use super::DdlRun;
 use super::column::{plain_column, push_column};
 use super::generated::must_be_same_kind;
+use super::inherited_checks::must_have_checks;
 use super::names::display;
 use super::not_null::must_have_not_null;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{
-    AlterAction, ColumnChange, ColumnDefinition, ColumnProperty, ConstraintDefinition, CreateTable, Persistence, Rule,
+    AlterAction, ColumnChange, ColumnDefinition, ColumnProperty, ConstraintDefinition, CreateTable, Persistence, Rule, TableElement,
 };
 use crate::types::release::Release;
-use crate::types::{DataType, NO_TYPMOD, format_type};
+use crate::types::{DataType, format_type};
 
 fn wrong_type(message: String) -> SqlError {
     SqlError::new(SqlState::DATATYPE_MISMATCH, message)
@@ -28,7 +29,7 @@ fn visible(relation: &RelationDescriptor) -> impl Iterator<Item = &ColumnDescrip
 }
 
 /// The checks of a table that its heirs have too.
-fn inherited_checks(relation: &RelationDescriptor) -> impl Iterator<Item = &CheckDescriptor> {
+pub(super) fn inherited_checks(relation: &RelationDescriptor) -> impl Iterator<Item = &CheckDescriptor> {
     let checks = relation.table().into_iter().flat_map(|table| &table.checks);
     checks.filter(move |check| !relation.private_checks.contains(&check.oid))
 }
@@ -128,72 +129,88 @@ impl DdlRun<'_> {
         Ok(table.columns.iter().map(|column| column.name.clone()).collect())
     }
 
-    /// Adds a column to a new table. `inherited`: the names of columns that it has from its parents, with which a definition is merged once.
-    pub(super) async fn add_or_merge(
+    /// Adds the columns that a new table declares. `inherited`: the names of those that it has from its parents.
+    pub(super) async fn declare_columns(
         &mut self,
         relation: &mut RelationDescriptor,
-        definition: &ColumnDefinition,
-        inherited: &mut Vec<String>,
+        elements: &[TableElement],
+        mut inherited: Vec<String>,
     ) -> Result<()> {
-        let Some(known) = inherited.iter().position(|name| *name == definition.name) else {
-            return self.add_column(relation, definition).await.map(|_| ());
-        };
-        inherited.remove(known);
-        // The definition is read as that of any column, and takes the place of the inherited one.
-        let mut columns = take_columns(relation);
-        self.add_column(relation, definition).await?;
-        let Some(mut own) = take_columns(relation).pop() else { return Err(SqlError::internal("a column that was not added")) };
-        let Some(place) = columns.iter().position(|column| column.name == own.name) else {
-            return Err(SqlError::internal("an inherited column that is not there"));
-        };
-        let from = &columns[place];
-        self.notice(SqlState::SUCCESS, format!("merging column \"{}\" with inherited definition", own.name));
-        same_type(from, &own, &format!("column \"{}\"", own.name))?;
-        if own.not_null && from.not_null && self.tracks_not_nulls() {
-            own.not_null_options.is_local = true;
-        }
-        own.not_null |= from.not_null;
-        inherit_generation(from, &mut own)?;
-        own.default = own.default.or_else(|| from.default.clone().filter(|_| own.generated.is_none() && own.identity.is_none()));
-        own.declared = true;
-        own.id = from.id;
-        if let Some(sequence) = own.owned_sequence {
-            let mut sequence = self.current(sequence)?;
-            if let RelationKind::Sequence(descriptor) = &mut sequence.kind {
-                descriptor.owned_by = Some((relation.id, own.id));
+        let mut declared = 0;
+        for element in elements {
+            let merges = matches!(element, TableElement::Like(_)) && !inherited.is_empty()
+                || matches!(element, TableElement::Column(column) if inherited.contains(&column.name));
+            // A definition that may be merged is read apart from the columns so far.
+            let earlier = merges.then(|| (take_columns(relation), relation.table().map_or(0, |table| table.next_column)));
+            let before = visible(relation).count();
+            match element {
+                TableElement::Column(definition) => _ = self.add_column(relation, definition).await?,
+                TableElement::Like(like) => self.like_columns(relation, like).await?,
+                TableElement::Constraint(_) => {}
             }
-            self.changes.put_relation(sequence);
-        }
-        columns[place] = own;
-        if let RelationKind::Table(table) = &mut relation.kind {
-            table.columns = columns;
-            // The number that the definition was given is free again.
-            table.next_column -= 1;
+            let first = declared;
+            declared += visible(relation).count() - before;
+            let Some(earlier) = earlier else { continue };
+            let added = take_columns(relation);
+            if let RelationKind::Table(table) = &mut relation.kind {
+                (table.columns, table.next_column) = earlier;
+            }
+            for (place, own) in (first..).zip(added) {
+                self.place_column(relation, own, place, &mut inherited)?;
+            }
         }
         Ok(())
     }
 
-    /// Gives a new table the checks of its parents, and says whose heir it is.
-    pub(super) async fn inherit_checks(&mut self, relation: &mut RelationDescriptor, parents: &[RelationDescriptor]) -> Result<()> {
-        for parent in parents {
-            let checks: Vec<CheckDescriptor> = inherited_checks(parent).cloned().collect();
-            for check in checks {
-                let oid = self.store.allocate_oid().await?;
-                let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("checks of no table")) };
-                match table.checks.iter().find(|own| own.name == check.name) {
-                    None => table.checks.push(CheckDescriptor { oid, validated: check.is_enforced(), ..check }),
-                    Some(own) if own.expression == check.expression || own.expression == check.condition() => {
-                        self.notice(SqlState::SUCCESS, format!("merging constraint \"{}\" with inherited definition", check.name));
-                    }
-                    Some(_) => {
-                        let message =
-                            format!("check constraint name \"{}\" appears multiple times but with different expressions", check.name);
-                        return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
-                    }
-                }
+    /// Merges a declared column with the inherited one of its name, once, or appends it. `place`: its position among the declared ones.
+    fn place_column(
+        &mut self,
+        relation: &mut RelationDescriptor,
+        mut own: ColumnDescriptor,
+        place: usize,
+        inherited: &mut Vec<String>,
+    ) -> Result<()> {
+        let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("columns of no table")) };
+        let sequence = own.owned_sequence;
+        let id = match table.columns.iter().position(|column| column.name == own.name).filter(|_| inherited.contains(&own.name)) {
+            Some(at) => {
+                inherited.retain(|name| *name != own.name);
+                self.merge_column(&table.columns[at], &mut own, at != place)?;
+                table.columns[at] = own;
+                table.columns[at].id
             }
-            relation.parents.push(parent.id);
+            None => push_column(&relation.name, table, own)?,
+        };
+        if let Some(sequence) = sequence {
+            let mut sequence = self.current(sequence)?;
+            if let RelationKind::Sequence(descriptor) = &mut sequence.kind {
+                descriptor.owned_by = Some((relation.id, id));
+            }
+            self.changes.put_relation(sequence);
         }
+        Ok(())
+    }
+
+    fn merge_column(&mut self, from: &ColumnDescriptor, own: &mut ColumnDescriptor, is_moved: bool) -> Result<()> {
+        let merging = format!("merging column \"{}\" with inherited definition", own.name);
+        if is_moved {
+            let notice = SqlError::new(SqlState::SUCCESS, format!("moving and {merging}"));
+            self.notices.push(("NOTICE", notice.detail("User-specified column moved to the position of the inherited column.")));
+        } else {
+            self.notice(SqlState::SUCCESS, merging);
+        }
+        same_type(from, own, &format!("column \"{}\"", own.name))?;
+        if own.not_null && from.not_null && self.tracks_not_nulls() {
+            own.not_null_options.is_local = true;
+        }
+        own.not_null |= from.not_null;
+        inherit_generation(from, own)?;
+        if own.default.is_none() && own.generated.is_none() && own.identity.is_none() {
+            own.default.clone_from(&from.default);
+        }
+        own.advice.storage = own.advice.storage.or(from.advice.storage);
+        own.advice.compression = own.advice.compression.or(from.advice.compression);
+        (own.declared, own.id) = (true, from.id);
         Ok(())
     }
 
@@ -218,7 +235,7 @@ impl DdlRun<'_> {
             let detail = format!("\"{}\" is already a child of \"{}\".", parent.name, heir.name);
             return Err(SqlError::new(SqlState::DUPLICATE_TABLE, "circular inheritance not allowed").detail(detail));
         }
-        let heir_name = heir.name.clone();
+        let (heir_name, before) = (heir.name.clone(), heir.clone());
         let RelationKind::Table(table) = &mut heir.kind else { return Err(SqlError::internal("an heir that is no table")) };
         for column in visible(&parent) {
             let name = &column.name;
@@ -227,6 +244,10 @@ impl DdlRun<'_> {
             };
             if (own.ty, own.typmod) != (column.ty, column.typmod) {
                 return Err(wrong_type(format!("child table \"{heir_name}\" has different type for column \"{name}\"")));
+            }
+            if own.collation.as_deref().unwrap_or("default") != column.collation.as_deref().unwrap_or("default") {
+                let message = format!("child table \"{heir_name}\" has different collation for column \"{name}\"");
+                return Err(SqlError::new(SqlState::COLLATION_MISMATCH, message));
             }
             must_have_not_null(column, own, &heir_name)?;
             must_be_same_kind(column, own, SqlState::DATATYPE_MISMATCH)?;
@@ -240,18 +261,11 @@ impl DdlRun<'_> {
                 }
                 _ => {}
             }
-            own.declared = true;
+            own.declared |= self.column_parents(&before, name) == 0;
         }
-        for check in inherited_checks(&parent) {
-            let name = &check.name;
-            match table.checks.iter().find(|own| own.name == *name) {
-                None => return Err(wrong_type(format!("child table is missing constraint \"{name}\""))),
-                Some(own) if own.expression != check.expression && own.expression != check.condition() => {
-                    let message = format!("child table \"{heir_name}\" has different definition for check constraint \"{name}\"");
-                    return Err(wrong_type(message));
-                }
-                Some(_) => {}
-            }
+        must_have_checks(&parent, &heir)?;
+        for check in inherited_checks(&parent).filter(|check| self.check_parents(&before, &check.name) == 0) {
+            self.declare_check(&mut heir, &check.name);
         }
         heir.parents.push(parent.id);
         self.changes.put_relation(heir);
@@ -303,6 +317,12 @@ impl DdlRun<'_> {
         heir.parents.iter().filter_map(|parent| self.catalog().relations.get(parent)).any(|parent| has(parent))
     }
 
+    /// How many parents pass a column of this name on to a table.
+    fn column_parents(&self, heir: &RelationDescriptor, name: &str) -> usize {
+        let parents = heir.parents.iter().filter_map(|parent| self.catalog().relations.get(parent));
+        parents.filter(|parent| column_named(parent, name).is_some()).count()
+    }
+
     /// What PostgreSQL refuses to do to something inherited, or to a parent alone.
     pub(super) fn refuse_of_inherited(&self, id: Oid, action: &AlterAction) -> Result<()> {
         let relation = self.current(id)?;
@@ -326,6 +346,20 @@ impl DdlRun<'_> {
                 format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", relation.name)
             }
             AlterAction::RenameConstraint { from, .. } if check(from) => format!("cannot rename inherited constraint \"{from}\""),
+            AlterAction::ValidateConstraint(name)
+                if alone
+                    && inherited_checks(&relation)
+                        .any(|check| check.name == *name && !check.validated && relation.is_enforced(check.oid)) =>
+            {
+                "constraint must be validated on child tables too".into()
+            }
+            AlterAction::AddColumn { column, .. }
+                if !relation.heirs.is_empty()
+                    && column_named(&relation, &column.name).is_none()
+                    && column.properties.iter().any(|property| matches!(property, ColumnProperty::Identity { .. })) =>
+            {
+                "cannot recursively add identity column to table that has child tables".into()
+            }
             AlterAction::AddColumn { .. } if alone => "column must be added to child tables too".into(),
             AlterAction::AddConstraint(constraint)
                 if alone && !constraint.no_inherit && matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_)) =>
@@ -344,18 +378,25 @@ impl DdlRun<'_> {
         Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message))
     }
 
-    /// What an action on a parent is for its heirs; `None`: nothing. `before`: the parent as it was.
-    pub(super) fn for_heirs(&self, before: &RelationDescriptor, action: &AlterAction) -> Option<AlterAction> {
+    /// What an action on a parent is for its heirs. `before`: the parent as it was.
+    pub(super) fn for_heirs(&self, before: &RelationDescriptor, action: &AlterAction) -> Result<Vec<AlterAction>> {
         if before.heirs.is_empty() || self.only {
-            return None;
+            return Ok(Vec::new());
         }
         let is_check = |name: &str| inherited_checks(before).any(|check| check.name == *name);
-        match action {
-            AlterAction::AddColumn { if_not_exists, column } => {
-                Some(AlterAction::AddColumn { if_not_exists: *if_not_exists, column: Box::new(self.with_names_of_checks(before, column)) })
+        let now = self.current(before.id)?;
+        Ok(match action {
+            // IF NOT EXISTS has found it.
+            AlterAction::AddColumn { column, .. } if column_named(before, &column.name).is_some() => Vec::new(),
+            AlterAction::AddColumn { column, .. } => {
+                let added = AlterAction::AddColumn { if_not_exists: false, column: Box::new(inherited_definition(&now, column)?) };
+                std::iter::once(added).chain(new_checks(before, &now)?).collect()
             }
-            AlterAction::DropColumn { .. } | AlterAction::RenameColumn { .. } => Some(action.clone()),
-            AlterAction::AlterColumn {
+            AlterAction::AddConstraint(_) => new_checks(before, &now)?,
+            AlterAction::DropColumn { name, .. } if column_named(before, name).is_none() => Vec::new(),
+            AlterAction::DropColumn { .. }
+            | AlterAction::RenameColumn { .. }
+            | AlterAction::AlterColumn {
                 change:
                     ColumnChange::Default(_)
                     | ColumnChange::NotNull(_)
@@ -364,44 +405,31 @@ impl DdlRun<'_> {
                     | ColumnChange::SetExpression(_)
                     | ColumnChange::Statistics(_),
                 ..
-            } => Some(action.clone()),
-            AlterAction::AddConstraint(constraint)
-                if matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_)) && !constraint.no_inherit =>
-            {
-                // The heirs' checks have the name that the parent's was given.
-                let now = self.current(before.id).ok()?;
-                let name = now.table()?.checks.last().map(|check| check.name.clone());
-                Some(AlterAction::AddConstraint(Box::new(ConstraintDefinition { name, ..(**constraint).clone() })))
-            }
+            } => vec![action.clone()],
             AlterAction::DropConstraint { name, cascade, .. } if is_check(name) => {
-                Some(AlterAction::DropConstraint { if_exists: true, name: name.clone(), cascade: *cascade })
+                vec![AlterAction::DropConstraint { if_exists: true, name: name.clone(), cascade: *cascade }]
             }
-            AlterAction::RenameConstraint { from, .. } | AlterAction::ValidateConstraint(from) if is_check(from) => Some(action.clone()),
-            _ => None,
-        }
+            AlterAction::RenameConstraint { from, .. } | AlterAction::ValidateConstraint(from) if is_check(from) => vec![action.clone()],
+            _ => Vec::new(),
+        })
     }
 
-    /// The definition of a column that a table has got, with the names that its checks were given there.
-    fn with_names_of_checks(&self, before: &RelationDescriptor, column: &ColumnDefinition) -> ColumnDefinition {
-        let mut column = column.clone();
-        let known = |oid: Oid| before.table().is_some_and(|table| table.checks.iter().any(|check| check.oid == oid));
-        let now = self.current(before.id).ok();
-        let checks = now.as_ref().and_then(|now| now.table()).map_or(&[][..], |table| &table.checks[..]);
-        let mut names = checks.iter().filter(|check| !known(check.oid)).map(|check| check.name.clone());
-        let is_not_null = |c: &ConstraintDefinition| matches!(c.rule, Rule::NotNull { .. });
-        if super::table::constraints_among(&column.properties).any(|c| is_not_null(c) && c.no_inherit) {
-            column
-                .properties
-                .retain(|p| !matches!(p, ColumnProperty::NotNull) && !matches!(p, ColumnProperty::Constraint(c) if is_not_null(c)));
-        }
-        for property in &mut column.properties {
-            if let ColumnProperty::Constraint(constraint) = property
-                && matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_))
-            {
-                constraint.name = names.next().or(constraint.name.take());
+    /// What ONLY a parent has dropped is its heirs' own, even if they have it from another parent too. For checks 18 has changed that.
+    pub(super) fn leave_to_heirs(&mut self, before: &RelationDescriptor, action: &AlterAction) -> Result<()> {
+        for id in self.heirs_of(before.id) {
+            let mut heir = self.current(id)?;
+            match action {
+                AlterAction::DropColumn { name, .. } if column_named(before, name).is_some() => {
+                    heir.own_columns_mut().iter_mut().filter(|own| own.name == *name).for_each(|own| own.declared = true);
+                }
+                AlterAction::DropConstraint { name, .. } if !Release::is_18() && inherited_checks(before).any(|own| own.name == *name) => {
+                    self.declare_check(&mut heir, name);
+                }
+                _ => continue,
             }
+            self.changes.put_relation(heir);
         }
-        column
+        Ok(())
     }
 
     /// What is in the primary key of a table is NOT NULL in those that inherit from it.
@@ -429,10 +457,16 @@ impl DdlRun<'_> {
         };
         let heirs = self.heirs_below(id);
         for heir in &heirs {
-            let Some(column) = column else { break };
             let relation = self.current(*heir)?;
+            let is_outside = |other: &RelationDescriptor| other.id != id && !heirs.contains(&other.id);
+            if let AlterAction::RenameConstraint { from, .. } = action
+                && self.inherits(&relation, |other| is_outside(other) && inherited_checks(other).any(|check| check.name == *from))
+            {
+                return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, format!("cannot rename inherited constraint \"{from}\"")));
+            }
+            let Some(column) = column else { continue };
             // It stays what it is in a parent that has nothing to do with the table.
-            if self.inherits(&relation, |other| other.id != id && !heirs.contains(&other.id) && column_named(other, column).is_some()) {
+            if self.inherits(&relation, |other| is_outside(other) && column_named(other, column).is_some()) {
                 return Err(SqlError::new(
                     SqlState::INVALID_TABLE_DEFINITION,
                     match action {
@@ -445,33 +479,13 @@ impl DdlRun<'_> {
         Ok(Some(heirs))
     }
 
-    /// Whether a table has a check already that it is to get, from a parent.
-    pub(super) fn has_from_parent(
-        &mut self,
-        relation: &RelationDescriptor,
-        constraint: &ConstraintDefinition,
-        expr: &ast::Expr,
-    ) -> Result<bool> {
-        let Some(name) = &constraint.name else { return Ok(false) };
-        let known = inherited_checks(relation).find(|check| check.name == *name).map(|check| check.expression.clone());
-        let Some(known) = known.filter(|_| self.inherits(relation, |parent| inherited_checks(parent).any(|check| check.name == *name)))
-        else {
-            return Ok(false);
-        };
-        let given = self.analyzer.expression(self.changes.snapshot(), Some(relation), expr, DataType::BOOL, NO_TYPMOD, "CHECK")?;
-        if given != known {
-            return Ok(false);
-        }
-        self.notice(SqlState::SUCCESS, format!("merging constraint \"{name}\" with inherited definition"));
-        Ok(true)
-    }
-
     /// Whether an heir has to do what its parent did: it may have the column or check on its own account, or from another parent.
     pub(super) fn heir_follows(&mut self, heir: Oid, action: &AlterAction) -> Result<bool> {
         let mut relation = self.current(heir)?;
         let name = relation.name.clone();
         match action {
             AlterAction::AddColumn { column, .. } => {
+                let has_one_parent = self.column_parents(&relation, &column.name) == 1;
                 let RelationKind::Table(table) = &mut relation.kind else { return Ok(false) };
                 let Some(own) = table.columns.iter_mut().find(|own| own.name == column.name && !own.hidden) else { return Ok(true) };
                 let (ty, typmod) = self.analyzer.data_type(self.changes.snapshot(), &column.ty)?;
@@ -481,7 +495,7 @@ impl DdlRun<'_> {
                 if own.is_virtual || column.properties.iter().any(|property| matches!(property, ColumnProperty::Virtual(_))) {
                     return Err(SqlError::unsupported(format!("merging a virtual generated column with a column of child \"{name}\"")));
                 }
-                own.declared = true;
+                own.declared |= has_one_parent;
                 self.notice(SqlState::SUCCESS, format!("merging definition of column \"{}\" for child \"{name}\"", column.name));
                 self.changes.put_relation(relation);
                 Ok(false)
@@ -490,19 +504,10 @@ impl DdlRun<'_> {
                 let declared = column_named(&relation, name).is_none_or(|column| column.declared);
                 Ok(!declared && !self.inherits(&relation, |parent| column_named(parent, name).is_some()))
             }
-            AlterAction::AddConstraint(constraint) => {
-                let known = inherited_checks(&relation).find(|check| Some(&check.name) == constraint.name.as_ref());
-                let Some(known) = known else { return Ok(true) };
-                let check = known.name.clone();
-                if matches!(constraint.rule, Rule::Check(_)) && !known.is_enforced() {
-                    let message = format!("constraint \"{check}\" conflicts with NOT ENFORCED constraint on relation \"{name}\"");
-                    return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
-                }
-                self.notice(SqlState::SUCCESS, format!("merging constraint \"{check}\" with inherited definition"));
-                Ok(false)
-            }
+            AlterAction::AddConstraint(constraint) => Ok(!self.merge_check_of_parent(heir, constraint)?),
             AlterAction::DropConstraint { name, .. } => {
-                Ok(!self.inherits(&relation, |parent| inherited_checks(parent).any(|check| check.name == *name)))
+                let is_own = inherited_checks(&relation).any(|check| check.name == *name && relation.options_of_check(check.oid).declared);
+                Ok(!is_own && self.check_parents(&relation, name) == 0)
             }
             _ => Ok(true),
         }
@@ -511,6 +516,73 @@ impl DdlRun<'_> {
 
 fn bad_column(message: String) -> SqlError {
     SqlError::new(SqlState::INVALID_COLUMN_DEFINITION, message)
+}
+
+fn parsed(text: &str) -> Result<Box<ast::Expr>> {
+    Ok(Box::new(crate::front::parse_expression(text)?.1))
+}
+
+/// The actions that give an heir the checks that its parent has just got.
+fn new_checks(before: &RelationDescriptor, now: &RelationDescriptor) -> Result<Vec<AlterAction>> {
+    let is_new = |check: &&CheckDescriptor| inherited_checks(before).all(|old| old.oid != check.oid);
+    let action = |check: &CheckDescriptor| -> Result<AlterAction> {
+        let (expr, is_enforced) = (parsed(&check.expression)?, now.is_enforced(check.oid));
+        Ok(AlterAction::AddConstraint(Box::new(ConstraintDefinition {
+            name: Some(check.name.clone()),
+            rule: if is_enforced { Rule::Check(expr) } else { Rule::UnenforcedCheck(expr) },
+            deferrable: None,
+            initially_deferred: false,
+            not_valid: is_enforced && !check.validated,
+            no_inherit: false,
+        })))
+    };
+    inherited_checks(now).filter(is_new).map(action).collect()
+}
+
+/// The definition of a parent's new column for its heirs. They get none of its keys, and share the sequence of a serial column.
+fn inherited_definition(parent: &RelationDescriptor, definition: &ColumnDefinition) -> Result<ColumnDefinition> {
+    let mut inherited = definition.clone();
+    inherited.properties.retain(|property| !matches!(property, ColumnProperty::NotNull | ColumnProperty::Constraint(_)));
+    let Some(column) = column_named(parent, &definition.name) else { return Ok(inherited) };
+    let is_key = |constraint: &ConstraintDefinition| matches!(&constraint.rule, Rule::Key(key) if key.primary);
+    if column.passes_on_not_null() || super::table::constraints_among(&definition.properties).any(is_key) {
+        inherited.properties.push(ColumnProperty::NotNull);
+    }
+    if let Some(default) = column.default.as_ref().filter(|_| column.owned_sequence.is_some()) {
+        let name = match column.ty {
+            DataType::INT2 => "int2",
+            DataType::INT4 => "int4",
+            _ => "int8",
+        };
+        inherited.ty = ast::DataType::Custom(ast::ObjectName::from(vec![ast::Ident::new("pg_catalog"), ast::Ident::new(name)]), vec![]);
+        inherited.properties.push(ColumnProperty::Default(parsed(default)?));
+    }
+    Ok(inherited)
+}
+
+/// Refuses a new table whose parents disagree on a column's default or generation expression, unless it has one of its own.
+pub(super) fn refuse_conflicting_defaults(
+    relation: &RelationDescriptor,
+    parents: &[RelationDescriptor],
+    elements: &[TableElement],
+) -> Result<()> {
+    let expression = |column: &ColumnDescriptor| column.generated.clone().or(column.default.clone()).filter(|_| column.identity.is_none());
+    let gives_value = |property: &ColumnProperty| {
+        matches!(property, ColumnProperty::Default(_) | ColumnProperty::Generated(_) | ColumnProperty::Virtual(_))
+    };
+    for column in visible(relation).filter(|column| column.owned_sequence.is_none()) {
+        let all: Vec<String> = parents.iter().filter_map(|parent| expression(column_named(parent, &column.name)?)).collect();
+        let is_own = |element: &TableElement| matches!(element, TableElement::Column(own) if own.name == column.name && own.properties.iter().any(gives_value));
+        if all.iter().all(|text| *text == all[0]) || elements.iter().any(is_own) || expression(column).as_ref() != all.first() {
+            continue;
+        }
+        let (what, own) =
+            if column.generated.is_some() { ("generation expressions", "generation expression") } else { ("default values", "default") };
+        let error = bad_column(format!("column \"{}\" inherits conflicting {what}", column.name));
+        let has_hint = column.generated.is_none() || Release::is_18();
+        return Err(if has_hint { error.hint(format!("To resolve the conflict, specify a {own} explicitly.")) } else { error });
+    }
+    Ok(())
 }
 
 /// A column that is generated in a parent is generated alike in its heirs.

@@ -2,15 +2,52 @@
 
 use super::DdlRun;
 use super::column::{expression_column, plain_column, push_column};
+use super::inherited_checks::{CheckFacts, copy_check};
 use crate::catalog::descriptor::*;
 use crate::catalog::store::Descriptor;
+use crate::catalog::types::TypeKind;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ConstraintDefinition, KeyDefinition, LikeClause, Rule, SequenceOption};
 
 impl DdlRun<'_> {
+    /// The relation that the clause names. A composite type is like a view with its attributes.
+    fn like_source(&self, like: &LikeClause) -> Result<RelationDescriptor> {
+        let ty = if self.find(&like.source)?.is_none() { self.find_type(&like.source)? } else { None };
+        let described = ty.and_then(|ty| self.catalog().types.get(&ty.0));
+        let (Some(ty), Some(TypeKind::Composite(composite))) = (ty, described.map(|described| &described.kind)) else {
+            return self.relation(&like.source);
+        };
+        self.may_use(ty)?;
+        let mut view = ViewDescriptor::default();
+        for (id, attribute) in (1..).zip(composite.attributes.iter()) {
+            let Some(attribute) = attribute else { continue };
+            let collation = self.catalog().recorded_field_collation(ty, &attribute.name).map(|name| name.to_string());
+            let plain = plain_column(attribute.name.to_string(), attribute.ty, attribute.typmod);
+            view.columns.push(ColumnDescriptor { id, collation, comment: composite.comments.get(&id).cloned(), ..plain });
+        }
+        Ok(RelationDescriptor { kind: RelationKind::View(view), ..RelationDescriptor::default() })
+    }
+
+    async fn like_check(
+        &mut self,
+        relation: &mut RelationDescriptor,
+        source: &RelationDescriptor,
+        check: &CheckDescriptor,
+    ) -> Result<Option<Oid>> {
+        if self.declare_inherited_check(relation, CheckFacts::of(source, check).without_rows())? {
+            return Ok(None);
+        }
+        let oid = self.store.allocate_oid().await?;
+        if source.private_checks.contains(&check.oid) {
+            relation.private_checks.push(oid);
+        }
+        copy_check(relation, oid, source, check);
+        Ok(Some(oid))
+    }
+
     /// Copies the columns. NOT NULL always comes along; an identity gets a sequence of its own.
     pub(super) async fn like_columns(&mut self, relation: &mut RelationDescriptor, like: &LikeClause) -> Result<()> {
-        let source = self.relation(&like.source)?;
+        let source = self.like_source(like)?;
         let named = if self.tracks_not_nulls() { crate::catalog::not_null::not_nulls(self.catalog(), &source) } else { vec![] };
         let named: Vec<(u32, String)> = named.into_iter().map(|own| (own.column.id, own.name)).collect();
         let columns = match source.kind {
@@ -51,20 +88,16 @@ impl DdlRun<'_> {
 
     /// Copies checks and indexes, as far as the clause includes them. Checks keep their names, indexes get new ones.
     pub(super) async fn like_constraints(&mut self, relation: &mut RelationDescriptor, like: &LikeClause) -> Result<()> {
-        let source = self.as_shown(self.relation(&like.source)?);
+        let source = self.as_shown(self.like_source(like)?);
         if like.includes("statistics") {
             self.like_statistics(relation, &source).await?;
         }
-        let RelationKind::Table(from) = source.kind else { return Ok(()) };
-        if like.includes("constraints") {
-            for check in &from.checks {
-                let oid = self.store.allocate_oid().await?;
-                if source.private_checks.contains(&check.oid) {
-                    relation.private_checks.push(oid);
-                }
-                if let RelationKind::Table(table) = &mut relation.kind {
-                    table.checks.push(CheckDescriptor { oid, validated: check.is_enforced(), ..check.clone() });
-                }
+        let Some(from) = source.table() else { return Ok(()) };
+        for check in from.checks.iter().filter(|_| like.includes("constraints")) {
+            let copied = self.like_check(relation, &source, check).await?;
+            let comment = self.catalog().comments.get(&check.oid).map(|c| c.text.clone());
+            if let Some((object, text)) = copied.zip(comment).filter(|_| like.includes("comments")) {
+                self.changes.put(Descriptor::Comment(CommentDescriptor { object, on: Commented::Constraint(relation.id), text }));
             }
         }
         if !like.includes("indexes") {
@@ -72,11 +105,11 @@ impl DdlRun<'_> {
         }
         for index in from.all_indexes() {
             let copied = match index.constraint {
-                Some(_) if index.exclusion.is_some() && !index.without_overlaps => self.like_index(relation, &from, index).await?,
-                Some(kind) => self.like_key(relation, &from, index, matches!(kind, ConstraintKind::Primary(_))).await?,
+                Some(_) if index.exclusion.is_some() && !index.without_overlaps => self.like_index(relation, from, index).await?,
+                Some(kind) => self.like_key(relation, from, index, matches!(kind, ConstraintKind::Primary(_))).await?,
                 // The hidden key of a table without a primary key.
                 None if index.id == from.primary.id => continue,
-                None => self.like_index(relation, &from, index).await?,
+                None => self.like_index(relation, from, index).await?,
             };
             let comment = self.catalog().comments.get(&index.oid).map(|c| c.text.clone());
             if let Some(text) = comment.filter(|_| like.includes("comments")) {

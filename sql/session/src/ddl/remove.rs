@@ -137,7 +137,7 @@ impl DdlRun<'_> {
         users.extend(&relation.heirs);
         // Rows of a partition are referred to through its table.
         let referenced = relation.partition.as_ref().map_or(id, |of| of.table);
-        if referenced != id && !found.gone.contains(&referenced) {
+        if referenced != id {
             users.extend(
                 self.catalog().relations.get(&referenced).and_then(|r| r.table()).map(|t| t.referenced_by.clone()).unwrap_or_default(),
             );
@@ -152,7 +152,7 @@ impl DdlRun<'_> {
                     self.gather(user, Some(&own), !found.roots.contains(&user), found)
                 }
                 RelationKind::Table(table) if !found.roots.contains(&user) => {
-                    for key in table.foreign_keys.iter().rev().filter(|f| f.referenced_table == referenced) {
+                    for key in table.foreign_keys.iter().rev().filter(|key| self.needs_rows_of(other, key, id, &found.gone)) {
                         let referring = key.relation(self.catalog(), other);
                         if !is_covered_by(self.catalog(), referring.id, &found.roots) {
                             found.lines.push((format!("constraint {} on table {}", key.shown_name(), self.shown(referring)), own.clone()));
@@ -177,21 +177,29 @@ impl DdlRun<'_> {
         }
     }
 
-    /// Drops the foreign keys of tables that stay onto a table that goes.
+    /// Whether a foreign key of `child` depends on the relation `id`: it refers to it, or to a table or partition above it that stays.
+    fn needs_rows_of(&self, child: &RelationDescriptor, key: &ForeignKeyDescriptor, id: Oid, gone: &[Oid]) -> bool {
+        let target = child.referenced_by_key(key);
+        target == id || !gone.contains(&target) && is_covered_by(self.catalog(), id, &[target])
+    }
+
+    /// Drops the foreign keys of tables that stay onto a table or a partition that goes.
     fn drop_keys_onto(&mut self, id: Oid, gone: &[Oid]) {
         let Some(relation) = self.catalog().relations.get(&id) else { return };
-        let id = relation.partition.as_ref().map(|of| of.table).filter(|table| !gone.contains(table)).unwrap_or(id);
-        let Some(table) = self.catalog().relations.get(&id).and_then(|r| r.table()) else { return };
+        let stored_in = relation.partition.as_ref().map_or(id, |of| of.table);
+        let Some(table) = self.catalog().relations.get(&stored_in).and_then(|r| r.table()) else { return };
         let staying: Vec<Oid> = table.referenced_by.iter().copied().filter(|other| !gone.contains(other)).collect();
         for other in staying {
-            let Some(relation) = self.catalog().relations.get(&other) else { continue };
-            let mut relation = relation.as_ref().clone();
-            if let RelationKind::Table(table) = &mut relation.kind {
-                table.foreign_keys.retain(|f| f.referenced_table != id);
+            let Some(before) = self.catalog().relations.get(&other).cloned() else { continue };
+            let mut relation = before.as_ref().clone();
+            let RelationKind::Table(table) = &mut relation.kind else { continue };
+            if table.foreign_keys.extract_if(.., |key| self.needs_rows_of(&before, key, id, gone)).count() == 0 {
+                continue;
             }
+            let is_last = table.foreign_keys.iter().all(|key| key.referenced_table != stored_in);
             self.changes.put_relation(relation);
-            if !gone.contains(&id) {
-                self.forget_reference(id, other);
+            if is_last && !gone.contains(&stored_in) {
+                self.forget_reference(stored_in, other);
             }
         }
     }
@@ -411,7 +419,7 @@ impl DdlRun<'_> {
         self.drop_keys(other, target, cascade, what, &same)
     }
 
-    fn drop_keys(
+    pub(super) fn drop_keys(
         &mut self,
         other: Oid,
         target: Oid,
@@ -467,7 +475,7 @@ impl DdlRun<'_> {
                 .hint(format!("Use DROP {} to remove a {actual}.", actual.to_ascii_uppercase())));
         }
         if relation.partition.is_some() {
-            return self.drop_partition_index(&relation, &last);
+            return self.drop_partition_index(&relation, &last, cascade);
         }
         let mut relation = relation.as_ref().clone();
         let (id, table_name) = (relation.id, relation.name.clone());
@@ -579,11 +587,26 @@ impl DdlRun<'_> {
 }
 
 impl DdlRun<'_> {
+    /// Whether PostgreSQL would have triggers on a relation. TRUNCATE looks for foreign keys only then, and one that is NOT ENFORCED has none.
+    fn has_key_triggers(&self, relation: &RelationDescriptor) -> bool {
+        let Some(table) = relation.table().filter(|_| relation.partitioned.is_none() && relation.triggers.list.is_empty()) else {
+            return true;
+        };
+        let enforces = |child: &RelationDescriptor| {
+            let mut keys = child.table().into_iter().flat_map(|table| &table.foreign_keys);
+            keys.any(|key| (child.id == relation.id || key.referenced_table == relation.id) && child.is_enforced(key.oid))
+        };
+        enforces(relation) || table.referenced_by.iter().filter_map(|id| self.catalog().relations.get(id)).any(|child| enforces(child))
+    }
+
     /// Adds the tables and partitions with foreign keys to those that are truncated. Without `cascade`, the first of them is an error.
     fn add_referring(&mut self, cascade: bool, all: &mut Vec<Oid>) -> Result<()> {
         let mut at = 0;
         while let Some(relation) = all.get(at).and_then(|id| self.catalog().relations.get(id)).cloned() {
             at += 1;
+            if !cascade && !self.has_key_triggers(&relation) {
+                continue;
+            }
             for other in referring_relations(self.catalog(), &relation) {
                 if is_covered_by(self.catalog(), other, all) {
                     continue;

@@ -1,8 +1,7 @@
 //! CREATE TABLE, CREATE TABLE AS.
 
 use super::column::{plain_column, push_column, refuse_generated_source};
-use super::exclusion::on_partitioned_table;
-use super::inherit::no_private_check;
+use super::inherit::{no_private_check, refuse_conflicting_defaults};
 use super::names::{object_name, quote};
 use super::{DdlRun, Job};
 use crate::catalog::descriptor::*;
@@ -30,15 +29,10 @@ impl DdlRun<'_> {
             self.typed_columns(&mut relation, of_type, &create.elements).await?;
         }
         let parents = self.parents_of(create)?;
-        let mut inherited = self.inherit_columns(&mut relation, &parents)?;
+        let inherited = self.inherit_columns(&mut relation, &parents)?;
         let elements: &[TableElement] = if create.of_type.is_some() { &[] } else { &create.elements };
-        for element in elements {
-            match element {
-                TableElement::Column(definition) => self.add_or_merge(&mut relation, definition, &mut inherited).await?,
-                TableElement::Like(like) => self.like_columns(&mut relation, like).await?,
-                TableElement::Constraint(_) => {}
-            }
-        }
+        self.declare_columns(&mut relation, elements, inherited).await?;
+        refuse_conflicting_defaults(&relation, &parents, elements)?;
         let constraints = constraints_of(&create.elements);
         // Checks and keys first: foreign keys may refer to the table itself.
         self.add_constraints(&mut relation, &constraints).await?;
@@ -50,7 +44,7 @@ impl DdlRun<'_> {
         }
         if let Some(key) = &create.partition_key {
             if relation.table().is_some_and(|t| t.indexes.iter().any(|i| i.exclusion.is_some() && !i.without_overlaps)) {
-                return Err(on_partitioned_table());
+                self.may_exclude_over_partitions()?;
             }
             if !relation.private_checks.is_empty() {
                 return Err(no_private_check(&relation));

@@ -46,15 +46,20 @@ impl DdlRun<'_> {
         for column in key.columns.iter().filter(|_| key.primary) {
             self.jobs.push(self.not_null_rows(&relation, column));
         }
-        if let Some(period) = key.columns.last() {
-            let message = format!("empty WITHOUT OVERLAPS value found in column \"{period}\" in relation \"{}\"", relation.name);
-            let rows = format!("{} WHERE pg_catalog.isempty({})", self.own_rows(&relation), super::names::quote(period));
-            self.jobs.push(super::partition::must_be_empty(rows, message, &relation));
-        }
+        self.refuse_empty_periods(&relation, key);
         self.hide_until_filled(&mut relation, index);
         self.jobs.push(super::Job::CheckExclusion { table: relation.id, index });
         self.changes.put_relation(relation);
         Ok(())
+    }
+
+    /// Adds the work that finds a row whose period is empty.
+    pub(super) fn refuse_empty_periods(&mut self, relation: &RelationDescriptor, key: &KeyDefinition) {
+        if let Some(period) = key.columns.last() {
+            let message = format!("empty WITHOUT OVERLAPS value found in column \"{period}\" in relation \"{}\"", relation.name);
+            let rows = format!("{} WHERE pg_catalog.isempty({})", self.own_rows(relation), super::names::quote(period));
+            self.jobs.push(super::partition::must_be_empty(rows, message, relation));
+        }
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) fn redact_row_values(mut error: SqlError, catalog: &CatalogSnapshot, 
         let stored_in = relation.partition.as_ref().and_then(|of| catalog.relations.get(&of.table)).map_or(relation, |table| table);
         let keys = stored_in.table().map_or(&[][..], |table| &table.foreign_keys);
         let named = keys.iter().filter(|key| Some(key.shown_name()) == more.constraint.as_deref());
-        named.filter_map(|key| catalog.relations.get(&key.referenced_table)).any(|relation| hidden(relation))
+        named.filter_map(|key| catalog.relations.get(&stored_in.referenced_by_key(key))).any(|relation| hidden(relation))
     };
     if catalog.relations.values().map(|relation| &**relation).filter(named).any(|relation| hidden(relation) || other(relation)) {
         more.detail = None;

@@ -376,7 +376,7 @@ impl Session {
                 "row exclusive" => Privileges::of(&[Privileges::INSERT, Privileges::UPDATE, Privileges::DELETE, Privileges::TRUNCATE]),
                 _ => Privileges::of(&[Privileges::UPDATE, Privileges::DELETE, Privileges::TRUNCATE]),
             };
-            may_lock(&catalog, &relation, self.env.role, enough)?;
+            may_lock(&catalog, &relation, self.env.role, enough | Privileges::MAINTAIN)?;
         }
         self.lock_whole(tables, mode, nowait).await?;
         sink.complete("LOCK TABLE").await

@@ -13,8 +13,9 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::TableStatistics;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::AnalyzedTable;
-use crate::rights::Rights;
+use crate::rights::{Privileges, Rights};
 use crate::statistics::gather::Gatherer;
+use crate::types::release::Release;
 
 /// Columns that are named must be there, once. All of them are looked at anyway.
 fn check_columns(relation: &RelationDescriptor, names: &[String]) -> Result<()> {
@@ -55,7 +56,11 @@ impl Session {
         let Some(table) = table else { return sink.complete("CLUSTER").await };
         let relation = self.relation(table).await?;
         let catalog = self.catalog_of_rights().await?;
-        Rights::new(&catalog, self.database, self.env.role).own(catalog.relations.get(&relation.id).unwrap_or(&relation))?;
+        let (rights, present) =
+            (Rights::new(&catalog, self.database, self.env.role), catalog.relations.get(&relation.id).unwrap_or(&relation));
+        if !rights.maintains(present) {
+            return if Release::is_18() { rights.need(present, Privileges::MAINTAIN) } else { rights.own(present) };
+        }
         let Some(descriptor) = relation.table() else {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", relation.name)));
         };
@@ -92,9 +97,12 @@ impl Session {
         let owns_all = present.databases.get(&self.database).is_some_and(|database| rights.has(database.owner));
         let mut skipped = vec![];
         wanted.retain(|relation| {
-            let may = owns_all || rights.has(present.relations.get(&relation.id).unwrap_or(relation).owner);
+            let may = owns_all || rights.maintains(present.relations.get(&relation.id).unwrap_or(relation));
             if !may {
-                let message = format!("skipping \"{}\" --- only table or database owner can {word} it", relation.name);
+                let message = match Release::is_18() {
+                    true => format!("permission denied to {word} \"{}\", skipping it", relation.name),
+                    false => format!("skipping \"{}\" --- only table or database owner can {word} it", relation.name),
+                };
                 skipped.push(("WARNING", SqlError::new(SqlState::WARNING, message)));
             }
             may

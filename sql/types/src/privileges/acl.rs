@@ -80,15 +80,19 @@ impl Grants {
 
 /// PostgreSQL's default for the kind of object (`acldefault`).
 pub fn standard(kind: ObjectKind, owner: Oid) -> Vec<AclItem> {
-    list(kind.of_everybody(), kind.of_owner(), owner)
+    list(kind.of_everybody(), of_owner(kind), owner)
 }
 
 /// What objects have that are older than privileges: `GRANT ALL … TO PUBLIC`.
 fn of_everybody(kind: ObjectKind, owner: Oid) -> Vec<AclItem> {
-    let mut items = list(kind.all(), kind.of_owner(), owner);
+    let mut items = list(kind.all(), of_owner(kind), owner);
     // As GRANT would have added it.
     items.reverse();
     items
+}
+
+fn of_owner(kind: ObjectKind) -> Privileges {
+    kind.of_owner() | (kind.all_of_any_release() & Privileges::MAINTAIN).of_release()
 }
 
 fn list(everybody: Privileges, own: Privileges, owner: Oid) -> Vec<AclItem> {
@@ -203,8 +207,10 @@ impl AclItem {
                 }
                 // A privilege of old, which means nothing.
                 'R' => Privileges::NONE,
-                letter => Privileges::by_letter(letter)
-                    .ok_or_else(|| damaged(format!("invalid mode character: must be one of \"{}\"", Privileges::LETTERS)))?,
+                letter => Privileges::by_letter(letter).ok_or_else(|| {
+                    let letters: String = (!Privileges::NONE).each().map(Privileges::letter).collect();
+                    damaged(format!("invalid mode character: must be one of \"{letters}\""))
+                })?,
             };
             item.held |= last;
         }

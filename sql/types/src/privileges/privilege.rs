@@ -4,12 +4,14 @@ use std::ops::{BitAnd, BitOr, BitOrAssign, Not};
 
 use serde::{Deserialize, Serialize};
 
+use crate::types::release::Release;
+
 /// A set of privileges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Privileges(u16);
 
 /// Letter and name of each privilege, in the order of their bits, in which they are printed too.
-const KNOWN: [(char, &str); 14] = [
+const KNOWN: [(char, &str); 15] = [
     ('a', "INSERT"),
     ('r', "SELECT"),
     ('w', "UPDATE"),
@@ -24,6 +26,7 @@ const KNOWN: [(char, &str); 14] = [
     ('c', "CONNECT"),
     ('s', "SET"),
     ('A', "ALTER SYSTEM"),
+    ('m', "MAINTAIN"),
 ];
 
 impl Privileges {
@@ -57,8 +60,10 @@ impl Privileges {
     pub const SET: Privileges = Privileges(1 << 12);
     /// ALTER SYSTEM
     pub const ALTER_SYSTEM: Privileges = Privileges(1 << 13);
+    /// MAINTAIN, since PostgreSQL 17. Release 15 neither shows nor reads it.
+    pub const MAINTAIN: Privileges = Privileges(1 << 14);
 
-    /// The letters in PostgreSQL's order.
+    /// The letters of release 15, in PostgreSQL's order.
     pub const LETTERS: &str = "arwdDxtXUCTcsA";
 
     /// All of several.
@@ -91,9 +96,14 @@ impl Privileges {
         self.0.count_ones()
     }
 
+    /// Those of them that the session's release has.
+    pub fn of_release(self) -> Privileges {
+        if self.meets(Privileges::MAINTAIN) && !Release::is_18() { self & !Privileges::MAINTAIN } else { self }
+    }
+
     /// One by one.
     pub fn each(self) -> impl Iterator<Item = Privileges> {
-        (0..KNOWN.len()).map(|bit| Privileges(1 << bit)).filter(move |one| self.has(*one))
+        (0..KNOWN.len()).map(|bit| Privileges(1 << bit)).filter(move |one| self.has(*one) && !one.of_release().is_empty())
     }
 
     /// The letter of a single privilege.
@@ -112,7 +122,7 @@ impl Privileges {
 
     /// The privilege that a letter stands for.
     pub fn by_letter(letter: char) -> Option<Privileges> {
-        KNOWN.iter().position(|known| known.0 == letter).map(|bit| Privileges(1 << bit))
+        KNOWN.iter().position(|known| known.0 == letter).map(|bit| Privileges(1 << bit)).filter(|one| !one.of_release().is_empty())
     }
 
     /// The privilege of this name, in any case. `TEMP` is TEMPORARY.
@@ -120,7 +130,11 @@ impl Privileges {
         if name.eq_ignore_ascii_case("temp") {
             return Some(Privileges::TEMPORARY);
         }
-        KNOWN.iter().position(|known| known.1.eq_ignore_ascii_case(name)).map(|bit| Privileges(1 << bit))
+        KNOWN
+            .iter()
+            .position(|known| known.1.eq_ignore_ascii_case(name))
+            .map(|bit| Privileges(1 << bit))
+            .filter(|one| !one.of_release().is_empty())
     }
 }
 
@@ -198,6 +212,11 @@ impl ObjectKind {
             ObjectKind::Tablespace => P::CREATE,
             ObjectKind::Parameter => P::of(&[P::SET, P::ALTER_SYSTEM]),
         }
+    }
+
+    /// [`Self::all`], with the privileges that later releases than 15 have added.
+    pub const fn all_of_any_release(self) -> Privileges {
+        if matches!(self, ObjectKind::Table) { Privileges::of(&[self.all(), Privileges::MAINTAIN]) } else { self.all() }
     }
 
     /// What everybody may do with a new one.

@@ -25,7 +25,7 @@
 //!   route         which partition a row is in, as SQL
 //!   bounds        the values of bounds: reading, comparing, overlaps
 //!   column_order  partitions whose columns are in another order than their table's
-//!   foreign_key   foreign keys that only one partition has
+//!   foreign_key   foreign keys that only one partition has, and those that refer to one
 //!   shown         partitions as tables, and definitions in words
 //! ```
 
@@ -38,7 +38,7 @@ mod shown;
 
 pub use bounds::{compare, conflict, in_order, position, read};
 pub use column_order::{COLUMN_ORDER, column_order, renumber_references, renumbered};
-pub use foreign_key::{OWN_FOREIGN_KEYS, is_covered_by, lineage, referring_relations};
+pub use foreign_key::{OWN_FOREIGN_KEYS, is_covered_by, lineage, referenced_index, referring_relations, with_referenced_partitions};
 pub use route::{condition, constraint, route};
 pub use shown::{as_declared, as_table, bound_definition, bound_definition_in, reference_name, with_rows};
 
@@ -285,12 +285,13 @@ pub fn lead(relation: &mut RelationDescriptor) {
     table.checks.retain(|check| check.oid != 0);
     for part in parts(&partitioned.division) {
         let here = numbered(&part.numbers());
-        let mut bind = |name: String, rule: String| {
-            table.checks.push(CheckDescriptor { oid: 0, name, expression: format!("NOT ({here}) OR ({rule})"), validated: true });
+        let mut bind = |name: String, rule: String, validated: bool| {
+            table.checks.push(CheckDescriptor { oid: 0, name, expression: format!("NOT ({here}) OR ({rule})"), validated });
         };
-        part.checks.iter().for_each(|check| bind(check.name.clone(), check.expression.clone()));
+        let is_enforced = |check: &&CheckDescriptor| relation.check_options.get(&check.oid).is_none_or(|options| !options.not_enforced);
+        part.checks.iter().filter(is_enforced).for_each(|check| bind(check.name.clone(), check.expression.clone(), check.validated));
         for column in part.not_null.iter().filter_map(|id| table.columns.iter().find(|c| c.id == *id)) {
-            bind(format!("{NOT_NULL}{}", column.name), format!("{} IS NOT NULL", crate::functions::quote_ident(&column.name)));
+            bind(format!("{NOT_NULL}{}", column.name), format!("{} IS NOT NULL", crate::functions::quote_ident(&column.name)), true);
         }
     }
     if let Some(number) = table.columns.iter_mut().find(|c| c.id == PARTITION_NUMBER) {

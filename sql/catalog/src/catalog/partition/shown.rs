@@ -61,7 +61,12 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
     let path = partitioned.path(partition.id);
     shown.checks.extend(path.iter().flat_map(|(_, part)| part.checks.iter().cloned()));
     let here = |oid: &mut Oid| *oid = of.constraints.get(oid).copied().unwrap_or(*oid);
-    shown.checks.iter_mut().for_each(|check| here(&mut check.oid));
+    let mut check_options = BTreeMap::new();
+    for check in &mut shown.checks {
+        let options = table.check_options.get(&check.oid);
+        here(&mut check.oid);
+        check_options.extend(options.map(|options| (check.oid, *options)));
+    }
     shown.foreign_keys.retain(|key| key.partition().is_none_or(|only| path.iter().any(|(_, part)| part.relation == only)));
     let (mut set_on_delete, mut key_options) = (BTreeMap::new(), BTreeMap::new());
     for key in &mut shown.foreign_keys {
@@ -72,7 +77,7 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
         set_on_delete.extend(columns.map(|columns| (key.oid, columns.clone())));
     }
     (shown.referenced_by, shown.storage_id) = (vec![], partition.id);
-    let mut out = RelationDescriptor { kind: RelationKind::Table(shown), set_on_delete, key_options, ..partition.clone() };
+    let mut out = RelationDescriptor { kind: RelationKind::Table(shown), set_on_delete, key_options, check_options, ..partition.clone() };
     out.partitioned = division(table, partition.id).map(|division| Partitioned { division: division.clone(), next: partitioned.next });
     if out.partitioned.is_none()
         && let RelationKind::Table(table) = &mut out.kind

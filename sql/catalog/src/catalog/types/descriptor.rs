@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::descriptor::Oid;
+use crate::catalog::descriptor::{RelationDescriptor, RelationKind};
 use crate::catalog::objects::{Described, Kind, Named};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::front::MAX_IDENTIFIER;
@@ -162,6 +163,20 @@ pub fn array_name(element: &str) -> String {
 }
 
 impl CatalogSnapshot {
+    /// The name of the array type over a type of a schema. It gets a number while another type there has its usual name.
+    pub fn array_name_in(&self, schema: Oid, element: &str) -> String {
+        let is_type = |name: &str| {
+            let has_rows = |relation: &Arc<RelationDescriptor>| !matches!(relation.kind, RelationKind::Sequence(_));
+            self.type_names.contains_key(&(schema, name.to_owned())) || self.relation_named(schema, name).is_some_and(has_rows)
+        };
+        let usual = array_name(element);
+        if !is_type(&usual) {
+            return usual;
+        }
+        let mut numbered = (1_u32..).map(|n| crate::catalog::names::object_name(&usual, "", &n.to_string()));
+        numbered.find(|name| !is_type(name) && !is_type(&name[1..])).unwrap_or(usual)
+    }
+
     /// Adds or replaces a type, keeping the name index true.
     pub(in crate::catalog) fn insert_type(&mut self, ty: TypeDescriptor) {
         self.remove_type(ty.ty);

@@ -58,9 +58,9 @@ impl ExclusionPass {
         let (descriptor, index) = (table.descriptor(), table.index(index)?);
         let exclusion = index.exclusion.as_ref().ok_or_else(|| SqlError::internal("the index has no exclusion constraint"))?;
         let layout = IndexLayout::new(descriptor, index)?;
-        let columns: Vec<u32> = index.declared().iter().chain(&descriptor.primary.keys).map(|key| key.column).collect();
+        let columns: Vec<u32> = index.keys.iter().chain(&descriptor.primary.keys).map(|key| key.column).collect();
         let reader = layout.reader(descriptor, &columns)?;
-        let (width, mut equal, mut conditions, mut last_kept_suffices) = (index.declared().len(), Vec::new(), Vec::new(), true);
+        let (width, mut equal, mut conditions, mut last_kept_suffices) = (index.keys.len(), Vec::new(), Vec::new(), true);
         for (at, (symbol, oid)) in exclusion.operators.iter().enumerate() {
             let column = descriptor.column(columns[at]).ok_or_else(|| SqlError::internal("a column of a constraint is gone"))?;
             let ty = column.ty.stored();

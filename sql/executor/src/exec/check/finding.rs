@@ -202,7 +202,8 @@ impl Describer<'_> {
 
     fn orphan(&self, at: usize, cx: &mut ExecContext<'_>) -> Result<(&'static str, String, String, Repair)> {
         let key = &self.table.descriptor().foreign_keys[at];
-        let (values, parent) = (self.values_of(&self.row.values, key.columns.iter().copied()), cx.relation(key.referenced_table)?);
+        let (values, parent) =
+            (self.values_of(&self.row.values, key.columns.iter().copied()), cx.relation(self.table.relation.referenced_by_key(key))?);
         let detail = format!("Key {values} is not present in table {}.", qualified(&parent, &parent.name, cx));
         Ok(("orphan", key.shown_name().to_owned(), detail, repair::orphan(self.table, key, &self.row, cx)?))
     }

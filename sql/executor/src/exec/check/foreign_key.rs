@@ -5,6 +5,9 @@
 //!   sort record of a child:   key values ‖ 1 ‖ the row's key    → the row's key
 //! ```
 //! A parent sorts directly before its children. The two sides may differ only in types that share a key encoding, such as `int4` and `int8`.
+//!
+//! A `PERIOD` is no part of the key values. It begins the value of every record. The periods of
+//! all parents with one key must cover that of each child together.
 
 use std::sync::Arc;
 
@@ -18,7 +21,10 @@ use crate::catalog::terms::ordinal_of;
 use crate::error::Result;
 use crate::exec::backfill::sorted::SortedEntries;
 use crate::exec::context::ExecContext;
+use crate::exec::fk::temporal::ranges_of;
+use crate::exec::memory::Reservation;
 use crate::exec::value;
+use crate::types::range::Multirange;
 use crate::types::{DataType, Datum};
 
 const PARENT: &[u8] = &[0];
@@ -39,6 +45,41 @@ pub(super) struct ForeignKeyPass {
     parent: Option<(Arc<CheckedTable>, KeyColumns)>,
     has_children: bool,
     last_parent: Option<Key>,
+    /// The partition numbers of the rows that can be parents, if not all can.
+    parent_partitions: Option<Vec<i32>>,
+    /// For a key with a PERIOD.
+    coverage: Option<Coverage>,
+}
+
+/// The periods of the parents with one key.
+struct Coverage {
+    ty: DataType,
+    periods: Vec<Datum>,
+    /// Their union, once a child has asked for it.
+    union: Option<Multirange>,
+    memory: Reservation,
+}
+
+impl Coverage {
+    fn add(&mut self, period: Datum, is_first: bool) -> Result<()> {
+        if is_first {
+            self.periods.clear();
+            self.union = None;
+            self.memory.release();
+        }
+        self.memory.require(value::row_size(std::slice::from_ref(&period)), "The check of a foreign key with a PERIOD")?;
+        self.periods.push(period);
+        Ok(())
+    }
+
+    fn covers(&mut self, period: &Datum) -> Result<bool> {
+        let union = match &mut self.union {
+            Some(union) => union,
+            none => none.insert(Multirange::new(DataType::ANYMULTIRANGE, self.periods.iter().flat_map(ranges_of).cloned().collect())?),
+        };
+        let ranges = ranges_of(period);
+        Ok(!ranges.is_empty() && ranges.iter().all(|range| union.contains(range)))
+    }
 }
 
 fn key_columns(table: &CheckedTable, ids: &[u32]) -> Result<KeyColumns> {
@@ -51,6 +92,9 @@ impl ForeignKeyPass {
         let key = &child.descriptor().foreign_keys[at];
         let parent = CheckedTable::new(&cx.relation(key.referenced_table)?, cx)?;
         let (columns, referenced) = (key_columns(child, &key.columns)?, key_columns(&parent, &key.referenced_columns)?);
+        let period = columns.last().filter(|_| child.relation.options_of_key(key.oid).period);
+        let coverage = period.map(|(_, ty)| Coverage { ty: *ty, periods: Vec::new(), union: None, memory: cx.memory.reservation() });
+        let parent_partitions = child.relation.referenced_numbers(key, &parent.relation);
         let parent = Some((parent, referenced));
         Ok(ForeignKeyPass {
             at,
@@ -60,6 +104,8 @@ impl ForeignKeyPass {
             parent,
             has_children: false,
             last_parent: None,
+            parent_partitions,
+            coverage,
         })
     }
 }
@@ -68,7 +114,8 @@ impl ForeignKeyPass {
 impl Pass for ForeignKeyPass {
     fn read_row(&mut self, key: &Key, row: &mut [Datum], out: Output<'_>, _: &mut ExecContext<'_>) -> Result<()> {
         let is_child = self.parent.is_some();
-        if let (true, Some(numbers), Some(Datum::Int4(number))) = (is_child, &self.partitions, row.first())
+        let partitions = if is_child { &self.partitions } else { &self.parent_partitions };
+        if let (Some(numbers), Some(Datum::Int4(number))) = (partitions, row.first())
             && !numbers.contains(number)
         {
             return Ok(());
@@ -80,10 +127,13 @@ impl Pass for ForeignKeyPass {
             }
             return Ok(());
         }
-        let mut values = Vec::new();
-        self.columns.iter().try_for_each(|(at, ty)| value::encode_key(&row[*at], *ty, false, false, &mut values))?;
+        let (equal, last) = self.columns.split_at(self.columns.len() - usize::from(self.coverage.is_some()));
+        let (mut values, mut period) = (Vec::new(), Vec::new());
+        equal.iter().try_for_each(|(at, ty)| value::encode_key(&row[*at], *ty, false, false, &mut values))?;
+        last.iter().try_for_each(|(at, ty)| value::encode_key(&row[*at], *ty, false, false, &mut period))?;
         self.has_children |= is_child;
-        if is_child { push_record(out.sorter, &[&values, CHILD, key], &[key]) } else { push_record(out.sorter, &[&values, PARENT], &[]) }
+        let (side, row) = if is_child { (CHILD, &key[..]) } else { (PARENT, &[][..]) };
+        push_record(out.sorter, &[&values, side, row], &[&period, row])
     }
 
     fn next_input(&mut self) -> Option<Arc<CheckedTable>> {
@@ -94,11 +144,16 @@ impl Pass for ForeignKeyPass {
 
     async fn compare(&mut self, sorted: &mut SortedEntries, found: &mut Vec<Damage>, _: &mut ExecContext<'_>) -> Result<bool> {
         for _ in 0..STEP_ROWS {
-            let Some((record, row)) = sorted.next()? else { return Ok(false) };
-            let values = record.slice(..record.len() - row.len() - CHILD.len());
+            let Some((record, rest)) = sorted.next()? else { return Ok(false) };
+            let mut after = &rest[..];
+            let period = self.coverage.as_ref().map(|coverage| value::decode_key(&mut after, coverage.ty, false)).transpose()?;
+            let row = rest.slice(rest.len() - after.len()..);
+            let values = Some(record.slice(..record.len() - row.len() - CHILD.len()));
+            let (has_parent, temporal) = (self.last_parent == values, self.coverage.as_mut().zip(period));
             if row.is_empty() {
-                self.last_parent = Some(values);
-            } else if self.last_parent != Some(values) {
+                temporal.map_or(Ok(()), |(coverage, period)| coverage.add(period, !has_parent))?;
+                self.last_parent = values;
+            } else if !has_parent || !temporal.map_or(Ok(true), |(coverage, period)| coverage.covers(&period))? {
                 found.push(Damage { problem: Problem::Orphan { at: self.at }, row });
             }
         }

@@ -117,12 +117,7 @@ impl Task {
     fn of_table(table: &CheckedTable) -> Vec<Task> {
         let indexes = table.descriptor().kept_indexes().filter(|index| index.state == IndexState::Public || index.needs_rebuild());
         let indexes = indexes.flat_map(|index| Task::of_index(table, index)).filter(|task| *task != Task::Readable);
-        let keys = table
-            .descriptor()
-            .foreign_keys
-            .iter()
-            .enumerate()
-            .filter(|(_, key)| key.validated && !table.relation.options_of_key(key.oid).period);
+        let keys = table.descriptor().foreign_keys.iter().enumerate().filter(|(_, key)| key.validated);
         [Task::Rows].into_iter().chain(indexes).chain(keys.map(|(at, _)| Task::ForeignKey(at))).collect()
     }
 

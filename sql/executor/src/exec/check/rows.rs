@@ -33,10 +33,7 @@ impl RowsPass {
         let columns = table.descriptor().columns.iter().enumerate();
         let not_null =
             columns.filter(|(_, column)| column.not_null && !column.index_expression && !column.is_virtual).map(|(at, _)| at).collect();
-        // The bound constraints are in the order of their names.
-        let mut stored: Vec<_> = table.descriptor().checks.iter().enumerate().collect();
-        stored.sort_by_key(|&(_, check)| &check.name);
-        let checks = stored.into_iter().zip(&table.checks.checks).enumerate();
+        let checks = table.relation.enforced_checks().into_iter().zip(&table.checks.checks).enumerate();
         let checks =
             checks.filter(|(_, ((_, check), (_, bound)))| is_validated(table, check) && !can_change(bound) && !reads_virtual(table, bound));
         let checks = checks.map(|(bound, ((at, _), _))| (bound, at)).collect();
@@ -49,7 +46,7 @@ impl RowsPass {
     }
 }
 
-/// The table's copy of a constraint of one partition has no OID and always says that it is validated. The partition's own descriptor knows.
+/// The table's copy of a constraint of one partition has no OID, and earlier releases always marked it as validated. The partition's own descriptor knows.
 fn is_validated(table: &CheckedTable, check: &CheckDescriptor) -> bool {
     let Some(divided) = table.relation.divided().filter(|_| check.oid == 0) else { return check.validated };
     let mut originals = parts(&divided.division).into_iter().flat_map(|part| &part.checks);

@@ -2,7 +2,7 @@
 //!
 //! Errors of a partitioned table name the partition that the row is in.
 
-use super::index_calls::computes_with_calls;
+use super::index_calls::{computes_with_calls, index_role, value_as};
 use crate::catalog::descriptor::{ColumnDescriptor, MARKER, Partitioned, RelationDescriptor};
 use crate::catalog::partition::{NOT_NULL, holder};
 use crate::deparse::column_text;
@@ -33,7 +33,7 @@ pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [D
 /// Computes generated columns of `row` and checks NOT NULL and CHECK constraints. For tables without a check that [`calls_functions`].
 pub fn check_constraints(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     complete(relation, checks, row, cx)?;
-    for (name, expr) in table_checks(checks) {
+    for (name, expr) in due_checks(relation, checks, cx) {
         let value = eval(expr, row, &mut cx.eval())?;
         must_hold(name, &value, relation, row, cx)?;
     }
@@ -51,11 +51,12 @@ pub(super) async fn check_with_calls(
         return check_constraints(relation, checks, row, cx);
     }
     for (ordinal, expr) in &checks.generated {
-        let value = eval_suspending(expr, row, cx).await?;
+        let is_indexed = table_of(relation)?.columns.get(*ordinal).is_some_and(|column| column.index_expression);
+        let value = value_as(index_role(relation, cx).filter(|_| is_indexed), expr, row, cx).await?;
         row[*ordinal] = value;
     }
     must_be_complete(relation, row, cx)?;
-    for (name, expr) in table_checks(checks) {
+    for (name, expr) in due_checks(relation, checks, cx) {
         let value = eval_suspending(expr, row, cx).await?;
         must_hold(name, &value, relation, row, cx)?;
     }
@@ -69,6 +70,19 @@ pub(super) fn calls_functions(checks: &RowChecks) -> bool {
 
 fn table_checks(checks: &RowChecks) -> impl Iterator<Item = (&str, &Expr)> {
     checks.checks.iter().filter(|(name, _)| !name.starts_with(MARKER)).map(|(name, expr)| (&**name, expr))
+}
+
+/// The checks that a row must pass. A schema change that copies rows keeps those that a `NOT VALID` check has let stay.
+fn due_checks<'c>(
+    relation: &RelationDescriptor,
+    checks: &'c RowChecks,
+    cx: &ExecContext<'_>,
+) -> impl Iterator<Item = (&'c str, &'c Expr)> + use<'c> {
+    let has_exempt =
+        cx.state.triggers.is_internal && relation.table().is_some_and(|table| table.checks.iter().any(|check| !check.validated));
+    let exempt: Vec<bool> =
+        if has_exempt { relation.enforced_checks().iter().map(|(_, check)| !check.validated).collect() } else { Vec::new() };
+    table_checks(checks).enumerate().filter(move |(at, _)| exempt.get(*at) != Some(&true)).map(|(_, check)| check)
 }
 
 /// Computes generated columns, and checks the partition and NOT NULL.
@@ -87,7 +101,7 @@ fn must_be_complete(relation: &RelationDescriptor, row: &[Datum], cx: &ExecConte
         must_have_partition(relation, partitioned, row, cx)?;
     }
     for (column, datum) in table.columns.iter().zip(row.iter()) {
-        if matches!(datum, Datum::Null) && column.refuses_null() {
+        if matches!(datum, Datum::Null) && (column.not_null || column.refuses_null() && !cx.state.triggers.is_internal) {
             return Err(is_null(relation, &column.name, row, cx));
         }
     }

@@ -37,6 +37,11 @@ pub(crate) async fn value_as(role: Option<Oid>, expr: &Expr, row: &[Datum], cx: 
     value
 }
 
+/// The role for the functions of an index while a statement writes rows. A schema change that copies rows builds the index.
+pub(super) fn index_role(relation: &RelationDescriptor, cx: &ExecContext<'_>) -> Option<Oid> {
+    cx.state.triggers.is_internal.then_some(relation.owner)
+}
+
 /// Whether a row satisfies the predicate of an index. `role`: see [`value_as`].
 pub(crate) async fn satisfies(role: Option<Oid>, predicate: &Expr, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
     if !suspends(predicate) {
@@ -77,9 +82,9 @@ impl TableWriter {
         if !computes_with_calls(checks) {
             return self.entries(row, checks, cx);
         }
-        let mut entries = Vec::with_capacity(self.layouts.len());
+        let (mut entries, role) = (Vec::with_capacity(self.layouts.len()), index_role(&self.relation, cx));
         for at in 0..self.layouts.len() {
-            if let Some(row) = Box::pin(self.indexed_row(at, row, checks, None, cx)).await? {
+            if let Some(row) = Box::pin(self.indexed_row(at, row, checks, role, cx)).await? {
                 self.put_entries(at, &row, true, &mut entries)?;
             }
         }

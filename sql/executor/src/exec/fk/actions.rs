@@ -9,10 +9,8 @@ use super::{
     BATCH_KEYS, Check, ForeignKey, ParentChange, check_no_children, children, is_check, is_enforced, note_delete, referencing,
     still_referenced, values_of,
 };
-use crate::catalog::descriptor::{
-    ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, RelationDescriptor, TableDescriptor,
-};
-use crate::catalog::partition::with_rows;
+use crate::catalog::descriptor::{ColumnDescriptor, ForeignKeyDescriptor, ReferentialAction, RelationDescriptor};
+use crate::catalog::partition::{referenced_index, with_rows};
 use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlState};
 use crate::exec::context::{ExecContext, table_of};
@@ -80,7 +78,8 @@ async fn run_pass(changes: &[ParentChange], pass: Pass, cx: &mut ExecContext<'_>
         for key in keys {
             let ForeignKeyDescriptor { on_delete, on_update, .. } = *key.descriptor()?;
             let is_due = |c: &&ParentChange| c.parent.id == parent.id && pass.includes(if c.new.is_some() { on_update } else { on_delete });
-            let due: Vec<&ParentChange> = changes.iter().filter(is_due).collect();
+            let of_partition = super::partition::changes_for(&key, &parent, changes)?;
+            let due: Vec<&ParentChange> = of_partition.as_deref().unwrap_or(changes).iter().filter(is_due).collect();
             if due.is_empty() {
                 continue;
             }
@@ -121,19 +120,9 @@ pub fn to_child_types(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecCont
 
 /// READ COMMITTED does not validate its search for children. A transaction that adds a child locks the key that it refers to, so the parent's side holds
 /// that key `FOR UPDATE` from before the search until the commit (R1). Mostly it is the primary key, and is held already.
-async fn lock_referenced(
-    table: &TableDescriptor,
-    key: &ForeignKeyDescriptor,
-    changes: &[&ParentChange],
-    cx: &mut ExecContext<'_>,
-) -> Result<()> {
-    let refers_to = |index: &&IndexDescriptor| {
-        let keys = index.declared();
-        keys.len() == key.referenced_columns.len() && keys.iter().all(|k| key.referenced_columns.contains(&k.column))
-    };
-    let mut unique = table.all_indexes().filter(|i| i.id == table.primary.id || (i.unique && i.predicate.is_none()));
-    let Some(index) = unique.find(refers_to) else { return Ok(()) };
-    let layout = IndexLayout::new(table, index)?;
+async fn lock_referenced(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&ParentChange], cx: &mut ExecContext<'_>) -> Result<()> {
+    let Some(index) = referenced_index(&key.child, key.descriptor()?, parent) else { return Ok(()) };
+    let layout = IndexLayout::new(table_of(parent)?, index)?;
     let mut keys = changes.iter().map(|change| layout.key(&change.old)).collect::<Result<Vec<_>>>()?;
     keys.sort_unstable();
     let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
@@ -156,7 +145,7 @@ async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&Pare
         return super::temporal::note_parents(parent, key, changes, cx);
     }
     if cx.pace.isolation == Isolation::ReadCommitted {
-        lock_referenced(table, descriptor, changes, cx).await?;
+        lock_referenced(parent, key, changes, cx).await?;
     }
     if cx.state.routine_calls > 0 {
         // The triggers of earlier actions may have changed the children.

@@ -11,14 +11,16 @@
 //! * Unique constraints that can be put off are checked along with them ([`unique`]), and exclusion constraints ([`exclude`]).
 //! * Unique keys of rows that name their region hold over all regions ([`regional`]).
 //! * A foreign key with a PERIOD asks for parents that cover it ([`temporal`]).
+//! * A foreign key to one partition sees only that partition's rows ([`partition`]).
 //! * Deferred checks go to [`DeferredChecks`] and are made by the session before it commits, or on SET CONSTRAINTS … IMMEDIATE.
 
 mod actions;
 mod children;
 pub mod exclude;
 mod parents;
+mod partition;
 pub mod regional;
-mod temporal;
+pub(crate) mod temporal;
 mod unique;
 
 use std::pin::Pin;
@@ -38,7 +40,7 @@ use super::eval::eval;
 use super::trigger::{self, TransactionTriggers};
 use super::value;
 use crate::catalog::descriptor::{Deferrable, ForeignKeyDescriptor, Oid, ReferentialAction, RelationDescriptor, TableDescriptor};
-use crate::catalog::partition::{holder, lineage, reference_name};
+use crate::catalog::partition::{as_table, holder, lineage, reference_name};
 use crate::catalog::trigger::TriggerConstraint;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
@@ -65,6 +67,11 @@ impl ForeignKey {
 
     fn has_period(&self) -> bool {
         self.descriptor().is_ok_and(|key| self.child.options_of_key(key.oid).period)
+    }
+
+    /// The partition that it refers to, unless it refers to a whole table.
+    fn referenced_partition(&self) -> Option<Oid> {
+        self.child.options_of_key(self.descriptor().ok()?.oid).referenced_partition
     }
 
     fn timing(&self) -> Option<Timing> {
@@ -357,12 +364,13 @@ pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Dat
     regional::note(relation, table, Some(old), new, cx)?;
     note_excluding(relation, table, Some(old), new, cx)?;
     if !table.referenced_by.is_empty() {
-        let moved = referencing(relation, cx)?.iter().any(|key| {
+        let keys = referencing(relation, cx)?;
+        let moved = keys.iter().any(|key| {
             key.descriptor().is_ok_and(|d| {
                 !value::identical_rows(&values_of(table, &d.referenced_columns, old), &values_of(table, &d.referenced_columns, new))
             })
         });
-        if moved {
+        if partition::leaves_referenced(relation, &keys, old, new, cx)? || moved {
             note_parent(relation, keys_of(table, old), Some(keys_of(table, new)), cx);
         }
     }
@@ -589,7 +597,7 @@ async fn number_of_child(key: &ForeignKey, values: &[Datum], cx: &mut ExecContex
 /// `23503` of the child's side. `number`: that of the child's partition, if it has any.
 pub fn not_present(key: &ForeignKey, values: &[Datum], number: Option<&Datum>, cx: &ExecContext<'_>) -> Result<SqlError> {
     let descriptor = key.descriptor()?;
-    let parent = cx.relation(descriptor.referenced_table)?;
+    let parent = cx.relation(key.child.referenced_by_key(descriptor))?;
     let text = columns_text(table_of(&key.child)?, &descriptor.columns, values);
     let detail = format!("Key {text} is not present in table \"{}\".", parent.name);
     let child = holder(&cx.catalog, &key.child, number);
@@ -604,12 +612,18 @@ async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecConte
     let parent = cx.relation(descriptor.referenced_table)?;
     let text = columns_text(table_of(&parent)?, &descriptor.referenced_columns, &values);
     let number = number_of_parent(key, &parent, &values, cx)?;
-    let holder = holder(&cx.catalog, &parent, number.as_ref());
+    let mut holder = holder(&cx.catalog, &parent, number.as_ref());
+    let partition = key.referenced_partition().and_then(|id| as_table(cx.catalog.relations.get(&id)?, &parent));
+    let referenced = partition.as_ref().unwrap_or(&parent);
+    // The key of a partition need not have the columns that lead to that partition.
+    if !lineage(&parent, holder.id).contains(&referenced.id) && partition.is_some() {
+        holder = referenced;
+    }
     let child = descriptor.relation(&cx.catalog, &key.child);
-    let name = if holder.id == parent.id {
+    let name = if holder.id == referenced.id {
         descriptor.shown_name().to_owned()
     } else {
-        reference_name(&parent, holder.id, &key.child, descriptor)
+        reference_name(referenced, holder.id, &key.child, descriptor)
     };
     Ok(SqlError::new(
         SqlState::FOREIGN_KEY_VIOLATION,

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 
 use super::{BATCH_KEYS, ForeignKey, children, not_present, number_of_child, regional};
-use crate::catalog::descriptor::{IndexDescriptor, PARTITION_NUMBER, RelationDescriptor};
+use crate::catalog::descriptor::{PARTITION_NUMBER, RelationDescriptor};
 use crate::catalog::locality::TableLocality;
+use crate::catalog::partition::referenced_index;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::eval::eval;
@@ -108,6 +109,10 @@ async fn missing_among(key: &ForeignKey, keys: &KeyMap, cx: &mut ExecContext<'_>
         let wanted = (0..keys.len()).map(|n| parent.parts(keys.key(n), cx)).collect::<Result<Vec<_>>>()?;
         return regional::missing(&parent.layout, wanted, places, parent.lock, cx).await;
     }
+    if let Some(numbers) = &parent.partitions {
+        let wanted = (0..keys.len()).map(|n| parent.parts(keys.key(n), cx)).collect::<Result<Vec<_>>>()?;
+        return missing_in_partitions(&parent, numbers, wanted, cx).await;
+    }
     let mut wanted = Vec::with_capacity(keys.len());
     for n in 0..keys.len() {
         if n.is_multiple_of(BATCH_KEYS) {
@@ -125,11 +130,34 @@ pub async fn missing_parents(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut E
         let wanted = values.iter().map(|values| parent.parts(values, cx)).collect::<Result<Vec<_>>>()?;
         return regional::missing(&parent.layout, wanted, places, parent.lock, cx).await;
     }
+    if let Some(numbers) = &parent.partitions {
+        let wanted = values.iter().map(|values| parent.parts(values, cx)).collect::<Result<Vec<_>>>()?;
+        return missing_in_partitions(&parent, numbers, wanted, cx).await;
+    }
     let mut wanted = Vec::with_capacity(values.len());
     for (at, values) in values.iter().enumerate() {
         wanted.push((parent.encode(values, cx)?, at));
     }
     missing(wanted, parent.lock, cx).await
+}
+
+/// Positions of the keys that none of these partitions has. The columns of the key need not decide the number, so each is asked in turn.
+async fn missing_in_partitions(
+    parent: &ParentKey,
+    numbers: &[i32],
+    mut keys: Vec<Vec<Datum>>,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<usize>> {
+    let mut left: Vec<usize> = (0..keys.len()).collect();
+    for number in numbers {
+        let mut wanted = Vec::with_capacity(left.len());
+        for at in left {
+            keys[at][0] = Datum::Int4(*number);
+            wanted.push((parent.layout.key_of_values(&keys[at])?, at));
+        }
+        left = missing(wanted, parent.lock, cx).await?;
+    }
+    Ok(left)
 }
 
 async fn missing(mut wanted: Vec<(Bytes, usize)>, lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
@@ -159,6 +187,8 @@ struct ParentKey {
     number: Option<(Arc<RowChecks>, usize)>,
     /// For a parent whose rows name their region, unless the region follows from the key: where the row may be.
     places: Option<[Vec<i32>; 2]>,
+    /// For a key that refers to one partition: the numbers of its rows.
+    partitions: Option<Vec<i32>>,
     /// A parent that is found stays as long as the transaction lasts. One of a table that every region reads at home is not locked where the commit holds to plain reads:
     /// that would be a trip.
     lock: Option<Locking>,
@@ -169,12 +199,7 @@ impl ParentKey {
         let (descriptor, child) = (key.descriptor()?, table_of(&key.child)?);
         let parent = cx.relation(descriptor.referenced_table)?;
         let table = table_of(&parent)?;
-        let refers_to = |index: &&IndexDescriptor| {
-            let keys = index.declared();
-            keys.len() == descriptor.referenced_columns.len() && keys.iter().all(|k| descriptor.referenced_columns.contains(&k.column))
-        };
-        let mut unique = table.all_indexes().filter(|i| i.id == table.primary.id || (i.unique && i.predicate.is_none()));
-        let index = unique.find(refers_to).ok_or_else(|| {
+        let index = referenced_index(&key.child, descriptor, &parent).ok_or_else(|| {
             let message = format!("there is no unique constraint matching foreign key \"{}\"", descriptor.name);
             SqlError::new(SqlState::INVALID_FOREIGN_KEY, message)
         })?;
@@ -187,13 +212,14 @@ impl ParentKey {
         };
         let parts = layout.keys.iter().map(part).collect();
         let places = regional::places(&parent, index, cx)?;
+        let partitions = key.child.referenced_numbers(descriptor, &parent);
         let number = match parent.divided() {
-            Some(_) if places.is_none() => Some((cx.expressions.row_checks(&parent)?, table.columns.len())),
+            Some(_) if places.is_none() && partitions.is_none() => Some((cx.expressions.row_checks(&parent)?, table.columns.len())),
             _ => None,
         };
         let at_home = parent.locality == Some(TableLocality::Global) && cx.txn.is_strict();
         let lock = (!at_home).then(|| Locking { strength: LockStrength::KeyShare, wait: cx.lock_wait(LockWait::Block(None)) });
-        Ok(ParentKey { layout, parts, number, places, lock })
+        Ok(ParentKey { layout, parts, number, places, partitions, lock })
     }
 
     /// The key of the parent's entry.

@@ -13,7 +13,7 @@ use meridian_txn::api::{Columns, Get, Got, Isolation, KvError, LockStrength, Loc
 
 use super::{BATCH_KEYS, Check, ForeignKey, ParentChange, children, is_enforced, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
-use crate::catalog::partition::holder;
+use crate::catalog::partition::{holder, lineage};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::eval::eval;
@@ -28,7 +28,7 @@ const PAGE_ROWS: u64 = 1024;
 const READS_MAX: usize = 16;
 
 /// The ranges of a range or multirange.
-fn ranges_of(period: &Datum) -> &[Range] {
+pub(crate) fn ranges_of(period: &Datum) -> &[Range] {
     match period {
         Datum::Range(range) if !range.is_empty() => std::slice::from_ref(&**range),
         Datum::Multirange(multirange) => &multirange.ranges,
@@ -47,7 +47,10 @@ pub(super) fn refuse_empty_period(
     row: &[Datum],
     cx: &ExecContext<'_>,
 ) -> Result<()> {
-    for key in table.indexes.iter().filter(|index| index.without_overlaps).filter_map(|index| index.keys.last()) {
+    let has_row = |index: &IndexDescriptor| {
+        index.only.as_ref().is_none_or(|only| lineage(relation, holder(&cx.catalog, relation, row.first()).id).contains(&only.relation))
+    };
+    for key in table.indexes.iter().filter(|index| index.without_overlaps && has_row(index)).filter_map(|index| index.keys.last()) {
         let mut columns = table.columns.iter().zip(row);
         if let Some((column, _)) =
             columns.find(|(column, period)| column.id == key.column && !period.is_null() && ranges_of(period).is_empty())

@@ -88,13 +88,15 @@ fn constraint_column_usage(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     for (r, t, c) in all(cx) {
         let referenced = match c {
-            Constraint::Foreign(key) => cx.view.catalog.relations.get(&key.referenced_table).map(|r| (r, &key.referenced_columns)),
+            Constraint::Foreign(key) => {
+                cx.view.catalog.relations.get(&key.referenced_table).map(|r| (cx.view.shown(r), &key.referenced_columns))
+            }
             _ => None,
         };
         let (relation, columns) = match (c, referenced) {
             (Constraint::Key(_, index, _), _) => (r, index.keys.iter().map(|k| k.column).collect()),
             (Constraint::Check(check), _) => (r, columns_used(&check.expression, &t.columns)),
-            (Constraint::Foreign(_), Some((relation, columns))) => (&**relation, columns.clone()),
+            (Constraint::Foreign(_), Some((relation, columns))) => (relation, columns.clone()),
             (Constraint::Foreign(_), None) => continue,
         };
         for column in columns.iter().filter_map(|id| relation.table()?.column(*id)) {

@@ -204,7 +204,7 @@ impl Binder<'_> {
         CteRel { id: self.cte_count, name: format!("shared_{}", self.cte_count), rel, cols, modifies: false, materialized: Some(true) }
     }
 
-    /// Binds UPDATE or DELETE of a table, and again for each heir.
+    /// Binds UPDATE, DELETE or MERGE of a table, and again for each heir.
     ///
     /// A FROM or an uncorrelated subquery that varies must be evaluated once for all tables. The first binding then only supplies those as CTEs,
     /// and the parent is bound again to read them.
@@ -243,8 +243,9 @@ impl Binder<'_> {
         let mut change = |binder: &mut Self| {
             let first_subquery = binder.subqueries.len();
             let bound = change(binder)?;
-            if binder.subqueries.len() - first_subquery != count {
-                return Err(SqlError::internal("an inheritance child has other subqueries than its parent"));
+            // Only the parent binds the NOT MATCHED clauses of a MERGE.
+            if !shared.is_empty() && binder.subqueries.len() - first_subquery != count {
+                return Err(SqlError::unsupported("a volatile subquery in a MERGE that inserts into an inheritance parent"));
             }
             for (at, cte) in &shared {
                 let subquery = &mut binder.subqueries[first_subquery + at];

@@ -298,7 +298,7 @@ impl Binder<'_> {
         let (mut new_row, mut entry) = self.row_entry(&relation, &alias)?;
         self.are_columns_of(target.place, &new_row);
         entry.schema = insert.table_alias.is_none().then(|| target.schema.clone());
-        let mut checks = self.row_checks(&table, &new_row, &entry)?;
+        let mut checks = self.row_checks(&relation.as_enforced(&table), &new_row, &entry)?;
         checks.checks.extend(self.view_checks(target, &entry)?);
         let entry = self.entry_as_named(target, &entry)?;
         let (existing, old_entry, conflict) = match &insert.on {

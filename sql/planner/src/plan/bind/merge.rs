@@ -5,6 +5,9 @@
 //!
 //! With NOT MATCHED BY SOURCE the join also keeps the target's rows. A marker column of the source is NULL in those, and the predicates of the
 //! clauses test it. A view with INSTEAD OF triggers has no key that shows a match, so it gets such a marker too.
+//!
+//! An inheritance parent and each of its heirs get a MERGE of their own ([`super::heirs`]). Only the parent's has the NOT MATCHED clauses, and
+//! those also test that no heir has a match.
 
 use std::sync::Arc;
 
@@ -54,11 +57,13 @@ impl Binder<'_> {
     /// `MERGE INTO t USING s ON … WHEN …`
     pub(super) fn merge(&mut self, merge: &ast::Merge) -> Result<(Rel, Output)> {
         self.writes = true;
-        self.scopes.push(Scope::default());
-        let depth = self.scopes.len();
-        let result = self.merge_inner(merge);
-        self.scopes.truncate(depth - 1);
-        result
+        self.with_heirs(|b| {
+            b.scopes.push(Scope::default());
+            let depth = b.scopes.len();
+            let result = if b.heir.is_some() { b.merge_inner(&without_insertion(merge)) } else { b.merge_inner(merge) };
+            b.scopes.truncate(depth - 1);
+            result
+        })
     }
 
     fn merge_inner(&mut self, merge: &ast::Merge) -> Result<(Rel, Output)> {
@@ -74,6 +79,10 @@ impl Binder<'_> {
                 .for_each(|entry| entry.presence = Presence::MarkedBy(marker));
         }
         let (written, target_rel, target, entry) = self.merge_target(merge)?;
+        let parent = self.changed.clone().filter(|table| !table.heirs.is_empty());
+        let source = self.shared_with_heirs(source, parent.as_deref());
+        let of_parent = parent.map(|_| unmatched_in_heirs(merge)).transpose()?;
+        let merge = of_parent.as_ref().unwrap_or(merge);
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         let condition = self.restricted("JOIN conditions", |b| {
@@ -85,7 +94,7 @@ impl Binder<'_> {
         let mut clauses = merge.clauses.iter().map(|c| self.merge_clause(c, &written, &table, &target)).collect::<Result<Vec<_>>>()?;
         let (mut new_row, new_entry) = self.row_entry(&relation, &entry.name)?;
         self.are_columns_of(written.place, &new_row);
-        let mut checks = self.row_checks(&table, &new_row, &new_entry)?;
+        let mut checks = self.row_checks(&relation.as_enforced(&table), &new_row, &new_entry)?;
         checks.checks.extend(self.view_checks(&written, &new_entry)?);
         let (returning, output) = self.merge_returning(merge, &written, &entry, &new_entry, &mut new_row)?;
         let (shown, returns) = (self.asked.is_read(written.place), returning.is_some());
@@ -132,11 +141,7 @@ impl Binder<'_> {
     fn merge_target(&mut self, merge: &ast::Merge) -> Result<(Target, Rel, Vec<ColId>, RelEntry)> {
         let access = self.merge_access(merge)?;
         let into = TableWithJoins { relation: merge.table.clone(), joins: Vec::new() };
-        let around = self.changed.take();
         let (written, rel, target) = self.modified(&into, access)?;
-        if std::mem::replace(&mut self.changed, around).is_some_and(|table| !table.heirs.is_empty()) {
-            return self.unsupported(merge.table.span(), "MERGE into a table that others inherit from");
-        }
         self.lock_targets.push(object_locks::Target::written(written.relation.id, true, true));
         let entry = self.target_entry()?;
         self.add_system_columns(&entry, &written.relation, &target, RowVersion::Matched);
@@ -337,6 +342,33 @@ impl Binder<'_> {
         }
         Ok(out)
     }
+}
+
+/// The statement for an heir, into which MERGE inserts nothing.
+fn without_insertion(merge: &ast::Merge) -> ast::Merge {
+    let mut merge = merge.clone();
+    merge.clauses.retain(|clause| clause.clause_kind != MergeClauseKind::NotMatched);
+    merge
+}
+
+/// The statement for an inheritance parent: a NOT MATCHED clause applies only if none of the tables has a match.
+fn unmatched_in_heirs(merge: &ast::Merge) -> Result<ast::Merge> {
+    let mut unmatched = crate::front::parse_expression("NOT EXISTS (SELECT)")?.1;
+    let mut inner = &mut unmatched;
+    while let ast::Expr::UnaryOp { expr, .. } | ast::Expr::Nested(expr) = inner {
+        inner = &mut **expr;
+    }
+    let ast::Expr::Exists { subquery, .. } = inner else { return Err(SqlError::internal("EXISTS without a subquery")) };
+    let ast::SetExpr::Select(select) = &mut *subquery.body else { return Err(SqlError::internal("EXISTS without SELECT")) };
+    select.from = vec![TableWithJoins { relation: merge.table.clone(), joins: Vec::new() }];
+    select.selection = Some(ast::Expr::clone(&merge.on));
+    let mut merge = merge.clone();
+    for clause in merge.clauses.iter_mut().filter(|clause| clause.clause_kind == MergeClauseKind::NotMatched) {
+        let left = Box::new(unmatched.clone());
+        let both = |own| ast::Expr::BinaryOp { left, op: ast::BinaryOperator::And, right: Box::new(own) };
+        clause.predicate = Some(clause.predicate.take().map_or_else(|| unmatched.clone(), both));
+    }
+    Ok(merge)
 }
 
 /// Refuses clauses behind one of their kind that always applies.

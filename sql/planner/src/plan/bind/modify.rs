@@ -60,7 +60,7 @@ impl Binder<'_> {
         let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name)?;
         self.are_columns_of(written.place, &new_row);
         new_entry.schema = entry.schema.clone();
-        let mut checks = self.row_checks(&table, &new_row, &new_entry)?;
+        let mut checks = self.row_checks(&relation.as_enforced(&table), &new_row, &new_entry)?;
         checks.checks.extend(self.view_checks(&written, &new_entry)?);
         let new_entry = self.entry_as_named(&written, &new_entry)?;
         self.add_system_columns(&new_entry, &relation, &new_row, RowVersion::Updated);

@@ -55,7 +55,7 @@ impl DdlRun<'_> {
                     note_private(&mut relation, constraint);
                     let check = relation.table().and_then(|t| t.checks.last().cloned());
                     self.changes.put_relation(relation.clone());
-                    self.jobs.extend(check.map(|c| self.check_rows(&relation, &c)));
+                    self.jobs.extend(check.filter(|c| c.validated).map(|c| self.check_rows(&relation, &c)));
                 }
                 Rule::Foreign(_) | Rule::ForeignWith(..) | Rule::TemporalKey(_) | Rule::UsingIndex { .. } | Rule::Exclude(_) => {}
             }

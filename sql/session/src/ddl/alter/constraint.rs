@@ -43,17 +43,17 @@ impl DdlRun<'_> {
                 Err(no_private_check(&relation))
             }
             Rule::Check(expr) | Rule::UnenforcedCheck(expr) => {
-                if self.has_from_parent(&relation, constraint, expr)? {
+                if self.add_inherited_check(id, constraint)? {
                     return Ok(());
                 }
                 self.add_declared_check(&mut relation, constraint, expr, !constraint.not_valid).await?;
                 note_private(&mut relation, constraint);
-                let check = relation.table().and_then(|t| t.checks.last().cloned());
                 self.changes.put_relation(relation.clone());
-                if !constraint.not_valid {
-                    self.jobs.extend(check.map(|c| self.check_rows(&relation, &c)));
+                let Some(check) = relation.table().and_then(|t| t.checks.last()) else { return Ok(()) };
+                if check.validated {
+                    self.jobs.push(self.check_rows(&relation, check));
                 }
-                Ok(())
+                self.absorb_checks_below(&relation, check)
             }
             Rule::Foreign(key) | Rule::ForeignWith(key, _) => self.add_foreign_key(id, constraint, key, true).await,
         }
@@ -155,8 +155,8 @@ impl DdlRun<'_> {
                 let now = self.current(id)?;
                 return self.without_primary(&now, relation).await;
             }
-        } else if table.checks.iter().any(|c| c.name == name) {
-            table.checks.retain(|c| c.name != name);
+        } else if let Some(at) = table.checks.iter().position(|c| c.name == name) {
+            relation.check_options.remove(&table.checks.remove(at).oid);
         } else if let Some(key) = table.foreign_keys.iter().find(|f| f.name == name).cloned() {
             table.foreign_keys.retain(|f| f.name != name);
             if !table.foreign_keys.iter().any(|f| f.referenced_table == key.referenced_table) {

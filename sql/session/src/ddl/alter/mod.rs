@@ -173,6 +173,7 @@ impl DdlRun<'_> {
     async fn is_to_alter(&mut self, id: Oid, action: &AlterAction) -> Result<bool> {
         self.refuse_on_others(id, action)?;
         self.refuse_on_typed(id, action)?;
+        self.refuse_partial_identity(id, action)?;
         if self.alter_partition(id, action).await? {
             return Ok(false);
         }
@@ -192,16 +193,25 @@ impl DdlRun<'_> {
     async fn alter_with_heirs(&mut self, id: Oid, action: &AlterAction) -> Result<()> {
         let before = self.current(id)?;
         self.alter_one(id, action).await?;
-        let Some(action) = self.for_heirs(&before, action) else { return Ok(()) };
-        if let Some(heirs) = self.heirs_at_once(id, &action)? {
+        if self.only {
+            self.leave_to_heirs(&before, action)?;
+        }
+        for action in self.for_heirs(&before, action)? {
+            self.alter_heirs(id, &action).await?;
+        }
+        Ok(())
+    }
+
+    async fn alter_heirs(&mut self, id: Oid, action: &AlterAction) -> Result<()> {
+        if let Some(heirs) = self.heirs_at_once(id, action)? {
             for heir in heirs {
-                self.alter_one(heir, &action).await?;
+                self.alter_one(heir, action).await?;
             }
             return Ok(());
         }
         for heir in self.heirs_of(id) {
-            if self.heir_follows(heir, &action)? {
-                Box::pin(self.alter_with_heirs(heir, &action)).await?;
+            if self.heir_follows(heir, action)? {
+                Box::pin(self.alter_with_heirs(heir, action)).await?;
             }
         }
         Ok(())

@@ -8,14 +8,18 @@ use std::collections::BTreeMap;
 
 use sqlparser::ast;
 
+use super::identity::{forget_shared_identities, refuse_own_identity};
+use super::referenced::Relocation;
 use super::settle::{is_declared, is_own};
 use super::{must_be_empty, must_have_partition_key, next_number, window_on};
 use crate::catalog::descriptor::*;
+use crate::catalog::options::SQL_OF_18;
 use crate::catalog::partition::{
-    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, lineage, parts, reference_name,
+    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, is_covered_by, lineage, parts, reference_name,
     renumber_references, renumbered,
 };
 use crate::ddl::column::{expression_column, forget_unused_expressions};
+use crate::ddl::inherited_checks::must_have_checks;
 use crate::ddl::names::quote;
 use crate::ddl::{DdlRun, Job, JobError, VALUES};
 use crate::error::{Result, SqlError, SqlState};
@@ -83,11 +87,21 @@ impl DdlRun<'_> {
         if child.locality.is_some() {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with a locality"));
         }
-        if own.indexes.iter().any(|index| index.exclusion.is_some() && !index.without_overlaps) {
+        if own.indexes.iter().any(|index| index.exclusion.is_some()) && !self.catalog().forms.allows(SQL_OF_18) {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with an exclusion constraint"));
         }
-        if own.referenced_by.iter().any(|by| *by != child.id) {
-            return Err(SqlError::unsupported("ATTACH PARTITION of a table that foreign keys refer to"));
+        refuse_own_identity(child)?;
+        for referring in own.referenced_by.iter().filter_map(|by| self.catalog().relations.get(by)) {
+            let keys = referring.table().into_iter().flat_map(|table| &table.foreign_keys);
+            for key in keys.filter(|key| key.referenced_table == child.id) {
+                self.may_refer_to_partition(referring.options_of_key(key.oid).period)?;
+                if is_covered_by(self.catalog(), parent.id, &[key.partition().unwrap_or(referring.id)]) {
+                    let (name, key) = (&child.name, key.shown_name());
+                    let message =
+                        format!("cannot attach table \"{name}\" as a partition because it is referenced by foreign key \"{key}\"");
+                    return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+                }
+            }
         }
         self.must_last_alike(table, child, "attach", &parent.name)
     }
@@ -103,16 +117,8 @@ impl DdlRun<'_> {
         let (Some(own), Some(shown)) = (child.table(), whole.table()) else {
             return Err(SqlError::internal("a partition that is no table"));
         };
-        for check in &shown.checks {
-            let problem = match own.checks.iter().find(|c| c.name == check.name) {
-                None => format!("child table is missing constraint \"{}\"", check.name),
-                Some(same) if same.expression != check.expression => {
-                    format!("child table \"{}\" has different definition for check constraint \"{}\"", child.name, check.name)
-                }
-                Some(_) => continue,
-            };
-            return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, problem));
-        }
+        must_have_checks(whole, child)?;
+        table.check_options.extend(child.check_options.iter().map(|(oid, options)| (*oid, *options)));
         for key in &own.foreign_keys {
             let is_same = |other: &ForeignKeyDescriptor| {
                 same_key((own, key), (shown, other)) && child.options_of_key(key.oid) == whole.options_of_key(other.oid)
@@ -185,11 +191,15 @@ impl DdlRun<'_> {
         relation.kind = RelationKind::View(window);
         relation.set_on_delete.clear();
         relation.key_options.clear();
+        relation.check_options.clear();
         (relation.partitioned, relation.partition) = (None, Some(of));
         self.move_columns(&mut relation, &moved)?;
         self.changes.put_relation(relation);
         let below = partitioned.part(id).and_then(Part::division).map(parts).unwrap_or_default();
-        self.follow(below.into_iter().map(|part| part.relation), whole.id, &moved)?;
+        let relations: Vec<Oid> = below.into_iter().map(|part| part.relation).chain([id]).collect();
+        self.follow(relations.iter().copied().filter(|relation| *relation != id), whole.id, &moved)?;
+        let relocation = Relocation { from: id, to: whole.id, relations: &relations, columns: &moved.columns };
+        self.relocate_references(&old.referenced_by, &relocation)?;
         self.settle_partitions(whole.id).await
     }
 
@@ -277,7 +287,12 @@ impl DdlRun<'_> {
         let Some(own) = table.table() else { return };
         for child in own.referenced_by.iter().filter_map(|by| self.catalog().relations.get(by)).cloned().collect::<Vec<_>>() {
             let Some(from) = child.table() else { continue };
-            for key in from.foreign_keys.iter().filter(|key| key.referenced_table == table.id) {
+            // A key that refers to the partition itself, or to one below it, goes along.
+            let above = partition.partition.as_ref().map_or(table.id, |of| of.parent);
+            let stays = |key: &&ForeignKeyDescriptor| {
+                child.is_enforced(key.oid) && is_covered_by(self.catalog(), above, &[child.referenced_by_key(key)])
+            };
+            for key in from.foreign_keys.iter().filter(stays).collect::<Vec<_>>() {
                 let name = |table: &TableDescriptor, id: u32| table.column(id).map(|c| quote(&c.name)).unwrap_or_default();
                 let pairs: Vec<(String, String)> =
                     key.columns.iter().zip(&key.referenced_columns).map(|(a, b)| (name(from, *a), name(own, *b))).collect();
@@ -288,7 +303,10 @@ impl DdlRun<'_> {
                 let referring = key.relation(self.catalog(), &child).clone();
                 let (rows, here) = (self.qualified(&referring), self.qualified(partition));
                 let query = format!("SELECT {} FROM {rows} c JOIN {here} p ON {} LIMIT 1", values.join(", "), equal.join(" AND "));
-                let constraint = reference_name(table, partition.id, &child, key);
+                let constraint = match self.catalog().relations.get(&child.referenced_by_key(key)).and_then(|r| as_table(r, table)) {
+                    Some(referenced) => reference_name(&referenced, partition.id, &child, key),
+                    None => reference_name(table, partition.id, &child, key),
+                };
                 let message = format!("removing partition \"{}\" violates foreign key constraint \"{constraint}\"", partition.name);
                 let names: Vec<String> = key.referenced_columns.iter().filter_map(|id| own.column(*id)).map(|c| c.name.clone()).collect();
                 let error = JobError {
@@ -319,7 +337,7 @@ impl DdlRun<'_> {
         (relation.kind, relation.partitioned, relation.partition) = (new.kind, new.partitioned, None);
         (relation.policies, relation.statistics, relation.column_order) = (new.policies, new.statistics, Vec::new());
         relation.set_on_delete = new.set_on_delete;
-        relation.key_options = new.key_options;
+        (relation.key_options, relation.check_options) = (new.key_options, new.check_options);
         relation.triggers.list.retain(|trigger| trigger.parent.is_none());
         self.changes.put_relation(relation);
         targets.into_iter().for_each(|target| self.note_reference(target, id));
@@ -329,7 +347,10 @@ impl DdlRun<'_> {
             columns,
         };
         self.move_sequences(id, &moved)?;
-        self.follow(below.into_iter(), id, &moved)?;
+        self.follow(below.iter().copied(), id, &moved)?;
+        let relations: Vec<Oid> = below.into_iter().chain([id]).collect();
+        let children = self.current(of.table)?.table().map(|table| table.referenced_by.clone()).unwrap_or_default();
+        self.relocate_references(&children, &Relocation { from: of.table, to: id, relations: &relations, columns: &moved.columns })?;
         self.prune_trigger_clones(id)
     }
 }
@@ -368,6 +389,8 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
     let keys_below: Vec<_> = table.table().iter().flat_map(|t| &t.foreign_keys).filter(is_key_below).cloned().collect();
     new.set_on_delete.extend(keys_below.iter().filter_map(|key| Some((key.oid, table.set_on_delete.get(&key.oid)?.clone()))));
     new.key_options.extend(keys_below.iter().filter_map(|key| Some((key.oid, *table.key_options.get(&key.oid)?))));
+    let checks_below = below.iter().flat_map(|part| &part.checks);
+    new.check_options.extend(checks_below.filter_map(|check| Some((check.oid, *table.check_options.get(&check.oid)?))));
     new.partition = None;
     if let RelationKind::Table(table) = &mut new.kind {
         table.storage_id = storage;
@@ -379,6 +402,7 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
         table.foreign_keys.extend(keys_below);
         table.columns.iter_mut().for_each(|c| c.partition_key &= own.contains(&c.id));
         forget_unused_expressions(table);
+        forget_shared_identities(table);
     }
     Ok(renumbered(new))
 }
@@ -415,12 +439,12 @@ fn column_there(table: &mut RelationDescriptor, own: &TableDescriptor, id: u32) 
 }
 
 /// Keeps an index that the partitioned table does not have, for the one partition that it is of.
-fn keep_index(table: &mut RelationDescriptor, own: &TableDescriptor, index: &IndexDescriptor, partition: Oid) -> Result<()> {
+pub(super) fn keep_index(table: &mut RelationDescriptor, own: &TableDescriptor, index: &IndexDescriptor, partition: Oid) -> Result<()> {
     let mut kept = index.clone();
     for key in &mut kept.keys {
         key.column = column_there(table, own, key.column)?;
     }
-    for column in &mut kept.include {
+    for column in kept.include.iter_mut().chain(kept.exclusion.iter_mut().flat_map(|exclusion| &mut exclusion.beside)) {
         *column = column_there(table, own, *column)?;
     }
     if kept.only.is_none() {
@@ -442,9 +466,6 @@ fn keep_foreign_key(
     own: &TableDescriptor,
     key: &ForeignKeyDescriptor,
 ) -> Result<()> {
-    if key.referenced_table == child.id {
-        return Err(SqlError::unsupported("ATTACH PARTITION of a table that foreign keys refer to"));
-    }
     let mut there = |ids: &[u32]| ids.iter().map(|id| column_there(table, own, *id)).collect::<Result<Vec<u32>>>();
     let mut kept = ForeignKeyDescriptor { columns: there(&key.columns)?, ..key.clone() };
     kept.set_partition(key.partition().or(Some(child.id)));
@@ -473,9 +494,12 @@ pub(super) fn same_index((own, a): InTable<'_, IndexDescriptor>, (other, b): InT
     // An index that a constraint of the table needs must belong to one in the partition.
     let constrained =
         b.constraint.is_none_or(|kind| a.constraint.is_some_and(|own| std::mem::discriminant(&own) == std::mem::discriminant(&kind)));
-    let said = |i: &IndexDescriptor| (i.unique, i.nulls_not_distinct, i.method.clone(), i.classes.clone(), i.deferrable);
+    let said =
+        |i: &IndexDescriptor| (i.unique, i.nulls_not_distinct, i.method.clone(), i.classes.clone(), i.deferrable, i.without_overlaps);
+    let operators = |i: &IndexDescriptor| i.exclusion.as_ref().map(|exclusion| exclusion.operators.clone());
     constrained
         && said(a) == said(b)
+        && operators(a) == operators(b)
         && a.predicate == b.predicate
         && order(a) == order(b)
         && names(own, keys(a)) == names(other, keys(b))

@@ -5,15 +5,16 @@
 
 use sqlparser::ast;
 
-use super::attach::same_index;
+use super::attach::{keep_index, same_index};
 use super::settle::is_own;
 use crate::catalog::descriptor::*;
+use crate::catalog::options::SQL_OF_18;
 use crate::catalog::partition::{as_table, division, has_index, parts};
-use crate::ddl::DdlRun;
 use crate::ddl::column::forget_unused_expressions;
 use crate::ddl::names::display;
+use crate::ddl::{DdlRun, Job};
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{AlterAction, ConstraintDefinition, CreateIndex, IndexElement, IndexTarget, KeyDefinition};
+use crate::front::statement::{AlterAction, ConstraintDefinition, CreateIndex, IndexElement, IndexTarget, KeyDefinition, Rule};
 
 impl DdlRun<'_> {
     /// Lets a new index of a partition stand for one that `ONLY` its table has, if there is one like it. `false`: it is the partition's alone.
@@ -54,9 +55,6 @@ impl DdlRun<'_> {
         if key.primary && own.all_indexes().any(|i| matches!(i.constraint, Some(ConstraintKind::Primary(_)))) {
             let message = format!("multiple primary keys for table \"{}\" are not allowed", partition.name);
             return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
-        }
-        if constraint.deferrable == Some(true) {
-            return Err(SqlError::unsupported("a DEFERRABLE constraint that only a partition has"));
         }
         if let Some(missing) = key.columns.iter().find(|name| own.column_named(name).is_none_or(|c| c.hidden)) {
             return Err(SqlError::new(SqlState::UNDEFINED_COLUMN, format!("column \"{missing}\" named in key does not exist")));
@@ -100,6 +98,49 @@ impl DdlRun<'_> {
         let kind = if key.primary { ConstraintKind::Primary(oid) } else { ConstraintKind::Unique(oid) };
         let table = self.current(table.id)?;
         self.index_on(table, &create, Some((partition, Some(kind)))).await
+    }
+
+    /// ADD of a constraint of a partition whose index is not unique: EXCLUDE, a key WITHOUT OVERLAPS, or a DEFERRABLE key.
+    pub(super) async fn checked_key_of_partition(
+        &mut self,
+        partition: &RelationDescriptor,
+        constraint: &ConstraintDefinition,
+    ) -> Result<()> {
+        let Some(of) = &partition.partition else { return Err(SqlError::internal("a partition that is none")) };
+        let before = self.as_shown(partition.clone());
+        let mut shown = before.clone();
+        match &constraint.rule {
+            Rule::Exclude(exclusion) => self.add_exclusion(&mut shown, constraint, exclusion).await?,
+            Rule::TemporalKey(key) => self.add_temporal_key(&mut shown, constraint, key).await?,
+            Rule::Key(key) => self.add_key(&mut shown, constraint, key).await?,
+            _ => return Err(SqlError::internal("a constraint without an index")),
+        };
+        let missing = || SqlError::internal("the index vanished");
+        let (own, old) = shown.table().zip(before.table()).ok_or_else(missing)?;
+        let index = own.indexes.last().ok_or_else(missing)?;
+        for column in own.columns.iter().filter(|column| column.not_null && old.column(column.id).is_some_and(|old| !old.not_null)) {
+            self.jobs.push(self.not_null_rows(partition, &column.name));
+            self.change_part(partition, |part| part.not_null.push(column.id))?;
+        }
+        let mut table = self.current(of.table)?;
+        keep_index(&mut table, own, index, partition.id)?;
+        let kept = table.table().and_then(|table| table.indexes.last()).cloned().ok_or_else(missing)?;
+        if self.claim_index(partition, &table, &kept).await? {
+            return Ok(());
+        }
+        if kept.exclusion.is_none() {
+            return Err(SqlError::unsupported("a DEFERRABLE constraint that only a partition has"));
+        }
+        if !self.catalog().forms.allows(SQL_OF_18) {
+            return Err(SqlError::unsupported("an exclusion constraint that only a partition has"));
+        }
+        if let Rule::TemporalKey(key) = &constraint.rule {
+            self.refuse_empty_periods(partition, key);
+        }
+        self.hide_until_filled(&mut table, kept.id);
+        self.jobs.push(Job::CheckExclusion { table: table.id, index: kept.id });
+        self.changes.put_relation(table);
+        Ok(())
     }
 
     /// ALTER INDEX of an index that a partition has.
@@ -247,7 +288,7 @@ impl DdlRun<'_> {
     }
 
     /// DROP INDEX of one that a partition has.
-    pub(in crate::ddl) fn drop_partition_index(&mut self, partition: &RelationDescriptor, name: &str) -> Result<()> {
+    pub(in crate::ddl) fn drop_partition_index(&mut self, partition: &RelationDescriptor, name: &str, cascade: bool) -> Result<()> {
         let vanished = || SqlError::internal("the index vanished");
         let Some(of) = &partition.partition else { return Err(vanished()) };
         let (index, own) = of.indexes.iter().find(|(_, own)| own.name == name).ok_or_else(vanished)?;
@@ -263,7 +304,7 @@ impl DdlRun<'_> {
                 format!("You can drop index {above} instead."),
             );
         }
-        Ok(())
+        self.drop_keys_without_index(of.table, name, &format!("index {name}"), cascade)
     }
 
     /// What the index is called one level up.
@@ -281,11 +322,9 @@ impl DdlRun<'_> {
         let Some(of) = &partition.partition else { return Ok(false) };
         let mut table = self.current(of.table)?;
         let RelationKind::Table(there) = &mut table.kind else { return Ok(false) };
-        let alone = there.indexes.iter().find(|i| i.oid == index && is_own(i, partition.id)).map(|i| i.id);
-        if let Some(id) = alone {
-            there.indexes.retain(|i| i.id != id);
+        if let Some(at) = there.indexes.iter().position(|i| i.oid == index && is_own(i, partition.id)) {
+            crate::ddl::index::discard(self.changes, there.storage_id, &there.indexes.remove(at));
             forget_unused_expressions(there);
-            self.changes.discard_index(there.storage_id, id);
             self.changes.put_relation(table);
         } else if !of.indexes.get(&index).is_some_and(|own| own.loose) {
             return Ok(false);

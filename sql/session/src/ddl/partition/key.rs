@@ -179,13 +179,12 @@ fn must_have_class(by: PartitionBy, ty: DataType) -> Result<()> {
     Ok(())
 }
 
-/// The unique indexes that somebody has declared.
+/// The unique indexes and exclusion constraints that somebody has declared.
 pub(super) fn unique_indexes(table: &TableDescriptor) -> Vec<u32> {
     let declared = |i: &&IndexDescriptor| {
         let keys = i.declared();
-        (i.unique || i.deferrable.is_some() || i.without_overlaps)
-            && !keys.is_empty()
-            && keys.iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden))
+        let is_visible = !keys.is_empty() && keys.iter().all(|k| table.column(k.column).is_some_and(|c| !c.hidden));
+        i.exclusion.is_some() || (i.unique || i.deferrable.is_some()) && is_visible
     };
     table.all_indexes().filter(declared).map(|i| i.id).collect()
 }
@@ -194,7 +193,11 @@ pub(super) fn unique_indexes(table: &TableDescriptor) -> Vec<u32> {
 pub(in crate::ddl) fn must_have_partition_key(relation: &RelationDescriptor, index: u32) -> Result<()> {
     let (Some(partitioned), Some(table)) = (&relation.partitioned, relation.table()) else { return Ok(()) };
     let Some(index) = table.all_indexes().find(|i| i.id == index) else { return Ok(()) };
-    let kind = if matches!(index.constraint, Some(ConstraintKind::Primary(_))) { "PRIMARY KEY" } else { "UNIQUE" };
+    let kind = match index.constraint {
+        Some(ConstraintKind::Primary(_)) => "PRIMARY KEY",
+        _ if index.exclusion.is_some() && !index.without_overlaps => "EXCLUDE",
+        _ => "UNIQUE",
+    };
     let spanned = |level: Option<Oid>| match level {
         None => index.only.is_none(),
         Some(relation) => has_index(partitioned, relation, index),
@@ -206,8 +209,10 @@ pub(in crate::ddl) fn must_have_partition_key(relation: &RelationDescriptor, ind
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                     .detail(format!("{kind} constraints cannot be used when partition keys include expressions.")));
             }
-            if index.without_overlaps && index.keys.last().is_some_and(|period| period.column == column.id) {
-                let message = format!("cannot match partition key to index on column \"{}\" using non-equal operator \"&&\"", column.name);
+            let mut operators = index.keys.iter().zip(index.exclusion.iter().flat_map(|exclusion| &exclusion.operators));
+            if let Some((_, (symbol, _))) = operators.find(|(key, _)| key.column == column.id).filter(|(_, (symbol, _))| symbol != "=") {
+                let message =
+                    format!("cannot match partition key to index on column \"{}\" using non-equal operator \"{symbol}\"", column.name);
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
             }
             if !index.declared().iter().any(|k| k.column == column.id) {

@@ -8,15 +8,19 @@
 //!   own       ALTER TABLE of a partition
 //!   index     indexes of partitions, attached and not
 //!   foreign_key  foreign keys that only a partition has
+//!   referenced   foreign keys that refer to a partition
+//!   identity  identity columns that partitions share with their table
 //!   remove    DROP and TRUNCATE of a partition
 //! ```
 
 mod attach;
 mod bound;
 mod foreign_key;
+mod identity;
 mod index;
 mod key;
 mod own;
+mod referenced;
 mod remove;
 mod settle;
 
@@ -139,7 +143,9 @@ impl DdlRun<'_> {
                     ColumnProperty::NotNull => change(ColumnChange::NotNull(true)),
                     ColumnProperty::Default(expr) => change(ColumnChange::Default(Some(expr.clone()))),
                     ColumnProperty::Constraint(constraint) => AlterAction::AddConstraint(Box::new(constraint.clone())),
-                    ColumnProperty::Identity { .. } => return Err(SqlError::unsupported("an identity that only a partition has")),
+                    ColumnProperty::Identity { .. } => {
+                        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "identity columns are not supported on partitions"));
+                    }
                     ColumnProperty::Generated(_) | ColumnProperty::Virtual(_) => {
                         return Err(SqlError::unsupported("a generated column that only a partition has"));
                     }
@@ -147,7 +153,9 @@ impl DdlRun<'_> {
             }
         }
         for action in &actions {
-            self.alter(id, action).await?;
+            if !matches!(action, AlterAction::AddConstraint(constraint) if self.merge_check_of_partition(id, constraint)?) {
+                self.alter(id, action).await?;
+            }
         }
         if actions.is_empty() { Ok(()) } else { self.settle_partitions(id).await }
     }

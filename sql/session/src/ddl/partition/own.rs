@@ -1,10 +1,13 @@
 //! ALTER TABLE of a partition: what is its own, and what PostgreSQL says where something is its table's.
 
+use sqlparser::ast;
+
 use crate::catalog::constraint::constraints;
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::as_table;
 use crate::ddl::DdlRun;
 use crate::ddl::constraint::{undefined_column, undefined_constraint};
+use crate::ddl::inherit::no_private_check;
 use crate::ddl::names::display;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, ColumnChange, ConstraintDefinition, Rule};
@@ -40,7 +43,7 @@ impl DdlRun<'_> {
             AlterAction::AlterColumn { name, change } if known(name) => return self.alter_own_column(&partition, name, change),
             AlterAction::AlterColumn { name, .. } => return Err(undefined_column(name, &partition.name)),
             AlterAction::AddConstraint(constraint) => self.add_own_constraint(&partition, constraint).await?,
-            AlterAction::DropConstraint { if_exists, name, .. } => self.drop_own_constraint(&partition, name, *if_exists)?,
+            AlterAction::DropConstraint { if_exists, name, cascade } => self.drop_own_constraint(&partition, name, *if_exists, *cascade)?,
             AlterAction::RenameConstraint { from, to } => self.rename_own_constraint(&partition, from, to)?,
             // The constraints of a partition are looked at as they are added.
             AlterAction::ValidateConstraint(name) => {
@@ -49,7 +52,7 @@ impl DdlRun<'_> {
                 if !constraints(table).any(|c| c.name() == name) {
                     return Err(undefined_constraint(name, &partition.name));
                 }
-                if let Some(check) = table.checks.iter().find(|c| c.name == *name && !c.validated && c.is_enforced()) {
+                if let Some(check) = table.checks.iter().find(|c| c.name == *name && !c.validated && shown.is_enforced(c.oid)) {
                     self.jobs.push(self.check_rows(&partition, check));
                     self.change_part(&partition, |part| {
                         part.checks.iter_mut().filter(|c| c.name == *name).for_each(|c| c.validated = true);
@@ -172,28 +175,43 @@ impl DdlRun<'_> {
 
     async fn add_own_constraint(&mut self, partition: &RelationDescriptor, constraint: &ConstraintDefinition) -> Result<()> {
         match &constraint.rule {
-            Rule::Key(key) => self.key_of_partition(partition, constraint, key).await,
-            Rule::TemporalKey(_) => Err(SqlError::unsupported("a key WITHOUT OVERLAPS that only a partition has")),
+            Rule::Key(key) if constraint.deferrable != Some(true) => self.key_of_partition(partition, constraint, key).await,
+            Rule::Key(_) | Rule::TemporalKey(_) | Rule::Exclude(_) => Box::pin(self.checked_key_of_partition(partition, constraint)).await,
             Rule::NotNull { .. } => Err(SqlError::internal("a not-null constraint among the others")),
-            Rule::Check(expr) | Rule::UnenforcedCheck(expr) => {
-                let mut shown = self.as_table(partition)?;
-                self.add_declared_check(&mut shown, constraint, expr, !constraint.not_valid).await?;
-                let Some(check) = shown.table().and_then(|t| t.checks.last().cloned()) else { return Ok(()) };
-                if !constraint.not_valid {
-                    self.jobs.push(self.check_rows(partition, &check));
-                }
-                self.change_part(partition, |part| part.checks.push(check))
-            }
+            Rule::Check(expr) | Rule::UnenforcedCheck(expr) => self.add_own_check(partition, constraint, expr).await,
             Rule::Foreign(key) | Rule::ForeignWith(key, _) => {
                 self.must_allow_own_foreign_keys()?;
                 self.add_foreign_key(partition.id, constraint, key, true).await
             }
             Rule::UsingIndex { .. } => Err(SqlError::unsupported("a constraint USING INDEX that only a partition has")),
-            Rule::Exclude(_) => Err(SqlError::unsupported("an exclusion constraint that only a partition has")),
         }
     }
 
-    fn drop_own_constraint(&mut self, partition: &RelationDescriptor, name: &str, if_exists: bool) -> Result<()> {
+    async fn add_own_check(&mut self, partition: &RelationDescriptor, constraint: &ConstraintDefinition, expr: &ast::Expr) -> Result<()> {
+        let mut shown = self.as_table(partition)?;
+        if constraint.no_inherit && shown.partitioned.is_some() {
+            return Err(no_private_check(&shown));
+        }
+        self.add_declared_check(&mut shown, constraint, expr, !constraint.not_valid).await?;
+        let (Some(check), Some(of)) = (shown.table().and_then(|t| t.checks.last()), &partition.partition) else { return Ok(()) };
+        if check.validated {
+            self.jobs.push(self.check_rows(partition, check));
+        }
+        if constraint.no_inherit {
+            let mut partition = partition.clone();
+            partition.private_checks.push(check.oid);
+            self.changes.put_relation(partition);
+        }
+        if let Some(options) = shown.check_options.get(&check.oid) {
+            let mut table = self.current(of.table)?;
+            table.check_options.insert(check.oid, *options);
+            self.changes.put_relation(table);
+        }
+        self.absorb_checks_below(&shown, check)?;
+        self.change_part(partition, |part| part.checks.push(check.clone()))
+    }
+
+    fn drop_own_constraint(&mut self, partition: &RelationDescriptor, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
         let mut found = false;
         self.change_part(partition, |part| {
             let before = part.checks.len();
@@ -202,8 +220,14 @@ impl DdlRun<'_> {
         })?;
         let index = partition.partition.iter().flat_map(|of| &of.indexes);
         let index = index.filter(|(_, own)| own.constraint.is_some() && own.name == name).map(|(oid, _)| *oid).next();
-        if found || matches!(index, Some(index) if self.discard_own_index(partition, index)?) {
+        if found {
             return Ok(());
+        }
+        if let Some((index, of)) = index.zip(partition.partition.as_ref())
+            && self.discard_own_index(partition, index)?
+        {
+            let what = format!("constraint {name} on table {}", self.shown(partition));
+            return self.drop_keys_without_index(of.table, name, &what, cascade);
         }
         let shown = self.as_table(partition)?;
         if shown.table().is_some_and(|t| constraints(t).any(|c| c.name() == name)) {

@@ -37,6 +37,7 @@ impl DdlRun<'_> {
         let path = partitioned.path(partition.id);
         let new = window.columns.is_empty();
         window.columns = own.columns.iter().filter(|c| !c.hidden).map(|c| column_of(c, &window.columns, &path)).collect();
+        self.follow_identities(own, &mut window.columns);
         follow_columns(&mut partition.column_order, &mut window.columns);
         // A new partition of a partition has the defaults of that one.
         if let Some(RelationKind::View(parent)) = self.catalog().relations.get(&of.parent).map(|parent| &parent.kind).filter(|_| new) {
@@ -129,7 +130,7 @@ impl DdlRun<'_> {
         }
         let (columns, label) = match index.constraint {
             Some(ConstraintKind::Primary(_)) => (String::new(), "pkey"),
-            Some(ConstraintKind::Unique(_)) if index.exclusion.is_some() => (names.join("_"), "excl"),
+            Some(ConstraintKind::Unique(_)) if index.exclusion.is_some() && !index.without_overlaps => (names.join("_"), "excl"),
             Some(ConstraintKind::Unique(_)) => (names.join("_"), "key"),
             None => (names.join("_"), "idx"),
         };
@@ -151,7 +152,7 @@ fn follow_columns(order: &mut Vec<u32>, columns: &mut [ColumnDescriptor]) {
     columns.sort_by_cached_key(|column| order.iter().position(|id| *id == column.id));
 }
 
-/// A table's column as a partition has it: with its own default, comment, statistics options and storage advice. The table's identity is not inherited; one that the partition had
+/// A table's column as a partition has it: with its own default, comment, statistics options and storage advice. An identity that the partition had
 /// before it was attached stays.
 fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Division, &Part)]) -> ColumnDescriptor {
     let known = own.iter().find(|c| c.id == column.id);

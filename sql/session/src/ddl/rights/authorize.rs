@@ -55,8 +55,9 @@ impl DdlRun<'_> {
             Ddl::Truncate(truncate) => {
                 truncate.tables.iter().try_for_each(|name| self.may_truncate(name, truncate.cascade, truncate.restart))
             }
-            Ddl::Refresh(refresh) => self.must_own(&refresh.name),
-            Ddl::Reindex { of: Reindexed::Index | Reindexed::Table, name } => self.must_own(name),
+            Ddl::Refresh(refresh) => self.may_maintain(&refresh.name),
+            Ddl::Reindex { of: Reindexed::Index | Reindexed::Table, name } => self.may_maintain(name),
+            Ddl::Reindex { .. } if self.rights().has(crate::catalog::predefined::MAINTAIN) => Ok(()),
             Ddl::Reindex { of: Reindexed::Schema, name } => self.must_own_schema(&self.split_name(name)?.1),
             Ddl::Reindex { of: Reindexed::Database | Reindexed::System, .. } => {
                 let database = self.catalog().databases.get(&self.database);
@@ -153,6 +154,18 @@ impl DdlRun<'_> {
         }
     }
 
+    /// REFRESH and REINDEX are for the owner, and for roles with MAINTAIN.
+    fn may_maintain(&self, name: &ast::ObjectName) -> Result<()> {
+        self.must_see(name)?;
+        match self.named(name) {
+            Some((relation, _)) if self.rights().maintains(&relation) => Ok(()),
+            Some((relation, is_index)) if crate::types::release::Release::is_18() => {
+                Err(denied(if is_index { "index" } else { word(&relation) }, &self.split_name(name)?.1))
+            }
+            _ => self.must_own(name),
+        }
+    }
+
     /// Only a view where the new one goes is replaced, not another that the search path leads to.
     fn may_replace(&self, create: &CreateView) -> Result<()> {
         let (schema, last) = self.split_name(&create.name)?;
@@ -201,7 +214,7 @@ impl DdlRun<'_> {
     fn may_constrain(&self, constraint: &ConstraintDefinition) -> Result<()> {
         let (Rule::Foreign(foreign) | Rule::ForeignWith(foreign, _)) = &constraint.rule else { return Ok(()) };
         let Some((target, _)) = self.named(&foreign.target) else { return Ok(()) };
-        let rights = self.rights();
+        let (rights, target) = (self.rights(), self.as_shown(target));
         if rights.on_relation(&target, Privileges::REFERENCES).has(Privileges::REFERENCES) {
             return Ok(());
         }

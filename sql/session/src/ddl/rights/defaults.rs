@@ -4,6 +4,7 @@ use meridian_storage::Version;
 
 use super::grant::{privileges, word_of};
 use crate::catalog::descriptor::*;
+use crate::catalog::predefined::DATABASE_OWNER;
 use crate::catalog::store::Descriptor;
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError, SqlState};
@@ -11,6 +12,7 @@ use crate::front::statement::PrivilegeChange;
 use crate::rights::acl::{self, invalid_grant};
 use crate::rights::check::refused;
 use crate::rights::{Change, DefaultGrants, Grants, ObjectKind};
+use crate::types::release::Release;
 
 impl DdlRun<'_> {
     /// What a new object of the current role begins with. `schema`: where it is, 0 for a schema itself.
@@ -35,13 +37,10 @@ impl DdlRun<'_> {
         if change.privileges.iter().any(|(_, columns)| !columns.is_empty()) {
             return Err(invalid_grant("default privileges cannot be set for columns"));
         }
-        let asked = privileges(&change.privileges, kind.all(), word_of(kind))?.unwrap_or(kind.all());
+        let all = self.all_privileges(kind, change);
+        let asked = privileges(&change.privileges, all, word_of(kind))?.unwrap_or(all);
         let owners = if roles.is_empty() { vec![self.role] } else { self.role_oids(roles)? };
-        for owner in &owners {
-            if !self.rights().members.can_set_role(self.role, *owner) && !self.rights().members.has_privileges_of(self.role, *owner) {
-                return Err(refused(format!("must be member of role \"{}\"", self.role_name(*owner))));
-            }
-        }
+        owners.iter().try_for_each(|owner| self.may_change_defaults_of(*owner))?;
         if kind == ObjectKind::Schema && !schemas.is_empty() {
             return Err(invalid_grant("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS"));
         }
@@ -55,6 +54,28 @@ impl DdlRun<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Release 18 asks for the privileges of the role. At 15 a member may be NOINHERIT, but no membership on the way may say INHERIT FALSE.
+    fn may_change_defaults_of(&self, owner: Oid) -> Result<()> {
+        let members = self.rights().members;
+        if members.has_privileges_of(self.role, owner) {
+            return Ok(());
+        }
+        if Release::is_18() {
+            return Err(refused("permission denied to change default privileges"));
+        }
+        let (mut reached, mut at) = (vec![self.role], 0);
+        while let Some(member) = reached.get(at).and_then(|id| members.role(*id)) {
+            at += 1;
+            for role in member.memberships.iter().map(|membership| membership.role) {
+                if member.membership_options.get(&role).is_none_or(|options| options.inherit != Some(false)) && !reached.contains(&role) {
+                    reached.push(role);
+                }
+            }
+        }
+        let is_member = reached.contains(&owner) || owner == DATABASE_OWNER && members.can_set_role(self.role, owner);
+        if is_member { Ok(()) } else { Err(refused(format!("must be member of role \"{}\"", self.role_name(owner)))) }
     }
 
     async fn change_default(&mut self, schema: Option<Oid>, kind: ObjectKind, change: &Change<'_>) -> Result<()> {

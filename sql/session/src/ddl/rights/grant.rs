@@ -9,6 +9,7 @@ use sqlparser::ast;
 
 use super::super::names::display;
 use crate::catalog::descriptor::*;
+use crate::catalog::options::SQL_OF_18;
 use crate::catalog::routine::{Routine, RoutineKind};
 use crate::catalog::store::Descriptor;
 use crate::catalog::system;
@@ -91,6 +92,15 @@ pub(super) fn privileges(said: &[(String, Vec<String>)], allowed: Privileges, wo
 }
 
 impl DdlRun<'_> {
+    /// What ALL means. At release 15 it gives no MAINTAIN, but takes it back.
+    pub(super) fn all_privileges(&self, kind: ObjectKind, change: &PrivilegeChange) -> Privileges {
+        match change.grant {
+            false => kind.all_of_any_release(),
+            true if self.catalog().forms.allows(SQL_OF_18) => kind.all_of_any_release().of_release(),
+            true => kind.all(),
+        }
+    }
+
     pub(super) fn change_privileges(&mut self, change: &PrivilegeChange, target: &GrantTarget) -> Result<()> {
         if let Some(grantor) = &change.grantor
             && self.role_oid(grantor)? != self.role
@@ -106,6 +116,9 @@ impl DdlRun<'_> {
         }
         let (allowed, word) = allowed_on(target);
         let privileges = privileges(&change.privileges, allowed, word)?;
+        if privileges.is_some_and(|asked| asked.has(Privileges::MAINTAIN)) && !self.catalog().forms.allows(SQL_OF_18) {
+            return Err(SqlError::unsupported(format!("MAINTAIN before cluster version {SQL_OF_18}")));
+        }
         let said = Said { change, grantees, privileges, any_relation };
         for object in objects {
             match object {
@@ -258,7 +271,7 @@ impl DdlRun<'_> {
         let merged: Vec<AclItem> = beside.iter().chain(items).copied().collect();
         let members = self.rights().members;
         let (grantor, grantable) = acl::best_grantor(&merged, owner, self.role, asked, &members);
-        let all = kind.all();
+        let all = kind.all_of_any_release();
         let of_grantor = self.rights().of(grantor);
         let for_all_data = matches!(kind, ObjectKind::Table | ObjectKind::Sequence | ObjectKind::Schema)
             && (of_grantor.has(predefined::READ_ALL_DATA) || of_grantor.has(predefined::WRITE_ALL_DATA));
@@ -293,8 +306,8 @@ impl DdlRun<'_> {
     fn change_relation(&mut self, id: Oid, said: &Said<'_>) -> Result<()> {
         let mut relation = self.current(id)?;
         let (kind, owner, name) = (kind_of(&relation), relation.owner, relation.name.clone());
-        let mut asked = said.privileges.unwrap_or(kind.all());
-        if !kind.all().has(asked) {
+        let mut asked = said.privileges.unwrap_or(self.all_privileges(kind, said.change));
+        if !kind.all_of_any_release().has(asked) {
             if kind == ObjectKind::Sequence && said.any_relation {
                 let message = format!("sequence \"{name}\" only supports USAGE, SELECT, and UPDATE privileges");
                 self.notices.push(("WARNING", invalid_grant(message)));
@@ -374,7 +387,7 @@ impl DdlRun<'_> {
         let mut database = self.current_database()?;
         let kind = ObjectKind::Table;
         let before = self.rights().system_items(name);
-        let asked = said.privileges.unwrap_or(kind.all()) & kind.all();
+        let asked = said.privileges.unwrap_or(self.all_privileges(kind, said.change)) & kind.all_of_any_release();
         let columns = check::system_table(name).map_or(&[][..], |table| table.columns);
         let numbered: Vec<(u32, &str)> = (1..).zip(columns).map(|(number, (name, _))| (number, *name)).collect();
         let mut by_column = columns_said(name, &numbered, said)?;
@@ -428,7 +441,7 @@ impl DdlRun<'_> {
 fn allowed_on(target: &GrantTarget) -> (Privileges, &'static str) {
     let kind = match target {
         GrantTarget::Relations { sequence: false, .. } | GrantTarget::AllIn { kind: ObjectKind::Table, .. } => {
-            return (ObjectKind::Table.all() | ObjectKind::Sequence.all(), "relation");
+            return (ObjectKind::Table.all_of_any_release() | ObjectKind::Sequence.all(), "relation");
         }
         GrantTarget::Relations { .. } => ObjectKind::Sequence,
         GrantTarget::AllIn { kind, .. } | GrantTarget::Named(kind, _) => *kind,

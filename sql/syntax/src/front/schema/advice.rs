@@ -100,7 +100,7 @@ pub(super) fn of_column(r: &mut Reader<'_>) -> Result<Option<Advice>> {
         return Ok(Some(Advice::of("ALTER COLUMN … SET", Kept::Options(parameters(r)?))));
     }
     Ok(Some(if r.accept(&["storage"]) {
-        Advice::of("ALTER COLUMN … SET STORAGE", Kept::Storage(r.name()?))
+        Advice::of("ALTER COLUMN … SET STORAGE", Kept::Storage(if r.accept(&["default"]) { "default".into() } else { r.name()? }))
     } else if r.accept(&["compression"]) {
         Advice::of("ALTER COLUMN … SET COMPRESSION", Kept::Compression(r.name()?))
     } else {

@@ -116,7 +116,7 @@ fn alter(r: &mut Reader<'_>) -> Result<StatisticsStatement> {
         StatisticsAction::Schema(r.name()?)
     } else {
         r.expect(&["set", "statistics"])?;
-        let Ok(target) = i32::try_from(r.integer()?) else { return r.error() };
+        let Ok(target) = i32::try_from(if r.accept(&["default"]) { -1 } else { r.integer()? }) else { return r.error() };
         StatisticsAction::Target(target)
     };
     Ok(StatisticsStatement::Alter { if_exists, name, action })
