@@ -13,7 +13,7 @@ use super::view::{View, shown_columns};
 use super::{Cx, Lookup, fixed};
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
-use crate::catalog::types::{CompositeDescriptor, DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, array_name, earth};
+use crate::catalog::types::{CompositeDescriptor, DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, earth};
 use crate::error::Result;
 use crate::functions::{EvalContext, quote_ident};
 use crate::plan::PlanContext;
@@ -73,7 +73,7 @@ impl View {
             return ty.info().map(|info| (self.schema_of_member(ty.extension()), info.name.to_owned()));
         }
         if let Some(element) = ty.element() {
-            return self.type_place(element).map(|(schema, name)| (schema, array_name(&name)));
+            return self.type_place(element).map(|(schema, name)| (schema, self.catalog.array_name_in(schema, &name)));
         }
         if let Some(OwnKind::Row(relation)) = ty.own_kind() {
             return self.catalog.relations.get(&relation).map(|r| (r.schema, r.name.clone()));
@@ -279,11 +279,11 @@ impl TypeRow {
     }
 
     /// Its array type's row.
-    fn array(&self) -> Option<TypeRow> {
+    fn array(&self, view: &View) -> Option<TypeRow> {
         let ty = self.ty.array_type()?;
         Some(TypeRow {
             ty,
-            name: array_name(&self.name),
+            name: view.catalog.array_name_in(self.schema, &self.name),
             schema: self.schema,
             owner: self.owner,
             relation: 0,
@@ -326,7 +326,7 @@ pub fn pg_type(cx: &Cx<'_>) -> Vec<Row> {
         domain: None,
         acl: Datum::Null,
     }));
-    all.into_iter().flat_map(|row| [row.array(), Some(row)]).flatten().filter_map(|row| row.row(&cx.view)).collect()
+    all.into_iter().flat_map(|row| [row.array(&cx.view), Some(row)]).flatten().filter_map(|row| row.row(&cx.view)).collect()
 }
 
 /// Labels have no OIDs of their own: they are made from the type's and the label's number.

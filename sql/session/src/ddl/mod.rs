@@ -34,6 +34,7 @@
 //!   statistics   extended statistics
 //!   regions      regions of databases, localities of tables, zones
 //!   inherit      INHERITS, and what goes on to heirs
+//!   inherited_checks  checks that a table shares with its parents
 //! ```
 
 pub use alter::{duplicates, pass};
@@ -55,6 +56,7 @@ mod extension;
 mod generated;
 mod index;
 mod inherit;
+mod inherited_checks;
 mod like;
 mod locale;
 mod method;
