@@ -18,6 +18,7 @@ use super::routine::{Overloads, Routine};
 use super::snapshot::{CatalogSnapshot, Stored, next_version};
 use super::statistics::{changes_key, column_statistics_key, statistics_key};
 use super::store::{CatalogStore, Descriptor, LOG_KEY, VERSION_KEY, descriptor_key, encode, garbage_key, name_key};
+use super::user_objects::{ObjectBody, UserObject, UserObjects};
 use super::uses::{self, Use};
 use crate::catalog::constraint::constraints;
 use crate::error::Result;
@@ -273,6 +274,9 @@ impl CatalogChanges {
 
     /// Removes a database (its schemas must be gone).
     pub fn drop_database(&mut self, oid: Oid) {
+        if self.snapshot.user_objects.contains_key(&oid) {
+            self.delete(Kind::UserObjects, oid);
+        }
         self.delete(Kind::Database, oid);
     }
 
@@ -312,6 +316,37 @@ impl CatalogChanges {
         let Some(mut overloads) = self.snapshot.overloads_of(oid).cloned() else { return };
         overloads.routines.retain(|routine| routine.id != oid);
         if overloads.routines.is_empty() { self.delete(Kind::Routines, overloads.id) } else { self.put(Descriptor::Routines(overloads)) }
+    }
+
+    /// Adds or replaces an operator, a cast or a text search object.
+    pub fn put_user_object(&mut self, database: Oid, object: UserObject) {
+        if object.owner != 0 {
+            uses::object(Kind::Role, object.owner);
+        }
+        let mut objects = self.snapshot.user_objects_of(database).to_vec();
+        objects.retain(|other| other.id != object.id);
+        objects.push(Arc::new(object));
+        objects.sort_by_key(|object| object.id);
+        self.put(Descriptor::UserObjects(UserObjects { database, objects }));
+    }
+
+    /// Removes one of those, if it is there. No operator keeps it as its commutator or negator.
+    pub fn drop_user_object(&mut self, database: Oid, oid: Oid) {
+        if self.snapshot.user_object(database, oid).is_none() {
+            return;
+        }
+        let mut objects = self.snapshot.user_objects_of(database).to_vec();
+        objects.retain(|object| object.id != oid);
+        for object in objects.iter_mut().filter(|object| object.operator().is_some_and(|o| o.commutator == oid || o.negator == oid)) {
+            if let ObjectBody::Operator(operator) = &mut Arc::make_mut(object).body {
+                [&mut operator.commutator, &mut operator.negator].into_iter().filter(|link| **link == oid).for_each(|link| *link = 0);
+            }
+        }
+        if objects.is_empty() {
+            self.delete(Kind::UserObjects, database)
+        } else {
+            self.put(Descriptor::UserObjects(UserObjects { database, objects }))
+        }
     }
 
     /// Removes a comment, if there is one.

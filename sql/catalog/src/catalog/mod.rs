@@ -31,6 +31,7 @@
 //!   xmin           tables that record which transaction wrote each row
 //!   types          types that users make
 //!   routine        functions and procedures of users
+//! user_objects  operators, casts and text search objects of users
 //! ```
 
 pub mod advice;
@@ -71,6 +72,7 @@ pub mod temporary;
 pub mod terms;
 pub mod trigger;
 pub mod types;
+pub mod user_objects;
 pub mod uses;
 pub mod xmin;
 

@@ -38,6 +38,8 @@ pub enum Kind {
     Statistics,
     /// The functions and procedures of one name in a schema.
     Routines,
+    /// The operators, casts and text search objects of one database.
+    UserObjects,
 }
 
 impl Kind {
@@ -46,7 +48,7 @@ impl Kind {
 
     /// The kind with descriptors that has this letter.
     pub fn of_letter(letter: u8) -> Option<Kind> {
-        Kind::DESCRIBED.into_iter().chain([Kind::Routines]).find(|kind| kind.letter() == letter)
+        Kind::DESCRIBED.into_iter().chain([Kind::Routines, Kind::UserObjects]).find(|kind| kind.letter() == letter)
     }
 
     /// The letter that stands for it in keys.
@@ -60,6 +62,7 @@ impl Kind {
             Kind::Type => b't',
             Kind::Statistics => b'%',
             Kind::Routines => b'f',
+            Kind::UserObjects => b'o',
         }
     }
 }

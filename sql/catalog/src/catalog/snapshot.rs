@@ -20,6 +20,7 @@ use super::routine::Overloads;
 use super::store::{descriptor_key, known_version, name_key};
 use super::temporary::Temporary;
 use super::types::TypeDescriptor;
+use super::user_objects::UserObjects;
 use super::uses::{self, Use, Uses};
 use crate::error::NamesRelations;
 use crate::types::DataType;
@@ -54,6 +55,8 @@ pub struct CatalogSnapshot {
     pub routines: Objects<Overloads>,
     /// Routine → its group in `routines`.
     pub routine_groups: OrdMap<Oid, Oid>,
+    /// Operators, casts and text search objects of users, by database.
+    pub user_objects: Objects<UserObjects>,
     /// Comments that are descriptors of their own, by the object they are on.
     pub comments: Objects<CommentDescriptor>,
     /// (schema, name) → relation. Indexes are here too, naming their table's OID.
@@ -201,6 +204,7 @@ impl CatalogSnapshot {
             Kind::Role => self.roles.named(within, name).is_none(),
             Kind::Type => self.type_names.find(within, name).is_none(),
             Kind::Routines => self.routines.named(within, name).is_none(),
+            Kind::UserObjects => self.user_objects.named(within, name).is_none(),
             Kind::Comment | Kind::Statistics => true,
         }
     }
@@ -215,8 +219,8 @@ impl CatalogSnapshot {
         }
         let others = uses.iter().filter(|one| !self.stored.own.contains(*one));
         let known = others.filter_map(|one| match one {
-            // Only transactions before cluster version 8 ask, and that version has no routines.
-            Use::Object(Kind::Statistics, _) | Use::NoSuchName(Kind::Routines, ..) => None,
+            // Only transactions before cluster version 8 ask, and that version has no routines and no operators of users.
+            Use::Object(Kind::Statistics | Kind::UserObjects, _) | Use::NoSuchName(Kind::Routines, ..) => None,
             Use::Object(kind, oid) => Some(Known { key: descriptor_key(*kind, *oid), value: self.fingerprint(one) }),
             Use::NoSuchName(kind, within, name) => Some(Known { key: name_key(*kind, *within, name), value: None }),
         });

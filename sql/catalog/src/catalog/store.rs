@@ -46,6 +46,7 @@ use super::snapshot::CatalogSnapshot;
 pub use super::statistics::TableStatistics;
 use super::temporary::Home;
 use super::types::TypeDescriptor;
+use super::user_objects::UserObjects;
 use crate::catalog::constraint::constraints;
 use crate::error::{Result, SqlError, SqlState};
 use crate::privileges::{AclItem, Grants, PUBLIC, Privileges};
@@ -74,6 +75,8 @@ pub enum Descriptor {
     Type(Box<TypeDescriptor>),
     /// The functions and procedures of one name.
     Routines(Overloads),
+    /// The operators, casts and text search objects of one database.
+    UserObjects(UserObjects),
 }
 
 impl Descriptor {
@@ -87,6 +90,7 @@ impl Descriptor {
             Descriptor::Comment(d) => (Kind::Comment, d.object),
             Descriptor::Type(d) => (Kind::Type, d.ty.0),
             Descriptor::Routines(d) => (Kind::Routines, d.id),
+            Descriptor::UserObjects(d) => (Kind::UserObjects, d.database),
         }
     }
 
@@ -102,7 +106,7 @@ impl Descriptor {
             Descriptor::Schema(d) => Some(d.owner),
             Descriptor::Relation(d) => Some(d.owner),
             Descriptor::Type(d) => Some(d.owner),
-            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Routines(_) => None,
+            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Routines(_) | Descriptor::UserObjects(_) => None,
         }
     }
 }
@@ -385,6 +389,7 @@ impl CatalogSnapshot {
             Descriptor::Comment(d) => drop(self.comments.insert(d.object, Arc::new(d))),
             Descriptor::Type(d) => self.insert_type(*d),
             Descriptor::Routines(d) => self.insert_overloads(d),
+            Descriptor::UserObjects(d) => drop(self.user_objects.insert(d.database, Arc::new(d))),
             Descriptor::Relation(d) => {
                 self.remove_relation(d.id);
                 relation_names(&d).for_each(|name| self.by_name.insert((d.schema, name.to_owned()), d.id));
@@ -406,6 +411,7 @@ impl CatalogSnapshot {
             Kind::Type => Descriptor::Type(Box::new(self.types.get(&oid)?.as_ref().clone())),
             Kind::Relation => Descriptor::Relation(Box::new(self.relations.get(&oid)?.as_ref().clone())),
             Kind::Routines => Descriptor::Routines(self.routines.get(&oid)?.as_ref().clone()),
+            Kind::UserObjects => Descriptor::UserObjects(self.user_objects.get(&oid)?.as_ref().clone()),
             Kind::Statistics => return None,
         })
     }
@@ -429,6 +435,7 @@ impl CatalogSnapshot {
             Kind::Type => self.remove_type(DataType(oid)),
             Kind::Relation => self.remove_relation(oid),
             Kind::Routines => self.remove_overloads(oid),
+            Kind::UserObjects => drop(self.user_objects.remove(&oid)),
             Kind::Statistics => {
                 self.stored.analyzed.remove(&oid);
                 self.row_counts.remove(oid);
@@ -448,6 +455,7 @@ impl CatalogSnapshot {
             Kind::Schema => one(self.schemas.get(&oid)),
             Kind::Role => one(self.roles.get(&oid)),
             Kind::Routines => one(self.routines.get(&oid)),
+            Kind::UserObjects => one(self.user_objects.get(&oid)),
             Kind::Relation => {
                 let relation = self.relations.get(&oid);
                 relation.into_iter().flat_map(|r| relation_names(r).map(|name| (r.schema, name.to_owned()))).collect()

@@ -104,7 +104,7 @@ impl Temporary {
                 Commented::Index(table) | Commented::Constraint(table) => self.has(Kind::Relation, table),
                 Commented::Role => false,
             },
-            Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) => false,
+            Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) | Descriptor::UserObjects(_) => false,
         }
     }
 }

@@ -14,7 +14,9 @@ use crate::catalog::pinned::{self, Definition};
 use crate::catalog::routine::{self, Routine};
 use crate::catalog::trigger::Trigger;
 use crate::catalog::types::{DomainDescriptor, TypeDescriptor, TypeKind, references};
+use crate::catalog::user_objects::UserObject;
 use crate::types::DataType;
+use crate::types::other::language::{UNACCENT_DICTIONARY, UNACCENT_TEMPLATE};
 
 /// An object: its system table, its OID, and the number of a column or 0.
 #[derive(Clone, Copy)]
@@ -68,6 +70,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     }
     cx.view.types().for_each(|ty| found.user_type(ty));
     cx.view.routines().for_each(|routine| found.routine(routine));
+    cx.view.user_objects().for_each(|object| found.user_object(object));
     cx.relations().for_each(|relation| found.relation(relation));
     Some(found.rows)
 }
@@ -127,6 +130,32 @@ impl Dependencies<'_> {
     fn uses_routines_in(&mut self, from: Object, text: &str) {
         let called: BTreeSet<Oid> = routine::pinned_in(text).collect();
         called.into_iter().for_each(|oid| self.add(from, Object("pg_proc", oid, 0), NORMAL));
+        self.uses_objects_in(from, text);
+    }
+
+    fn uses_objects_in(&mut self, from: Object, text: &str) {
+        let view = self.view;
+        view.user_objects()
+            .filter(|object| object.is_used_in(text))
+            .for_each(|object| self.add(from, Object(object.class(), object.id, 0), NORMAL));
+    }
+
+    fn user_object(&mut self, object: &UserObject) {
+        let this = Object(object.class(), object.id, 0);
+        if object.schema != 0 {
+            self.add(this, schema(object.schema), NORMAL);
+        }
+        object.types().into_iter().collect::<BTreeSet<_>>().into_iter().for_each(|ty| self.uses_type(this, ty));
+        if object.function() >= routine::FIRST_OID {
+            self.add(this, Object("pg_proc", object.function(), 0), NORMAL);
+        }
+        for part in object.search_parts() {
+            if part == UNACCENT_TEMPLATE {
+                self.add(this, Object("pg_ts_template", part, 0), NORMAL);
+            } else if part == UNACCENT_DICTIONARY || part >= FIRST_USER_OID {
+                self.add(this, Object("pg_ts_dict", part, 0), NORMAL);
+            }
+        }
     }
 
     fn routine(&mut self, routine: &Routine) {
@@ -135,6 +164,7 @@ impl Dependencies<'_> {
         routine.types().for_each(|ty| self.uses_type(this, ty));
         routine.called_routines().into_iter().for_each(|oid| self.add(this, Object("pg_proc", oid, 0), NORMAL));
         for text in routine.definitions() {
+            self.uses_objects_in(this, text);
             self.uses_types_in(this, text);
             let read = pinned::relations(Definition::Query, text).into_iter().map(|relation| relation.oid);
             read.chain(references::relation_constants(text)).for_each(|oid| self.add(this, class(oid), NORMAL));

@@ -9,6 +9,7 @@ use crate::catalog::descriptor::{ExtensionDescriptor, INFORMATION_SCHEMA_OID, Oi
 use crate::catalog::extension::{BuiltInExtension, EXTENSIONS, required_by};
 use crate::functions::registry::needs_extension;
 use crate::functions::{OperatorDef, all_functions, all_operators, extension_of, function_by_oid, operators_named};
+use crate::types::other::language::{UNACCENT_DICTIONARY, UNACCENT_TEMPLATE};
 use crate::types::{Array, DataType, Datum};
 
 /// `plpgsql`, which every database has.
@@ -111,7 +112,12 @@ pub fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
     let types = DataType::of_extension(extension).map(|ty| ("pg_type", ty.0));
     let functions = all_functions().filter(move |f| brings(f.oid)).map(|f| ("pg_proc", f.oid));
     let operators = all_operators().filter(move |o| brings(o.function.oid)).map(|o| ("pg_operator", o.oid));
-    types.chain(functions).chain(operators).chain(extension_classes::members(extension))
+    let search = [("pg_ts_dict", UNACCENT_DICTIONARY), ("pg_ts_template", UNACCENT_TEMPLATE)];
+    types
+        .chain(functions)
+        .chain(operators)
+        .chain(search.into_iter().filter(move |_| extension == "unaccent"))
+        .chain(extension_classes::members(extension))
 }
 
 /// The operators of extensions, as rows of `pg_operator`.

@@ -143,7 +143,12 @@ impl CatalogLookup for Lookup {
             return Some(privileges::ask(&self.for_privileges(), name, args));
         }
         let oid = || args.first().and_then(Datum::as_oid).unwrap_or(0);
-        if let Some(answer) = self.view.ask_routines(name, args).or_else(|| self.view.ask_partitions(name, oid())) {
+        if let Some(answer) = self
+            .view
+            .ask_routines(name, args)
+            .or_else(|| self.view.ask_user_objects(name, args))
+            .or_else(|| self.view.ask_partitions(name, oid()))
+        {
             return Some(answer);
         }
         let text = |i: usize| args.get(i).and_then(Datum::as_str).unwrap_or_default();
@@ -428,6 +433,9 @@ impl Lookup {
 
     /// `pg_describe_object`.
     fn describe(&self, class: Oid, oid: Oid, column: i64) -> Option<String> {
+        if let Some(text) = self.view.describe_user_object(fixed::relation_by_oid(class)?.name, oid) {
+            return Some(text);
+        }
         match fixed::relation_by_oid(class)?.name {
             "pg_class" => {
                 let found = self.view.class(oid)?;

@@ -4,17 +4,15 @@ use super::Cx;
 use super::cells::{Row, row};
 use crate::catalog::descriptor::{Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
 use crate::functions::token_dictionaries;
-use crate::types::other::language::{LANGUAGES, object_oid};
+use crate::types::other::language::{LANGUAGES, SIMPLE_TEMPLATE, SNOWBALL_TEMPLATE, object_oid};
 use crate::types::{DataType, Datum};
 
-/// The parser `default`, and the templates `simple` and `snowball`.
-const PARSER: Oid = 3722;
-const SIMPLE_TEMPLATE: Oid = 3727;
-const SNOWBALL_TEMPLATE: Oid = 12_700;
+/// The parser `default`.
+pub const PARSER: Oid = 3722;
 
 /// Rows of the tables of this topic.
-pub fn rows(_: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
-    all(table)
+pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+    Some([all(table)?, cx.view.user_object_rows(table)].concat())
 }
 
 /// Whether one of these tables has an object with this OID.

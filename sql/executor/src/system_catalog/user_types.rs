@@ -21,6 +21,7 @@ use crate::plan::bind::stored::bind_domain;
 use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
 use crate::rights::ObjectKind;
+use crate::types::other::language::{Dictionary, Mappings};
 use crate::types::own::{self, KnowsTypes, OwnKind, Shape};
 use crate::types::{DataType, Datum, NO_TYPMOD};
 use crate::value::neutral_session;
@@ -173,6 +174,30 @@ impl KnowsTypes for Lookup {
 
     fn routine_name(&self, routine: Oid) -> Option<String> {
         self.view.routine(routine).map(|routine| self.view.routine_call_name(routine))
+    }
+
+    fn operator_name(&self, operator: Oid) -> Option<Vec<String>> {
+        self.view.user_object(operator).map(|object| self.view.user_object_name(object))
+    }
+
+    fn search_object_oid(&self, ty: DataType, schema: Option<&str>, name: &str) -> Option<Oid> {
+        self.view.search_object_oid(ty, schema, name)
+    }
+
+    fn search_object_name(&self, ty: DataType, oid: Oid, qualified: bool) -> Option<String> {
+        self.view.search_object_name(ty, oid, qualified)
+    }
+
+    fn search_mappings(&self, configuration: Oid) -> Option<Mappings> {
+        self.view.search_mappings(configuration)
+    }
+
+    fn search_dictionary(&self, dictionary: Oid) -> Option<Dictionary> {
+        self.view.search_dictionary(dictionary)
+    }
+
+    fn has_search_objects(&self) -> bool {
+        self.view.user_objects().any(|object| matches!(object.class(), "pg_ts_config" | "pg_ts_dict"))
     }
 
     fn collation_name(&self, name: &str) -> Option<String> {

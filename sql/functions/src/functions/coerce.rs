@@ -2,6 +2,8 @@
 //!
 //! The tables themselves (categories, preferred types, `pg_cast`) are `types`'; here is how they decide which function is meant.
 
+use std::cell::RefCell;
+
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{CastContext, DataType, find_cast};
 
@@ -46,13 +48,44 @@ pub fn is_polymorphic(t: DataType) -> bool {
     )
 }
 
+thread_local! {
+    /// The implicit casts of users that the expression which is being bound may apply: source and target.
+    static USER_CASTS: RefCell<Vec<(DataType, DataType)>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Does `work` while the overload rules know these implicit casts beside the built-in ones. Only the binder can apply them.
+pub fn with_user_casts<T>(casts: Vec<(DataType, DataType)>, work: impl FnOnce() -> T) -> T {
+    struct Restore(Vec<(DataType, DataType)>);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            USER_CASTS.set(std::mem::take(&mut self.0));
+        }
+    }
+    let _outer = Restore(USER_CASTS.replace(casts));
+    work()
+}
+
+/// Whether [`with_user_casts`] has declared any.
+pub fn has_user_casts() -> bool {
+    USER_CASTS.with_borrow(|casts| !casts.is_empty())
+}
+
+fn is_user_cast(from: DataType, to: DataType) -> bool {
+    let has = |pair: (DataType, DataType)| USER_CASTS.with_borrow(|casts| casts.contains(&(pair.0.base(), pair.1.base())));
+    has_user_casts() && (has((from, to)) || from.base().element().zip(to.element()).is_some_and(has))
+}
+
 /// Whether PostgreSQL converts silently in any expression.
 pub fn implicit_cast(from: DataType, to: DataType) -> bool {
     // The vector types are arrays without element-wise casts into them.
     if matches!(to, DataType::INT2VECTOR | DataType::OIDVECTOR) {
         return from == to || from == DataType::UNKNOWN;
     }
-    from == to || to == DataType::ANY || from == DataType::UNKNOWN || find_cast(from, to, CastContext::Implicit).is_some()
+    from == to
+        || to == DataType::ANY
+        || from == DataType::UNKNOWN
+        || find_cast(from, to, CastContext::Implicit).is_some()
+        || is_user_cast(from, to)
 }
 
 /// Whether a list of arguments can be passed to a list of parameters, polymorphic ones included.

@@ -156,6 +156,9 @@ impl DdlRun<'_> {
         for name in &names {
             let needs_it = |other: &&str| required_by(other) == Some(name.as_str()) && self.has_extension(other);
             let requiring: Vec<&str> = EXTENSIONS.iter().map(|other| other.name).filter(needs_it).collect();
+            if name == "unaccent" {
+                self.drop_unaccent_users(what, cascade)?;
+            }
             if must_be_created(name) {
                 self.drop_extension_users(name, &requiring, what, cascade)?;
             }

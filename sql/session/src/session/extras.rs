@@ -169,6 +169,7 @@ fn object_lock(info: meridian_txn::api::ObjectLockInfo) -> Option<Lock> {
             Comment => "pg_description",
             Type => "pg_type",
             Routines => "pg_proc",
+            UserObjects => "pg_operator",
         };
         crate::catalog::system::relation_named(table).map_or(0, |table| table.oid)
     };

@@ -191,6 +191,7 @@ pub(super) fn describe(catalog: &CatalogSnapshot, object: &[u8]) -> Option<Strin
         Kind::Database => catalog.databases.get(&oid).map(|database| format!("database \"{}\"", database.name)),
         Kind::Role => catalog.roles.get(&oid).map(|role| format!("role \"{}\"", role.name)),
         Kind::Routines => catalog.routines.get(&oid).map(|overloads| format!("function \"{}\"", overloads.name)),
+        Kind::UserObjects => Some("the operators, casts and text search objects of the database".into()),
         Kind::Type | Kind::Comment | Kind::Statistics => None,
     };
     let named = |kind, oid| named(kind, oid).unwrap_or_else(|| format!("object {oid}"));

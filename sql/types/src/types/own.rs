@@ -25,6 +25,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::enums::Position;
+use super::other::language::{Dictionary, Mappings};
 use super::release::Release;
 use super::{DataType, Datum};
 use crate::error::Result;
@@ -228,6 +229,30 @@ pub trait KnowsTypes: Send + Sync {
     /// The name of a user's function as SQL writes it, with its schema unless the name alone finds it.
     fn routine_name(&self, _routine: u32) -> Option<String> {
         None
+    }
+    /// The name of a user's operator as SQL: its schema unless it is visible, and its symbol.
+    fn operator_name(&self, _operator: u32) -> Option<Vec<String>> {
+        None
+    }
+    /// The OID of a text search configuration or dictionary that is not built in. `ty` is `regconfig` or `regdictionary`.
+    fn search_object_oid(&self, _ty: DataType, _schema: Option<&str>, _name: &str) -> Option<u32> {
+        None
+    }
+    /// The name of one as SQL, with its schema if it is not visible or if `qualified`.
+    fn search_object_name(&self, _ty: DataType, _oid: u32, _qualified: bool) -> Option<String> {
+        None
+    }
+    /// The dictionaries of a user's text search configuration.
+    fn search_mappings(&self, _configuration: u32) -> Option<Mappings> {
+        None
+    }
+    /// A user's text search dictionary.
+    fn search_dictionary(&self, _dictionary: u32) -> Option<Dictionary> {
+        None
+    }
+    /// Whether users have created a text search configuration or dictionary in the database.
+    fn has_search_objects(&self) -> bool {
+        false
     }
 }
 

@@ -347,6 +347,7 @@ pub fn show_with(tree: &mut impl VisitMut, object_text: &dyn Fn(&Datum, DataType
                     *name = Ident::new(ty.name());
                 }
                 show_routine(&mut call.name);
+                crate::catalog::pinned::user_objects::show(expr);
             }
             _ => {}
         }

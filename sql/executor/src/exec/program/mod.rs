@@ -24,6 +24,7 @@ mod over_blocks;
 mod sieve;
 #[cfg(test)]
 pub(super) mod tests;
+mod text_search;
 mod wire;
 
 use std::sync::Arc;

@@ -16,6 +16,8 @@ pub(super) mod trigrams;
 mod unaccents;
 mod uuids;
 
+pub(super) use unaccents::unaccent;
+
 use super::args::Entry;
 
 pub(super) const TOPICS: &[&[Entry]] = &[

@@ -12,7 +12,7 @@ const SPELLINGS: &str = "¡! ©(C) «<< ®(R) ±+/- »>> ¿? ÆAE ÐD ×* ØO Þ
 ƋD ƌd ƐE ƑF ƒf ƓG ƕhv ƖI ƗI ƘK ƙk ƚl ƝN ƞn ƢOI ƣoi ƤP ƥp ƫt ƬT ƭt ƮT ƲV ƳY ƴy ƵZ ƶz ǤG ǥg ȡd ȤZ ȥz ȴl ȵn ȶt ȷj ȺA ȻC ȼc ȽL ȾT ȿs ɀz ɃB ɄU ɆE ɇe ɈJ ɉj ɌR ɍr ɎY ɏy ẞSS \
 ‐- ‑- ‒- –- —- ―- ‖|| ‘' ’' ‚, ‛' “\" ”\" „,, ‟\" ′' ″\" ‹< ›> ⁄/ ₹Rs −- ∕/ ∖\\ ∣| ∥|| ≪<< ≫>>";
 
-fn unaccent(input: &str) -> Result<String> {
+pub(in crate::functions) fn unaccent(input: &str) -> Result<String> {
     let mut out = String::with_capacity(input.len());
     let mut steps = Steps::default();
     for c in input.chars() {

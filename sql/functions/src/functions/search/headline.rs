@@ -352,14 +352,14 @@ impl Text<'_> {
 }
 
 /// `ts_headline`
-pub(super) fn headline(config: Config, document: &str, query: &TsQuery, options: &str) -> Result<String> {
+pub(super) fn headline(config: &Config, document: &str, query: &TsQuery, options: &str) -> Result<String> {
     let options = Options::parse(options)?;
     let terms = query.terms();
     let mut words = Vec::new();
     let mut place = 0u16;
     tokens(document, &mut |(kind, text)| {
         cancel::check()?;
-        let known = config.lexeme(kind, text);
+        let known = config.lexeme(kind, text)?;
         place = place.saturating_add(u16::from(known.is_some()));
         let lexeme = known.flatten();
         let wanted = lexeme.as_ref().is_some_and(|l| terms.iter().any(|t| if t.prefix { l.starts_with(&t.text) } else { *l == t.text }));

@@ -11,7 +11,7 @@ mod vector;
 
 use std::sync::Arc;
 
-use dictionary::Config;
+use dictionary::{Answer, Config};
 use rank::{WEIGHTS, Weights};
 
 use super::EvalContext;
@@ -24,7 +24,7 @@ use crate::types::limits::deeper;
 use crate::types::other::language;
 use crate::types::other::tsquery::{self, Join, Part, Query, Term, TsQuery};
 use crate::types::other::tsvector::{Lexeme, PLACE_MAX, Place, TsVector};
-use crate::types::{DataType, Datum, Jsonb, Other, case};
+use crate::types::{DataType, Datum, Jsonb, Other, own};
 
 fn vector(d: &Datum) -> Result<&TsVector> {
     match d {
@@ -62,11 +62,11 @@ fn configured<'x>(ctx: &EvalContext<'_>, x: &'x [Datum], named: bool) -> Result<
 }
 
 /// Adds the lexemes of a text, whose places begin after `place`; answers the last one.
-fn add_lexemes(config: Config, document: &str, mut place: u32, out: &mut Vec<Lexeme>) -> Result<u32> {
+fn add_lexemes(config: &Config, document: &str, mut place: u32, out: &mut Vec<Lexeme>) -> Result<u32> {
     let mut steps = Steps::default();
     tokens::tokens(document, &mut |(kind, text)| {
         steps.one()?;
-        let Some(known) = config.lexeme(kind, text) else { return Ok(()) };
+        let Some(known) = config.lexeme(kind, text)? else { return Ok(()) };
         place += 1;
         if let Some(text) = known.filter(|l| l.len() < 2047) {
             out.push(Lexeme { text, places: vec![Place { at: place.min(u32::from(PLACE_MAX)) as u16, weight: 0 }] });
@@ -79,11 +79,11 @@ fn add_lexemes(config: Config, document: &str, mut place: u32, out: &mut Vec<Lex
 /// One `tsvector` of several texts. Each is parsed by itself, and the positions run on.
 pub fn vector_of_texts(config: &Datum, texts: &[&str]) -> Result<Datum> {
     let (config, mut lexemes) = (Config::of(oid(config)?)?, Vec::new());
-    texts.iter().try_fold(0, |place, text| add_lexemes(config, text, place, &mut lexemes))?;
+    texts.iter().try_fold(0, |place, text| add_lexemes(&config, text, place, &mut lexemes))?;
     Ok(made(TsVector::of(lexemes)))
 }
 
-fn to_vector(config: Config, document: &str) -> Result<Datum> {
+fn to_vector(config: &Config, document: &str) -> Result<Datum> {
     let mut lexemes = Vec::new();
     add_lexemes(config, document, 0, &mut lexemes)?;
     Ok(made(TsVector::of(lexemes)))
@@ -124,8 +124,8 @@ fn parts(filter: &Jsonb) -> Result<Parts> {
 }
 
 /// The texts of a JSON value, each a place apart from the one before, so that no phrase reaches from one to the next.
-fn json_to_vector(config: Config, json: &Jsonb, parts: Parts) -> Result<Datum> {
-    fn add(config: Config, json: &Jsonb, parts: Parts, place: &mut u32, out: &mut Vec<Lexeme>) -> Result<()> {
+fn json_to_vector(config: &Config, json: &Jsonb, parts: Parts) -> Result<Datum> {
+    fn add(config: &Config, json: &Jsonb, parts: Parts, place: &mut u32, out: &mut Vec<Lexeme>) -> Result<()> {
         let mut one = |text: &str| -> Result<()> {
             let before = out.len();
             *place = add_lexemes(config, text, *place, out)?;
@@ -160,10 +160,10 @@ fn json(d: &Datum) -> Result<Jsonb> {
 }
 
 /// The lexemes of a word or text as part of a query, stop words between them as gaps.
-fn part(config: Config, term: &Term, how: Join) -> Result<Part> {
+fn part(config: &Config, term: &Term, how: Join) -> Result<Part> {
     let (mut whole, mut gap): (Option<Part>, u32) = (None, 0);
     tokens::tokens(&term.text, &mut |(kind, text)| {
-        let Some(known) = config.lexeme(kind, text) else { return Ok(()) };
+        let Some(known) = config.lexeme(kind, text)? else { return Ok(()) };
         let Some(text) = known else {
             gap += u32::from(whole.is_some());
             return Ok(());
@@ -178,11 +178,11 @@ fn part(config: Config, term: &Term, how: Join) -> Result<Part> {
     Ok(whole.unwrap_or_else(|| None.into()))
 }
 
-fn to_query(config: Config, text: &str) -> Result<Datum> {
+fn to_query(config: &Config, text: &str) -> Result<Datum> {
     tsquery::parse(text, &mut |term| part(config, &term, Join::Phrase(1))).map(|p| asked(p.finish()))
 }
 
-fn plain_query(config: Config, text: &str, how: Join) -> Result<Datum> {
+fn plain_query(config: &Config, text: &str, how: Join) -> Result<Datum> {
     part(config, &Term { text: text.to_owned(), ..Term::default() }, how).map(|p| asked(p.finish()))
 }
 
@@ -190,7 +190,7 @@ fn plain_query(config: Config, text: &str, how: Join) -> Result<Datum> {
 const DASHES_MAX: usize = 32;
 
 /// What people type into a search field: words, `"phrases"`, `or`, `-without`.
-fn web_query(config: Config, text: &str) -> Result<Datum> {
+fn web_query(config: &Config, text: &str) -> Result<Datum> {
     let mut alternatives: Vec<Part> = Vec::new();
     let mut all: Option<Part> = None;
     let mut rest = text;
@@ -267,7 +267,7 @@ fn headline(ctx: &EvalContext<'_>, x: &[Datum], named: bool) -> Result<Datum> {
     }
     let (config, x) = configured(ctx, x, named)?;
     let (query, options) = (query(&x[1])?, x.get(2).map_or(Ok(""), text)?);
-    let one = |document: &str| headline::headline(config, document, query, options);
+    let one = |document: &str| headline::headline(&config, document, query, options);
     match &x[0] {
         Datum::Text(document) => one(document).map(txt),
         d => {
@@ -317,13 +317,21 @@ fn indexable(q: &Query) -> Option<Query> {
     })
 }
 
+/// The lexemes that one dictionary makes of a word; `None` if it does not know the word.
+fn lexemes_in(dictionary: language::Dictionary, word: &str) -> Result<Option<Datum>> {
+    Ok(match dictionary::ask(dictionary, word)? {
+        Answer::Unknown => None,
+        Answer::Filtered(word) => Some(text_array(Some(word))),
+        Answer::Known(lexeme) => Some(text_array(lexeme)),
+    })
+}
+
 fn lexize(x: &[Datum]) -> Result<Datum> {
-    let word = case::lower_text(text(&x[1])?);
-    let lexeme = match language::object_name(DataType::REGDICTIONARY, oid(&x[0])?) {
-        Some(dictionary) => language::lexeme_in(dictionary, word),
-        None => return err(SqlState::UNDEFINED_OBJECT, "text search dictionary does not exist"),
-    };
-    Ok(text_array(lexeme))
+    let id = oid(&x[0])?;
+    match language::Dictionary::built_in(id).or_else(|| own::seen()?.search_dictionary(id)) {
+        Some(dictionary) => Ok(lexemes_in(dictionary, text(&x[1])?)?.unwrap_or(Datum::Null)),
+        None => err(SqlState::UNDEFINED_OBJECT, "text search dictionary does not exist"),
+    }
 }
 
 type Emit<'a> = dyn FnMut(Vec<Datum>) -> Result<()> + 'a;
@@ -333,11 +341,16 @@ fn debug(ctx: &EvalContext<'_>, x: &[Datum], named: bool, emit: &mut Emit<'_>) -
     let (config, x) = configured(ctx, x, named)?;
     tokens::tokens(text(&x[0])?, &mut |(kind, token)| {
         let (_, alias, description) = tokens::KINDS[kind as usize - 1];
-        let dictionary = config.dictionary(kind);
-        let dictionary_oid = dictionary.and_then(|name| language::object_oid(DataType::REGDICTIONARY, name).ok()).map(Datum::Oid);
-        let lexemes = config.lexeme(kind, token).map_or(Datum::Null, text_array);
-        let list = one_dimension(DataType::REGDICTIONARY, dictionary_oid.clone().into_iter().collect());
-        emit(vec![txt(alias), txt(description), txt(token), list, dictionary_oid.unwrap_or(Datum::Null), lexemes])
+        let dictionaries = config.dictionaries(kind);
+        let mut first = None;
+        for (id, dictionary) in &dictionaries {
+            if first.is_none() {
+                first = lexemes_in(*dictionary, token)?.map(|lexemes| (Datum::Oid(*id), lexemes));
+            }
+        }
+        let (dictionary, lexemes) = first.unwrap_or((Datum::Null, Datum::Null));
+        let list = one_dimension(DataType::REGDICTIONARY, dictionaries.iter().map(|(id, _)| Datum::Oid(*id)).collect());
+        emit(vec![txt(alias), txt(description), txt(token), list, dictionary, lexemes])
     })
 }
 
@@ -370,32 +383,32 @@ pub(super) const COMPARISON: &[Entry] = six! {
 /// Making documents and queries, and looking for them.
 pub(super) const ENTRIES: &[Entry] = &[
     s("get_current_ts_config", |c, _| current(c).map(Datum::Oid)),
-    s("to_tsvector", |c, x| to_vector(configured(c, x, false)?.0, text(&x[0])?)),
-    s("to_tsvector_byid", |c, x| to_vector(configured(c, x, true)?.0, text(&x[1])?)),
-    s("jsonb_string_to_tsvector", |c, x| json_to_vector(configured(c, x, false)?.0, &json(&x[0])?, STRINGS)),
-    s("json_string_to_tsvector", |c, x| json_to_vector(configured(c, x, false)?.0, &json(&x[0])?, STRINGS)),
-    s("jsonb_string_to_tsvector_byid", |c, x| json_to_vector(configured(c, x, true)?.0, &json(&x[1])?, STRINGS)),
-    s("json_string_to_tsvector_byid", |c, x| json_to_vector(configured(c, x, true)?.0, &json(&x[1])?, STRINGS)),
-    s("jsonb_to_tsvector", |c, x| json_to_vector(configured(c, x, false)?.0, &json(&x[0])?, parts(jsonb(&x[1])?)?)),
-    s("json_to_tsvector", |c, x| json_to_vector(configured(c, x, false)?.0, &json(&x[0])?, parts(jsonb(&x[1])?)?)),
-    s("jsonb_to_tsvector_byid", |c, x| json_to_vector(configured(c, x, true)?.0, &json(&x[1])?, parts(jsonb(&x[2])?)?)),
-    s("json_to_tsvector_byid", |c, x| json_to_vector(configured(c, x, true)?.0, &json(&x[1])?, parts(jsonb(&x[2])?)?)),
-    s("to_tsquery", |c, x| to_query(configured(c, x, false)?.0, text(&x[0])?)),
-    s("to_tsquery_byid", |c, x| to_query(configured(c, x, true)?.0, text(&x[1])?)),
-    s("plainto_tsquery", |c, x| plain_query(configured(c, x, false)?.0, text(&x[0])?, Join::And)),
-    s("plainto_tsquery_byid", |c, x| plain_query(configured(c, x, true)?.0, text(&x[1])?, Join::And)),
-    s("phraseto_tsquery", |c, x| plain_query(configured(c, x, false)?.0, text(&x[0])?, Join::Phrase(1))),
-    s("phraseto_tsquery_byid", |c, x| plain_query(configured(c, x, true)?.0, text(&x[1])?, Join::Phrase(1))),
-    s("websearch_to_tsquery", |c, x| web_query(configured(c, x, false)?.0, text(&x[0])?)),
-    s("websearch_to_tsquery_byid", |c, x| web_query(configured(c, x, true)?.0, text(&x[1])?)),
+    s("to_tsvector", |c, x| to_vector(&configured(c, x, false)?.0, text(&x[0])?)),
+    s("to_tsvector_byid", |c, x| to_vector(&configured(c, x, true)?.0, text(&x[1])?)),
+    s("jsonb_string_to_tsvector", |c, x| json_to_vector(&configured(c, x, false)?.0, &json(&x[0])?, STRINGS)),
+    s("json_string_to_tsvector", |c, x| json_to_vector(&configured(c, x, false)?.0, &json(&x[0])?, STRINGS)),
+    s("jsonb_string_to_tsvector_byid", |c, x| json_to_vector(&configured(c, x, true)?.0, &json(&x[1])?, STRINGS)),
+    s("json_string_to_tsvector_byid", |c, x| json_to_vector(&configured(c, x, true)?.0, &json(&x[1])?, STRINGS)),
+    s("jsonb_to_tsvector", |c, x| json_to_vector(&configured(c, x, false)?.0, &json(&x[0])?, parts(jsonb(&x[1])?)?)),
+    s("json_to_tsvector", |c, x| json_to_vector(&configured(c, x, false)?.0, &json(&x[0])?, parts(jsonb(&x[1])?)?)),
+    s("jsonb_to_tsvector_byid", |c, x| json_to_vector(&configured(c, x, true)?.0, &json(&x[1])?, parts(jsonb(&x[2])?)?)),
+    s("json_to_tsvector_byid", |c, x| json_to_vector(&configured(c, x, true)?.0, &json(&x[1])?, parts(jsonb(&x[2])?)?)),
+    s("to_tsquery", |c, x| to_query(&configured(c, x, false)?.0, text(&x[0])?)),
+    s("to_tsquery_byid", |c, x| to_query(&configured(c, x, true)?.0, text(&x[1])?)),
+    s("plainto_tsquery", |c, x| plain_query(&configured(c, x, false)?.0, text(&x[0])?, Join::And)),
+    s("plainto_tsquery_byid", |c, x| plain_query(&configured(c, x, true)?.0, text(&x[1])?, Join::And)),
+    s("phraseto_tsquery", |c, x| plain_query(&configured(c, x, false)?.0, text(&x[0])?, Join::Phrase(1))),
+    s("phraseto_tsquery_byid", |c, x| plain_query(&configured(c, x, true)?.0, text(&x[1])?, Join::Phrase(1))),
+    s("websearch_to_tsquery", |c, x| web_query(&configured(c, x, false)?.0, text(&x[0])?)),
+    s("websearch_to_tsquery_byid", |c, x| web_query(&configured(c, x, true)?.0, text(&x[1])?)),
     s("ts_match_vq", |_, x| Ok(Datum::Bool(query(&x[1])?.matches(vector(&x[0])?)))),
     s("ts_match_qv", |_, x| Ok(Datum::Bool(query(&x[0])?.matches(vector(&x[1])?)))),
     s("ts_match_tq", |c, x| {
-        let document = to_vector(configured(c, x, false)?.0, text(&x[0])?)?;
+        let document = to_vector(&configured(c, x, false)?.0, text(&x[0])?)?;
         Ok(Datum::Bool(query(&x[1])?.matches(vector(&document)?)))
     }),
     s("ts_match_tt", |c, x| {
-        let config = configured(c, x, false)?.0;
+        let config = &configured(c, x, false)?.0;
         let (document, asked) = (to_vector(config, text(&x[0])?)?, plain_query(config, text(&x[1])?, Join::And)?);
         Ok(Datum::Bool(query(&asked)?.matches(vector(&document)?)))
     }),

@@ -121,6 +121,9 @@ impl Binder<'_> {
             // Only of a row that is written here the fields can become those of the type.
             return self.fail(span, SqlState::CANNOT_COERCE, format!("cannot cast type record to {}", to.name()));
         }
+        if let Some(cast) = self.user_cast(from, to) {
+            return self.apply_user_cast(cast, expr, (to, typmod), context, span);
+        }
         match find_cast(from, to, context) {
             Some(cast) => {
                 // A domain's column is one of its base type, which indexes and leaseholders understand.
@@ -197,6 +200,7 @@ impl Binder<'_> {
             Some(CastMethod::InOut) => !(to.base().is_string() && (from == DataType::RECORD || from.is_composite())),
             _ => false,
         };
+        let is_cast = self.user_cast(from, to).map_or(is_cast, |cast| cast.function == 0);
         if is_cast { self.written_cast(arg.clone(), to, NO_TYPMOD, span).map(Some) } else { Ok(None) }
     }
 
@@ -227,7 +231,9 @@ impl Binder<'_> {
         let from = expr.ty();
         match self.try_coerce(expr, DataType::BOOL, NO_TYPMOD, CastContext::Assignment, span)? {
             Some(expr) if from == DataType::BOOL && self.has_ctid && matches!(what, "WHERE" | "JOIN/ON") => Ok(self.with_key_lookups(expr)),
-            Some(expr) if from.base() == DataType::BOOL || from == DataType::UNKNOWN => Ok(expr),
+            Some(expr) if from.base() == DataType::BOOL || from == DataType::UNKNOWN || self.user_cast(from, DataType::BOOL).is_some() => {
+                Ok(expr)
+            }
             _ => self.fail(span, SqlState::DATATYPE_MISMATCH, format!("argument of {what} must be type boolean, not type {}", from.name())),
         }
     }

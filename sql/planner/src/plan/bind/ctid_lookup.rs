@@ -70,7 +70,9 @@ impl Binder<'_> {
     }
 
     fn equality(&mut self, left: &Expr, right: Expr) -> Option<Equality> {
-        let Ok(Expr::Call { function, args, .. }) = self.value_operator("=", left.clone(), right, Span::empty(), Span::empty()) else {
+        let Ok(Expr::Call { function, args, .. }) =
+            self.built_in_only(|binder| binder.value_operator("=", left.clone(), right, Span::empty(), Span::empty()))
+        else {
             return None;
         };
         let [left, right] = <[Expr; 2]>::try_from(args).ok()?;

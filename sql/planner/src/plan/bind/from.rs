@@ -603,7 +603,9 @@ impl Binder<'_> {
         let need = if self.pushed_locks.is_empty() { to_read } else { to_read | Privileges::UPDATE };
         let place = self.asked.relation(relation.id, need);
         let around = self.asked.in_name_of(reader_of(relation));
-        let result = self.query(query);
+        let site = std::mem::take(&mut self.site);
+        let result = self.among_casts(|binder| binder.query(query));
+        self.site = site;
         self.asked.in_name_of(around);
         self.view_depth -= 1;
         self.source = source;

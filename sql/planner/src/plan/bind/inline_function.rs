@@ -119,6 +119,13 @@ impl Binder<'_> {
             Body::Atomic(queries) if queries.len() == 1 => &queries[0],
             _ => return None,
         };
+        // In a stored expression an inlined body finds no operator of a user, so it could mean a built-in one instead.
+        let is_named = |symbol: &str| matches!(routine.body, Body::Source(_)) && text.contains(symbol);
+        if self.options.is_persistent
+            && self.cx.catalog.user_objects_of(self.cx.database).iter().any(|object| object.operator().is_some() && is_named(&object.name))
+        {
+            return None;
+        }
         self.inlinings_left = self.inlinings_left.checked_sub(1).filter(|_| text.len() <= BODY_BYTES_MAX)?;
         // An error in the body is reported by the call, when it runs.
         let [parsed] = <[Parsed; 1]>::try_from(parse(text).ok()?).ok()?;

@@ -213,6 +213,13 @@ impl Binder<'_> {
         let mut once = Once::among([]);
         let subject = once.repeat(subject);
         let (lower, upper) = if symmetric { (once.repeat(lower), once.repeat(upper)) } else { (lower, upper) };
+        if negated && self.has_user_bound(&subject, [&lower, &upper], span)? {
+            let mut outside = |a: Expr, b: Expr| -> Result<Expr> {
+                Ok(Expr::Or(vec![self.operator("<", subject.clone(), a, span, span)?, self.operator(">", subject.clone(), b, span, span)?]))
+            };
+            let first = outside(lower.clone(), upper.clone())?;
+            return Ok(once.around(if symmetric { Expr::And(vec![first, outside(upper, lower)?]) } else { first }));
+        }
         let mut inside = |a: Expr, b: Expr| -> Result<Expr> {
             let from = self.operator(">=", subject.clone(), a, span, low.span())?;
             let to = self.operator("<=", subject.clone(), b, span, high.span())?;
@@ -222,6 +229,28 @@ impl Binder<'_> {
             if symmetric { Expr::Or(vec![inside(lower.clone(), upper.clone())?, inside(upper, lower)?]) } else { inside(lower, upper)? };
         let test = once.around(test);
         Ok(if negated { Expr::Not(Box::new(test)) } else { test })
+    }
+
+    /// Whether a user's operator orders a value and one of its bounds. NOT BETWEEN is then not the negation of BETWEEN.
+    fn has_user_bound(&self, subject: &Expr, bounds: [&Expr; 2], span: Span) -> Result<bool> {
+        for symbol in ["<", "<=", ">", ">="] {
+            for bound in bounds {
+                if self.user_operator(symbol, &[subject.ty(), bound.ty()], span)?.is_some() {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// PostgreSQL compares rows of several fields only by the operators of btree families, and users have none here.
+    fn refuse_user_operator_in_row(&self, name: &str, types: [DataType; 2], span: Span) -> Result<()> {
+        if self.user_operator(name, &types, span)?.is_none() {
+            return Ok(());
+        }
+        let message = format!("could not determine interpretation of row comparison operator {}", name.rsplit('.').next().unwrap_or(name));
+        let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message);
+        Err(self.at(span, error.hint("Row comparison operators must be associated with btree operator families.")))
     }
 
     /// `(a, b) op (c, d)`.
@@ -234,6 +263,12 @@ impl Binder<'_> {
             return self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, "cannot compare rows of zero length");
         }
         let pairs: Vec<(Expr, Expr)> = a.into_iter().zip(b).collect();
+        if let [(x, y)] = &pairs[..]
+            && let Some(operator) = self.user_operator(name, &[x.ty(), y.ty()], span)?
+        {
+            return self.apply_user_operator(&operator, vec![x.clone(), y.clone()], span);
+        }
+        pairs.iter().try_for_each(|(x, y)| self.refuse_user_operator_in_row(name, [x.ty(), y.ty()], span))?;
         match name {
             "=" => {
                 let parts = pairs.into_iter().map(|(x, y)| self.value_operator("=", x, y, span, span)).collect::<Result<Vec<_>>>()?;
@@ -274,7 +309,7 @@ impl Binder<'_> {
 
     pub(super) fn in_target(&mut self, expr: &ast::Expr, target: &InTarget, negated: bool) -> Result<Expr> {
         let test = match target {
-            InTarget::List(items) => self.in_list(expr, items)?,
+            InTarget::List(items) => return self.in_list(expr, items, negated),
             InTarget::Subquery(query) => {
                 let left = self.expr(expr)?;
                 self.quantified(left, "=", query, false, expr.span())?
@@ -284,17 +319,26 @@ impl Binder<'_> {
         Ok(if negated { Expr::Not(Box::new(test)) } else { test })
     }
 
-    fn in_list(&mut self, expr: &ast::Expr, items: &[ast::Expr]) -> Result<Expr> {
+    fn in_list(&mut self, expr: &ast::Expr, items: &[ast::Expr], negated: bool) -> Result<Expr> {
+        let signed = |test: Expr| if negated { Expr::Not(Box::new(test)) } else { test };
         let span = expr.span();
         let left = self.expr(expr)?;
         if let ([ast::Expr::Subquery(query)], false) = (items, matches!(left, Expr::Row { .. })) {
-            return self.quantified(left, "=", query, false, span);
+            return self.quantified(left, "=", query, false, span).map(signed);
         }
         let mut bound = Vec::with_capacity(items.len());
         for item in items {
             bound.push(self.expr(item)?);
         }
-        let mut items: Vec<(Expr, Span)> = bound.into_iter().zip(items.iter().map(Spanned::span)).collect();
+        if let Some(test) = self.in_list_by_user(&left, &bound, negated, span)? {
+            return Ok(test);
+        }
+        let items = bound.into_iter().zip(items.iter().map(Spanned::span)).collect();
+        // NOT IN means `<>`, so a user's `=` has no part in it.
+        self.with_operators_of_users(!negated, |binder| binder.equals_any(left, items, span)).map(signed)
+    }
+
+    fn equals_any(&mut self, left: Expr, mut items: Vec<(Expr, Span)>, span: Span) -> Result<Expr> {
         let mut once = Once::among([]);
         let left = if items.len() > 1 && self.listed_together(&left, &items).is_none_or(|(count, _)| count < items.len()) {
             once.repeat(left)
@@ -368,6 +412,9 @@ impl Binder<'_> {
                 None => return self.fail(right.span(), SqlState::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires array on right side"),
             },
         };
+        if let Some(operator) = self.user_operator(&name, &[l.ty(), element], span)? {
+            return self.array_by_user(&operator, l, r, all, span);
+        }
         let resolved = resolve_operator(&name, Some(l.ty()), element).map_err(|e| self.at(span, e))?;
         if resolved.call.returns != DataType::BOOL {
             return self.fail(span, SqlState::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires operator to yield boolean");
@@ -399,6 +446,12 @@ impl Binder<'_> {
             let message = if lefts.len() < types.len() { "subquery has too many columns" } else { "subquery has too few columns" };
             return self.fail(span, SqlState::SYNTAX_ERROR, message);
         }
+        if let [only] = &lefts[..]
+            && let Some(operator) = self.user_operator(name, &[only.ty(), types[0]], span)?
+        {
+            return self.subquery_by_user(&operator, only.clone(), (index, cols[0]), all, span);
+        }
+        lefts.iter().zip(&types).try_for_each(|(left, ty)| self.refuse_user_operator_in_row(name, [left.ty(), *ty], span))?;
         let mut functions = Vec::new();
         let mut coerced = Vec::new();
         let mut casts: Vec<(ColId, DataType)> = Vec::new();
@@ -533,6 +586,9 @@ impl Binder<'_> {
     /// `NULLIF(a, b)`. The result is `a` as the comparison has promoted it: beside a `numeric`, an integer becomes one too.
     fn null_if(&mut self, a: &ast::Expr, b: &ast::Expr, span: Span) -> Result<Expr> {
         let (left, right) = (self.expr(a)?, self.expr(b)?);
+        if let Some(equal) = self.user_operator("=", &[left.ty(), right.ty()], span)? {
+            return self.null_if_by_user(&equal, [left, right], span);
+        }
         let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
         let mut once = self.once([]);
         // A composite value is compared as a record, and keeps its type.

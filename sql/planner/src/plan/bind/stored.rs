@@ -117,7 +117,16 @@ pub fn rewritten_text(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<String> {
-    let (bound, recording) = bind_scalar(cx, &Source::new(""), expr, columns, purpose, expected, Manner::Recorded)?;
+    let (bound, recording) = match (bind_scalar(cx, &Source::new(""), expr, columns, purpose, expected, Manner::Recorded), expected) {
+        // A user's cast that assigns the value to its column is stored as a written cast.
+        (Err(error), Some((_, ty, _))) if error.message.contains(super::user_objects::UNPINNED) => {
+            let data_type = ast::DataType::Custom(ObjectName::from(vec![references::type_reference(ty)]), vec![]);
+            let value = Box::new(ast::Expr::Nested(Box::new(expr.clone())));
+            let cast = ast::Expr::Cast { kind: ast::CastKind::DoubleColon, expr: value, data_type, format: None };
+            return rewritten_text(cx, &cast, columns, purpose, expected);
+        }
+        (outcome, _) => outcome?,
+    };
     let recording = recording.unwrap_or_default();
     let write = |pins: bool| {
         let mut stored = expr.clone();

@@ -65,6 +65,9 @@ impl DdlRun<'_> {
                 let owner = self.role_name(default.role);
                 tell(Some(d.id), default.id, format!("{whose} default privileges on new {kind} belonging to role {owner}{place}"));
             }
+            for object in catalog.user_objects_of(d.id).iter().filter(|object| object.owner == role) {
+                tell(Some(d.id), object.id, format!("owner of {}", self.shown_user_object(object)));
+            }
             for collation in d.collations.iter().filter(|c| c.owner == role) {
                 tell(Some(d.id), collation.id, format!("owner of collation {}", collation.name));
             }
@@ -175,6 +178,10 @@ impl DdlRun<'_> {
                 (routine.grants, routine.owner) = (routine.grants.with_owner(role, to), to);
                 self.replace_routine(routine);
             }
+            for mut object in self.user_objects_where(|object| object.owner == role) {
+                object.owner = to;
+                self.put_user_object(object);
+            }
             let mut database = self.current_database()?;
             let owners = database.extensions.iter_mut().map(|e| &mut e.owner).chain(database.collations.iter_mut().map(|c| &mut c.owner));
             let owned: Vec<&mut Oid> = owners.filter(|owner| **owner == role).collect();
@@ -206,6 +213,8 @@ impl DdlRun<'_> {
         let here = self.database;
         let owned = |owner: Oid, database: Oid| roles.contains(&owner) && database == here;
         let relations: Vec<Oid> = self.catalog().relations.values().filter(|r| owned(r.owner, r.database)).map(|r| r.id).collect();
+        let objects: Vec<Oid> = self.user_objects_where(|object| roles.contains(&object.owner)).iter().map(|object| object.id).collect();
+        self.drop_user_objects(&objects, &relations, cascade)?;
         let routines: Vec<Oid> = self.routines_where(|routine| roles.contains(&routine.owner)).iter().map(|routine| routine.id).collect();
         self.drop_routines_with(&routines, &relations, cascade)?;
         let relations: Vec<Oid> = relations.into_iter().filter(|id| self.catalog().relations.contains_key(id)).collect();

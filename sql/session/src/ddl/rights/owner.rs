@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::catalog::descriptor::*;
 use crate::catalog::routine::Routine;
 use crate::catalog::types::TypeDescriptor;
+use crate::catalog::user_objects::UserObject;
 use crate::ddl::DdlRun;
 use crate::error::Result;
 use crate::rights::Privileges;
@@ -85,6 +86,16 @@ impl DdlRun<'_> {
         }
         routine.grants = routine.grants.with_owner(routine.owner, owner);
         routine.owner = owner;
+        Ok(())
+    }
+
+    pub(in crate::ddl) fn set_user_object_owner(&self, object: &mut UserObject, owner: &str) -> Result<()> {
+        let owner = self.role_oid(owner)?;
+        if !self.rights().is_superuser() && object.owner != owner {
+            self.may_give_to(owner)?;
+            self.rights().of(owner).create_in(object.schema)?;
+        }
+        object.owner = owner;
         Ok(())
     }
 

@@ -55,7 +55,7 @@ impl DdlRun<'_> {
     }
 
     /// A routine, and those whose definitions call it, directly or not.
-    fn with_callers(&self, routine: Oid) -> BTreeSet<Oid> {
+    pub(in crate::ddl) fn with_callers(&self, routine: Oid) -> BTreeSet<Oid> {
         let (mut found, mut pending) = (BTreeSet::from([routine]), vec![routine]);
         while let Some(called) = pending.pop() {
             let Some(callee) = self.catalog().routine(called) else { continue };

@@ -3,6 +3,7 @@
 //! Dependents are told as PostgreSQL tells them: by age, a type's own dependents right behind it.
 
 mod extension;
+mod user_objects;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +44,8 @@ enum Part {
     /// A constraint of a domain.
     DomainCheck(DataType, Oid),
     Routine(Oid),
+    /// An operator, a cast or a text search object.
+    UserObject(Oid),
     /// Something that the caller has removed already.
     Removed,
 }
@@ -59,7 +62,7 @@ impl Part {
             | Part::Key(id, _)
             | Part::Trigger(id, _)
             | Part::Policy(id, _) => Some(*id),
-            Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::Removed => None,
+            Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::UserObject(_) | Part::Removed => None,
         }
     }
 }
@@ -166,6 +169,7 @@ impl DdlRun<'_> {
         behind.extend(self.views_over(&dependent));
         match dependent.part {
             Part::Routine(routine) => behind.extend(self.callers_of(routine)),
+            Part::UserObject(id) => behind.extend(self.users_of_object(id)),
             Part::View(view) => behind.extend(self.routines_over(&dependent.called, DataType(view))),
             _ => {}
         }
@@ -233,6 +237,7 @@ impl DdlRun<'_> {
         let on = format!("type {}", self.shown_type(ty));
         let mut users = self.users_of(&on, Some(ty), &|text| references::mentions(text, ty));
         users.extend(self.routines_over(&on, ty));
+        users.extend(self.user_objects_over(&on, |object| object.types().contains(&ty)));
         users.sort_by_key(|dependent| dependent.order);
         users
     }
@@ -257,15 +262,30 @@ impl DdlRun<'_> {
         callers.extend(
             self.routines_where(|other| other.called_routines().contains(&id)).iter().map(|other| self.routine_dependent(other, &on)),
         );
-        let calls = |column: &ColumnDescriptor| column.generated.iter().flat_map(|text| routine::pinned_in(text)).any(|oid| oid == id);
-        for relation in self.catalog().relations.values().filter(|relation| relation.partitioned.is_some()) {
-            if relation.table().is_some_and(|table| table.columns.iter().any(|column| column.partition_key && calls(column))) {
-                let called = format!("table {}", self.shown(relation));
-                callers.push(Dependent { order: (relation.id, 0, 0), called, on: on.clone(), part: Part::View(relation.id) });
-            }
-        }
+        callers.extend(self.tables_partitioned_by(&on, &|text| routine::pinned_in(text).any(|pinned| pinned == id)));
+        // What uses the routine through an operator depends on that operator.
+        let objects = self.user_objects_over(&on, |object| object.function() == id);
+        let through = |object: &Dependent| if let Part::UserObject(id) = object.part { self.users_of_object(id) } else { vec![] };
+        let indirect: Vec<Dependent> = objects.iter().flat_map(through).collect();
+        callers.retain(|caller| indirect.iter().all(|other| other.part != caller.part));
+        callers.extend(objects);
         callers.sort_by_key(|dependent| dependent.order);
         callers
+    }
+
+    /// The tables whose partition key has an expression that `mentions` selects.
+    fn tables_partitioned_by(&self, on: &str, mentions: &dyn Fn(&str) -> bool) -> Vec<Dependent> {
+        let is_key = |column: &ColumnDescriptor| column.partition_key && column.generated.as_deref().is_some_and(mentions);
+        let partitioned = self.catalog().relations.values().filter(|relation| relation.partitioned.is_some());
+        let found = partitioned.filter(|relation| relation.table().is_some_and(|table| table.columns.iter().any(is_key)));
+        found
+            .map(|r| Dependent {
+                order: (r.id, 0, 0),
+                called: format!("table {}", self.shown(r)),
+                on: on.to_owned(),
+                part: Part::View(r.id),
+            })
+            .collect()
     }
 
     /// The routines whose bodies in standard SQL read a column.
@@ -441,6 +461,10 @@ impl DdlRun<'_> {
                 self.orphans.push((table, name));
                 Ok(())
             }
+            Part::UserObject(id) => {
+                self.changes.drop_user_object(self.database, id);
+                Ok(())
+            }
             Part::Routine(id) => {
                 self.changes.drop_routine(id);
                 Ok(())
@@ -553,6 +577,9 @@ impl DdlRun<'_> {
                     .iter()
                     .map(|r| (format!("function {}", self.shown_routine(r)), r.id - routine::FIRST_OID)),
             )
+            .chain(
+                self.user_objects_where(|object| object.schema == schema).iter().map(|object| (self.shown_user_object(object), object.id)),
+            )
             .collect();
         let (what, told) = (format!("schema {name}"), self.notices.len());
         let dropped = [self.drop_types_in(schema, name, cascade), self.drop_relations(&inside, &what, cascade, Some(name))];
@@ -585,6 +612,9 @@ impl DdlRun<'_> {
         let inside: Vec<DataType> = self.catalog().types.values().filter(|ty| ty.schema == schema).map(|ty| ty.ty).collect();
         let routines = self.routines_where(|routine| routine.schema == schema);
         let mut found: Vec<Dependent> = routines.iter().map(|routine| self.routine_dependent(routine, &format!("schema {name}"))).collect();
+        for object in self.user_objects_over(&format!("schema {name}"), |object| object.schema == schema) {
+            self.gather_behind(object, &inside, &[], &mut found);
+        }
         for caller in routines.iter().flat_map(|routine| self.callers_of(routine.id)) {
             self.gather_behind(caller, &inside, &[], &mut found);
         }

@@ -600,6 +600,8 @@ impl Session {
         let (base, base_typmod) = if to.is_domain() { to.base_with(NO_TYPMOD) } else { (to, typmod) };
         let converted = if value.is_null() {
             value
+        } else if let Some(converted) = self.by_user_cast(&value, ty, base, base_typmod)? {
+            converted
         } else {
             // As PL/pgSQL has it: what no cast leads to goes by way of text.
             let by_text = Cast { from: ty, to: base, method: CastMethod::InOut };
@@ -610,6 +612,40 @@ impl Session {
             own::check(to, &converted)?;
         }
         Ok(converted)
+    }
+
+    /// A value after a user's assignment cast; `None` if there is no such cast between the types.
+    fn by_user_cast(&self, value: &Datum, from: DataType, to: DataType, typmod: i32) -> Result<Option<Datum>> {
+        let Some((txn, catalog)) = self.txn.as_ref().and_then(|txn| Some((txn, txn.catalog.as_ref()?))) else { return Ok(None) };
+        let mut casts = catalog.user_objects_of(self.database).iter().filter_map(|object| object.cast());
+        if !casts.any(|cast| (cast.from, cast.to) == (from.base(), to) && cast.applies_in(CastContext::Assignment)) {
+            return Ok(None);
+        }
+        let (lookup, session, system) = (self.lookup(catalog), &*self.env.view, crate::catalog::system::find);
+        let cx = crate::plan::PlanContext {
+            catalog,
+            database: self.database,
+            session,
+            lookup: Some(&*lookup),
+            now: None,
+            system,
+            role: None,
+            values: &[],
+        };
+        let Some(expr) = crate::plan::bind::user_casts::bind_assignment(&cx, from, to, typmod)? else { return Ok(None) };
+        if crate::plan::logical::any(&expr, &|e| matches!(e, Expr::ExecutorCall { .. })) {
+            let error = SqlError::unsupported("a PL/pgSQL assignment by a cast whose function cannot be inlined");
+            return Err(error.hint(format!("Write the cast to {} out.", to.name())));
+        }
+        let mut rng = self.env.rng.clone();
+        let functions = EvalContext {
+            transaction_micros: txn.start_micros,
+            statement_micros: self.env.statement_micros,
+            session,
+            rng: &mut rng,
+            catalog: &*lookup,
+        };
+        eval(&expr, &[], &mut EvalCx::new(functions, std::slice::from_ref(value), &[])).map(Some)
     }
 
     /// The value of an expression over no row.

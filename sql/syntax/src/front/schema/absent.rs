@@ -1,4 +1,4 @@
-//! DROP of kinds of objects that there are none of: rules, operators, ….
+//! DROP of kinds of objects that there are none of: rules, operator classes, ….
 //!
 //! Migrations drop what may be there before they make it. So these statements are read, and answered as PostgreSQL answers them where there is no such object.
 
@@ -6,7 +6,7 @@ use sqlparser::ast::{self, Ident, ObjectName, ObjectNamePart};
 use sqlparser::tokenizer::Token;
 
 use super::parts::cascade;
-use crate::error::Result;
+use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::Ddl;
 use crate::front::tokens::Reader;
 
@@ -47,14 +47,10 @@ const KINDS: &[AbsentKind] = &[
     kind("rule", "rule", AbsentForm::OnRelation),
     kind("operator class", "operator class", AbsentForm::Using),
     kind("operator family", "operator family", AbsentForm::Using),
-    kind("operator", "operator", AbsentForm::Operator),
-    kind("cast", "cast", AbsentForm::Cast),
     kind("collation", "collation", AbsentForm::Plain),
     kind("conversion", "conversion", AbsentForm::Plain),
     kind("text search parser", "text search parser", AbsentForm::Plain),
-    kind("text search dictionary", "text search dictionary", AbsentForm::Plain),
     kind("text search template", "text search template", AbsentForm::Plain),
-    kind("text search configuration", "text search configuration", AbsentForm::Plain),
     kind("foreign data wrapper", "foreign-data wrapper", AbsentForm::Plain),
     kind("foreign table", "foreign table", AbsentForm::Plain),
     kind("server", "server", AbsentForm::Plain),
@@ -109,7 +105,7 @@ pub(super) fn drop_absent(r: &mut Reader<'_>) -> Result<Option<Ddl>> {
     Ok(Some(Ddl::DropAbsent(Box::new(DropAbsent { kind, if_exists, objects }))))
 }
 
-fn object(r: &mut Reader<'_>, form: AbsentForm) -> Result<AbsentObject> {
+pub(super) fn object(r: &mut Reader<'_>, form: AbsentForm) -> Result<AbsentObject> {
     let mut object = AbsentObject { name: ObjectName(vec![]), types: None, star: false, relation: None, method: None };
     match form {
         AbsentForm::Cast => {
@@ -148,6 +144,10 @@ fn operands(r: &mut Reader<'_>) -> Result<Vec<Option<ast::DataType>>> {
     let mut types = vec![];
     for end in [Token::Comma, Token::RParen] {
         types.push(if r.accept(&["none"]) { None } else { Some(r.data_type()?) });
+        if end == Token::Comma && r.peek() == Some(&Token::RParen) {
+            let error = SqlError::new(SqlState::SYNTAX_ERROR, "missing argument");
+            return Err(error.hint("Use NONE to denote the missing argument of a unary operator."));
+        }
         r.expect_token(&end)?;
     }
     Ok(types)

@@ -28,6 +28,9 @@ impl DdlRun<'_> {
             let calls = |text: &str| called_names(text).iter().any(|called| names.iter().any(|name| name == called));
             let mut users = self.users_of(&format!("extension {extension}"), None, &calls);
             users.extend(self.indexes_of_classes(extension));
+            users.extend(
+                self.user_objects_over(&format!("extension {extension}"), |object| extension_of(object.function()) == Some(extension)),
+            );
             users.into_iter().for_each(|user| self.gather_behind(user, &[], &[], &mut found));
         }
         self.drop_dependents(what, found, cascade)
