@@ -356,6 +356,7 @@ impl Descriptor {
         match self {
             Descriptor::Comment(_) | Descriptor::Type(_) => Version::NEGOTIATED,
             Descriptor::Routines(_) => super::routine::SINCE,
+            Descriptor::UserObjects(_) => super::user_objects::SINCE,
             _ => Version::OLDEST,
         }
     }
@@ -404,7 +405,7 @@ impl Descriptor {
                 let damaged: Vec<u32> = indexes.filter(|index| index.damaged).map(|index| index.id).collect();
                 writer.field(Version::GATEWAY_LEASES, DAMAGED_INDEXES_FIELD, &damaged)
             }
-            Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) => Ok(()),
+            Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) | Descriptor::UserObjects(_) => Ok(()),
         }
     }
 
@@ -433,7 +434,7 @@ impl Descriptor {
                     table.indexes.iter_mut().for_each(|index| index.damaged = damaged.contains(&index.id));
                 }
             }
-            Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) => {}
+            Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) | Descriptor::UserObjects(_) => {}
         }
         Ok(())
     }
@@ -461,6 +462,7 @@ mod tests {
             .with::<routine::Language>()
             .with::<routine::Body>()
             .with::<routine::Mode>()
+            .with::<crate::catalog::user_objects::ObjectBody>()
             .with::<crate::catalog::snapshot::ColumnStatistics>()
             .check(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/catalog/forms.txt"));
     }

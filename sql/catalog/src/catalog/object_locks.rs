@@ -212,8 +212,8 @@ impl<'a> ChangeLocks<'a> {
     /// Keeps the objects that the step has looked up from being dropped or renamed.
     pub fn used(&mut self, uses: &Uses) {
         for one in uses.iter() {
-            if let Use::Object(kind @ (Kind::Database | Kind::Schema | Kind::Relation | Kind::Role | Kind::Type | Kind::Routines), oid) =
-                one
+            if let Use::Object(kind, oid) = one
+                && !matches!(kind, Kind::Comment | Kind::Statistics)
                 && !self.changes.has_touched(*kind, *oid)
             {
                 self.object(*kind, *oid, LockMode::AccessShare);
@@ -264,6 +264,9 @@ impl<'a> ChangeLocks<'a> {
             Kind::Routines => {
                 let is_gone = |id: Oid| after.routines.get(&oid).is_none_or(|overloads| overloads.routines.iter().all(|r| r.id != id));
                 before.routines.get(&oid).is_some_and(|overloads| overloads.routines.iter().any(|routine| is_gone(routine.id)))
+            }
+            Kind::UserObjects => {
+                before.user_objects_of(oid).iter().any(|old| after.user_object(oid, old.id).is_none_or(|new| new.body != old.body))
             }
             Kind::Comment | Kind::Statistics => false,
         }

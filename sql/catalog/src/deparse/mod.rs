@@ -439,18 +439,20 @@ impl Printer<'_> {
 
     /// `left op right`, each side seen in the type that the other gives it.
     fn compare(&self, left: &Expr, op: &str, right: &Expr) -> Printed {
-        let binding = match op {
+        // A visible operator of a user has the form `OPERATOR(symbol)` here. The types of its parameters are not known.
+        let is_users = op.starts_with("OPERATOR(") && !op.starts_with("OPERATOR(pg_catalog.");
+        let binding = match bare_symbol(op) {
             "+" | "-" => Binding::Sum,
             "*" | "/" | "%" => Binding::Product,
             "=" | "<>" | "<" | "<=" | ">" | ">=" => Binding::Comparison,
             "IS DISTINCT FROM" => Binding::Is,
             _ => Binding::Other,
         };
-        let (a, b) = (self.type_of(left), self.type_of(right));
+        let (a, b) = if is_users { (None, None) } else { (self.type_of(left), self.type_of(right)) };
         let call = self.operator(if binding == Binding::Is { "=" } else { op }, left, right);
         let parameter = |at: usize| call.as_ref().and_then(|call| call.arg_types.get(at).copied());
         // `^` binds more tightly than all other binary operators.
-        let around = if op == "^" { Binding::Unary } else { binding };
+        let around = if bare_symbol(op) == "^" { Binding::Unary } else { binding };
         let (left, right) = (self.side(left, b, parameter(0), around), self.side(right, a, parameter(1), around));
         Printed { text: format!("{left} {} {right}", operator_name(op, a, b)), binding }
     }
@@ -706,8 +708,13 @@ fn operator_name(written: &str, left: Option<DataType>, right: Option<DataType>)
     let resolved = left.or(right).and_then(|_| crate::functions::resolve_operator(symbol, Some(known(left)), known(right)).ok());
     match resolved.map(|found| extension::function_prefix(found.operator.function.oid)).filter(|prefix| !prefix.is_empty()) {
         Some(prefix) => format!("OPERATOR({prefix}{symbol})"),
-        None => symbol.to_owned(),
+        None => bare_symbol(symbol).to_owned(),
     }
+}
+
+/// The symbol in `OPERATOR(symbol)`. Any other operator stays as it is.
+fn bare_symbol(written: &str) -> &str {
+    written.strip_prefix("OPERATOR(").and_then(|rest| rest.strip_suffix(')')).filter(|name| !name.contains('.')).unwrap_or(written)
 }
 
 /// A collation's name as it is always shown: without its schema, in quotes.

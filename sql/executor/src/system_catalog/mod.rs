@@ -70,6 +70,7 @@ mod triggers;
 mod type_name;
 mod types;
 mod updatable;
+mod user_objects;
 mod user_types;
 mod view;
 mod view_usage;
@@ -200,6 +201,7 @@ impl SystemCatalog {
                 rows.iter().filter(|row| is_asked(row, asked)).cloned().collect()
             };
             rows.extend(extension_classes::rows(table, &cx.view));
+            rows.extend(cx.view.user_object_rows(table));
             rows.extend(cx.view.routine_rows(table).into_iter().filter(|row| is_asked(row, asked)));
             if table == "pg_proc" {
                 let database = catalog.databases.get(&cx.view.database);

@@ -77,6 +77,7 @@ mod temporal;
 mod trigger;
 mod typed;
 mod types;
+mod user_objects;
 mod view;
 
 use sqlparser::ast;
@@ -355,6 +356,7 @@ impl DdlRun<'_> {
             Ddl::Statistics(statement) => Box::pin(self.change_statistics(statement)).await?,
             Ddl::Trigger(statement) => Box::pin(self.change_trigger(statement)).await?,
             Ddl::Collation(statement) => Box::pin(self.change_collation(statement)).await?,
+            Ddl::UserObjects(statement) => Box::pin(self.change_user_objects(statement)).await?,
             Ddl::Regions(statement) => Box::pin(self.change_regions(statement)).await?,
             Ddl::Rights(statement) => Box::pin(self.change_rights(statement)).await?,
             Ddl::SplitAt { .. } => return Err(SqlError::internal("SPLIT AT is not a catalog change")),
@@ -424,6 +426,7 @@ pub fn command_tag(ddl: &Ddl) -> &'static str {
             CollationStatement::Create { .. } => "CREATE COLLATION",
             CollationStatement::Alter { .. } => "ALTER COLLATION",
         },
+        Ddl::UserObjects(statement) => statement.tag,
         Ddl::Regions(statement) => statement.tag(),
         Ddl::Rights(statement) => statement.tag(),
         Ddl::SplitAt { .. } => "a schema change",

@@ -719,6 +719,11 @@ fn normalise(def: &Setting, value: &str) -> Result<String> {
             if words.contains(&lower.as_str()) {
                 return Ok(lower);
             }
+            if def.name == "default_text_search_config"
+                && let Some(name) = crate::types::other::language::configuration_setting(value)
+            {
+                return Ok(name);
+            }
             if lower == "debug" && words.contains(&"debug2") {
                 return Ok("debug2".into());
             }

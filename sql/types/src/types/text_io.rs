@@ -360,7 +360,7 @@ fn write_reg(out: &mut String, ty: DataType, oid: u32, io: &Io<'_>) {
     }
     let name = match (ty, io.catalog) {
         (DataType::REGTYPE, _) => DataType(oid).info().map(|_| DataType(oid).name()),
-        (DataType::REGCONFIG | DataType::REGDICTIONARY, _) => language::object_name(ty, oid).map(str::to_owned),
+        (DataType::REGCONFIG | DataType::REGDICTIONARY, _) => language::shown_name(ty, oid),
         (DataType::REGCLASS, Some(c)) => c.relation_name(oid, &io.session.search_path),
         (DataType::REGNAMESPACE, Some(c)) => c.schema_name(oid).map(|n| quote_identifier(&n)),
         (DataType::REGROLE, Some(c)) => c.role_name(oid).map(|n| quote_identifier(&n)),

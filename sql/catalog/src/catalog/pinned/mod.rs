@@ -20,6 +20,7 @@
 mod definitions;
 pub mod function;
 pub mod named;
+pub mod user_objects;
 
 use std::ops::ControlFlow;
 

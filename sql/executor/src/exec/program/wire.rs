@@ -136,6 +136,9 @@ fn computed(expr: &Expr, operands: &[WireExpr], cx: &mut EvalCx<'_>) -> Option<D
 
 /// Converts, replacing what depends on no row by its value.
 pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireExpr>> {
+    if super::text_search::needs_catalog(expr, cx.functions.session) {
+        return Ok(None);
+    }
     macro_rules! one {
         ($e:expr) => {
             match to_wire($e, cx, needs)? {

@@ -23,7 +23,7 @@ impl Binder<'_> {
             Err(crate::front::too_deep())
         } else {
             // The parser's tree finds the place of an expression by going down into it, on what is left of the stack.
-            stacker::maybe_grow(1 << 20, 8 << 20, || self.expr_inner(e))
+            stacker::maybe_grow(1 << 20, 8 << 20, || self.at_site(e, Self::expr_inner))
         };
         self.expr_depth -= 1;
         result.inspect(|bound| {
@@ -254,6 +254,9 @@ impl Binder<'_> {
 
     /// The same where two rows are values, in which NULL equals NULL, and not lists of operands.
     pub(super) fn value_operator(&mut self, name: &str, l: Expr, r: Expr, left: Span, right: Span) -> Result<Expr> {
+        if let Some(operator) = self.user_operator(name, &[l.ty(), r.ty()], left)? {
+            return self.apply_user_operator(&operator, vec![l, r], left);
+        }
         let resolved = match resolve_operator(name, Some(l.ty()), r.ty()) {
             Ok(resolved) => resolved,
             Err(error) => {
@@ -314,6 +317,9 @@ impl Binder<'_> {
 
     fn prefix_operator(&mut self, name: &str, expr: &ast::Expr, span: Span) -> Result<Expr> {
         let bound = self.expr(expr)?;
+        if let Some(operator) = self.user_operator(name, &[bound.ty()], span)? {
+            return self.apply_user_operator(&operator, vec![bound], span);
+        }
         let resolved = resolve_operator(name, None, bound.ty()).map_err(|x| self.at(span, x))?;
         let arg = self.coerce(bound, resolved.call.arg_types[0], expr.span())?;
         Ok(call_expr(resolved.call.def, vec![arg], resolved.call.returns))
@@ -347,6 +353,9 @@ impl Binder<'_> {
         if is_null(&left) || is_null(&right) {
             let input = self.settle(if is_null(&left) { right } else { left })?;
             return Ok(Expr::IsNull { input: Box::new(input), negated: !negated });
+        }
+        if let Some(equal) = self.user_operator("=", &[left.ty(), right.ty()], l)? {
+            return self.distinct_by_user(&equal, [left, right], negated, l);
         }
         let types = [left.ty().base(), right.ty().base()];
         let is_moment = |ty: DataType| matches!(ty, DataType::DATE | DataType::TIMESTAMP | DataType::TIMESTAMPTZ);
@@ -475,7 +484,7 @@ pub(super) fn operator_name(op: &Op) -> Option<String> {
             Some((last, schema)) if schema.iter().all(|s| s == "pg_catalog" || crate::catalog::extension::has_operator(s, last)) => {
                 last.clone()
             }
-            _ => return None,
+            _ => parts.join("."),
         },
         Op::Custom(name) => name.clone(),
         other => other.to_string(),

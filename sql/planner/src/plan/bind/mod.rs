@@ -83,6 +83,9 @@ mod table_function;
 mod target;
 pub use crate::catalog::types::syntax as types;
 pub mod trigger;
+pub mod user_casts;
+mod user_objects;
+mod user_operators;
 mod variables;
 pub mod view_reads;
 mod view_target;
@@ -275,6 +278,10 @@ pub struct Binder<'a> {
     /// The functions whose bodies are being inlined, and how many more calls may be.
     pub(super) inlining: Vec<Oid>,
     pub(super) inlinings_left: usize,
+    /// The operators and casts of the database's users.
+    pub(super) user_objects: &'a [Arc<crate::catalog::user_objects::UserObject>],
+    /// Which of them the syntax that is being bound sees.
+    pub(super) site: user_objects::Site,
     pub(super) has_inlined: bool,
 }
 
@@ -327,6 +334,8 @@ impl<'a> Binder<'a> {
             has_type_collations: false,
             finds_routines: true,
             inlining: Vec::new(),
+            user_objects: cx.catalog.user_objects_of(cx.database),
+            site: Default::default(),
             inlinings_left: inline_function::CALLS_MAX,
             has_inlined: false,
         }
@@ -340,7 +349,7 @@ impl<'a> Binder<'a> {
 
     /// Binds a query or DML statement.
     pub fn statement(&mut self, statement: &ast::Statement) -> Result<Bound> {
-        let bound = self.statement_of_kind(statement)?;
+        let bound = self.at_statement(statement, Self::statement_of_kind)?;
         if self.writes {
             modify::must_write_at_top(&bound.rel, &self.subqueries)?;
         }

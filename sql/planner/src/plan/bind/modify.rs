@@ -265,7 +265,7 @@ impl Binder<'_> {
             };
             let value = self.literal(text, self.cols[*id].ty, -1, Span::empty())?;
             let column = self.column_expr(*id);
-            preds.push(self.operator("=", column, value, Span::empty(), Span::empty())?);
+            preds.push(self.built_in_only(|binder| binder.operator("=", column, value, Span::empty(), Span::empty()))?);
         }
         Ok(Expr::And(preds))
     }

@@ -43,6 +43,7 @@ pub(crate) struct Recording {
     strings: FxHashMap<usize, (Location, Arc<str>)>,
     pub(super) literals: Vec<TypedLiteral>,
     pub(super) rows: RecordedRows,
+    pub(super) user_objects: super::user_objects::RecordedObjects,
     /// Where relations are named, as opposed to queries of WITH. `None`: a relation of the system.
     pub named_at: BTreeMap<Location, Option<Oid>>,
     /// A relation with all its columns, and the numbers that each of them got. Syntax can be bound more than once.
@@ -233,6 +234,7 @@ impl Recording {
 
     /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the form that cluster version 7 reads.
     pub(super) fn write(&self, tree: &mut impl VisitMut, cx: &PlanContext<'_>, pins: bool) {
+        self.user_objects.write(tree);
         let _ = tree.visit(&mut Writer { recording: self, pins, conversions: Vec::new() });
         references::store_as(tree, &self.literals, cx.session, pins);
     }

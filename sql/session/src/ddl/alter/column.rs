@@ -434,7 +434,11 @@ impl DdlRun<'_> {
     /// The text of a USING expression for the rewrite, which finds users' functions only by OID and reports any error in the expression.
     fn conversion(&self, table: &RelationDescriptor, using: &ast::Expr) -> String {
         let pinned = self.analyzer.expression(self.catalog(), Some(table), using, DataType::ANY, crate::types::NO_TYPMOD, "USING");
-        pinned.ok().filter(|text| crate::catalog::routine::pinned_in(text).next().is_some()).unwrap_or_else(|| using.to_string())
+        let has_pins = crate::catalog::pinned::user_objects::has_pins;
+        pinned
+            .ok()
+            .filter(|text| crate::catalog::routine::pinned_in(text).next().is_some() || has_pins(text))
+            .unwrap_or_else(|| using.to_string())
     }
 }
 

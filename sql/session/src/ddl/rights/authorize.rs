@@ -97,7 +97,7 @@ impl DdlRun<'_> {
                     ..
                 } => self.must_own(name),
             },
-            Ddl::DropAbsent(_) => Ok(()),
+            Ddl::DropAbsent(_) | Ddl::UserObjects(_) => Ok(()),
             // These statements check rights where they are carried out.
             Ddl::AlterDatabase { .. } | Ddl::AlterSchema { .. } | Ddl::Routines(_) | Ddl::Trigger(_) => Ok(()),
             Ddl::CreateRole { .. } | Ddl::AlterRole { .. } | Ddl::RenameRole { .. } | Ddl::DropRole { .. } | Ddl::Rights(_) => Ok(()),

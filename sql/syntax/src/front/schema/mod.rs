@@ -42,6 +42,7 @@ mod statistics;
 mod table;
 mod trigger;
 mod types;
+mod user_objects;
 mod view;
 
 use super::lex;
@@ -60,6 +61,9 @@ pub(super) fn ddl(r: &mut Reader<'_>) -> Result<Statement> {
 
 fn read(r: &mut Reader<'_>) -> Result<Ddl> {
     if let Some(ddl) = routine::statement(r)? {
+        return Ok(ddl);
+    }
+    if let Some(ddl) = user_objects::statement(r)? {
         return Ok(ddl);
     }
     match (r.word().unwrap_or(""), r.word_at(1).unwrap_or("")) {

@@ -21,6 +21,7 @@ pub use super::trigger::{
     CreateTrigger, TransitionName, TriggerConstraintClause, TriggerEvent, TriggerFiring, TriggerSelection, TriggerStatement, TriggerTiming,
 };
 pub use super::types::{AttributeAction, AttributeDefinition, DomainClause, TypeAction, TypeStatement};
+pub use super::user_objects::{Attribute, AttributeValue, CastDefinition, MappingChange, ObjectAction, ObjectChange, ObjectStatement};
 use crate::front::statement::Parsed;
 
 /// Schema changes.
@@ -38,6 +39,8 @@ pub enum Ddl {
     Trigger(Box<TriggerStatement>),
     /// CREATE VIEW.
     CreateView(Box<CreateView>),
+    /// Operators, casts, text search configurations and dictionaries.
+    UserObjects(Box<ObjectStatement>),
     /// CREATE SEQUENCE.
     CreateSequence(Box<CreateSequence>),
     /// Functions, procedures and aggregates.
