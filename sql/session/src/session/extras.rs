@@ -151,7 +151,7 @@ pub async fn standing(kv: &dyn Kv, sequence: Oid) -> Result<Standing> {
 
 /// A lock on a table or another object as `pg_locks` shows it. A lock on a definition or a name is one on an object: that, or its schema or database.
 fn object_lock(info: meridian_txn::api::ObjectLockInfo) -> Option<Lock> {
-    use objects::Kind::{Comment, Database, Relation, Role, Routines, Schema, Statistics, Type};
+    use objects::Kind::{Comment, Database, Relation, Role, Routines, Schema, Statistics, Type, UserObjects};
     let object = match Lockable::of(&info.lock.object)? {
         Lockable::Object(Relation, _) => None,
         Lockable::Object(kind, oid) | Lockable::Definition(kind, oid) => Some((kind, oid)),
