@@ -264,9 +264,16 @@ impl SqlListener {
             ("port", ends.to.port().to_string()),
             ("ssl", if self.config.keys.is_some() { "on" } else { "off" }.to_owned()),
         ];
+        let mut identity = start.user.clone();
         let mut session = place.serve(Session::open(self.database.clone(), start, self.sessions.free_pid())).await?;
         if let Some(tls) = io.tls().zip(self.config.keys.as_ref()).and_then(|(tls, keys)| super::tls_details::of(tls, &keys.now())) {
+            if let (RequiredAuth::Certificate, Some((subject, ..))) = (required, &tls.client) {
+                identity = super::tls_details::in_rfc_2253(subject);
+            }
             session.set_tls(tls);
+        }
+        if required != RequiredAuth::Trust {
+            session.set_system_user(required.method(), &identity);
         }
         let reserved = if session.is_superuser() { 0 } else { *reserved_connections };
         // Only clients that may stay take a seat. Those refused in a storm must not keep an administrator out, not even for a moment.

@@ -28,3 +28,26 @@ fn openssl_name(suite: &str) -> String {
     let name = suite.trim_start_matches("TLS_").replace("_WITH", "").replace("AES_", "AES").replace("POLY1305_SHA256", "POLY1305");
     name.replace('_', "-")
 }
+
+/// A distinguished name as `SYSTEM_USER` shows it: `/O=A, B/CN=root` becomes `CN=root,O=A\, B`.
+pub(super) fn in_rfc_2253(name: &str) -> String {
+    let mut attributes: Vec<String> = Vec::new();
+    for piece in name.split('/').skip(1) {
+        let escaped = piece.chars().flat_map(|c| ",+\"\\<>;".contains(c).then_some('\\').into_iter().chain([c]));
+        match attributes.last_mut() {
+            // The slash belongs to a value.
+            Some(last) if !piece.contains('=') => last.extend(std::iter::once('/').chain(escaped)),
+            _ => attributes.push(escaped.collect()),
+        }
+    }
+    attributes.reverse();
+    attributes.join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn names_are_reversed_and_escaped() {
+        assert_eq!(super::in_rfc_2253("/O=A, B/OU=x/y/CN=root"), "CN=root,OU=x/y,O=A\\, B");
+    }
+}

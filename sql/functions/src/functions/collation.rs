@@ -29,9 +29,19 @@ pub static SORT_KEY: FunctionDef = function("sort_key", DataType::BYTEA, |_, x| 
     let locale = x[1].as_str().ok_or_else(|| SqlError::internal("a sort key without a locale"))?;
     let by_bytes_last = x[2] != Datum::Bool(true);
     let Datum::Array(texts) = &x[0] else { return key_of(&x[0], DataType::TEXT, locale, by_bytes_last) };
+    keys_of(texts, locale, by_bytes_last)
+});
+
+/// `(locale, whether different texts may be equal, arguments of array_sort…)`: `array_sort` under a collation of ICU. It has no name in SQL.
+pub static COLLATED_ARRAY_SORT: FunctionDef = function("collated_array_sort", DataType::ANYARRAY, |_, x| {
+    let keys = keys_of(super::args::array(&x[2])?, text(&x[0])?, x[1] != Datum::Bool(true))?;
+    super::pg18::arrays::sort(&x[2], &keys, &x[3..])
+});
+
+fn keys_of(texts: &crate::types::Array, locale: &str, by_bytes_last: bool) -> Result<Datum> {
     let elements = texts.elements.iter().map(|text| key_of(text, texts.element, locale, by_bytes_last)).collect::<Result<_>>()?;
     Ok(Datum::Array(crate::types::Array { element: DataType::BYTEA, dims: texts.dims.clone(), elements }.into()))
-});
+}
 
 fn key_of(value: &Datum, ty: DataType, locale: &str, by_bytes_last: bool) -> Result<Datum> {
     let of_citext = citext(value).map(|text| folded(text, PatternLocale::Default));
@@ -81,6 +91,7 @@ pub static ICU_CASE: FunctionDef = function("icu_case", DataType::TEXT, |_, x| {
     let change = match text(&x[1])? {
         "upper" => icu_case::upper,
         "lower" => icu_case::lower,
+        "casefold" => icu_case::fold,
         _ => icu_case::initcap,
     };
     Ok(Datum::text(change(text(&x[0])?, text(&x[2])?)))
@@ -109,7 +120,7 @@ fn citext(value: &Datum) -> Option<&str> {
 pub(super) fn folded(text: &str, locale: PatternLocale<'_>) -> String {
     match locale {
         PatternLocale::Icu(locale) => icu_case::lower(text, locale),
-        PatternLocale::Default => case::lower_text(text),
+        PatternLocale::Default => case::unicode_lower_text(text),
         PatternLocale::Ascii => text.to_ascii_lowercase(),
     }
 }

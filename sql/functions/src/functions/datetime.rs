@@ -8,6 +8,7 @@ use super::compare::{six, three_way};
 use super::order::order;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::datetime::{self as dt, Source, Zone};
+use crate::types::release::Release;
 use crate::types::{Datum, Interval, Numeric};
 
 /// A zone by name, or `22023`.
@@ -16,7 +17,7 @@ fn zone(name: &str) -> Result<Zone> {
 }
 
 /// A zone as a call names it: an abbreviation is an offset, also where the database has a zone of that name.
-pub(super) fn written(name: &str) -> &str {
+fn written(name: &str) -> &str {
     match name.to_ascii_uppercase().as_str() {
         "CET" => "<CET>-01",
         "MET" => "<MET>-01",
@@ -24,6 +25,11 @@ pub(super) fn written(name: &str) -> &str {
         "WET" => "<WET>+00",
         _ => name,
     }
+}
+
+/// [`written`], or `22023`.
+pub(super) fn known_zone(name: &str) -> Result<&str> {
+    zone(name).map(|_| written(name))
 }
 
 fn session_zone(ctx: &EvalContext<'_>) -> Result<Zone> {
@@ -71,6 +77,35 @@ fn day_order(x: &[Datum]) -> Result<Ordering> {
 
 fn negative(i: &Interval) -> Result<Interval> {
     dt::interval_neg(i)
+}
+
+/// `time + interval`
+fn time_plus(t: i64, step: &Datum) -> Result<i64> {
+    finite_step(step, "cannot add infinite interval to time").map(|step| dt::time_add(t, step))
+}
+
+/// `time - interval`
+fn time_minus(t: i64, step: &Datum) -> Result<i64> {
+    let micros = finite_step(step, "cannot subtract infinite interval from time")?.micros % dt::MICROS_PER_DAY;
+    Ok(dt::time_add(t, &Interval { months: 0, days: 0, micros: -micros }))
+}
+
+fn finite_step<'a>(step: &'a Datum, message: &str) -> Result<&'a Interval> {
+    Some(interval(step)?).filter(|step| step.is_finite()).ok_or_else(|| SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, message))
+}
+
+/// The interval between two timestamps, by `finite` unless the session's release gives it an infinite value.
+fn between(ctx: &EvalContext<'_>, a: i64, b: i64, finite: fn(i64, i64) -> Result<Interval>) -> Result<Datum> {
+    dt::infinite_difference(a, b).filter(|_| ctx.session.release() >= Release::Pg18).unwrap_or_else(|| finite(a, b)).map(span)
+}
+
+/// `interval * float8`. Release 15 refuses an infinite product of a finite interval.
+fn product(ctx: &EvalContext<'_>, given: &Datum, factor: &Datum) -> Result<Datum> {
+    let (given, factor) = (interval(given)?, f8(factor)?);
+    if factor.is_infinite() && given.is_finite() && ctx.session.release() < Release::Pg18 {
+        return Err(SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, "interval out of range"));
+    }
+    dt::interval_mul(given, factor).map(span)
 }
 
 macro_rules! mixed {
@@ -130,7 +165,7 @@ fn end_of(ctx: &EvalContext<'_>, start: &Datum, length: &Datum) -> Result<Datum>
         (Datum::Null, _) | (_, Datum::Null) => Datum::Null,
         (Datum::TimestampTz(t), l) => Datum::TimestampTz(dt::timestamptz_add(*t, interval(l)?, &ctx.session.timezone)?),
         (Datum::Timestamp(t), l) => Datum::Timestamp(dt::timestamp_add(*t, interval(l)?)?),
-        (t, l) => Datum::Time(dt::time_add(time(t)?, interval(l)?)),
+        (t, l) => Datum::Time(time_plus(time(t)?, l)?),
     })
 }
 
@@ -158,24 +193,30 @@ fn part(x: &[Datum]) -> Result<Option<Numeric>> {
         Datum::Date(v) => Source::Date(*v),
         Datum::Time(v) => Source::Time(*v),
         Datum::TimeTz(v, z) => Source::TimeTz(*v, *z),
-        Datum::Interval(i) => return dt::extract_interval(text(&x[0])?, i).map(Some),
         other => Source::Timestamp(timestamp(other)?),
     };
     dt::extract(text(&x[0])?, source)
 }
 
-/// An interval's offset as `AT TIME ZONE interval` takes it, in microseconds east.
-fn offset_micros(i: &Datum) -> Result<i64> {
-    Ok(dt::interval_zone(interval(i)?)? * dt::MICROS_PER_SECOND)
+fn interval_part(ctx: &EvalContext<'_>, x: &[Datum]) -> Result<Option<Numeric>> {
+    // Looking up the release would slow down every row.
+    let part = |release| dt::interval_part(text(&x[0])?, interval(&x[1])?, release);
+    part(Release::Pg15).or_else(|_| part(ctx.session.release()))
 }
 
-fn age(x: &[Datum]) -> Result<Datum> {
-    dt::age(timestamp(&x[0])?, timestamp(&x[1])?).map(span)
+/// `timestamp AT TIME ZONE interval`: the timestamp, moved by the offset in this direction.
+fn shifted(x: &[Datum], direction: i64) -> Result<i64> {
+    let t = timestamp(&x[1])?;
+    if !dt::is_finite(t) {
+        return Ok(t);
+    }
+    let micros = dt::interval_zone(interval(&x[0])?)? * dt::MICROS_PER_SECOND * direction;
+    dt::timestamp_add(t, &Interval { months: 0, days: 0, micros })
 }
 
 fn age_zoned(ctx: &EvalContext<'_>, a: i64, b: i64) -> Result<Datum> {
     let zone = &ctx.session.timezone;
-    dt::age(dt::timestamptz_to_timestamp(a, zone)?, dt::timestamptz_to_timestamp(b, zone)?).map(span)
+    between(ctx, dt::timestamptz_to_timestamp(a, zone)?, dt::timestamptz_to_timestamp(b, zone)?, dt::age)
 }
 
 /// Midnight of today in the session's zone.
@@ -231,28 +272,28 @@ pub(super) const ARITHMETIC: &[Entry] = &[
     s("timestamptz_mi_interval", |c, x| {
         dt::timestamptz_add(timestamp(&x[0])?, &negative(interval(&x[1])?)?, &c.session.timezone).map(Datum::TimestampTz)
     }),
-    s("timestamp_mi", |_, x| dt::timestamp_diff(timestamp(&x[0])?, timestamp(&x[1])?).map(span)),
-    s("time_pl_interval", |_, x| Ok(Datum::Time(dt::time_add(time(&x[0])?, interval(&x[1])?)))),
-    s("interval_pl_time(interval,time)", |_, x| Ok(Datum::Time(dt::time_add(time(&x[1])?, interval(&x[0])?)))),
-    s("time_mi_interval", |_, x| Ok(Datum::Time(dt::time_add(time(&x[0])?, &negative(interval(&x[1])?)?)))),
+    s("timestamp_mi", |c, x| between(c, timestamp(&x[0])?, timestamp(&x[1])?, dt::timestamp_diff)),
+    s("time_pl_interval", |_, x| Ok(Datum::Time(time_plus(time(&x[0])?, &x[1])?))),
+    s("interval_pl_time(interval,time)", |_, x| Ok(Datum::Time(time_plus(time(&x[1])?, &x[0])?))),
+    s("time_mi_interval", |_, x| Ok(Datum::Time(time_minus(time(&x[0])?, &x[1])?))),
     s("time_mi_time", |_, x| Ok(span(Interval { months: 0, days: 0, micros: time(&x[0])? - time(&x[1])? }))),
     s("timetz_pl_interval", |_, x| {
         let (t, z) = timetz(&x[0])?;
-        Ok(Datum::TimeTz(dt::time_add(t, interval(&x[1])?), z))
+        Ok(Datum::TimeTz(time_plus(t, &x[1])?, z))
     }),
     s("interval_pl_timetz(interval,timetz)", |_, x| {
         let (t, z) = timetz(&x[1])?;
-        Ok(Datum::TimeTz(dt::time_add(t, interval(&x[0])?), z))
+        Ok(Datum::TimeTz(time_plus(t, &x[0])?, z))
     }),
     s("timetz_mi_interval", |_, x| {
         let (t, z) = timetz(&x[0])?;
-        Ok(Datum::TimeTz(dt::time_add(t, &negative(interval(&x[1])?)?), z))
+        Ok(Datum::TimeTz(time_minus(t, &x[1])?, z))
     }),
     s("interval_pl", |_, x| dt::interval_add(interval(&x[0])?, interval(&x[1])?).map(span)),
     s("interval_mi", |_, x| dt::interval_sub(interval(&x[0])?, interval(&x[1])?).map(span)),
     s("interval_um", |_, x| negative(interval(&x[0])?).map(span)),
-    s("interval_mul", |_, x| dt::interval_mul(interval(&x[0])?, f8(&x[1])?).map(span)),
-    s("mul_d_interval", |_, x| dt::interval_mul(interval(&x[1])?, f8(&x[0])?).map(span)),
+    s("interval_mul", |c, x| product(c, &x[0], &x[1])),
+    s("mul_d_interval", |c, x| product(c, &x[1], &x[0])),
     s("interval_div", |_, x| dt::interval_div(interval(&x[0])?, f8(&x[1])?).map(span)),
     s("interval_cmp", |_, x| Ok(three_way(order(&x[0], &x[1])?))),
     s("timestamp_larger", |_, x| Ok(if timestamp(&x[0])? > timestamp(&x[1])? { x[0].clone() } else { x[1].clone() })),
@@ -272,19 +313,19 @@ pub(super) const FUNCTIONS: &[Entry] = &[
         let west = -session_zone(c)?.offset_at(c.transaction_micros);
         Ok(Datum::TimeTz(local_now(c)?.rem_euclid(dt::MICROS_PER_DAY), west))
     }),
-    s("timestamp_age", |_, x| age(x)),
+    s("timestamp_age", |c, x| between(c, timestamp(&x[0])?, timestamp(&x[1])?, dt::age)),
     s("timestamptz_age", |c, x| age_zoned(c, timestamp(&x[0])?, timestamp(&x[1])?)),
-    s("age(timestamp)", |c, x| dt::age(today(c)?, timestamp(&x[0])?).map(span)),
-    s("age(timestamptz)", |c, x| dt::age(today(c)?, dt::timestamptz_to_timestamp(timestamp(&x[0])?, &c.session.timezone)?).map(span)),
+    s("age(timestamp)", |c, x| between(c, today(c)?, timestamp(&x[0])?, dt::age)),
+    s("age(timestamptz)", |c, x| between(c, today(c)?, dt::timestamptz_to_timestamp(timestamp(&x[0])?, &c.session.timezone)?, dt::age)),
     s("extract_date", |_, x| part(x).map(numeric)),
     s("extract_time", |_, x| part(x).map(numeric)),
     s("extract_timetz", |_, x| part(x).map(numeric)),
     s("extract_timestamp", |_, x| part(x).map(numeric)),
     s("extract_timestamptz", |c, x| zoned_part(c, x).map(numeric)),
-    s("extract_interval", |_, x| part(x).map(numeric)),
+    s("extract_interval", |c, x| interval_part(c, x).map(numeric)),
     s("timestamp_part", |_, x| part(x).map(float)),
     s("timestamptz_part", |c, x| zoned_part(c, x).map(float)),
-    s("interval_part", |_, x| part(x).map(float)),
+    s("interval_part", |c, x| interval_part(c, x).map(float)),
     s("time_part", |_, x| part(x).map(float)),
     s("timetz_part", |_, x| part(x).map(float)),
     s("date_part(text,date)", |_, x| dt::extract(text(&x[0])?, Source::Timestamp(dt::date_to_timestamp(date(&x[1])?)?)).map(float)),
@@ -311,13 +352,16 @@ pub(super) const FUNCTIONS: &[Entry] = &[
     s("interval_justify_interval", |_, x| dt::justify_interval(interval(&x[0])?).map(span)),
     s("date_finite", |_, x| Ok(Datum::Bool(dt::is_finite_date(date(&x[0])?)))),
     s("timestamp_finite", |_, x| Ok(Datum::Bool(dt::is_finite(timestamp(&x[0])?)))),
-    s("interval_finite", |_, _| Ok(Datum::Bool(true))),
+    s("interval_finite", |_, x| Ok(Datum::Bool(interval(&x[0])?.is_finite()))),
     s("float8_timestamptz", |_, x| dt::from_unix_seconds(f8(&x[0])?).map(Datum::TimestampTz)),
     s("timestamp_zone", |_, x| dt::timestamp_to_timestamptz(timestamp(&x[1])?, written(text(&x[0])?)).map(Datum::TimestampTz)),
     s("timestamptz_zone", |_, x| dt::timestamptz_to_timestamp(timestamp(&x[1])?, written(text(&x[0])?)).map(Datum::Timestamp)),
-    s("timestamp_izone", |_, x| dt::check_timestamp(timestamp(&x[1])?.saturating_sub(offset_micros(&x[0])?)).map(Datum::TimestampTz)),
-    s("timestamptz_izone", |_, x| dt::check_timestamp(timestamp(&x[1])?.saturating_add(offset_micros(&x[0])?)).map(Datum::Timestamp)),
+    s("timestamp_izone", |_, x| shifted(x, -1).map(Datum::TimestampTz)),
+    s("timestamptz_izone", |_, x| shifted(x, 1).map(Datum::Timestamp)),
     s("timetz_zone", |c, x| zoned_time(c, &x[1], &zone(written(text(&x[0])?))?)),
+    s("timestamp_at_local", |c, x| dt::timestamp_to_timestamptz(timestamp(&x[0])?, &c.session.timezone).map(Datum::TimestampTz)),
+    s("timestamptz_at_local", |c, x| dt::timestamptz_to_timestamp(timestamp(&x[0])?, &c.session.timezone).map(Datum::Timestamp)),
+    s("timetz_at_local", |c, x| zoned_time(c, &x[0], &session_zone(c)?)),
     s("timetz_izone", |_, x| {
         let (t, z) = timetz(&x[1])?;
         let west = i32::try_from(-dt::interval_zone(interval(&x[0])?)?).map_err(|_| super::args::out_of_range("interval"))?;

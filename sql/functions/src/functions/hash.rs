@@ -163,6 +163,7 @@ pub(super) const ENTRIES: &[Entry] = hashes! {
     "timestamp_hash" "timestamp_hash_extended", "interval_hash" "interval_hash_extended", "uuid_hash" "uuid_hash_extended",
     "hash_array" "hash_array_extended", "hash_record" "hash_record_extended", "pg_lsn_hash" "pg_lsn_hash_extended",
     "hashinet" "hashinetextended", "hashmacaddr" "hashmacaddrextended", "hashmacaddr8" "hashmacaddr8extended",
+    "hashbool" "hashboolextended", "hashbytea" "hashbyteaextended", "hashdate" "hashdateextended",
 };
 
 #[cfg(test)]

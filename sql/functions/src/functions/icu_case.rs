@@ -19,6 +19,21 @@ fn is_language(locale: &str, language: &str) -> bool {
     locale.split(['-', '_', '@']).next().is_some_and(|first| first.eq_ignore_ascii_case(language))
 }
 
+/// Unicode's full case folding: the lower case of the upper case of each character, but for the dotless i and for Cherokee.
+pub(super) fn fold(text: &str, locale: &str) -> String {
+    let (mut folded, is_turkic) = (String::with_capacity(text.len()), is_turkic(locale));
+    for c in text.chars() {
+        match c {
+            'ı' => folded.push(c),
+            'I' if is_turkic => folded.push('ı'),
+            'İ' if is_turkic => folded.push('i'),
+            '\u{13a0}'..='\u{13fd}' | '\u{ab70}'..='\u{abbf}' => folded.extend(c.to_uppercase()),
+            _ => folded.extend(c.to_lowercase().flat_map(char::to_uppercase).flat_map(char::to_lowercase)),
+        }
+    }
+    folded
+}
+
 /// Whether `lower` gives other letters in this locale than in most.
 pub(super) fn has_own_lower_case(locale: &str) -> bool {
     is_turkic(locale) || is_language(locale, "lt")

@@ -1,17 +1,28 @@
 //! Scalar functions of PostgreSQL 16 to 18. Their signatures are in `data/pg18_proc.txt`.
 
-use std::sync::Arc;
+pub(super) mod arrays;
+mod double_double;
+mod special_functions;
 
-use super::args::{Entry, array, bytes, i4, i8, interval, invalid, mismatch, oid, record, s, text, text_array, timestamp, txt, uuid};
+use std::sync::{Arc, LazyLock};
+
+use regex_syntax::hir::{Class, ClassUnicodeRange, HirKind};
+
+use super::args::{Entry, array, bytes, f8, i4, i8, interval, mismatch, oid, record, s, text, text_array, timestamp, txt, uuid};
 use super::{EvalContext, FunctionBody};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::datetime as dt;
-use crate::types::{Array, DataType, Datum, Interval, Record, limits, parse_text};
+use crate::types::{Array, DataType, Datum, Interval, Record, case, limits, parse_text};
 
 /// Microseconds from 1970 to 2000.
 const UNIX_TO_2000_MICROS: i64 = 946_684_800_000_000;
 /// Microseconds from 1582-10-15, the epoch of version 1 UUIDs, to 2000.
 const GREGORIAN_TO_2000_MICROS: i64 = 13_165_977_600_000_000;
+
+/// The milliseconds of a version 7 UUID have 48 bits.
+const UUID_V7_MICROS_END: i64 = (1 << 48) * 1000;
+/// The release of Unicode whose characters count as assigned.
+const UNICODE_VERSION: &str = "16.0";
 
 /// Generates the version 7 UUIDs of one session in ascending order, even if the clock stalls or steps back.
 #[derive(Debug, Default)]
@@ -23,13 +34,41 @@ pub struct UuidV7Sequence {
 impl UuidV7Sequence {
     /// The next UUID. `now_micros` counts from 2000.
     pub fn generate(&mut self, now_micros: i64, rng: &mut impl rand::Rng) -> Datum {
-        let micros = now_micros.saturating_add(UNIX_TO_2000_MICROS).max(0) as u64;
-        let tick = ((micros / 1000) << 12) | (micros % 1000 * 4096 / 1000);
-        self.last_tick = tick.max(self.last_tick + 1);
-        let high = ((self.last_tick >> 12) << 16) | 0x7000 | (self.last_tick & 0xfff);
-        let low = (rng.random::<u64>() >> 2) | (1 << 63);
-        Datum::Uuid(Arc::new(((u128::from(high) << 64) | u128::from(low)).to_be_bytes()))
+        uuid_v7(self.next_tick(now_micros), rng)
     }
+
+    /// The next UUID, with its timestamp moved by an interval in the calendar of `zone`.
+    ///
+    /// # Errors
+    /// `22008` if a UUID cannot have that timestamp.
+    pub fn generate_shifted(&mut self, now_micros: i64, shift: &Interval, zone: &str, rng: &mut impl rand::Rng) -> Result<Datum> {
+        let out_of_range = |what: &str| SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, format!("{what} out of range for UUID version 7"));
+        if !shift.is_finite() {
+            return Err(out_of_range("interval").detail("UUID version 7 does not support infinite intervals."));
+        }
+        let micros = dt::timestamptz_add(now_micros, shift, zone)?.saturating_add(UNIX_TO_2000_MICROS);
+        if !(0..UUID_V7_MICROS_END).contains(&micros) {
+            return Err(out_of_range("timestamp").detail("UUID version 7 supports timestamps from 1970-01-01 to approximately year 10889."));
+        }
+        let ahead = self.next_tick(now_micros) - tick(now_micros.saturating_add(UNIX_TO_2000_MICROS));
+        Ok(uuid_v7(tick(micros) + ahead, rng))
+    }
+
+    fn next_tick(&mut self, now_micros: i64) -> u64 {
+        self.last_tick = tick(now_micros.saturating_add(UNIX_TO_2000_MICROS)).max(self.last_tick + 1);
+        self.last_tick
+    }
+}
+
+fn tick(unix_micros: i64) -> u64 {
+    let micros = unix_micros.max(0) as u64;
+    ((micros / 1000) << 12) | (micros % 1000 * 4096 / 1000)
+}
+
+fn uuid_v7(tick: u64, rng: &mut impl rand::Rng) -> Datum {
+    let high = ((tick >> 12) << 16) | 0x7000 | (tick & 0xfff);
+    let low = (rng.random::<u64>() >> 2) | (1 << 63);
+    Datum::Uuid(Arc::new(((u128::from(high) << 64) | u128::from(low)).to_be_bytes()))
 }
 
 /// The version of a UUID of the RFC 9562 variant.
@@ -109,15 +148,37 @@ fn reverse_array(value: &Datum) -> Result<Datum> {
 }
 
 fn add_in_zone(moment: &Datum, step: &Interval, zone: &str) -> Result<Datum> {
-    if dt::find_zone(zone).is_none() {
-        return Err(invalid(format!("time zone \"{zone}\" not recognized")));
-    }
-    dt::timestamptz_add(timestamp(moment)?, step, super::datetime::written(zone)).map(Datum::TimestampTz)
+    dt::timestamptz_add(timestamp(moment)?, step, super::datetime::known_zone(zone)?).map(Datum::TimestampTz)
+}
+
+fn is_assigned(text: &str) -> Result<bool> {
+    static ASSIGNED: LazyLock<Option<Vec<ClassUnicodeRange>>> =
+        LazyLock::new(|| match regex_syntax::parse(&format!("[\\p{{Age={UNICODE_VERSION}}}--\\p{{Cn}}]")).ok()?.into_kind() {
+            HirKind::Class(Class::Unicode(class)) => Some(class.ranges().to_vec()),
+            _ => None,
+        });
+    let ranges = ASSIGNED.as_ref().ok_or_else(|| SqlError::internal("the table of Unicode's characters is missing"))?;
+    Ok(text.chars().all(|c| ranges.get(ranges.partition_point(|range| range.end() < c)).is_some_and(|range| range.start() <= c)))
 }
 
 pub(super) const ENTRIES: &[Entry] = &[
     ("pg_get_sequence_data", FunctionBody::Executor),
     ("uuidv7", FunctionBody::Executor),
+    ("system_user", FunctionBody::Executor),
+    s("array_sample", arrays::sample),
+    s("array_shuffle", arrays::shuffle),
+    s("array_sort", |_, x| arrays::sort(&x[0], &x[0], &x[1..])),
+    s("bytea_larger", |_, x| Ok(x[usize::from(bytes(&x[0])? < bytes(&x[1])?)].clone())),
+    s("bytea_smaller", |_, x| Ok(x[usize::from(bytes(&x[0])? > bytes(&x[1])?)].clone())),
+    // The planner replaces the call under `C` and under ICU.
+    s("casefold", |_, x| Ok(txt(case::unicode_lower_text(text(&x[0])?)))),
+    s("derf", |_, x| Ok(Datum::Float8(special_functions::erf(f8(&x[0])?)))),
+    s("derfc", |_, x| Ok(Datum::Float8(special_functions::erfc(f8(&x[0])?)))),
+    s("dgamma", |_, x| special_functions::gamma(f8(&x[0])?).map(Datum::Float8)),
+    s("dlgamma", |_, x| special_functions::lgamma(f8(&x[0])?).map(Datum::Float8)),
+    s("unicode_assigned", |_, x| is_assigned(text(&x[0])?).map(Datum::Bool)),
+    s("unicode_version", |_, _| Ok(txt(UNICODE_VERSION))),
+    s("icu_unicode_version", |_, _| Ok(txt(format!("{}.{}", char::UNICODE_VERSION.0, char::UNICODE_VERSION.1)))),
     s("uuid_extract_version", |_, x| Ok(uuid_version(uuid(&x[0])?).map_or(Datum::Null, |version| Datum::Int2(version.into())))),
     s("uuid_extract_timestamp", |_, x| Ok(uuid_timestamp(uuid(&x[0])?).map_or(Datum::Null, Datum::TimestampTz))),
     s("pg_input_is_valid", |c, x| Ok(Datum::Bool(input_error(c, x)?.is_none()))),

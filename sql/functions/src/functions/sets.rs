@@ -4,7 +4,8 @@
 //! `generate_series` alone can give more rows than its arguments have bytes, so it is also there as an iterator ([`lazy`]): the
 //! executor pulls from it as far as somebody wants rows. Every other set is at most as long as its argument.
 
-use super::args::{Entry, array, boolean, i4, i8, interval, invalid, numeric, timestamp};
+use super::args::{Entry, array, boolean, i4, i8, interval, invalid, numeric, text, timestamp};
+use super::datetime::known_zone;
 use super::numeric::num;
 use super::{EvalContext, FunctionBody, FunctionDef};
 use crate::error::Result;
@@ -63,13 +64,17 @@ fn numerics(x: &[Datum]) -> Result<LazyRows> {
     Ok(stepped(from.clone(), move |at| if up { *at <= to } else { *at >= to }, move |at| at.add(&step), num))
 }
 
-/// Timestamps; the step may be months, so each is added to the last.
+/// Timestamps; the step may be months, so each is added to the last. A fourth argument replaces `zone`.
 fn timestamps(x: &[Datum], zone: Option<&str>) -> Result<LazyRows> {
     let (from, to, step) = (timestamp(&x[0])?, timestamp(&x[1])?, interval(&x[2])?.to_owned());
     let direction = step.cmp(&Interval::default());
     if direction.is_eq() {
         return Err(zero_step());
     }
+    if !step.is_finite() {
+        return Err(invalid("step size cannot be infinite"));
+    }
+    let zone = x.get(3).map_or(Ok(zone), |named| known_zone(text(named)?).map(Some))?;
     let within = move |at: &i64| if direction.is_gt() { *at <= to } else { *at >= to };
     Ok(match zone.map(str::to_owned) {
         Some(zone) => stepped(from, within, move |at| dt::timestamptz_add(*at, &step, &zone), Datum::TimestampTz),
@@ -159,6 +164,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     set("generate_series_step_numeric", |_, x, e| all(numerics(x)?, e)),
     set("generate_series_timestamp", |_, x, e| all(timestamps(x, None)?, e)),
     set("generate_series_timestamptz", |c, x, e| all(timestamps(x, Some(&c.session.timezone))?, e)),
+    set("generate_series_timestamptz_at_zone", |_, x, e| all(timestamps(x, None)?, e)),
     set("pg_expandarray", |_, x, e| expand_array(x, e)),
     set("generate_subscripts", |_, x, e| subscripts(x, e)),
     set("generate_subscripts_nodir", |_, x, e| subscripts(x, e)),

@@ -25,10 +25,6 @@ impl DdlRun<'_> {
         if !self.catalog().forms.allows(SINCE) {
             return self.default_locale_instead_of(&locale).map(|()| None);
         }
-        if locale.has_ascii_letters() {
-            let message = "text search, trigrams and the equality of citext use the letter cases of Unicode in every database";
-            self.notice(SqlState::SUCCESS, message.to_owned());
-        }
         Ok(Some(locale))
     }
 

@@ -48,6 +48,8 @@ pub struct SessionFunctions {
     pub newer_catalog: Option<Arc<CatalogSnapshot>>,
     /// What the transaction lends while a batch is computed.
     pub(super) lent: Option<Lent>,
+    /// `SYSTEM_USER`
+    pub(super) system_user: Option<String>,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
 }
@@ -71,6 +73,7 @@ impl SessionFunctions {
             lock_timeout: None,
             newer_catalog: None,
             lent: None,
+            system_user: None,
             uuids: UuidV7Sequence::default(),
             uuid_rng: db.entropy.fork(&format!("uuids of session {pid}")).rng(),
         }
@@ -219,6 +222,12 @@ impl ExecutorFunctions for SessionFunctions {
         match (function.name, args) {
             ("clock_timestamp", []) => Ok(Datum::TimestampTz(super::environment::clock_micros(&self.db))),
             ("uuidv7", []) => Ok(self.uuids.generate(super::environment::clock_micros(&self.db), &mut self.uuid_rng)),
+            ("uuidv7", [Datum::Interval(shift)]) => {
+                let zone = self.pending.get("timezone").cloned().flatten().or_else(|| self.settings.lock().get("timezone").ok());
+                let now = super::environment::clock_micros(&self.db);
+                self.uuids.generate_shifted(now, shift, zone.as_deref().unwrap_or("UTC"), &mut self.uuid_rng)
+            }
+            ("system_user", []) => Ok(self.system_user.as_deref().map_or(Datum::Null, Datum::text)),
             ("pg_sleep", [Datum::Float8(seconds)]) => {
                 let limit = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::from_secs(86_400 * 365));
                 self.show_wait(Some(("Timeout", "PgSleep")));

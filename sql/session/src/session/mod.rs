@@ -314,6 +314,11 @@ impl Session {
         }
     }
 
+    /// Records how the client was authenticated and as whom, for `SYSTEM_USER`.
+    pub fn set_system_user(&mut self, method: &str, identity: &str) {
+        self.env.functions.system_user = Some(format!("{method}:{identity}"));
+    }
+
     /// Ends the session: an open transaction is rolled back.
     pub async fn close(&mut self) {
         self.portals.clear();

@@ -48,7 +48,7 @@ impl Session {
             _ => false,
         };
         if !by_template {
-            let statements = front::parse(sql)?;
+            let statements = front::parse_for(self.env.view.release(), sql)?;
             if statements.is_empty() {
                 sink.empty().await?;
             }

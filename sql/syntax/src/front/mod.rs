@@ -35,24 +35,30 @@ use crate::grammar::lexer;
 pub use crate::grammar::too_deep;
 pub use crate::grammar::{MAX_DEPTH, MAX_IDENTIFIER, MAX_TOKENS, Source};
 use crate::types::own;
+use crate::types::release::Release;
 
 /// Bytes of a query string above which it is parsed apart, so that the work of others goes on meanwhile.
 const LONG_BYTES: usize = 64 << 10;
 
 /// Parses everything in a query string. An empty string, or one of comments only, gives no statement.
 pub fn parse(text: &str) -> Result<Vec<Parsed>> {
-    if text.len() <= LONG_BYTES {
-        return parse_here(text);
-    }
-    let text = text.to_owned();
-    cancel::apart(own::carried(move || parse_here(&text)))?
+    parse_for(Release::Pg18, text)
 }
 
-fn parse_here(text: &str) -> Result<Vec<Parsed>> {
+/// [`parse`] for a client's text. Release 15 refuses numbers such as `0x1F` there, but not in the bodies of routines, which sessions of both releases run.
+pub fn parse_for(release: Release, text: &str) -> Result<Vec<Parsed>> {
+    if text.len() <= LONG_BYTES {
+        return parse_here(release, text);
+    }
+    let text = text.to_owned();
+    cancel::apart(own::carried(move || parse_here(release, &text)))?
+}
+
+fn parse_here(release: Release, text: &str) -> Result<Vec<Parsed>> {
     let source = Source::new(text);
     let mut out = Vec::new();
     let mut notices = Vec::new();
-    for tokens in lexer::statements(&source, &mut notices)? {
+    for tokens in lexer::statements_of(release, &source, &mut notices)? {
         let weight = lex::weight(&tokens);
         let statement = with_stack_for(&tokens, || leading::statement(&source, &tokens))?;
         out.push(Parsed {
@@ -70,7 +76,12 @@ fn parse_here(text: &str) -> Result<Vec<Parsed>> {
 
 /// Parses exactly one statement, as the extended protocol's Parse message carries. `None`: the empty query.
 pub fn parse_one(text: &str) -> Result<Option<Parsed>> {
-    let mut all = parse(text)?;
+    parse_one_for(Release::Pg18, text)
+}
+
+/// [`parse_one`] for a client's text: see [`parse_for`].
+pub fn parse_one_for(release: Release, text: &str) -> Result<Option<Parsed>> {
+    let mut all = parse_for(release, text)?;
     if all.len() > 1 {
         return Err(SqlError::new(SqlState::SYNTAX_ERROR, "cannot insert multiple commands into a prepared statement"));
     }

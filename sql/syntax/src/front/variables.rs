@@ -169,8 +169,8 @@ pub struct Use {
     pub field: Option<usize>,
 }
 
-/// Fields of a record: name, parameter, type.
-pub type Parts = Vec<(String, usize, DataType)>;
+/// Fields of a record: name, parameter, type, modifier.
+pub type Parts = Vec<(String, usize, DataType, i32)>;
 
 /// What a name means to SQL.
 #[derive(Clone, Debug)]
@@ -354,7 +354,8 @@ impl Variables {
     }
 
     fn parts(&self, slot: usize, fields: &[Field]) -> Parts {
-        let parameter = |(at, field): (usize, &Field)| (field.name.clone(), self.parameter(Use { slot, field: Some(at) }), field.ty);
+        let parameter =
+            |(at, field): (usize, &Field)| (field.name.clone(), self.parameter(Use { slot, field: Some(at) }), field.ty, field.typmod);
         fields.iter().enumerate().map(parameter).collect()
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The tokens are sqlparser's, so that what still goes through its parser can be handed on. Words are folded to lower case and cut to
 //! 63 bytes, string literals are unescaped and joined over line ends, operators are cut where PostgreSQL cuts them. Blanks and comments
-//! leave no token.
+//! leave no token. Numbers such as `0x1F` and `1_000` become plain decimal digits, so a stored definition never has that syntax.
 //!
 //! A token's [`Location`] is not a line and a column: `line` is the byte offset + 1 and `column` the character offset + 1. So an error's
 //! position and a piece of the text are found without counting through what stands before them, and locations are still in order.
@@ -15,16 +15,24 @@ use super::operators;
 use super::{MAX_IDENTIFIER, MAX_TOKENS, Source};
 use crate::cancel::Steps;
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::number_syntax::{digits_length, radix_of, to_decimal};
+use crate::types::release::Release;
 
 /// Notices about truncated names that one text makes, at most.
 const MAX_NOTICES: usize = 16;
+const JUNK_AFTER_NUMBER: &str = "trailing junk after numeric literal";
 
 /// The statements of a text. Empty ones are left out.
 ///
 /// # Errors
 /// `42601` for what is no token; `54000` for more than [`MAX_TOKENS`] of them.
 pub(crate) fn statements(source: &Source, notices: &mut Vec<SqlError>) -> Result<Vec<Vec<TokenWithSpan>>> {
-    read(source, notices, true)
+    statements_of(Release::Pg18, source, notices)
+}
+
+/// The same, with the syntax of numbers that a release has.
+pub(crate) fn statements_of(release: Release, source: &Source, notices: &mut Vec<SqlError>) -> Result<Vec<Vec<TokenWithSpan>>> {
+    read(Lexer::new(source, release), notices, true)
 }
 
 /// All tokens of a text, semicolons included.
@@ -32,7 +40,7 @@ pub(crate) fn statements(source: &Source, notices: &mut Vec<SqlError>) -> Result
 /// # Errors
 /// As [`statements`].
 pub fn tokens(source: &Source, notices: &mut Vec<SqlError>) -> Result<Vec<TokenWithSpan>> {
-    Ok(read(source, notices, false)?.pop().unwrap_or_default())
+    Ok(read(Lexer::new(source, Release::Pg18), notices, false)?.pop().unwrap_or_default())
 }
 
 /// Semicolons between `BEGIN ATOMIC` and its `END` do not end the statement. Counts that `BEGIN` and the open `CASE`s after it.
@@ -46,10 +54,9 @@ fn depth_in_atomic_body(depth: usize, before: &[TokenWithSpan], next: &Token) ->
     }
 }
 
-fn read(source: &Source, notices: &mut Vec<SqlError>, in_statements: bool) -> Result<Vec<Vec<TokenWithSpan>>> {
-    let mut lexer = Lexer::new(source);
+fn read(mut lexer: Lexer<'_>, notices: &mut Vec<SqlError>, in_statements: bool) -> Result<Vec<Vec<TokenWithSpan>>> {
     let mut out = Vec::new();
-    let mut current: Vec<TokenWithSpan> = Vec::with_capacity((source.text().len() / 4).clamp(4, 4096));
+    let mut current: Vec<TokenWithSpan> = Vec::with_capacity((lexer.text.len() / 4).clamp(4, 4096));
     let (mut steps, mut count, mut atomic_depth) = (Steps::default(), 0usize, 0usize);
     while let Some(token) = lexer.next(notices)? {
         steps.one()?;
@@ -106,6 +113,7 @@ struct Lexer<'a> {
     /// The token just read continues it.
     joins: bool,
     style: Style,
+    release: Release,
 }
 
 fn starts_word(byte: u8) -> bool {
@@ -117,10 +125,10 @@ fn goes_on_word(byte: u8) -> bool {
 }
 
 impl<'a> Lexer<'a> {
-    fn new(source: &'a Source) -> Self {
+    fn new(source: &'a Source, release: Release) -> Self {
         let text: &str = source.text();
         let ascii = text.is_ascii();
-        Lexer { source, text, at: 0, counted: 0, wide: 0, ascii, joinable: false, joins: false, style: Style::Plain }
+        Lexer { source, text, at: 0, counted: 0, wide: 0, ascii, joinable: false, joins: false, style: Style::Plain, release }
     }
 
     fn byte(&self, ahead: usize) -> u8 {
@@ -347,22 +355,54 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn number(&mut self, start: usize) -> Result<Token> {
+    /// Decimal digits, with underscores between them if the release allows that.
+    fn grouped_digits(&mut self) {
+        let start = self.at;
         self.digits();
+        if self.at > start && self.release >= Release::Pg18 {
+            self.at += digits_length(&self.text.as_bytes()[self.at..], 10);
+        }
+    }
+
+    fn decimal_number(&mut self) {
+        self.grouped_digits();
         // `1..2` is two numbers' business: the dots belong together.
         if self.byte(0) == b'.' && self.byte(1) != b'.' {
             self.at += 1;
-            self.digits();
+            self.grouped_digits();
         }
         if matches!(self.byte(0), b'e' | b'E') {
             let sign = usize::from(matches!(self.byte(1), b'+' | b'-'));
             if self.byte(1 + sign).is_ascii_digit() {
                 self.at += 1 + sign;
-                self.digits();
+                self.grouped_digits();
             }
         }
-        self.no_junk("trailing junk after numeric literal", start)?;
-        Ok(Token::Number(self.text[start..self.at].to_owned(), false))
+    }
+
+    /// An integer with a prefix such as `0x`.
+    fn prefixed_integer(&mut self, radix: u32, start: usize) -> Result<()> {
+        let rest = &self.text.as_bytes()[start + 2..];
+        let word = &rest[..rest.iter().position(|byte| !goes_on_word(*byte)).unwrap_or(rest.len())];
+        self.at += 2 + word.len();
+        let what = match radix {
+            _ if !matches!(word, [] | [b'_']) && digits_length(word, radix) == word.len() => return Ok(()),
+            _ if !matches!(word, [] | [b'_']) => JUNK_AFTER_NUMBER,
+            16 => "invalid hexadecimal integer",
+            8 => "invalid octal integer",
+            _ => "invalid binary integer",
+        };
+        self.error(what, start, self.at)
+    }
+
+    fn number(&mut self, start: usize) -> Result<Token> {
+        match radix_of(&self.text.as_bytes()[start..]).filter(|_| self.release >= Release::Pg18) {
+            Some(radix) => self.prefixed_integer(radix, start)?,
+            None => self.decimal_number(),
+        }
+        self.no_junk(JUNK_AFTER_NUMBER, start)?;
+        let written = &self.text[start..self.at];
+        Ok(Token::Number(to_decimal(written)?.unwrap_or_else(|| written.to_owned()), false))
     }
 
     /// Refuses a word that begins where a number ends; `1e+` is an exponent without digits.

@@ -1,6 +1,16 @@
 //! Unicode's simple case mappings, which map one character to one character.
 //!
 //! PostgreSQL uses them for `lower`, `upper` and `ILIKE` under the default collation, and for regular expressions under all but `C`.
+//!
+//! Text search and trigrams take no collation. They follow the `LC_CTYPE` of the database that the running statement sees, so in a database where only ASCII
+//! has letters they run at the gateway.
+
+use super::own;
+
+/// Whether only ASCII has letters and cases in the database of the running statement.
+pub fn has_ascii_letters() -> bool {
+    own::seen().is_some_and(|catalog| catalog.has_ascii_letters())
+}
 
 /// The lower case of a character.
 pub fn lower(c: char) -> char {
@@ -23,6 +33,11 @@ pub fn upper(c: char) -> char {
 }
 
 /// A text in lower case, character by character: a final `Σ` becomes `σ`.
-pub fn lower_text(text: &str) -> String {
+pub fn unicode_lower_text(text: &str) -> String {
     if text.is_ascii() { text.to_ascii_lowercase() } else { text.chars().map(lower).collect() }
+}
+
+/// A text in lower case under the database's `LC_CTYPE`.
+pub fn lower_text(text: &str) -> String {
+    if text.is_ascii() || has_ascii_letters() { text.to_ascii_lowercase() } else { unicode_lower_text(text) }
 }

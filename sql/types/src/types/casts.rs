@@ -81,6 +81,23 @@ fn table(from: DataType, to: DataType) -> Option<(CastContext, CastMethod)> {
     Some((context, method))
 }
 
+/// The casts that PostgreSQL 18 added.
+fn is_between_bytes_and_integer(from: DataType, to: DataType) -> bool {
+    use DataType as T;
+    matches!((from, to), (T::BYTEA, T::INT2 | T::INT4 | T::INT8) | (T::INT2 | T::INT4 | T::INT8, T::BYTEA))
+}
+
+/// The integer with these bytes, the most significant first. Missing ones are zero.
+fn bytes_to_integer(bytes: &[u8], to: DataType) -> Result<Datum> {
+    let value = || bytes.iter().fold(0, |value: u64, byte| (value << 8) | u64::from(*byte));
+    match (to, bytes.len()) {
+        (DataType::INT2, ..=2) => Ok(Datum::Int2(value() as i16)),
+        (DataType::INT4, ..=4) => Ok(Datum::Int4(value() as i32)),
+        (DataType::INT8, ..=8) => Ok(Datum::Int8(value() as i64)),
+        _ => Err(SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{} out of range", to.name()))),
+    }
+}
+
 /// The cast from one type to another that is allowed in `context`; None if there is none. The same type gives a relabelling.
 /// `unknown` (an untyped literal that has become a value) converts to anything by way of text.
 pub fn find_cast(from: DataType, to: DataType, context: CastContext) -> Option<Cast> {
@@ -90,6 +107,9 @@ pub fn find_cast(from: DataType, to: DataType, context: CastContext) -> Option<C
     }
     if let Some((least, method)) = table(from, to) {
         return if context >= least { cast(method) } else { None };
+    }
+    if is_between_bytes_and_integer(from, to) {
+        return cast(CastMethod::Function).filter(|_| context == CastContext::Explicit && super::own::has_values_of_18());
     }
     if from == DataType::UNKNOWN {
         return cast(CastMethod::InOut);
@@ -317,6 +337,12 @@ fn convert(value: Datum, from: DataType, to: DataType, io: &Io<'_>) -> Result<Da
     }
     let zone = &io.session.timezone;
     Ok(match value {
+        Datum::Bytea(bytes) => bytes_to_integer(&bytes, to)?,
+        Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) if to == DataType::BYTEA => {
+            let mut bytes = Vec::new();
+            super::write_binary(&value, from, &mut bytes);
+            Datum::Bytea(bytes.into())
+        }
         Datum::Int2(n) => integer(to, i64::from(n))?,
         Datum::Int4(n) => integer(to, i64::from(n))?,
         Datum::Int8(n) => integer(to, n)?,
@@ -349,6 +375,9 @@ fn convert(value: Datum, from: DataType, to: DataType, io: &Io<'_>) -> Result<Da
         Datum::Time(t) if to == DataType::INTERVAL => Datum::Interval(interval::Interval { months: 0, days: 0, micros: t }),
         Datum::Time(t) if to == DataType::TIMETZ => Datum::TimeTz(t, datetime::current_zone_offset(io)?),
         Datum::TimeTz(t, _) if to == DataType::TIME => Datum::Time(t),
+        Datum::Interval(i) if to == DataType::TIME && !i.is_finite() => {
+            return Err(SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, "cannot convert infinite interval to time"));
+        }
         Datum::Interval(i) if to == DataType::TIME => Datum::Time(i.micros.rem_euclid(datetime::MICROS_PER_DAY)),
         Datum::Timestamp(t) => match to {
             DataType::DATE => Datum::Date(datetime::timestamp_to_date(t)?),

@@ -1,7 +1,12 @@
 //! `interval`: months, days and microseconds, never normalised among each other.
+//!
+//! As in PostgreSQL 17, the largest value of all three fields means `infinity`, and the smallest `-infinity`. So comparisons, keys and hashes need no
+//! special case. Input and arithmetic refuse a finite result that has those fields.
 
 mod format;
+mod iso;
 mod parse;
+mod sum;
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -78,7 +83,7 @@ pub(super) fn typmod_suffix(typmod: i32) -> String {
 
 /// Cuts to the fields and rounds to the precision of a modifier.
 pub fn apply_typmod(i: Interval, typmod: i32) -> Result<Interval> {
-    if typmod < 0 {
+    if typmod < 0 || !i.is_finite() {
         return Ok(i);
     }
     let (range, precision) = ((typmod >> 16) & FULL_RANGE, typmod & FULL_PRECISION);
@@ -93,7 +98,12 @@ pub fn apply_typmod(i: Interval, typmod: i32) -> Result<Interval> {
         r if r & HOUR != 0 => Interval { micros: i.micros / MICROS_PER_HOUR * MICROS_PER_HOUR, ..i },
         _ => i,
     };
-    Ok(if precision == FULL_PRECISION { i } else { Interval { micros: round_micros(i.micros, precision), ..i } })
+    if !(0..6).contains(&precision) {
+        return Ok(i);
+    }
+    let half = 10i64.pow(6 - precision as u32) / 2;
+    i.micros.checked_add(half * i.micros.signum()).ok_or_else(out_of_range)?;
+    Ok(Interval { micros: round_micros(i.micros, precision), ..i })
 }
 
 pub(crate) fn out_of_range() -> SqlError {
@@ -101,6 +111,31 @@ pub(crate) fn out_of_range() -> SqlError {
 }
 
 impl Interval {
+    /// `infinity`
+    pub const INFINITY: Interval = Interval { months: i32::MAX, days: i32::MAX, micros: i64::MAX };
+    /// `-infinity`
+    pub const NEG_INFINITY: Interval = Interval { months: i32::MIN, days: i32::MIN, micros: i64::MIN };
+
+    /// The infinite interval with this sign.
+    pub fn infinite(is_positive: bool) -> Interval {
+        if is_positive { Interval::INFINITY } else { Interval::NEG_INFINITY }
+    }
+
+    /// Whether it is neither `infinity` nor `-infinity`.
+    pub fn is_finite(&self) -> bool {
+        !matches!((self.months, self.days, self.micros), (i32::MAX, i32::MAX, i64::MAX) | (i32::MIN, i32::MIN, i64::MIN))
+    }
+
+    /// Whether it is longer than zero.
+    pub fn is_positive(&self) -> bool {
+        self.span() > 0
+    }
+
+    /// Itself, as the result of a finite computation.
+    pub(crate) fn finite(self) -> Result<Interval> {
+        if self.is_finite() { Ok(self) } else { Err(out_of_range()) }
+    }
+
     /// Length in microseconds with days of 24 hours and months of 30 days: what intervals are compared by.
     pub fn span(&self) -> i128 {
         let days = i128::from(self.months) * 30 + i128::from(self.days);

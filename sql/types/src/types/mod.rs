@@ -23,6 +23,7 @@ pub mod interval;
 pub mod json;
 pub mod limits;
 mod name;
+pub mod number_syntax;
 pub mod numeric;
 pub mod other;
 pub mod own;

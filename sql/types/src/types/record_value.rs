@@ -8,7 +8,7 @@ use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
-use super::{Array, DataType, Datum, compare_typed};
+use super::{Array, DataType, Datum, NO_TYPMOD, compare_typed};
 
 /// The fields of a row. It dereferences to their values.
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ struct Fields {
     values: Box<[Datum]>,
     /// One for each value; empty in a value of a composite type.
     types: Box<[DataType]>,
-    /// A `text[]` that all rows of a relation share; without it the names are `f1`, `f2`, ….
+    /// A `text[]` that all rows of a relation share; without it the names are `f1`, `f2`, …. If a field has a type modifier, a second row has those.
     names: Option<Arc<Array>>,
 }
 
@@ -28,6 +28,23 @@ impl Record {
     pub fn anonymous(values: Vec<Datum>, types: impl IntoIterator<Item = DataType>, names: Option<Arc<Array>>) -> Record {
         let types = types.into_iter().map(|ty| if ty == DataType::UNKNOWN { DataType::TEXT } else { ty }).collect();
         Record(Arc::new(Fields { values: values.into(), types, names }))
+    }
+
+    /// The `names` of records whose fields have these names and type modifiers.
+    pub fn header<'n>(fields: impl Iterator<Item = (&'n str, i32)>) -> Arc<Array> {
+        let (mut elements, modifiers): (Vec<Datum>, Vec<i32>) = fields.map(|(name, typmod)| (Datum::text(name), typmod)).unzip();
+        let mut dims = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
+        if modifiers.iter().any(|typmod| *typmod != NO_TYPMOD) {
+            dims.insert(0, (2, 1));
+            elements.extend(modifiers.iter().map(|typmod| Datum::text(typmod.to_string())));
+        }
+        Arc::new(Array { element: DataType::TEXT, dims, elements })
+    }
+
+    /// The type modifier of a field of an anonymous record.
+    pub fn modifier_at(&self, index: usize) -> i32 {
+        let header = self.names().filter(|header| header.dims.len() == 2);
+        header.and_then(|header| header.elements.get(header.elements.len() / 2 + index)?.as_str()?.parse().ok()).unwrap_or(NO_TYPMOD)
     }
 
     /// Whether it carries the types of its fields.

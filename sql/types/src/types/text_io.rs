@@ -9,6 +9,7 @@ use super::casts::apply_typmod;
 use super::digits::push_integer;
 use super::other::language;
 use super::own::{self, OwnKind};
+use super::release::Release;
 use super::{DataType, Datum, Jsonb, Numeric, array, bytes, datetime, enums, float, interval, json, limits, other, range, record};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::{CatalogLookup, EvalContext, SessionView};
@@ -66,6 +67,20 @@ pub fn parse_integer<T: TryFrom<i64>>(text: &str, ty: &str) -> Result<T> {
         .ok()
         .and_then(|n| T::try_from(n).ok())
         .ok_or_else(|| SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("value \"{text}\" is out of range for type {ty}")))
+}
+
+/// Reads a number with `parse`, which knows plain decimal digits. At release 18 it can also be in the newer syntax.
+#[inline]
+fn parse_number<T>(text: &str, io: &Io<'_>, parse: impl Fn(&str) -> Result<T>) -> Result<T> {
+    parse(text).or_else(|error| {
+        let is_newer = error.code == SqlState::INVALID_TEXT_REPRESENTATION && io.session.release() >= Release::Pg18;
+        let decimal = if is_newer { super::number_syntax::to_decimal(trim(text))? } else { None };
+        let Some(decimal) = decimal else { return Err(error) };
+        parse(&decimal).map_err(|mut error| {
+            error.message = error.message.replacen(&format!("\"{decimal}\""), &format!("\"{text}\""), 1);
+            error
+        })
+    })
 }
 
 /// Reads a `bool`: any unambiguous prefix of true, false, yes, no, on, off, or 1, 0.
@@ -133,9 +148,9 @@ pub fn parse_text<'a>(ty: DataType, typmod: i32, text: &str, io: impl Into<Io<'a
 
 pub(super) fn parse_with(ty: DataType, typmod: i32, text: &str, io: &Io<'_>) -> Result<Datum> {
     let value = match ty {
-        DataType::INT4 => Datum::Int4(parse_integer(text, "integer")?),
-        DataType::INT8 => Datum::Int8(parse_integer(text, "bigint")?),
-        DataType::INT2 => Datum::Int2(parse_integer(text, "smallint")?),
+        DataType::INT4 => Datum::Int4(parse_number(text, io, |text| parse_integer(text, "integer"))?),
+        DataType::INT8 => Datum::Int8(parse_number(text, io, |text| parse_integer(text, "bigint"))?),
+        DataType::INT2 => Datum::Int2(parse_number(text, io, |text| parse_integer(text, "smallint"))?),
         DataType::TEXT
         | DataType::VARCHAR
         | DataType::BPCHAR
@@ -148,7 +163,7 @@ pub(super) fn parse_with(ty: DataType, typmod: i32, text: &str, io: &Io<'_>) -> 
         DataType::BOOL => Datum::Bool(parse_bool(text)?),
         DataType::FLOAT8 => Datum::Float8(float::parse_f64(text)?),
         DataType::FLOAT4 => Datum::Float4(float::parse_f32(text)?),
-        DataType::NUMERIC => Datum::Numeric(Arc::new(Numeric::parse(text)?)),
+        DataType::NUMERIC => Datum::Numeric(Arc::new(parse_number(text, io, Numeric::parse)?)),
         DataType::CHAR_INTERNAL => Datum::Char(text.bytes().next().unwrap_or(0)),
         DataType::BYTEA => Datum::Bytea(bytes::parse_bytea(text)?.into()),
         DataType::DATE => Datum::Date(datetime::parse_date(text, io)?),

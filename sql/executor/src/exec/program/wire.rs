@@ -16,9 +16,12 @@ use crate::error::{Result, SqlError};
 use crate::exec::eval::{EvalCx, eval};
 use crate::exec::value;
 use crate::functions::records::PLAIN_ROW;
-use crate::functions::{FunctionDef, Volatility};
+use crate::functions::registry::is_newer_than_15;
+use crate::functions::{FunctionDef, Volatility, extension_of};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::weight::is_heavy;
+use crate::types::case::has_ascii_letters;
+use crate::types::release::Release;
 use crate::types::{DataType, Datum};
 
 /// A function by identity.
@@ -63,6 +66,9 @@ static RELEASED_FUNCTIONS: LazyLock<FxHashSet<u32>> =
 
 /// Whether every leaseholder has the function.
 fn known_everywhere(function: &FunctionDef, active: &ActiveVersion) -> bool {
+    if is_newer_than_15(function.oid) {
+        return active.allows(Version::GATEWAY_LEASES);
+    }
     // What has no OID cannot be named to a leaseholder.
     function.oid != 0 && (RELEASED_FUNCTIONS.contains(&function.oid) || active.allows(Version::NEGOTIATED))
 }
@@ -77,6 +83,12 @@ pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
     if matches!(function.name, "hstore" | "populate_record") && function.args.first().is_some_and(|ty| ty.is_pseudo()) {
         return false;
     }
+    // A leaseholder does not know the database's `LC_CTYPE`.
+    if follows_ctype(function) && has_ascii_letters() {
+        return false;
+    }
+    // Without the session a leaseholder refuses what release 15 refuses, such as the difference of infinite timestamps.
+    needs.session |= (function.returns == DataType::INTERVAL || function.args == [DataType::TEXT, DataType::INTERVAL]) && Release::is_18();
     match function.volatility {
         Volatility::Immutable => true,
         Volatility::Volatile => false,
@@ -106,6 +118,14 @@ pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
                 && !is_catalog_type(function.returns)
         }
     }
+}
+
+/// Whether the database's `LC_CTYPE` decides what a function takes for letters: text search, trigrams and `like_regex`.
+fn follows_ctype(function: &FunctionDef) -> bool {
+    use DataType as T;
+    let reads_texts = function.args.iter().any(|ty| matches!(*ty, T::TEXT | T::JSON | T::JSONB));
+    let searches = function.args.iter().chain([&function.returns]).any(|ty| matches!(*ty, T::TSVECTOR | T::TSQUERY | T::JSONPATH));
+    reads_texts && (searches || function.name.starts_with("ts_") || extension_of(function.oid) == Some("pg_trgm"))
 }
 
 /// Types whose text form is looked up in the catalog.
@@ -181,6 +201,9 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
         }
         Expr::Cast { input, from, to, typmod, explicit } => {
             if is_catalog_type(*from) || is_catalog_type(*to) {
+                return Ok(None);
+            }
+            if to.element().unwrap_or(*to) == DataType::CITEXT && has_ascii_letters() {
                 return Ok(None);
             }
             let session = std::mem::replace(&mut needs.session, true);

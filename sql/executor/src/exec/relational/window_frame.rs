@@ -240,8 +240,12 @@ fn range_bound(
     if matches!(value, Datum::Null) {
         return Ok(if start { peer_start } else { peer_end });
     }
+    let is_added = preceding == key.descending;
+    if is_opposite_infinity(&widened(value), offset, is_added) {
+        return Ok(if start { non_null_start(computed, partition) } else { non_null_end(computed, partition) });
+    }
     // Preceding means smaller in an ascending order, greater in a descending one.
-    let limit = moved(&widened(value), offset, offset_ty, preceding == key.descending, cx);
+    let limit = moved(&widened(value), offset, offset_ty, is_added, cx);
     let limit = match limit {
         Ok(limit) => limit,
         // Past what the type holds: no row lies beyond.
@@ -293,6 +297,16 @@ fn moved(value: &Datum, offset: &Datum, offset_ty: DataType, is_added: bool, cx:
             invoke(function, &[value.clone(), offset.clone()], &mut cx.eval())
         }
     }
+}
+
+/// Whether an infinite interval leads away from an infinite key. Every row is then within that distance.
+fn is_opposite_infinity(value: &Datum, offset: &Datum, is_added: bool) -> bool {
+    matches!(offset, Datum::Interval(offset) if !offset.is_finite())
+        && match value {
+            Datum::Timestamp(t) | Datum::TimestampTz(t) => *t == if is_added { i64::MIN } else { i64::MAX },
+            Datum::Interval(i) => *i == Interval::infinite(!is_added),
+            _ => false,
+        }
 }
 
 fn is_nan(value: &Datum) -> bool {

@@ -170,7 +170,7 @@ impl IndexLayout {
         }
         let mut keys = Vec::new();
         for key in &self.terms {
-            for term in key.class.terms(&row[key.ordinal])? {
+            for term in key.terms(&row[key.ordinal])? {
                 let mut entry = Vec::with_capacity(before.len() + term.len() + behind.len() + 4);
                 entry.extend_from_slice(&before);
                 key.put(&term, &mut entry);

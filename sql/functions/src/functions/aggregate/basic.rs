@@ -77,6 +77,43 @@ impl Accumulator for Extreme {
     }
 }
 
+/// `min` and `max` of rows. Unlike the values of other types, two rows can be incomparable.
+struct ExtremeRow {
+    best: Datum,
+    want: std::cmp::Ordering,
+}
+
+impl Accumulator for ExtremeRow {
+    fn update(&mut self, args: &[Datum]) -> Result<()> {
+        let value = &args[0];
+        if !value.is_null() && (self.best.is_null() || ordered_rows(value, &self.best)? != self.want.reverse()) {
+            self.best = value.clone();
+        }
+        Ok(())
+    }
+    fn partial(&self) -> Result<Vec<Datum>> {
+        Ok(vec![self.best.clone()])
+    }
+    fn merge(&mut self, partial: &[Datum]) -> Result<()> {
+        self.update(partial)
+    }
+    fn finish(&self) -> Result<Datum> {
+        Ok(self.best.clone())
+    }
+    fn size(&self) -> usize {
+        self.best.size()
+    }
+}
+
+/// Compares two rows. The fields up to the first that differs must have an order.
+fn ordered_rows(a: &Datum, b: &Datum) -> Result<std::cmp::Ordering> {
+    if let (Datum::Record(a), Datum::Record(b)) = (a, b) {
+        let equal = a.iter().zip(b.iter()).take_while(|(x, y)| x == y).count();
+        (0..a.len().min(equal + 1)).try_for_each(|at| crate::functions::order::require_order(a.type_at(at)))?;
+    }
+    crate::functions::records::record_order(a, b)
+}
+
 /// One value combined with each next by a function: `bool_and`, `bit_or`, ….
 struct Fold {
     value: Datum,
@@ -197,6 +234,8 @@ pub(super) const EXTREMES: &[Entry] = extremes!(
 
 pub(super) const ENTRIES: &[Entry] = &[
     agg("any_value(anyelement)", any_value, &[]),
+    agg("max(record)", |_| Box::new(ExtremeRow { best: Datum::Null, want: std::cmp::Ordering::Greater }), &[]),
+    agg("min(record)", |_| Box::new(ExtremeRow { best: Datum::Null, want: std::cmp::Ordering::Less }), &[]),
     agg("count()", count, &[DataType::INT8]),
     agg("count(any)", count, &[DataType::INT8]),
     agg("bool_and(bool)", bool_and, &[DataType::BOOL]),

@@ -10,7 +10,8 @@ use super::agg;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::Accumulator;
 use crate::functions::args::{Entry, array, bytes, err, f8, one_dimension, text};
-use crate::types::{Array, DataType, Datum, Interval, limits};
+use crate::types::datetime::{interval_add, interval_mul, interval_sub};
+use crate::types::{Array, DataType, Datum, limits};
 
 fn not_mergeable<T>() -> Result<T> {
     Err(SqlError::internal("this aggregate has no partial form"))
@@ -256,11 +257,7 @@ impl Ordered {
 
 fn interpolate(lo: &Datum, hi: &Datum, part: f64) -> Result<Datum> {
     match (lo, hi) {
-        (Datum::Interval(a), Datum::Interval(b)) => {
-            let micros = |i: &Interval| (i.months as f64 * 30.0 + i.days as f64) * 86_400e6 + i.micros as f64;
-            let difference = micros(b) - micros(a);
-            Ok(Datum::Interval(Interval { months: a.months, days: a.days, micros: a.micros + (difference * part).round() as i64 }))
-        }
+        (Datum::Interval(a), Datum::Interval(b)) => interval_add(&interval_mul(&interval_sub(b, a)?, part)?, a).map(Datum::Interval),
         _ => {
             let (a, b) = (f8(lo)?, f8(hi)?);
             Ok(Datum::Float8(a + part * (b - a)))

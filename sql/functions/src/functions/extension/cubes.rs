@@ -3,7 +3,6 @@
 use crate::error::{Result, SqlState};
 use crate::functions::args::{Entry, array, err, f8, i4, mismatch, s};
 use crate::functions::compare::{six, three_way};
-use crate::functions::order::order;
 use crate::types::other::cube::{Cube, DIMENSIONS_MAX, check_dimensions, larger, smaller};
 use crate::types::{Datum, Other};
 
@@ -156,11 +155,11 @@ pub(super) fn enlarged(cube: &Cube, radius: f64, dimensions: i32) -> Cube {
 }
 
 pub(in crate::functions) const COMPARISON: &[Entry] = six! {
-    "cube_eq" "cube_ne" "cube_lt" "cube_le" "cube_gt" "cube_ge": |x| order(&x[0], &x[1])?;
+    "cube_eq" "cube_ne" "cube_lt" "cube_le" "cube_gt" "cube_ge": |x| cube(&x[0])?.operator_order(cube(&x[1])?);
 };
 
 pub(in crate::functions) const ENTRIES: &[Entry] = &[
-    s("cube_cmp", |_, x| Ok(three_way(order(&x[0], &x[1])?))),
+    s("cube_cmp", |_, x| Ok(three_way(cube(&x[0])?.operator_order(cube(&x[1])?)))),
     s("cube_f8", |_, x| Ok(datum(Cube::point(vec![f8(&x[0])?])))),
     s("cube_f8_f8", |_, x| Ok(datum(Cube::from_intervals([(f8(&x[0])?, f8(&x[1])?)])))),
     s("cube_a_f8", |_, x| from_array(&x[0]).map(datum)),

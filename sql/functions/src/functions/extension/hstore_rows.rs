@@ -7,7 +7,7 @@ use crate::functions::args::Entry;
 use crate::functions::strings::t;
 use crate::types::other::hstore::Hstore;
 use crate::types::own::{Attribute, attributes, check};
-use crate::types::{DataType, Datum, Io, NO_TYPMOD, Record, parse_text, record_fields, to_text};
+use crate::types::{DataType, Datum, Io, Record, parse_text, record_fields, to_text};
 
 pub(in crate::functions) const ENTRIES: &[Entry] = &[
     t("hstore_from_record", |ctx, types, x| Ok(from_record(ctx, types[0], &x[0]))),
@@ -51,7 +51,7 @@ fn populate(ctx: &EvalContext<'_>, ty: DataType, row: &Datum, changes: &Datum) -
             if ty.is_domain() { check(ty, &new).map(|()| new) } else { Ok(new) }
         }
         (None, Some(old)) => {
-            let attribute = |at: usize| Attribute { name: old.name_at(at), ty: old.type_at(at), typmod: NO_TYPMOD };
+            let attribute = |at: usize| Attribute { name: old.name_at(at), ty: old.type_at(at), typmod: old.modifier_at(at) };
             let values = (0..old.len()).map(|at| field(at, &attribute(at))).collect::<Result<Vec<_>>>()?;
             Ok(Datum::Record(Record::anonymous(values, (0..old.len()).map(|at| old.type_at(at)), old.names().cloned())))
         }

@@ -6,16 +6,16 @@ use crate::cancel::Steps;
 use crate::error::Result;
 use crate::functions::args::{Entry, s, text, text_array};
 use crate::functions::{EvalContext, SessionView};
-use crate::types::Datum;
+use crate::types::{Datum, case};
 
 type Trigram = [char; 3];
 
 /// The trigrams of each word, in order.
 fn by_word(text: &str) -> Result<Vec<Vec<Trigram>>> {
     let mut steps = Steps::default();
-    let small = crate::types::case::lower_text(text);
+    let (small, is_ascii) = (case::lower_text(text), text.is_ascii() || case::has_ascii_letters());
     let mut out = Vec::new();
-    for word in small.split(|c: char| !c.is_alphanumeric()).filter(|w| !w.is_empty()) {
+    for word in small.split(|c: char| !c.is_alphanumeric() || is_ascii && !c.is_ascii()).filter(|w| !w.is_empty()) {
         let padded: Vec<char> = [' ', ' '].into_iter().chain(word.chars()).chain([' ']).collect();
         let mut trigrams = Vec::with_capacity(padded.len());
         for three in padded.windows(3) {

@@ -301,7 +301,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     }),
     s("interval_to_char", |_, x| {
         let (i, template) = (interval(&x[0])?, text(&x[1])?);
-        if template.is_empty() {
+        if template.is_empty() || !i.is_finite() {
             return Ok(Datum::Null);
         }
         let seconds = i.micros / dt::MICROS_PER_SECOND;

@@ -10,7 +10,10 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::functions::EvalContext;
 use crate::functions::args::{Entry, s, text};
 use crate::types::datetime as dt;
+use crate::types::release::Release;
 use crate::types::{DataType, Datum};
+
+const ABBREVIATION_LENGTH_MAX: usize = 10;
 
 /// What the fields said; 0 where nothing was said, as PostgreSQL has it.
 #[derive(Default)]
@@ -43,6 +46,8 @@ struct Read {
     zone_sign: i32,
     zone_hour: i32,
     zone_minute: i32,
+    /// The abbreviation that `TZ` has read.
+    named_zone: Option<dt::Zone>,
 }
 
 /// What kind of value a template describes.
@@ -108,6 +113,8 @@ struct Reader<'a> {
     fixed: bool,
     /// Separators and characters must be those of the template.
     strict: bool,
+    /// The session's zone, if `TZ` and `OF` can be read.
+    session_zone: Option<&'a str>,
 }
 
 /// A field of the template as messages need it.
@@ -230,6 +237,30 @@ impl<'a> Reader<'a> {
         put(&mut to.zone_hour, hour, word)
     }
 
+    /// `TZ` takes the longest abbreviation that the input begins with. Without one it takes an offset, as `OF` does.
+    fn zone(&mut self, to: &mut Read, word: &Word<'_>) -> Result<()> {
+        let Some(session_zone) = self.session_zone else {
+            let message = format!("formatting field \"{}\" is only supported in to_char", word.written);
+            return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        };
+        let rest = self.rest();
+        let letters = rest.bytes().take(ABBREVIATION_LENGTH_MAX).take_while(u8::is_ascii_alphabetic).count();
+        if word.word == "TZ" && letters > 0 {
+            let known = |length: usize| Some((length, dt::abbreviation_in(session_zone, &rest[..length].to_ascii_lowercase())?));
+            let (length, zone) = (1..=letters).rev().find_map(known).ok_or_else(|| {
+                bad_format(format!("invalid value \"{rest}\" for \"{}\"", word.written)).detail("Time zone abbreviation is not recognized.")
+            })?;
+            (self.at, to.named_zone, to.zone_sign) = (self.at + length, Some(zone), 0);
+            return Ok(());
+        }
+        self.zone_hour(to, word)?;
+        if self.rest().starts_with(':') {
+            self.at += 1;
+            put(&mut to.zone_minute, self.number(word, 2)?.0, word)?;
+        }
+        Ok(())
+    }
+
     fn field(&mut self, to: &mut Read, word: &Word<'_>) -> Result<()> {
         if let Some(iso) = convention(word.word) {
             if to.iso.is_some_and(|before| before != iso) {
@@ -247,10 +278,7 @@ impl<'a> Reader<'a> {
         match word.word {
             "FX" => self.fixed = true,
             "TZH" => self.zone_hour(to, word)?,
-            "TZ" | "OF" => {
-                let message = format!("formatting field \"{}\" is only supported in to_char", word.written);
-                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
-            }
+            "TZ" | "OF" => self.zone(to, word)?,
             "AM" | "PM" => {
                 put(&mut to.pm, self.name(word, &["am", "pm"])?, word)?;
                 to.twelve = true;
@@ -366,14 +394,14 @@ fn kind(all: &[Piece]) -> Kind {
     kind
 }
 
-fn read(input: &str, template: &str, strict: bool) -> Result<(Read, Kind)> {
+fn read(input: &str, template: &str, strict: bool, session_zone: Option<&str>) -> Result<(Read, Kind)> {
     let all = pieces(template);
     if strict
         && let Some(Piece::Text { c, .. }) = all.iter().find(|p| matches!(p, Piece::Text { c, quoted: false } if !"-./,':; ".contains(*c)))
     {
         return Err(bad_format(format!("invalid datetime format separator: \"{c}\"")));
     }
-    let mut r = Reader { input, at: 0, skipped: 0, fixed: strict, strict };
+    let mut r = Reader { input, at: 0, skipped: 0, fixed: strict, strict, session_zone };
     let mut to = Read::default();
     let mut done = all.len();
     for (i, piece) in all.iter().enumerate() {
@@ -513,7 +541,7 @@ fn clock(to: &Read, input: &str) -> Result<i64> {
 /// Seconds west that the text named.
 fn zone(to: &Read, input: &str) -> Result<Option<i32>> {
     if to.zone_sign == 0 {
-        return Ok(None);
+        return to.named_zone.as_ref().map(|zone| Ok(-zone.offset_for_local(local(to, input)?))).transpose();
     }
     if !(0..=15).contains(&to.zone_hour) || !(0..60).contains(&to.zone_minute) {
         return Err(SqlError::new(SqlState::of("22009"), format!("time zone displacement out of range: \"{input}\"")));
@@ -528,8 +556,14 @@ fn local(to: &Read, input: &str) -> Result<i64> {
     dt::check_timestamp(local)
 }
 
+/// Release 15 refuses `TZ` and `OF`.
+fn read_loosely(ctx: &EvalContext<'_>, input: &str, template: &str) -> Result<Read> {
+    let session_zone = (ctx.session.release() >= Release::Pg18).then_some(ctx.session.timezone.as_str());
+    read(input, template, false, session_zone).map(|(to, _)| to)
+}
+
 fn to_timestamp(ctx: &EvalContext<'_>, input: &str, template: &str) -> Result<Datum> {
-    let (to, _) = read(input, template, false)?;
+    let to = read_loosely(ctx, input, template)?;
     let local = local(&to, input)?;
     let local = if to.places > 0 { dt::round_micros(local, to.places) } else { local };
     if let Some(west) = zone(&to, input)? {
@@ -538,11 +572,10 @@ fn to_timestamp(ctx: &EvalContext<'_>, input: &str, template: &str) -> Result<Da
     dt::timestamp_to_timestamptz(local, &ctx.session.timezone).map(Datum::TimestampTz)
 }
 
-fn to_date(input: &str, template: &str) -> Result<i32> {
-    let (to, _) = read(input, template, false)?;
-    clock(&to, input)?;
+fn to_date(to: &Read, input: &str) -> Result<i32> {
+    clock(to, input)?;
     let range = || SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{input}\""));
-    let days = i32::try_from(day(&to, input)?).map_err(|_| range())?;
+    let days = i32::try_from(day(to, input)?).map_err(|_| range())?;
     dt::check_date(days).map_err(|_| range())
 }
 
@@ -552,7 +585,7 @@ fn to_date(input: &str, template: &str) -> Result<i32> {
 /// # Errors
 /// `22007` and `22008`.
 pub fn read_strictly(input: &str, template: &str) -> Result<(Datum, DataType, i32)> {
-    let (to, kind) = read(input, template, true)?;
+    let (to, kind) = read(input, template, true, Release::is_18().then_some("UTC"))?;
     let west = zone(&to, input)?;
     let missing = |ty: &str| bad_format(format!("missing time zone in input string for type {ty}"));
     let rounded = |micros: i64| if to.places > 0 { dt::round_micros(micros, to.places) } else { micros };
@@ -564,7 +597,7 @@ pub fn read_strictly(input: &str, template: &str) -> Result<(Datum, DataType, i3
         }
         (true, true, false) => (Datum::Timestamp(rounded(local(&to, input)?)), DataType::TIMESTAMP, 0),
         (true, false, true) => return Err(bad_format("datetime format is zoned but not timed")),
-        (true, false, false) => (Datum::Date(to_date(input, template)?), DataType::DATE, 0),
+        (true, false, false) => (Datum::Date(to_date(&to, input)?), DataType::DATE, 0),
         (false, true, true) => {
             let west = west.ok_or_else(|| missing("timetz"))?;
             (Datum::TimeTz(rounded(clock(&to, input)?), west), DataType::TIMETZ, west)
@@ -575,6 +608,6 @@ pub fn read_strictly(input: &str, template: &str) -> Result<(Datum, DataType, i3
 }
 
 pub(super) const ENTRIES: &[Entry] = &[
-    s("to_date", |_, x| to_date(text(&x[0])?, text(&x[1])?).map(Datum::Date)),
+    s("to_date", |c, x| to_date(&read_loosely(c, text(&x[0])?, text(&x[1])?)?, text(&x[0])?).map(Datum::Date)),
     s("to_timestamp", |c, x| to_timestamp(c, text(&x[0])?, text(&x[1])?)),
 ];

@@ -4,6 +4,7 @@
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::args::{Entry, err, f8, i8, numeric, s, text, txt};
 use crate::functions::numeric::num;
+use crate::types::release::Release;
 use crate::types::{Datum, Numeric};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -210,27 +211,29 @@ pub(super) fn ordinal(digits: &str, lower: bool) -> &'static str {
     if lower { ["st", "nd", "rd", "th"][i] } else { ["ST", "ND", "RD", "TH"][i] }
 }
 
+const ROMAN_LENGTH_MAX: usize = 15;
+const ROMAN_PARTS: &[(i64, &str)] = &[
+    (1000, "M"),
+    (900, "CM"),
+    (500, "D"),
+    (400, "CD"),
+    (100, "C"),
+    (90, "XC"),
+    (50, "L"),
+    (40, "XL"),
+    (10, "X"),
+    (9, "IX"),
+    (5, "V"),
+    (4, "IV"),
+    (1, "I"),
+];
+
 fn roman(n: i64) -> String {
     if !(1..=3999).contains(&n) {
-        return "#".repeat(15);
+        return "#".repeat(ROMAN_LENGTH_MAX);
     }
-    const PARTS: &[(i64, &str)] = &[
-        (1000, "M"),
-        (900, "CM"),
-        (500, "D"),
-        (400, "CD"),
-        (100, "C"),
-        (90, "XC"),
-        (50, "L"),
-        (40, "XL"),
-        (10, "X"),
-        (9, "IX"),
-        (5, "V"),
-        (4, "IV"),
-        (1, "I"),
-    ];
     let (mut n, mut out) = (n, String::new());
-    for (v, r) in PARTS {
+    for (v, r) in ROMAN_PARTS {
         while n >= *v {
             out.push_str(r);
             n -= v;
@@ -617,9 +620,44 @@ impl Reader<'_> {
     }
 }
 
+/// `to_number` with `RN`: a numeral is valid if `to_char` would write it so. What follows it is ignored.
+fn read_roman(input: &str, t: &Template) -> Result<Datum> {
+    if t.nodes.iter().filter(|node| matches!(node, Node::Roman(_))).count() > 1 {
+        return syntax("cannot use \"RN\" twice");
+    }
+    if t.zero || t.decimal || t.lsign || t.plus || t.minus || t.bracket || t.multi.is_some() {
+        return Err(SqlError::new(SqlState::SYNTAX_ERROR, "\"RN\" is incompatible with other formats")
+            .detail("\"RN\" may only be used together with \"FM\"."));
+    }
+    let mut r = Reader { t, input: input.as_bytes(), at: 0, sign: None, digits: String::new(), read: (0, 0), point: false };
+    t.nodes.iter().take_while(|node| !matches!(node, Node::Roman(_))).for_each(|node| r.node(*node));
+    if r.read != (0, 0) {
+        return Err(SqlError::unsupported("digits before \"RN\" in to_number"));
+    }
+    let Some(rest) = r.input.get(r.at..).filter(|rest| !rest.is_empty()) else {
+        return err(SqlState::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type numeric: \" \"");
+    };
+    let letters = rest.trim_ascii_start().iter().map(|byte| char::from(byte.to_ascii_uppercase()));
+    let numeral: String = letters.take(ROMAN_LENGTH_MAX).take_while(|letter| "IVXLCDM".contains(*letter)).collect();
+    let (mut value, mut rest) = (0, numeral.as_str());
+    for (part, letters) in ROMAN_PARTS {
+        while let Some(after) = rest.strip_prefix(letters) {
+            (value, rest) = (value + part, after);
+        }
+    }
+    if roman(value) == numeral {
+        Ok(num(Numeric::from(value)))
+    } else {
+        err(SqlState::INVALID_TEXT_REPRESENTATION, "invalid Roman numeral")
+    }
+}
+
 /// `to_number`: the digits, sign and point that the template's places meet.
-fn read(input: &str, template: &str) -> Result<Datum> {
+fn read(input: &str, template: &str, release: Release) -> Result<Datum> {
     let t = parse(template)?;
+    if t.roman && release >= Release::Pg18 {
+        return read_roman(input, &t);
+    }
     if t.exponent || t.roman {
         return err(SqlState::FEATURE_NOT_SUPPORTED, format!("\"{}\" not supported for input", if t.roman { "RN" } else { "EEEE" }));
     }
@@ -655,5 +693,5 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("int8_to_char", |_, x| format(&Numeric::from(i8(&x[0])?), text(&x[1])?).map(txt)),
     s("float4_to_char", |_, x| format_float(super::super::args::f4(&x[0])?.into(), 6, text(&x[1])?).map(txt)),
     s("float8_to_char", |_, x| format_float(f8(&x[0])?, 15, text(&x[1])?).map(txt)),
-    s("numeric_to_number", |_, x| read(text(&x[0])?, text(&x[1])?)),
+    s("numeric_to_number", |c, x| read(text(&x[0])?, text(&x[1])?, c.session.release())),
 ];

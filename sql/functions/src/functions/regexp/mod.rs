@@ -5,7 +5,7 @@ use regex_syntax::hir::Hir;
 use super::FunctionBody;
 use super::args::{Entry, err, i4, invalid, one_dimension, opt, s, text, txt};
 use crate::error::{Result, SqlError, SqlState};
-use crate::regexp::{Found, Options, compile, options, parse};
+use crate::regexp::{Found, Options, PatternLocale, compile, options, parse};
 use crate::types::other::jsonpath::RegexFlags;
 use crate::types::{DataType, Datum};
 
@@ -28,6 +28,9 @@ pub(super) fn tree(pattern: &str, insensitive: bool) -> Result<Option<Hir>> {
 /// # Errors
 /// `2201B`
 pub fn like_regex(subject: &str, pattern: &str, flags: RegexFlags) -> Result<bool> {
+    if !(subject.is_ascii() && pattern.is_ascii()) && crate::types::case::has_ascii_letters() {
+        return compile(&PatternLocale::mark(PatternLocale::ASCII_NAME, pattern), flags.options())?.is_match(subject);
+    }
     compile(pattern, flags.options())?.is_match(subject)
 }
 

@@ -2,6 +2,8 @@
 //!
 //! A compound comes first as a whole and then in parts, so that both are found: `state-of-the-art`, `example.com/index.html`.
 
+use crate::types::case::has_ascii_letters;
+
 /// What a token is; the numbers are those of `ts_token_type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -76,8 +78,13 @@ fn count(text: &str, keep: impl Fn(char) -> bool) -> usize {
     text.char_indices().find(|(_, c)| !keep(*c)).map_or(text.len(), |(i, _)| i)
 }
 
+/// Under `LC_CTYPE 'C'`, PostgreSQL's parser takes every character outside ASCII for a letter.
 fn is_letter(c: char) -> bool {
-    c.is_alphabetic() || !c.is_ascii() && !c.is_alphanumeric() && unicode_normalization::char::is_combining_mark(c)
+    c.is_alphabetic() || !c.is_ascii() && (!c.is_alphanumeric() && unicode_normalization::char::is_combining_mark(c) || has_ascii_letters())
+}
+
+fn is_digit(c: char) -> bool {
+    c.is_numeric() && (c.is_ascii() || !has_ascii_letters())
 }
 
 fn is_word(c: char) -> bool {
@@ -181,7 +188,7 @@ fn entity(text: &str) -> Option<usize> {
 }
 
 fn word_kind(word: &str, ascii: Kind, letters: Kind, mixed: Kind) -> Kind {
-    if word.contains(char::is_numeric) {
+    if word.contains(is_digit) {
         mixed
     } else if word.is_ascii() {
         ascii

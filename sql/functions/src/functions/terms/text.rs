@@ -61,6 +61,8 @@ pub(super) fn asked(question: Question, value: &Datum, session: &SessionView) ->
             (_, pattern) => all(of_like(&pattern.replace('İ', "i"))?.into_iter().map(with_dotted_i).collect()),
         },
         Question::Regex { insensitive } => pattern::asked(text, insensitive)?,
+        // Under `LC_CTYPE 'C'` other letters end a word for `similarity`, but not for the terms.
+        Question::Similar(_) if crate::types::case::has_ascii_letters() => None,
         Question::Similar(likeness) => similar(text, least(likeness, session))?,
         Question::Equals => {
             let mut terms = TermSet::new();

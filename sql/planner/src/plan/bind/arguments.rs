@@ -13,6 +13,8 @@ use crate::types::DataType;
 /// Parameters of functions that can be called by name, with the defaults of those that have one (PostgreSQL's `proargnames`). A function that is
 /// called by different numbers of arguments has several lines.
 const PARAMETERS: &[(&str, &str)] = &[
+    ("array_sort", "array descending"),
+    ("array_sort", "array descending nulls_first"),
     ("bt_index_check", "index"),
     ("bt_index_check", "index heapallindexed"),
     ("bt_index_parent_check", "index"),
@@ -54,6 +56,38 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("meridian_check", "relation progress=false"),
     ("parse_ident", "str strict=true"),
     ("pg_terminate_backend", "pid timeout=0"),
+    ("random", "min max"),
+    ("random_normal", "mean=0 stddev=1"),
+    ("regexp_count", "string pattern"),
+    ("regexp_count", "string pattern start"),
+    ("regexp_count", "string pattern start flags"),
+    ("regexp_instr", "string pattern"),
+    ("regexp_instr", "string pattern start"),
+    ("regexp_instr", "string pattern start N"),
+    ("regexp_instr", "string pattern start N endoption"),
+    ("regexp_instr", "string pattern start N endoption flags"),
+    ("regexp_instr", "string pattern start N endoption flags subexpr"),
+    ("regexp_like", "string pattern"),
+    ("regexp_like", "string pattern flags"),
+    ("regexp_match", "string pattern"),
+    ("regexp_match", "string pattern flags"),
+    ("regexp_matches", "string pattern"),
+    ("regexp_matches", "string pattern flags"),
+    ("regexp_replace", "string pattern replacement flags"),
+    ("regexp_replace", "string pattern replacement"),
+    ("regexp_replace", "string pattern replacement start"),
+    ("regexp_replace", "string pattern replacement start N"),
+    ("regexp_replace", "string pattern replacement start N flags"),
+    ("regexp_split_to_array", "string pattern"),
+    ("regexp_split_to_array", "string pattern flags"),
+    ("regexp_split_to_table", "string pattern"),
+    ("regexp_split_to_table", "string pattern flags"),
+    ("regexp_substr", "string pattern"),
+    ("regexp_substr", "string pattern start"),
+    ("regexp_substr", "string pattern start N"),
+    ("regexp_substr", "string pattern start N flags"),
+    ("regexp_substr", "string pattern start N flags subexpr"),
+    ("uuidv7", "shift"),
 ];
 
 /// The arguments of a call, as written.
@@ -138,8 +172,10 @@ impl Binder<'_> {
                 places.pop();
             }
             let mut out = Vec::with_capacity(places.len());
-            for (place, (_, default)) in places.into_iter().zip(&parameters) {
+            for (place, (name, default)) in places.into_iter().zip(&parameters) {
                 out.push(match (place, default) {
+                    // By position an untyped literal would be taken for `flags`.
+                    (Some(value), _) if *name == "start" && value.ty() == DataType::UNKNOWN => self.coerce(value, DataType::INT4, span)?,
                     (Some(value), _) => value,
                     (None, Some(default)) => self.stored(default, None)?.0,
                     (None, None) => continue 'signatures,

@@ -80,7 +80,7 @@ impl Binder<'_> {
         match meaning {
             Meaning::Value(index, ty, _) => self.collated_parameter(variables, index, ty, span),
             Meaning::Unassigned => Ok(Self::null(DataType::RECORD)),
-            Meaning::Record(parts) => self.field_parameters(variables, parts, span).map(super::whole_row::named_row),
+            Meaning::Record(parts) => self.field_parameters(variables, parts, span).map(|fields| self.named_row(fields)),
         }
     }
 
@@ -94,7 +94,12 @@ impl Binder<'_> {
     }
 
     fn field_parameters(&mut self, variables: &Variables, parts: Parts, span: Span) -> Result<Vec<(String, Expr)>> {
-        parts.into_iter().map(|(name, index, ty)| Ok((name, self.collated_parameter(variables, index, ty, span)?))).collect()
+        let field = |(name, index, ty, typmod)| {
+            let value = self.collated_parameter(variables, index, ty, span)?;
+            // The value conforms already. The cast tells the record its modifier.
+            Ok((name, if typmod < 0 { value } else { Expr::Cast { input: Box::new(value), from: ty, to: ty, typmod, explicit: true } }))
+        };
+        parts.into_iter().map(field).collect()
     }
 
     /// `$1` in a block is the first argument of its function, under that name.

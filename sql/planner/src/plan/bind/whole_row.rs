@@ -13,13 +13,14 @@ use super::from::FromItem;
 use super::own::composite;
 use super::scope::{RelEntry, RelKind, idents};
 use crate::error::Result;
+use crate::functions::FunctionDef;
 use crate::functions::output_columns;
 use crate::functions::records::{NAMED_ROW, ROW_IS_NOT_NULL, ROW_IS_NULL};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::{ColId, Rel};
 use crate::plan::routine::Callee;
 use crate::types::own::attributes;
-use crate::types::{Array, DataType, Datum};
+use crate::types::{Array, DataType, Datum, Record};
 
 /// Names and types of the fields of an anonymous record.
 pub(super) type RecordFields = Arc<[(String, DataType)]>;
@@ -53,7 +54,7 @@ impl Binder<'_> {
                 let fields = attributes.iter().map(|a| a.as_ref().and_then(|_| columns.next()).unwrap_or(Self::null(DataType::TEXT)));
                 composite(fields.collect(), ty)
             }
-            None => named_row(entry.cols.iter().map(|col| col.name.clone()).zip(columns).collect()),
+            None => self.named_row(entry.cols.iter().map(|col| col.name.clone()).zip(columns).collect()),
         };
         let missing = match entry.presence {
             Presence::Always => None,
@@ -64,6 +65,24 @@ impl Binder<'_> {
             }
         };
         unless_missing(missing, row)
+    }
+
+    /// A `record` whose fields have these names, and the type modifiers of their values.
+    pub(super) fn named_row(&self, fields: Vec<(String, Expr)>) -> Expr {
+        let header = Record::header(fields.iter().map(|(name, value)| (name.as_str(), self.modifiers().of(value))));
+        let names = Expr::Const { value: Datum::Array(header), ty: DataType::TEXT_ARRAY };
+        let args = std::iter::once(names).chain(fields.into_iter().map(|field| field.1)).collect();
+        Expr::Call { function: FunctionRef(&NAMED_ROW), args, ty: DataType::RECORD }
+    }
+
+    /// An argument of a function. The functions that read texts into the fields of a `ROW(…)` get it with its type modifiers.
+    pub(super) fn with_field_modifiers(&self, function: &FunctionDef, argument: Expr) -> Expr {
+        match argument {
+            Expr::Row { fields } if function.name.contains("populate_record") => {
+                self.named_row(fields.into_iter().enumerate().map(|(at, field)| (format!("f{}", at + 1), field)).collect())
+            }
+            other => other,
+        }
     }
 
     /// The composite type that a function in FROM returns, if all columns are attributes of that.
@@ -177,13 +196,6 @@ pub(super) fn name_array<'n>(names: impl Iterator<Item = &'n str>) -> Arc<Array>
     let elements: Vec<Datum> = names.map(Datum::text).collect();
     let dims = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
     Arc::new(Array { element: DataType::TEXT, dims, elements })
-}
-
-/// A `record` whose fields have these names.
-pub(super) fn named_row(fields: Vec<(String, Expr)>) -> Expr {
-    let names = Expr::Const { value: Datum::Array(name_array(fields.iter().map(|field| &*field.0))), ty: DataType::TEXT_ARRAY };
-    let args = std::iter::once(names).chain(fields.into_iter().map(|field| field.1)).collect();
-    Expr::Call { function: FunctionRef(&NAMED_ROW), args, ty: DataType::RECORD }
 }
 
 /// `value`, but NULL where `missing` is true.

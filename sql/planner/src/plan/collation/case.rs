@@ -1,4 +1,4 @@
-//! Calls whose collation decides what letters and cases are: `lower`, `upper`, `initcap`, `ILIKE`, regular expressions, and the searches of `citext`.
+//! Calls whose collation decides what letters and cases are: `lower`, `upper`, `initcap`, `casefold`, `ILIKE`, regular expressions, and the searches of `citext`.
 
 use super::derive::Collated;
 use super::{Pass, is_text};
@@ -14,7 +14,7 @@ use crate::types::{DataType, Datum};
 const CITEXT_SEARCHES: [&str; 4] = ["replace", "split_part", "strpos", "translate"];
 
 fn changes_case(function: &str) -> bool {
-    matches!(function, "lower" | "upper" | "initcap")
+    matches!(function, "lower" | "upper" | "initcap" | "casefold")
 }
 
 fn is_ilike(function: &str) -> bool {

@@ -33,7 +33,7 @@ use super::logical::*;
 use super::node::{FrameBound, MergeAction, OnConflict, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::collation::COLLATED;
+use crate::functions::collation::{COLLATED, COLLATED_ARRAY_SORT};
 use crate::plan::routine::Callee;
 use crate::types::{DataType, Datum};
 
@@ -417,6 +417,7 @@ impl Pass<'_> {
         let order = self.compares_by(e)?;
         let of_columns = self.subquery_compares_by(e)?;
         self.classify_letters(e)?;
+        self.sort_array(e)?;
         self.name_collation(e);
         if let Expr::ExecutorCall { function, args, .. } = e {
             self.pass_to_routine(*function, args);
@@ -468,6 +469,23 @@ impl Pass<'_> {
         {
             let text = args.swap_remove(0);
             *e = text;
+        }
+        Ok(())
+    }
+
+    /// Has `array_sort` compare sort keys.
+    fn sort_array(&self, e: &mut Expr) -> Result<()> {
+        let Expr::Call { function, args, .. } = e else { return Ok(()) };
+        if function.0.name != "array_sort" {
+            return Ok(());
+        }
+        let collated = self.of_all(&*args).for_comparison()?;
+        if let Some(order) = &collated.order {
+            let locale = Expr::Const { value: Datum::text(&order.locale), ty: DataType::TEXT };
+            args.splice(0..0, [locale, Expr::Const { value: Datum::Bool(!order.deterministic), ty: DataType::BOOL }]);
+            *function = FunctionRef(&COLLATED_ARRAY_SORT);
+        } else if collated.has_order() {
+            return refuse("array_sort() of rows with texts that a language orders");
         }
         Ok(())
     }

@@ -47,7 +47,8 @@ pub(super) fn is_long(function: &FunctionDef, args: &[Datum]) -> bool {
     let [subject, rest @ ..] = args else { return false };
     let length = bytes(subject);
     if length > LONG_BYTES || rest.iter().any(|arg| bytes(arg) > LONG_BYTES) {
-        return true;
+        // A call that is done apart has no source of random numbers.
+        return function.volatility != crate::functions::Volatility::Volatile;
     }
     // Names are looked at where it may matter only.
     length > LONG_SUBJECT_BYTES / COUNTED && matches_regexp(function) && {

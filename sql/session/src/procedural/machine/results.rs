@@ -1,7 +1,5 @@
 //! The arguments and the result of a routine, and its calls of procedures.
 
-use std::sync::Arc;
-
 use super::{Machine, whole};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;
@@ -13,7 +11,7 @@ use crate::procedural::frame::{self, Typed};
 use crate::procedural::host::{Host, Rows};
 use crate::procedural::signature::{FIRST_SLOT, Operand, ResultStep, Returns, Signature};
 use crate::procedural::{sql_body, values};
-use crate::types::{Array, DataType, Datum, NO_TYPMOD, Record};
+use crate::types::{DataType, Datum, NO_TYPMOD, Record};
 
 /// What a routine has returned so far.
 pub struct Results {
@@ -55,9 +53,8 @@ fn wrong_type(message: &str) -> SqlError {
 
 /// A row as a record that carries its names and types.
 fn anonymous(columns: &[Field], row: Vec<Datum>) -> Datum {
-    let elements = columns.iter().map(|column| Datum::text(&column.name)).collect();
-    let names = Array { element: DataType::TEXT, dims: vec![(columns.len() as i32, 1)], elements };
-    Datum::Record(Record::anonymous(row, columns.iter().map(|column| column.ty), Some(Arc::new(names))))
+    let header = Record::header(columns.iter().map(|column| (column.name.as_str(), column.typmod)));
+    Datum::Record(Record::anonymous(row, columns.iter().map(|column| column.ty), Some(header)))
 }
 
 /// PL/pgSQL converts no field of a returned row: each must have the declared type.

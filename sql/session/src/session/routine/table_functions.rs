@@ -83,6 +83,12 @@ impl<'a> Hierarchy<'a> {
     }
 }
 
+/// The bytes by which PostgreSQL tells categories apart.
+fn category_key(category: &str) -> &[u8] {
+    const BYTES_MAX: usize = 62;
+    &category.as_bytes()[..category.len().min(BYTES_MAX)]
+}
+
 fn invalid_source() -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "invalid source data SQL statement")
         .detail("The query needs a column each for the row name, the category and the value.")
@@ -154,14 +160,14 @@ impl TableFunction<'_> {
     }
 
     /// The position of each category, and their number. Those that the result cannot have columns for are only counted.
-    async fn categories(&mut self, query: &str) -> Result<(FxHashMap<String, usize>, usize)> {
+    async fn categories(&mut self, query: &str) -> Result<(FxHashMap<Vec<u8>, usize>, usize)> {
         let mut rows = self.host.rows_of_text(query, &[]).await?;
         let (mut positions, mut count) = (FxHashMap::default(), 0);
         while let Some(row) = self.next_row(&mut rows).await? {
             let Ok([category]) = <[Option<String>; 1]>::try_from(row) else { return Err(invalid_categories()) };
             let is_null = || SqlError::new(SqlState::SYNTAX_ERROR, "provided \"categories\" SQL must not return NULL values");
             let category = category.ok_or_else(is_null)?;
-            if count <= self.columns.len() && positions.insert(category, count).is_some() {
+            if count <= self.columns.len() && positions.insert(category_key(&category).to_vec(), count).is_some() {
                 return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, "duplicate category name"));
             }
             count += 1;
@@ -195,7 +201,7 @@ impl TableFunction<'_> {
                 pivoted.extend_from_slice(&row[..leading]);
                 pivoted.resize(width, None);
             }
-            if let Some(position) = row[leading].as_ref().and_then(|category| positions.get(category)).copied() {
+            if let Some(position) = row[leading].as_ref().and_then(|category| positions.get(category_key(category))).copied() {
                 pivoted[leading + position] = row[leading + 1].take();
             }
             next = self.next_row(&mut rows).await?;

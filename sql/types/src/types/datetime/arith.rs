@@ -4,12 +4,27 @@ use super::calendar::*;
 use super::zone::{local_to_utc, utc_to_local, zone_or_error};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Interval;
-use crate::types::interval;
+use crate::types::{interval, own};
+
+/// `timestamp + interval` where one of them is infinite.
+fn infinite_sum(t: i64, i: &Interval) -> Result<i64> {
+    if i.is_finite() {
+        return Ok(t);
+    }
+    let sum = if i.is_positive() { i64::MAX } else { i64::MIN };
+    if is_finite(t) || t == sum { Ok(sum) } else { Err(timestamp_range()) }
+}
+
+/// `timestamp - timestamp` and `age` where one of them is infinite. PostgreSQL 15 refuses these, as [`timestamp_diff`] and [`age`] do.
+pub fn infinite_difference(a: i64, b: i64) -> Option<Result<Interval>> {
+    let applies = (!is_finite(a) || !is_finite(b)) && own::has_values_of_18();
+    applies.then(|| if a == b { Err(interval::out_of_range()) } else { Ok(Interval::infinite(a > b)) })
+}
 
 /// `timestamp + interval`: months first (clamped to the month's end), then days, then microseconds.
 pub fn timestamp_add(t: i64, i: &Interval) -> Result<i64> {
-    if !is_finite(t) {
-        return Ok(t);
+    if !is_finite(t) || !i.is_finite() {
+        return infinite_sum(t, i);
     }
     let moved = add_months_days(t, i.months, i.days)?;
     moved.checked_add(i.micros).ok_or_else(timestamp_range).and_then(finite_checked)
@@ -38,8 +53,8 @@ fn add_months_days(t: i64, months: i32, days: i32) -> Result<i64> {
 
 /// `timestamptz + interval`: months and days by the local calendar of `zone`, microseconds as they are.
 pub fn timestamptz_add(t: i64, i: &Interval, zone: &str) -> Result<i64> {
-    if !is_finite(t) {
-        return Ok(t);
+    if !is_finite(t) || !i.is_finite() {
+        return infinite_sum(t, i);
     }
     let mut t = t;
     if i.months != 0 || i.days != 0 {
@@ -123,26 +138,41 @@ pub fn time_add(t: i64, i: &Interval) -> i64 {
 
 /// `interval + interval`
 pub fn interval_add(a: &Interval, b: &Interval) -> Result<Interval> {
+    match (a.is_finite(), b.is_finite()) {
+        (true, true) => {}
+        (false, false) if a != b => return Err(interval::out_of_range()),
+        (false, _) => return Ok(*a),
+        (true, false) => return Ok(*b),
+    }
     let fields = (a.months.checked_add(b.months), a.days.checked_add(b.days), a.micros.checked_add(b.micros));
     match fields {
-        (Some(months), Some(days), Some(micros)) => Ok(Interval { months, days, micros }),
+        (Some(months), Some(days), Some(micros)) => Interval { months, days, micros }.finite(),
         _ => Err(interval::out_of_range()),
     }
 }
 
 /// `-interval`
 pub fn interval_neg(a: &Interval) -> Result<Interval> {
+    if !a.is_finite() {
+        return Ok(Interval::infinite(!a.is_positive()));
+    }
     match (a.months.checked_neg(), a.days.checked_neg(), a.micros.checked_neg()) {
-        (Some(months), Some(days), Some(micros)) => Ok(Interval { months, days, micros }),
+        (Some(months), Some(days), Some(micros)) => Interval { months, days, micros }.finite(),
         _ => Err(interval::out_of_range()),
     }
 }
 
 /// `interval - interval`
 pub fn interval_sub(a: &Interval, b: &Interval) -> Result<Interval> {
+    if !b.is_finite() {
+        return interval_add(a, &interval_neg(b)?);
+    }
+    if !a.is_finite() {
+        return Ok(*a);
+    }
     let fields = (a.months.checked_sub(b.months), a.days.checked_sub(b.days), a.micros.checked_sub(b.micros));
     match fields {
-        (Some(months), Some(days), Some(micros)) => Ok(Interval { months, days, micros }),
+        (Some(months), Some(days), Some(micros)) => Interval { months, days, micros }.finite(),
         _ => Err(interval::out_of_range()),
     }
 }
@@ -175,12 +205,18 @@ fn scale(a: &Interval, multiply: impl Fn(f64) -> f64) -> Result<Interval> {
     if micros.is_nan() || !(-9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0).contains(&micros) {
         return Err(interval::out_of_range());
     }
-    Ok(Interval { months, days, micros: micros as i64 })
+    Interval { months, days, micros: micros as i64 }.finite()
 }
 
 /// `interval * float8`
 pub fn interval_mul(a: &Interval, factor: f64) -> Result<Interval> {
-    scale(a, |x| x * factor)
+    if a.is_finite() && !(factor.is_infinite() && own::has_values_of_18()) {
+        return scale(a, |x| x * factor);
+    }
+    if factor.is_nan() || factor == 0.0 || a.span() == 0 {
+        return Err(interval::out_of_range());
+    }
+    Ok(Interval::infinite(a.is_positive() == (factor > 0.0)))
 }
 
 /// `interval / float8`
@@ -188,11 +224,17 @@ pub fn interval_div(a: &Interval, divisor: f64) -> Result<Interval> {
     if divisor == 0.0 {
         return Err(SqlError::new(SqlState::DIVISION_BY_ZERO, "division by zero"));
     }
-    scale(a, |x| x / divisor)
+    if a.is_finite() {
+        return scale(a, |x| x / divisor);
+    }
+    if divisor.is_finite() { interval_mul(a, divisor) } else { Err(interval::out_of_range()) }
 }
 
 /// `justify_hours`: 24 hours to a day, signs made to agree.
 pub fn justify_hours(a: &Interval) -> Result<Interval> {
+    if !a.is_finite() {
+        return Ok(*a);
+    }
     let whole = a.micros / MICROS_PER_DAY;
     let mut days = i64::from(a.days) + whole;
     let mut micros = a.micros - whole * MICROS_PER_DAY;
@@ -208,6 +250,9 @@ pub fn justify_hours(a: &Interval) -> Result<Interval> {
 
 /// `justify_days`: 30 days to a month, signs made to agree.
 pub fn justify_days(a: &Interval) -> Result<Interval> {
+    if !a.is_finite() {
+        return Ok(*a);
+    }
     let whole = a.days / 30;
     let mut months = i64::from(a.months) + i64::from(whole);
     let mut days = a.days - whole * 30;
@@ -223,6 +268,9 @@ pub fn justify_days(a: &Interval) -> Result<Interval> {
 
 /// `justify_interval`: both, and one sign for all fields.
 pub fn justify_interval(a: &Interval) -> Result<Interval> {
+    if !a.is_finite() {
+        return Ok(*a);
+    }
     // Hours are carried first where days and hours agree in sign, so that the days carried do not overflow early.
     let whole = a.micros / MICROS_PER_DAY;
     let mut micros = a.micros - whole * MICROS_PER_DAY;
@@ -252,10 +300,8 @@ pub fn interval_zone(i: &Interval) -> Result<i64> {
     if i.months != 0 || i.days != 0 {
         let mut text = String::new();
         interval::write_interval(&mut text, i, "postgres");
-        return Err(SqlError::new(
-            SqlState::INVALID_PARAMETER_VALUE,
-            format!("interval time zone \"{text}\" must not include months or days"),
-        ));
+        let rule = if i.is_finite() { "must not include months or days" } else { "must be finite" };
+        return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("interval time zone \"{text}\" {rule}")));
     }
     Ok(i.micros / MICROS_PER_SECOND)
 }
@@ -320,15 +366,12 @@ pub fn make_interval(years: i32, months: i32, weeks: i32, days: i32, hours: i32,
     let months = i64::from(years) * 12 + i64::from(months);
     let days = i64::from(weeks) * 7 + i64::from(days);
     let micros = (seconds * 1e6).round_ties_even();
-    if !micros.is_finite() || micros.abs() >= 9.2e18 {
+    if !micros.is_finite() || !(i64::MIN as f64..i64::MAX as f64).contains(&micros) {
         return Err(range());
     }
     let micros = i128::from(hours) * i128::from(MICROS_PER_HOUR) + i128::from(minutes) * i128::from(MICROS_PER_MINUTE) + micros as i128;
-    Ok(Interval {
-        months: months.try_into().map_err(|_| range())?,
-        days: days.try_into().map_err(|_| range())?,
-        micros: micros.try_into().map_err(|_| range())?,
-    })
+    let (months, days) = (months.try_into().map_err(|_| range())?, days.try_into().map_err(|_| range())?);
+    Interval { months, days, micros: micros.try_into().map_err(|_| range())? }.finite()
 }
 
 /// `to_timestamp(float8)`: seconds since 1970.
@@ -355,6 +398,9 @@ pub fn date_bin(stride: &Interval, source: i64, origin: i64) -> Result<i64> {
     if !is_finite(origin) {
         return Err(SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, "origin out of range"));
     }
+    if !stride.is_finite() {
+        return Err(SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, "timestamps cannot be binned into infinite intervals"));
+    }
     if stride.months != 0 {
         return Err(SqlError::new(
             SqlState::FEATURE_NOT_SUPPORTED,
@@ -362,9 +408,12 @@ pub fn date_bin(stride: &Interval, source: i64, origin: i64) -> Result<i64> {
         ));
     }
     let step = i128::from(stride.days) * i128::from(MICROS_PER_DAY) + i128::from(stride.micros);
+    if i64::try_from(step).is_err() {
+        return Err(interval::out_of_range());
+    }
     if step <= 0 {
         return Err(SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, "stride must be greater than zero"));
     }
-    let offset = (i128::from(source) - i128::from(origin)).div_euclid(step) * step;
+    let offset = i128::from(source.checked_sub(origin).ok_or_else(interval::out_of_range)?).div_euclid(step) * step;
     i64::try_from(i128::from(origin) + offset).map_err(|_| timestamp_range()).and_then(check_timestamp)
 }

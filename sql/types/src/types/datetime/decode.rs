@@ -6,8 +6,9 @@
 use super::calendar::*;
 use super::format::{DateOrder, DateStyle};
 use super::tokens::{Special, Token, special, tokenize};
-use super::zone::{Zone, abbreviation, find_zone, local_to_utc, utc_to_local, zone_or_error};
+use super::zone::{Zone, abbreviation, abbreviation_in, find_zone, local_to_utc, utc_to_local, zone_or_error};
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::release::Release;
 use crate::types::text_io::Io;
 
 /// Why a text is refused; becomes an error once the type's name is known.
@@ -343,6 +344,11 @@ fn session_zone(io: &Io<'_>) -> Decode<Zone> {
     Ok(zone_or_error(&io.session.timezone)?)
 }
 
+/// Release 18 also knows the abbreviations of the session's zone, such as `LMT`.
+fn own_abbreviation(word: &str, io: &Io<'_>) -> Option<Zone> {
+    abbreviation_in(&io.session.timezone, word).filter(|_| io.session.release() >= Release::Pg18)
+}
+
 fn decode(text: &str, io: &Io<'_>, time_only: bool) -> Decode<Decoded> {
     let tokens = tokenize(text).ok_or(Fail::Syntax)?;
     if tokens.is_empty() {
@@ -438,7 +444,7 @@ fn decode(text: &str, io: &Io<'_>, time_only: bool) -> Decode<Decoded> {
                 Some(Special::Julian) => julian_next = true,
                 Some(Special::Weekday | Special::Ad | Special::Ignore) => {}
                 Some(_) => return Err(Fail::Syntax),
-                None => match abbreviation(&w).or_else(|| find_zone(&w)) {
+                None => match abbreviation(&w).or_else(|| find_zone(&w)).or_else(|| own_abbreviation(&w, io)) {
                     Some(zone) if !w.starts_with(['+', '-']) => f.set_zone(zone)?,
                     _ => return Err(Fail::Syntax),
                 },

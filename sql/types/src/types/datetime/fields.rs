@@ -6,6 +6,7 @@ use super::calendar::*;
 use super::zone::{Zone, local_to_utc, utc_to_local};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::interval::{Unit, unit};
+use crate::types::release::Release;
 use crate::types::{Interval, Numeric};
 
 /// What a field is taken from.
@@ -214,7 +215,20 @@ fn civil_field(f: Field, days: i64, micros: i64) -> Option<Numeric> {
     }
 }
 
-/// `extract(name FROM interval)`
+/// `extract(name FROM interval)`; None (NULL) for the parts that an infinite interval lacks. Release 15 refuses `week`.
+pub fn interval_part(name: &str, i: &Interval, release: Release) -> Result<Option<Numeric>> {
+    match field(name, "interval")? {
+        Field::Unit(Unit::Week) if i.is_finite() && release >= Release::Pg18 => Ok(whole(i64::from(i.days / 7))),
+        _ if i.is_finite() => extract_interval(name, i).map(Some),
+        Field::Unit(Unit::Hour | Unit::Day | Unit::Year | Unit::Decade | Unit::Century | Unit::Millennium) | Field::Epoch => {
+            Ok(Some(if i.is_positive() { Numeric::Infinity } else { Numeric::NegInfinity }))
+        }
+        Field::Unit(_) => Ok(None),
+        _ => Err(not_supported(name, "interval")),
+    }
+}
+
+/// `extract(name FROM interval)` of a finite interval.
 pub fn extract_interval(name: &str, i: &Interval) -> Result<Numeric> {
     let f = field(name, "interval")?;
     let (years, months) = (i64::from(i.months / 12), i64::from(i.months % 12));
@@ -323,6 +337,7 @@ pub fn date_trunc_interval(name: &str, i: &Interval) -> Result<Interval> {
     let months = |step: i32| Interval { months: i.months / step * step, days: 0, micros: 0 };
     let micros = |step: i64| Interval { micros: i.micros / step * step, ..*i };
     Ok(match unit {
+        _ if !i.is_finite() && unit != Unit::Week => *i,
         Unit::Micro => *i,
         Unit::Milli => micros(1000),
         Unit::Second => micros(MICROS_PER_SECOND),

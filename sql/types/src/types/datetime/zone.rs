@@ -78,6 +78,16 @@ pub(super) fn abbreviation(word: &str) -> Option<Zone> {
     Some(Zone::Abbreviated(zone, word.to_ascii_uppercase()))
 }
 
+/// What an abbreviation in small letters means in a session. The abbreviations that the session's zone has ever used come first.
+pub fn abbreviation_in(session_zone: &str, word: &str) -> Option<Zone> {
+    let name = word.to_ascii_uppercase();
+    let Some(Zone::Named(zone)) = find_zone(session_zone) else { return abbreviation(word) };
+    // Later transitions follow a yearly rule, and the local mean time precedes all of them.
+    let (last, first) = (to_jiff(i64::from(i32::MAX)), to_jiff(i64::from(i32::MIN) * 4));
+    let is_own = zone.to_offset_info(first).abbreviation() == name || zone.preceding(last).any(|t| t.abbreviation() == name);
+    if is_own { Some(Zone::Abbreviated(zone, name)) } else { abbreviation(word) }
+}
+
 /// The offset that an abbreviation stood for in a zone when it was last used there, or the zone's own if it never was.
 fn abbreviated_offset(zone: &TimeZone, name: &str, unix_seconds: i64) -> i32 {
     let at = to_jiff(unix_seconds);

@@ -5,6 +5,9 @@ use crate::types::datetime::{split_micros, write_fraction};
 
 /// Appends an interval in a style: `postgres`, `postgres_verbose`, `sql_standard`, `iso_8601`.
 pub fn write_interval(out: &mut String, i: &Interval, style: &str) {
+    if !i.is_finite() {
+        return out.push_str(if i.is_positive() { "infinity" } else { "-infinity" });
+    }
     let parts = Parts::of(i);
     match style {
         "sql_standard" => parts.sql_standard(out),

@@ -1,16 +1,18 @@
 //! Text input of intervals: PostgreSQL's own (`1 year 2 mons 3 days 04:05:06`, with `ago`), SQL standard (`1-2 3 4:05:06`)
 //! and ISO 8601 (`P1Y2M3DT4H5M6S`, `P0001-02-03T04:05:06`).
 
-use super::{DAY, FULL_PRECISION, FULL_RANGE, HOUR, Interval, MINUTE, MONTH, SECOND, YEAR, apply_typmod, out_of_range};
+use super::sum::{Number, Sum};
+use super::{DAY, FULL_PRECISION, FULL_RANGE, HOUR, Interval, MINUTE, MONTH, SECOND, YEAR, apply_typmod, iso};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::SessionView;
-use crate::types::datetime::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
+use crate::types::datetime::{MICROS_PER_HOUR, MICROS_PER_MINUTE};
+use crate::types::own;
 
-fn bad(text: &str) -> SqlError {
+pub(super) fn bad(text: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_DATETIME_FORMAT, format!("invalid input syntax for type interval: \"{text}\""))
 }
 
-fn overflow(text: &str) -> SqlError {
+pub(super) fn overflow(text: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_INTERVAL, format!("interval field value out of range: \"{text}\""))
 }
 
@@ -53,24 +55,6 @@ pub(crate) fn unit(word: &str) -> Option<Unit> {
     })
 }
 
-/// The running sum; wider than the result so that only the end need be checked.
-#[derive(Default)]
-struct Sum {
-    months: i128,
-    days: i128,
-    micros: i128,
-}
-
-/// A decimal number: whole part and fraction, both with the sign.
-#[derive(Clone, Copy)]
-struct Number {
-    whole: i64,
-    fraction: f64,
-    /// Fraction in millionths, rounded.
-    millionths: i64,
-    negative: bool,
-}
-
 fn number(text: &str) -> Option<Number> {
     let (negative, digits) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
@@ -84,68 +68,25 @@ fn number(text: &str) -> Option<Number> {
     let sign = if negative { "-" } else { "" };
     let whole = if whole.is_empty() { 0 } else { format!("{sign}{whole}").parse::<i64>().ok()? };
     let fraction = if fraction.is_empty() { 0.0 } else { format!("{sign}0.{fraction}").parse::<f64>().ok()? };
-    Some(Number { whole, fraction, millionths: (fraction * 1e6).round_ties_even() as i64, negative })
+    Some(Number { whole, fraction })
 }
 
-impl Sum {
-    fn add_days_fraction(&mut self, days: f64) {
-        let whole = days.trunc();
-        self.days += whole as i128;
-        self.micros += ((days - whole) * MICROS_PER_DAY as f64).round_ties_even() as i128;
-    }
-    fn add(&mut self, n: Number, unit: Unit) {
-        let whole = i128::from(n.whole);
-        let micros = |sum: &mut Sum, scale: i64| {
-            sum.micros += whole * i128::from(scale) + (n.fraction * scale as f64).round_ties_even() as i128;
-        };
-        match unit {
-            Unit::Micro => micros(self, 1),
-            Unit::Milli => micros(self, 1000),
-            Unit::Second => self.micros += whole * i128::from(MICROS_PER_SECOND) + i128::from(n.millionths),
-            Unit::Minute => micros(self, MICROS_PER_MINUTE),
-            Unit::Hour => micros(self, MICROS_PER_HOUR),
-            Unit::Day => {
-                self.days += whole;
-                self.micros += (n.fraction * MICROS_PER_DAY as f64).round_ties_even() as i128;
-            }
-            Unit::Week => {
-                self.days += whole * 7;
-                self.add_days_fraction(n.fraction * 7.0);
-            }
-            Unit::Month => {
-                self.months += whole;
-                self.add_days_fraction(n.fraction * 30.0);
-            }
-            Unit::Quarter => self.years(whole * 3, n.fraction * 3.0),
-            Unit::Year => self.years(whole * 12, n.fraction * 12.0),
-            Unit::Decade => self.years(whole * 120, n.fraction * 120.0),
-            Unit::Century => self.years(whole * 1200, n.fraction * 1200.0),
-            Unit::Millennium => self.years(whole * 12_000, n.fraction * 12_000.0),
-        }
-    }
-    fn years(&mut self, months: i128, fraction: f64) {
-        self.months += months + fraction.round_ties_even() as i128;
-    }
-    fn finish(self, text: &str) -> Result<Interval> {
-        Ok(Interval {
-            // Years that fit a field but not as months are out of the type's range, not the field's.
-            months: self
-                .months
-                .try_into()
-                .map_err(|_| if i32::try_from(self.months / 12).is_ok() { out_of_range() } else { overflow(text) })?,
-            days: self.days.try_into().map_err(|_| overflow(text))?,
-            micros: self.micros.try_into().map_err(|_| overflow(text))?,
-        })
-    }
+/// The value of `infinity`, `+infinity` or `-infinity`.
+fn infinite(lower: &str) -> Option<Interval> {
+    let sign = lower.strip_suffix("infinity")?.trim_start_matches('@').trim_ascii();
+    (matches!(sign, "" | "+" | "-") && own::has_values_of_18()).then(|| Interval::infinite(sign != "-"))
 }
 
 /// Reads an interval; `typmod` says what a bare number counts and is applied to the result.
 pub fn parse_interval(text: &str, typmod: i32, session: &SessionView) -> Result<Interval> {
     let trimmed = text.trim_matches(|c: char| c.is_ascii_whitespace());
     let lower = trimmed.to_ascii_lowercase();
+    if let Some(infinite) = infinite(&lower) {
+        return Ok(infinite);
+    }
     let range = if typmod < 0 { FULL_RANGE } else { (typmod >> 16) & FULL_RANGE };
     let parsed = match lower.strip_prefix('p') {
-        Some(rest) if !rest.is_empty() => parse_iso(rest, text)?,
+        Some(rest) if !rest.is_empty() => iso::parse(rest, text)?,
         _ => parse_words(&lower, text, range, session.intervalstyle == "sql_standard")?,
     };
     if typmod < 0 || (range == FULL_RANGE && typmod & FULL_PRECISION == FULL_PRECISION) { Ok(parsed) } else { apply_typmod(parsed, typmod) }
@@ -222,24 +163,29 @@ fn compact(text: &str) -> String {
 }
 
 /// Micros of `[±]h:m[:s]`; two fields are minutes and seconds where the modifier says so.
-fn clock(token: &str, range: i32, text: &str) -> Result<(i128, bool)> {
+fn clock(token: &str, range: i32, text: &str) -> Result<i64> {
     let token = compact(token);
     let negative = token.starts_with('-');
     let body = token.trim_start_matches(['+', '-']);
     let parts: Vec<&str> = body.split(':').collect();
-    let int = |s: &str| s.parse::<i64>().map(i128::from).map_err(|_| bad(text));
-    let seconds = |s: &str| number(s).map(|n| i128::from(n.whole) * 1_000_000 + i128::from(n.millionths)).ok_or_else(|| bad(text));
+    let int = |s: &str| {
+        let is_number = !s.is_empty() && s.bytes().all(|byte| byte.is_ascii_digit());
+        s.parse::<i64>().map(i128::from).map_err(|_| if is_number { overflow(text) } else { bad(text) })
+    };
+    let seconds = |s: &str| {
+        number(s).map(|n| i128::from(n.whole) * 1_000_000 + (n.fraction * 1e6).round_ties_even() as i128).ok_or_else(|| bad(text))
+    };
     let (h, m, s) = match parts[..] {
         [m, s] if range == MINUTE | SECOND || s.contains('.') => (0, int(m)?, seconds(s)?),
         [h, m] => (int(h)?, int(m)?, 0),
         [h, m, s] => (int(h)?, int(m)?, if s.is_empty() { 0 } else { seconds(s)? }),
         _ => return Err(bad(text)),
     };
-    if m > 59 || s > 60_000_000 {
+    if m > 59 || s >= 61_000_000 {
         return Err(overflow(text));
     }
     let micros = h * i128::from(MICROS_PER_HOUR) + m * i128::from(MICROS_PER_MINUTE) + s;
-    Ok((if negative { -micros } else { micros }, negative))
+    i64::try_from(if negative { -micros } else { micros }).map_err(|_| overflow(text))
 }
 
 /// What a number without a unit counts, by the modifier.
@@ -286,8 +232,8 @@ fn parse_words(lower: &str, text: &str, range: i32, sql_standard: bool) -> Resul
                 {
                     return Err(bad(text));
                 }
-                let (micros, _) = clock(s, range, text)?;
-                sum.micros += if negate_all && i > 0 { -micros } else { micros };
+                let micros = clock(s, range, text)?;
+                sum.add(Number::whole(if negate_all && i > 0 { -micros } else { micros }), Unit::Micro).ok_or_else(|| overflow(text))?;
                 seen.extend(CLOCK);
                 // A number in front of a clock counts days.
                 next_default = Some(Unit::Day);
@@ -304,14 +250,15 @@ fn parse_words(lower: &str, text: &str, range: i32, sql_standard: bool) -> Resul
                 if m > 11 {
                     return Err(overflow(text));
                 }
-                let months = i128::from(y) * 12 + i128::from(m);
-                sum.months += if negative || (negate_all && i > 0) { -months } else { months };
+                let months = y.saturating_mul(12).saturating_add(m);
+                let months = if negative || (negate_all && i > 0) { -months } else { months };
+                sum.add(Number::whole(months), Unit::Month).ok_or_else(|| overflow(text))?;
                 seen.extend([Unit::Year, Unit::Month]);
             }
             Token::Number(s) => {
                 let mut n = number(&compact(s)).ok_or_else(|| overflow(text))?;
-                if negate_all && i > 0 && !n.negative {
-                    n = Number { whole: -n.whole, fraction: -n.fraction, millionths: -n.millionths, negative: true };
+                if negate_all && i > 0 {
+                    n = Number { whole: -n.whole, fraction: -n.fraction };
                 }
                 let unit = match (pending.take(), next_default.take()) {
                     (Some(unit), _) | (None, Some(unit)) => unit,
@@ -328,7 +275,7 @@ fn parse_words(lower: &str, text: &str, range: i32, sql_standard: bool) -> Resul
                 // A number in front of hours counts days.
                 next_default = matches!(unit, Unit::Hour).then_some(Unit::Day);
                 seen.extend(parts);
-                sum.add(n, unit);
+                sum.add(n, unit).ok_or_else(|| overflow(text))?;
                 // `3 4:05` and `1-2 3`: handled above; `3 days 4` leaves 4 as seconds.
             }
         }
@@ -337,93 +284,7 @@ fn parse_words(lower: &str, text: &str, range: i32, sql_standard: bool) -> Resul
         return Err(bad(text));
     }
     if ago {
-        sum = Sum { months: -sum.months, days: -sum.days, micros: -sum.micros };
+        sum = sum.negated().ok_or_else(|| overflow(text))?;
     }
-    sum.finish(text)
-}
-
-fn parse_iso(rest: &str, text: &str) -> Result<Interval> {
-    let mut sum = Sum::default();
-    let mut in_time = false;
-    let mut rest = rest;
-    let mut any = false;
-    while !rest.is_empty() {
-        if let Some(after) = rest.strip_prefix('t') {
-            if in_time {
-                return Err(bad(text));
-            }
-            in_time = true;
-            rest = after;
-            continue;
-        }
-        let end = rest
-            .char_indices()
-            .find(|(i, c)| !(c.is_ascii_digit() || *c == '.' || (*i == 0 && matches!(c, '+' | '-'))))
-            .map_or(rest.len(), |(i, _)| i);
-        let n = number(&rest[..end]).ok_or_else(|| bad(text))?;
-        let designator = rest[end..].chars().next();
-        any = true;
-        let unit = match (designator, in_time) {
-            (Some('y'), false) => Unit::Year,
-            (Some('m'), false) => Unit::Month,
-            (Some('w'), false) => Unit::Week,
-            (Some('d'), false) => Unit::Day,
-            (Some('h'), true) => Unit::Hour,
-            (Some('m'), true) => Unit::Minute,
-            (Some('s'), true) => Unit::Second,
-            // The alternative form: `0001-02-03T04:05:06`, `00010203T040506`.
-            (Some('-' | ':' | 't') | None, _) => return iso_alternative(rest, in_time, sum, text),
-            _ => return Err(bad(text)),
-        };
-        sum.add(n, unit);
-        rest = &rest[end + 1..];
-    }
-    if !any {
-        return Err(bad(text));
-    }
-    sum.finish(text)
-}
-
-fn iso_alternative(rest: &str, in_time: bool, mut sum: Sum, text: &str) -> Result<Interval> {
-    let (date, time) = if in_time { ("", rest) } else { rest.split_once('t').unwrap_or((rest, "")) };
-    if time.contains(['h', 'm', 's']) {
-        // Only the date is in the alternative form.
-        let time = parse_iso(&format!("t{time}"), text)?;
-        sum.micros += i128::from(time.micros);
-        return iso_alternative(date, false, sum, text);
-    }
-    let negative = |s: &str| s.starts_with('-');
-    let fields = |body: &str, separator: char, widths: [usize; 3]| -> Option<Vec<String>> {
-        let sign = if negative(body) { "-" } else { "" };
-        let body = body.trim_start_matches(['+', '-']);
-        // Run together only if all digits are there: `20010203`, `040506`.
-        if body.contains(separator) || body.find('.').unwrap_or(body.len()) != widths.iter().sum::<usize>() {
-            return Some(body.split(separator).map(|f| format!("{sign}{f}")).collect());
-        }
-        let mut out = Vec::new();
-        let mut at = 0;
-        for width in widths {
-            let end = if out.len() == 2 { body.len() } else { (at + width).min(body.len()) };
-            if at < end {
-                out.push(format!("{sign}{}", body.get(at..end)?));
-            }
-            at = end;
-        }
-        Some(out)
-    };
-    for (part, separator, widths, units) in
-        [(date, '-', [4, 2, 2], [Unit::Year, Unit::Month, Unit::Day]), (time, ':', [2, 2, 2], [Unit::Hour, Unit::Minute, Unit::Second])]
-    {
-        if part.is_empty() {
-            continue;
-        }
-        let fields = fields(part, separator, widths).ok_or_else(|| bad(text))?;
-        if fields.len() > 3 {
-            return Err(bad(text));
-        }
-        for (field, unit) in fields.iter().zip(units) {
-            sum.add(number(field).ok_or_else(|| bad(text))?, unit);
-        }
-    }
-    sum.finish(text)
+    sum.finish()
 }

@@ -1,7 +1,8 @@
 //! `cube`: a point, or a box given by two opposite corners, in up to [`DIMENSIONS_MAX`] dimensions.
 //!
-//! Coordinates beyond a cube's dimensions count as zero. Cubes are ordered by their lower bounds, then by their upper bounds, then by their number of
-//! dimensions. PostgreSQL compares the shared dimensions of both bounds first, which is not transitive for boxes of different dimensions.
+//! Coordinates beyond a cube's dimensions count as zero. The comparison operators are PostgreSQL's, which are not transitive for boxes of different dimensions:
+//! `(0,1),(1,1) < (0),(2) < (0,0),(3,0) < (0,1),(1,1)`. Sorts and keys need an order, so they go by the lower bounds, then by the upper bounds, then by the
+//! number of dimensions. The two agree on equality.
 
 use std::cmp::Ordering;
 
@@ -156,6 +157,16 @@ impl Cube {
         let mut corner = || (0..dimensions).map(|_| cursor.array().map(f64::from_be_bytes)).collect::<Result<Vec<f64>>>();
         let first = corner()?;
         Ok(if header & POINT_BIT != 0 { Cube::point(first) } else { Cube::from_intervals(first.into_iter().zip(corner()?)) })
+    }
+
+    /// The result of the comparison operators: both bounds of the shared dimensions count before those of the others.
+    pub fn operator_order(&self, other: &Cube) -> Ordering {
+        let (shared, all) = (self.dimensions().min(other.dimensions()), self.dimensions().max(other.dimensions()));
+        let by = |bound: fn(&Cube, usize) -> f64, dimensions: std::ops::Range<usize>| {
+            dimensions.clone().map(|at| ordinal(bound(self, at))).cmp(dimensions.map(|at| ordinal(bound(other, at))))
+        };
+        let both = |from: usize, to: usize| by(Cube::low, from..to).then_with(|| by(Cube::high, from..to));
+        both(0, shared).then_with(|| both(shared, all)).then(self.dimensions().cmp(&other.dimensions()))
     }
 
     pub(super) fn compare(&self, other: &Cube) -> Ordering {
