@@ -171,6 +171,14 @@ impl KnowsTypes for Lookup {
         Some((self.view.schema_name(schema)?.to_owned(), self.view.is_in_path(schema)))
     }
 
+    fn has_ascii_letters(&self) -> bool {
+        crate::catalog::locale::of(&self.view.catalog, self.view.database).is_some_and(|locale| locale.has_ascii_letters())
+    }
+
+    fn has_values_of_18(&self) -> bool {
+        self.view.catalog.forms.allows(crate::catalog::options::SQL_OF_18)
+    }
+
     fn routine_name(&self, routine: Oid) -> Option<String> {
         self.view.routine(routine).map(|routine| self.view.routine_call_name(routine))
     }

@@ -212,8 +212,9 @@ impl Registry {
                 commutator: named(commutator),
                 negator: named(negator),
                 can_hash: hash == "h",
-                // An index orders `oidvector` by its elements, and the operators by its length first.
-                comparison: ComparisonKind::of(name).filter(|_| DataType(left) != DataType::OIDVECTOR || matches!(name, "=" | "<>")),
+                // An index orders `oidvector` by its elements, and the operators by its length first. The operators of `cube` are not transitive.
+                comparison: ComparisonKind::of(name)
+                    .filter(|_| !matches!(DataType(left), DataType::OIDVECTOR | DataType::CUBE) || matches!(name, "=" | "<>")),
             });
         }
         operators.sort_by(|a, b| a.name.cmp(b.name).then(a.oid.cmp(&b.oid)));

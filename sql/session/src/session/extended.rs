@@ -119,7 +119,7 @@ impl Session {
     }
 
     async fn prepare_statement(&mut self, sql: &str, types: &[u32]) -> Result<Statement> {
-        let parsed = front::parse_one(sql)?;
+        let parsed = front::parse_one_for(self.env.view.release(), sql)?;
         let declared = types.iter().map(|t| Some(DataType(*t)).filter(|t| t.0 != 0 && *t != DataType::UNKNOWN)).collect();
         self.statement_from(parsed, declared).await
     }

@@ -123,7 +123,7 @@ impl Parser<'_> {
             "like" | "ilike" | "in" | "between" => (b::LIKE, Infix::Test(false)),
             "similar" if self.word_at(1) == "to" => (b::LIKE, Infix::Test(false)),
             "not" if after_not() => (b::LIKE, Infix::Test(true)),
-            "at" if self.sees(&["at", "time", "zone"]) => (b::TIME_ZONE, Infix::TimeZone),
+            "at" if self.sees(&["at", "time", "zone"]) || self.word_at(1) == "local" => (b::TIME_ZONE, Infix::TimeZone),
             "collate" => (b::COLLATE, Infix::Collate),
             _ => return None,
         })
@@ -167,6 +167,11 @@ impl Parser<'_> {
             Infix::Test(negated) => {
                 self.at += usize::from(negated);
                 self.test(left, negated)
+            }
+            Infix::TimeZone if self.word_at(1) == "local" => {
+                let name = ["pg_catalog", "timezone"].map(|part| sqlparser::ast::Ident::with_span(self.span(), part));
+                self.at += 2;
+                Ok(super::call::plain_call(super::names::object_of(name.into()), vec![left]))
             }
             Infix::TimeZone => {
                 self.at += 3;

@@ -217,6 +217,14 @@ pub trait KnowsTypes: Send + Sync {
     fn extension_schema(&self, _extension: &str) -> Option<(String, bool)> {
         None
     }
+    /// Whether only ASCII has letters under the database's `LC_CTYPE`.
+    fn has_ascii_letters(&self) -> bool {
+        false
+    }
+    /// Whether every node knows infinite intervals and the casts between `bytea` and integers.
+    fn has_values_of_18(&self) -> bool {
+        true
+    }
     /// The name of a user's collation as SQL writes it, with its schema if that is not in the search path.
     fn collation_name(&self, _name: &str) -> Option<String> {
         None
@@ -291,6 +299,11 @@ pub fn seen() -> Option<Arc<dyn KnowsTypes>> {
 /// Whether the database of the running statement has created an extension.
 pub fn has_extension(extension: &str) -> bool {
     seen().is_some_and(|catalog| catalog.extension_schema(extension).is_some())
+}
+
+/// See [`KnowsTypes::has_values_of_18`].
+pub fn has_values_of_18() -> bool {
+    seen().is_none_or(|catalog| catalog.has_values_of_18())
 }
 
 /// Takes what the running statement sees along to another thread.

@@ -227,7 +227,7 @@ fn populate(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Da
         return Err(no_object(value));
     }
     if let (Datum::Record(base), DataType::RECORD) = (&x[0], types[0]) {
-        let attribute = |at: usize| Some(Attribute { name: base.name_at(at), ty: base.type_at(at), typmod: NO_TYPMOD });
+        let attribute = |at: usize| Some(Attribute { name: base.name_at(at), ty: base.type_at(at), typmod: base.modifier_at(at) });
         let attributes: Vec<_> = (0..base.len()).map(attribute).collect();
         let values = fields(&attributes, from, value, Io::from(ctx))?;
         return Ok(Datum::Record(Record::anonymous(values, attributes.iter().flatten().map(|a| a.ty), base.names().cloned())));

@@ -54,8 +54,9 @@ pub(super) fn is_syntax(name: &ast::ObjectName) -> bool {
 
 /// Whether a user's routine may stand in for a built-in aggregate that PostgreSQL 15 lacks.
 fn may_precede_built_in(candidates: &Candidates, name: &str) -> bool {
-    let takes_bytea = |routine: &Routine| routine.parameters.iter().any(|parameter| parameter.ty == DataType::BYTEA);
-    name == "any_value" || (matches!(name, "min" | "max") && candidates.routines.iter().any(|(_, routine)| takes_bytea(routine)))
+    let is_new = |ty: DataType| matches!(ty, DataType::BYTEA | DataType::RECORD) || ty.base().is_composite();
+    let takes_new = |routine: &Routine| routine.parameters.iter().any(|parameter| is_new(parameter.ty));
+    name == "any_value" || (matches!(name, "min" | "max") && candidates.routines.iter().any(|(_, routine)| takes_new(routine)))
 }
 
 fn is_ordered_set(aggregate: &str) -> bool {
@@ -337,7 +338,7 @@ impl Binder<'_> {
     pub(super) fn call_args(&mut self, call: &ResolvedCall, args: Vec<Expr>, span: Span) -> Result<Vec<Expr>> {
         let mut out = Vec::with_capacity(args.len());
         for (arg, ty) in args.into_iter().zip(&call.arg_types) {
-            out.push(self.coerce(arg, *ty, span)?);
+            out.push(self.coerce(self.with_field_modifiers(call.def, arg), *ty, span)?);
         }
         if let Some(from) = call.pack_from
             && from <= out.len()

@@ -129,7 +129,7 @@ impl Binder<'_> {
             // Where no list of columns can stand, `t.*` is the row.
             E::QualifiedWildcard(name, _) => {
                 if let Some(fields) = self.variable_fields(name)? {
-                    return Ok(super::whole_row::named_row(fields));
+                    return Ok(self.named_row(fields));
                 }
                 let entry = self.relation_in_sight(name)?;
                 Ok(self.relation_value(&entry, super::scope::name_span(name), self.scopes.len() - 1))
@@ -265,7 +265,7 @@ impl Binder<'_> {
             }
         };
         self.has_case |= crate::plan::collation::classifies_letters(resolved.call.def.name);
-        let l = self.coerce(l, resolved.call.arg_types[0], left)?;
+        let l = self.coerce(self.with_field_modifiers(resolved.call.def, l), resolved.call.arg_types[0], left)?;
         let r = self.coerce(r, resolved.call.arg_types[1], right)?;
         Ok(call_expr(resolved.call.def, vec![l, r], resolved.call.returns))
     }

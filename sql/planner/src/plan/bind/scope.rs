@@ -260,8 +260,12 @@ impl Binder<'_> {
 
     /// An unqualified name: a column, or a variable of the block around the statement.
     pub(super) fn unqualified(&mut self, ident: &Ident) -> Result<Expr> {
-        let found = self.column_or_variable(std::slice::from_ref(ident), |b| b.unqualified_column(ident).map(Some))?;
-        found.ok_or_else(|| SqlError::internal("a name that is neither found nor missing"))
+        let found = self.column_or_variable(std::slice::from_ref(ident), |b| b.unqualified_column(ident).map(Some));
+        // The word is not reserved, because columns and variables of that name may exist.
+        if ident.value == "system_user" && ident.quote_style.is_none() && matches!(&found, Err(e) if e.code == SqlState::UNDEFINED_COLUMN) {
+            return self.call_bound("system_user", Vec::new(), ident.span);
+        }
+        found?.ok_or_else(|| SqlError::internal("a name that is neither found nor missing"))
     }
 
     /// An unqualified name as a column, through all query levels.
