@@ -141,6 +141,10 @@ impl KnowsTypes for Lookup {
         eval(&check, std::slice::from_ref(value), &mut EvalCx::new(functions, &[], &[])).map(drop)
     }
 
+    fn allows_newer_values(&self) -> bool {
+        crate::catalog::pinned::is_active(&self.view.catalog)
+    }
+
     fn shape(&self, ty: DataType) -> Option<Shape> {
         let Some(OwnKind::Row(relation)) = ty.own_kind() else { return Some(self.view.catalog.own_type(ty)?.shape()) };
         let relation = self.view.catalog.relations.get(&relation)?;

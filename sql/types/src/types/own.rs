@@ -225,6 +225,10 @@ pub trait KnowsTypes: Send + Sync {
     fn field_collation(&self, _row: DataType, _field: &str) -> Option<String> {
         None
     }
+    /// Whether every node can read the values that begin with cluster version 8.
+    fn allows_newer_values(&self) -> bool {
+        true
+    }
     /// The name of a user's function as SQL writes it, with its schema unless the name alone finds it.
     fn routine_name(&self, _routine: u32) -> Option<String> {
         None
