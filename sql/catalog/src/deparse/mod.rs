@@ -8,6 +8,7 @@
 
 mod in_list;
 pub mod scope;
+mod sql_json;
 pub mod standard;
 mod typing;
 
@@ -21,6 +22,7 @@ use crate::catalog::pinned::named::name_relations;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::functions::quote_ident;
+use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{ExprNode, FrameEnd};
 use crate::types::release::Release;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed, parse_text, to_text};
@@ -282,6 +284,8 @@ impl Printer<'_> {
             Expr::Subquery(query) => atom(format!("({})", self.query(query))),
             Expr::AnyOp { left, compare_op, right, .. } => self.compare_array(left, compare_op, "ANY", right),
             Expr::AllOp { left, compare_op, right } => self.compare_array(left, compare_op, "ALL", right),
+            Expr::IsJson { expr, kind, unique_keys, negated } => self.json_test(expr, kind.as_ref(), unique_keys.as_ref(), *negated),
+            Expr::Function(function) if let Some(node) = JsonNode::of_call(function) => self.sql_json(function, &node),
             Expr::Function(function) => self.function(function),
             Expr::Array(array) => {
                 let element = match array.elem.iter().all(is_untyped) {
@@ -539,6 +543,11 @@ impl Printer<'_> {
         if !function.within_group.is_empty() {
             text += &format!(" WITHIN GROUP (ORDER BY {})", self.order(&function.within_group));
         }
+        atom(text + &self.filter_and_window(function))
+    }
+
+    fn filter_and_window(&self, function: &ast::Function) -> String {
+        let mut text = String::new();
         if let Some(filter) = &function.filter {
             text += &format!(" FILTER (WHERE {})", self.whole(filter, None));
         }
@@ -547,7 +556,7 @@ impl Printer<'_> {
             Some(ast::WindowType::NamedWindow(name)) => text += &format!(" OVER {}", quote_ident(&name.value)),
             Some(ast::WindowType::WindowSpec(window)) => text += &format!(" OVER ({})", self.window(window)),
         }
-        atom(text)
+        text
     }
 
     /// What stands in the parentheses of a window.

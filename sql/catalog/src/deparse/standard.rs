@@ -12,12 +12,15 @@
 //! | `TABLESAMPLE system(1) FILTER (WHERE seed)` | `TABLESAMPLE system(1) REPEATABLE (seed)` |
 //! | `FROM TABLE(CAST(1 AS text))` | `FROM CAST(1 AS text)` |
 //! | `GROUPING SETS ((ROLLUP (a)))` | `GROUPING SETS (ROLLUP (a))` |
+//! | `"@json_array"(1, result => NULL::text)` | `JSON_ARRAY(1 RETURNING text)` |
 
 use std::fmt::Display;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, Expr, Ident, ObjectName, TableFactor, VisitMut};
 
+use super::sql_json::{JsonWriter, sort_keys};
+use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{Cycle, FrameEnd, Locking, MarkValues, Sample, Search, SearchOrder, Strength};
 
 /// Deletes the character before it from the printed text. It removes a keyword that sqlparser prints before an identifier. No name or
@@ -91,7 +94,7 @@ impl ast::VisitorMut for Standardizer {
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         match expr {
-            Expr::Function(ast::Function { over: Some(ast::WindowType::WindowSpec(spec)), .. }) => window(spec),
+            Expr::Function(call) => function(call),
             Expr::Cast { expr: call, data_type: ast::DataType::Table(Some(columns)), .. } => {
                 *expr = verbatim(format!("{call} AS ({})", list(&*columns)));
             }
@@ -130,11 +133,35 @@ impl ast::VisitorMut for Standardizer {
     fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
         match factor {
             TableFactor::Table { sample: Some(ast::TableSampleKind::AfterTableAlias(clause)), .. } => sample(clause),
+            TableFactor::Table { name, args: Some(ast::TableFunctionArgs { args, .. }), .. } | TableFactor::Function { name, args, .. } => {
+                sql_json(name, args, String::new());
+            }
             TableFactor::TableFunction { expr, alias } => *factor = expression_in_from(expr, alias.take()),
             _ => {}
         }
         ControlFlow::Continue(())
     }
+}
+
+fn function(call: &mut ast::Function) {
+    if let Some(ast::WindowType::WindowSpec(spec)) = &mut call.over {
+        window(spec);
+    }
+    let order = list(sort_keys(call));
+    if let ast::FunctionArguments::List(list) = &mut call.args
+        && sql_json(&mut call.name, &mut list.args, order)
+    {
+        list.clauses.clear();
+    }
+}
+
+/// Rewrites the call of an SQL/JSON function, and answers whether it is one. The columns of a table are left to the table.
+fn sql_json(name: &mut ObjectName, arguments: &mut Vec<ast::FunctionArg>, order: String) -> bool {
+    let Some(node) = JsonNode::of(name, arguments).filter(|node| !node.form.is_column()) else { return false };
+    let text = JsonWriter { operand: &|operand, _| operand.to_string(), order, result: None }.arguments(&node);
+    *name = ObjectName::from(vec![Ident::new(node.form.words().to_uppercase())]);
+    *arguments = vec![ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(verbatim(text)))];
+    true
 }
 
 fn window(spec: &mut ast::WindowSpec) {

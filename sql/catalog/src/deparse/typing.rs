@@ -5,6 +5,7 @@ use sqlparser::ast::{self, BinaryOperator, Expr, UnaryOperator, Value};
 
 use super::{Printer, column_parts, number_type, parse_type, plain_argument, string_of, unnest};
 use crate::functions::{ResolvedCall, functions_named, resolve_function, resolve_operator, select_common_type};
+use crate::grammar::ast_extensions::json::JsonNode;
 use crate::types::own::find_type;
 use crate::types::{DataType, split_name};
 
@@ -32,6 +33,7 @@ impl Printer<'_> {
             Expr::Case { conditions, else_result, .. } => {
                 self.common_type(else_result.as_deref().into_iter().chain(conditions.iter().map(|when| &when.result)))
             }
+            Expr::Function(function) if let Some(node) = JsonNode::of_call(function) => self.sql_json_type(&node),
             Expr::Function(function) => self.result_type(function),
             _ => None,
         }

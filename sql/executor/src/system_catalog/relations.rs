@@ -12,6 +12,7 @@ use crate::catalog::{system, system_18};
 use crate::deparse::Printer;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::functions::{FunctionBody, functions_named, quote_ident, select_common_type};
+use crate::grammar::ast_extensions::json::JsonForm;
 use crate::grammar::ast_extensions::{RowsFrom, Sample};
 use crate::types::DataType;
 use crate::types::release::Release;
@@ -353,7 +354,7 @@ fn call_of(factor: &TableFactor) -> Option<(ast::Function, bool, Option<&ast::Ta
         }
         _ => return None,
     };
-    if RowsFrom::of(&name, &args).is_some() {
+    if RowsFrom::of(&name, &args).is_some() || JsonForm::of(&name).is_some() {
         return None;
     }
     let list = ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] };

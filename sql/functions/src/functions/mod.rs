@@ -44,6 +44,7 @@ mod sets;
 mod shapes;
 mod sizes;
 pub mod spread;
+pub mod sql_json;
 mod strings;
 mod system;
 pub mod terms;
@@ -289,7 +290,7 @@ pub fn json_aggregate_wrapper(def: &FunctionDef, argument: DataType) -> Option<&
     let ty = argument.stored();
     let is_fixed = ty.is_string()
         || matches!(ty, T::BOOL | T::INT2 | T::INT4 | T::INT8 | T::NUMERIC | T::UUID | T::DATE | T::TIMESTAMP | T::JSON | T::JSONB);
-    match def.name {
+    match def.name.trim_end_matches("_strict").trim_end_matches("_unique") {
         "json_agg" | "json_object_agg" if !is_fixed => Some("to_json"),
         "jsonb_agg" | "jsonb_object_agg" if !is_fixed => Some("to_jsonb"),
         _ => None,

@@ -112,7 +112,7 @@ pub(super) struct Registry {
     operators_by_name: FxHashMap<&'static str, (usize, usize)>,
 }
 
-const PG18_SIGNATURES: &str = include_str!("data/pg18_proc.txt");
+const PG18_SIGNATURES: &str = concat!(include_str!("data/pg18_proc.txt"), "\n", include_str!("data/json_proc.txt"));
 
 static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::build);
 

@@ -68,6 +68,8 @@ pub struct Asking {
     /// In whose name what comes next is read: the owner of the view that is being bound.
     by: Option<Oid>,
     secured: bool,
+    /// An SQL/JSON function that the statement uses.
+    newer_syntax: Option<&'static str>,
 }
 
 impl Asking {
@@ -207,10 +209,15 @@ impl Asking {
         self.functions.insert(function);
     }
 
+    /// A function is used that has a syntax of its own, which PostgreSQL 15 lacks.
+    pub fn uses_newer_syntax(&mut self, name: &'static str) {
+        self.newer_syntax = Some(name);
+    }
+
     /// A called function that PostgreSQL 15 lacks, if there is one.
     pub fn newer_function(&self) -> Option<&'static str> {
-        let oid = self.functions.iter().find(|oid| crate::functions::registry::is_newer_than_15(**oid))?;
-        Some(function_by_oid(*oid)?.name)
+        let oid = self.functions.iter().find(|oid| crate::functions::registry::is_newer_than_15(**oid));
+        self.newer_syntax.or_else(|| Some(function_by_oid(*oid?)?.name))
     }
 
     /// The functions of an inlined body are called.

@@ -232,6 +232,12 @@ fn call(r: &mut Reader<'_>) -> Result<Statement> {
     r.end()?;
     let end = r.tokens[r.at - 1].span.end;
     tokens[0].token = Token::make_word("select", None);
+    // A quoted name is never read as an SQL/JSON function.
+    if let Some(Token::Word(name)) = tokens.get_mut(1).map(|name| &mut name.token)
+        && name.value.starts_with("json")
+    {
+        name.quote_style = Some('"');
+    }
     let alias = [Token::make_word("as", None), Token::make_word(CALL_ALIAS, Some('"'))];
     tokens.extend(alias.map(|token| TokenWithSpan { token, span: Span { start: end, end } }));
     Ok(Statement::Call(Parsed::inner(r.source, &tokens, statement(r.source, &tokens)?)))

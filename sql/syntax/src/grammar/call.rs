@@ -101,7 +101,7 @@ impl Parser<'_> {
     }
 
     /// WITHIN GROUP, FILTER and OVER.
-    fn aggregation(&mut self, call: &mut Function) -> Result<()> {
+    pub(super) fn aggregation(&mut self, call: &mut Function) -> Result<()> {
         if self.sees(&["within", "group"]) {
             let span = self.span();
             self.at += 2;

@@ -310,6 +310,7 @@ impl Parser<'_> {
             "true" => (Expr::IsTrue, Expr::IsNotTrue),
             "false" => (Expr::IsFalse, Expr::IsNotFalse),
             "unknown" => (Expr::IsUnknown, Expr::IsNotUnknown),
+            "json" => return Ok(self.is_json(left, negated)),
             "document" => return self.unsupported(self.span(), "IS DOCUMENT"),
             _ => return self.is_normalized(left, negated),
         };

@@ -290,6 +290,11 @@ impl Parser<'_> {
     /// A function, or an expression that looks like one.
     fn function_factor(&mut self, lateral: bool) -> Result<TableFactor> {
         let start = self.span();
+        if self.sees_json_table() {
+            let Function { name, args, .. } = self.json_table()?;
+            let args = if let FunctionArguments::List(list) = args { list.args } else { Vec::new() };
+            return Ok(function_table(lateral, name, args, false, self.alias()?));
+        }
         let call = match self.primary()? {
             Expr::Function(call) if call.over.is_none() && call.filter.is_none() && call.within_group.is_empty() => call,
             Expr::Identifier(name) if name.value == "current_schema" => function(object(name), FunctionArguments::None),

@@ -8,7 +8,7 @@
 //!   names        names of columns, tables, functions, operators
 //!   types        data types
 //!   expr         operators by precedence
-//!   primary      operands; parens: queries, rows, subscripts; call, special: functions; window
+//!   primary      operands; parens: queries, rows, subscripts; call, special, sql_json: functions; window
 //!   query        SELECT, VALUES, set operations and their tails; with: WITH; from: tables and joins
 //!   dml          INSERT, UPDATE, DELETE; merge: MERGE
 //!   template     a text without its literals: what plans are found by
@@ -37,6 +37,7 @@ mod primary;
 mod query;
 pub mod source;
 mod special;
+mod sql_json;
 pub mod template;
 mod types;
 mod window;

@@ -47,6 +47,7 @@ impl Parser<'_> {
     fn free_word(&mut self) -> Result<Expr> {
         match self.word() {
             "double" if self.word_at(1) == "precision" => self.typed_literal(),
+            _ if let Some(form) = self.json_form() => self.json_call(form),
             _ => self.named(),
         }
     }

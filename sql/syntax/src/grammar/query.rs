@@ -469,7 +469,7 @@ pub(super) fn bare(with: Option<With>, body: Box<SetExpr>) -> Query {
     }
 }
 
-fn empty_select(p: &Parser<'_>) -> Select {
+pub(super) fn empty_select(p: &Parser<'_>) -> Select {
     Select {
         select_token: p.attached(),
         optimizer_hints: Vec::new(),

@@ -1,4 +1,4 @@
-//! `json_agg`, `json_object_agg` and their `jsonb` twins. NULLs are elements here. Session settings are out of reach of an
+//! `json_agg`, `json_object_agg` and their `jsonb` twins. NULLs are elements, except in the `_strict` forms. Session settings are out of reach of an
 //! accumulator: see [`crate::functions::json_aggregate_wrapper`]. It reads the last arguments; with DISTINCT the unconverted ones stand before them.
 //! After a converted argument of `json_agg` comes a flag: whether it was a row or an array.
 
@@ -7,9 +7,11 @@ use std::sync::{Arc, LazyLock};
 use super::agg;
 use crate::error::{Result, SqlError};
 use crate::functions::args::Entry;
+use crate::functions::json::constructors::{Options, SeenKeys, jsonb_object, null_key};
 use crate::functions::json::{js, key, to_jsonb, write_json};
 use crate::functions::{Accumulator, SessionView};
 use crate::types::json::write_string;
+use crate::types::release::Release;
 use crate::types::{DataType, Datum, Io, Jsonb, limits};
 
 static ISO_UTC: LazyLock<SessionView> = LazyLock::new(|| SessionView {
@@ -36,6 +38,8 @@ fn io() -> Io<'static> {
 struct Text {
     types: Vec<DataType>,
     object: bool,
+    options: Options,
+    keys: SeenKeys,
     out: Option<String>,
 }
 
@@ -47,14 +51,28 @@ impl Text {
 
 impl Accumulator for Text {
     fn update(&mut self, args: &[Datum]) -> Result<()> {
-        let first = self.out.is_none();
-        let mut out = self.out.take().unwrap_or_else(|| String::from(if self.object { "{ " } else { "[" }));
+        let opening = if self.object { "{ " } else { "[" };
+        self.out.get_or_insert_with(|| opening.to_owned());
+        let at = args.len().saturating_sub(2);
+        if self.object && args[at].is_null() && (self.options != PLAIN || Release::is_18()) {
+            return Err(null_key());
+        }
+        let is_skipped = self.options.skips_nulls && args[at + usize::from(self.object)].is_null();
+        let has_key = self.object && (!is_skipped || self.options.has_unique_keys);
+        let name = if has_key { key(io(), self.type_at(at), &args[at], None)? } else { String::new() };
+        if self.options.has_unique_keys {
+            self.keys.add(&name)?;
+        }
+        if is_skipped {
+            return Ok(());
+        }
+        let mut out = self.out.take().unwrap_or_default();
+        let first = out.len() == opening.len();
         if !first {
             out.push_str(", ");
         }
-        let at = args.len().saturating_sub(2);
         if self.object {
-            write_string(&mut out, &key(io(), self.type_at(at), &args[at], None)?);
+            write_string(&mut out, &name);
             out.push_str(" : ");
             write_json(io(), self.type_at(at + 1), &args[at + 1], &mut out);
         } else {
@@ -80,7 +98,7 @@ impl Accumulator for Text {
         Ok(self.out.as_ref().map_or(Datum::Null, |o| js(format!("{o}{}", if self.object { " }" } else { "]" }))))
     }
     fn size(&self) -> usize {
-        64 + self.out.as_ref().map_or(0, String::capacity)
+        64 + self.keys.bytes + self.out.as_ref().map_or(0, String::capacity)
     }
 }
 
@@ -88,6 +106,7 @@ impl Accumulator for Text {
 struct Values {
     types: Vec<DataType>,
     object: bool,
+    options: Options,
     seen: bool,
     items: Vec<Jsonb>,
     pairs: Vec<(Arc<str>, Jsonb)>,
@@ -104,7 +123,7 @@ impl Accumulator for Values {
             let value = to_jsonb(io(), ty(last), &args[last])?;
             self.bytes += name.len() + 32 + value.size();
             self.pairs.push((name, value));
-        } else {
+        } else if !(self.options.skips_nulls && args[last].is_null()) {
             let value = to_jsonb(io(), ty(last), &args[last])?;
             self.bytes += value.size();
             self.items.push(value);
@@ -121,7 +140,7 @@ impl Accumulator for Values {
         let _claim = limits::reserve(self.bytes)?;
         limits::checked(match (self.seen, self.object) {
             (false, _) => Datum::Null,
-            (true, true) => Datum::Jsonb(Arc::new(Jsonb::object(self.pairs.clone()))),
+            (true, true) => Datum::Jsonb(Arc::new(jsonb_object(self.pairs.clone(), self.options)?)),
             (true, false) => Datum::Jsonb(Arc::new(Jsonb::Array(self.items.clone()))),
         })
     }
@@ -130,16 +149,29 @@ impl Accumulator for Values {
     }
 }
 
-fn text(types: &[DataType], object: bool) -> Box<dyn Accumulator> {
-    Box::new(Text { types: types.to_vec(), object, out: None })
+const PLAIN: Options = Options { skips_nulls: false, has_unique_keys: false };
+const STRICT: Options = Options { skips_nulls: true, ..PLAIN };
+const UNIQUE: Options = Options { has_unique_keys: true, ..PLAIN };
+const UNIQUE_STRICT: Options = Options { skips_nulls: true, has_unique_keys: true };
+
+fn text(types: &[DataType], object: bool, options: Options) -> Box<dyn Accumulator> {
+    Box::new(Text { types: types.to_vec(), object, options, keys: SeenKeys::default(), out: None })
 }
-fn values(types: &[DataType], object: bool) -> Box<dyn Accumulator> {
-    Box::new(Values { types: types.to_vec(), object, seen: false, items: vec![], pairs: vec![], bytes: 0 })
+fn values(types: &[DataType], object: bool, options: Options) -> Box<dyn Accumulator> {
+    Box::new(Values { types: types.to_vec(), object, options, seen: false, items: vec![], pairs: vec![], bytes: 0 })
 }
 
 pub(super) const ENTRIES: &[Entry] = &[
-    agg("json_agg(anyelement)", |t| text(t, false), &[]),
-    agg("json_object_agg(any,any)", |t| text(t, true), &[]),
-    agg("jsonb_agg(anyelement)", |t| values(t, false), &[]),
-    agg("jsonb_object_agg(any,any)", |t| values(t, true), &[]),
+    agg("json_agg(anyelement)", |t| text(t, false, PLAIN), &[]),
+    agg("json_agg_strict(anyelement)", |t| text(t, false, STRICT), &[]),
+    agg("json_object_agg(any,any)", |t| text(t, true, PLAIN), &[]),
+    agg("json_object_agg_strict(any,any)", |t| text(t, true, STRICT), &[]),
+    agg("json_object_agg_unique(any,any)", |t| text(t, true, UNIQUE), &[]),
+    agg("json_object_agg_unique_strict(any,any)", |t| text(t, true, UNIQUE_STRICT), &[]),
+    agg("jsonb_agg(anyelement)", |t| values(t, false, PLAIN), &[]),
+    agg("jsonb_agg_strict(anyelement)", |t| values(t, false, STRICT), &[]),
+    agg("jsonb_object_agg(any,any)", |t| values(t, true, PLAIN), &[]),
+    agg("jsonb_object_agg_strict(any,any)", |t| values(t, true, STRICT), &[]),
+    agg("jsonb_object_agg_unique(any,any)", |t| values(t, true, UNIQUE), &[]),
+    agg("jsonb_object_agg_unique_strict(any,any)", |t| values(t, true, UNIQUE_STRICT), &[]),
 ];

@@ -80,12 +80,15 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         jsonb(&x[0])?.write_pretty(&mut out, 0);
         Ok(txt(out))
     }),
-    s("jsonb_strip_nulls", |_, x| Ok(jb(jsonb(&x[0])?.strip_nulls()))),
+    s("jsonb_strip_nulls", |_, x| {
+        let in_arrays = opt(x, 1).map_or(Ok(false), boolean)?;
+        Ok(jb(if in_arrays { strip_all_nulls(jsonb(&x[0])?) } else { jsonb(&x[0])?.strip_nulls() }))
+    }),
     s("json_strip_nulls", |_, x| {
         let mut out = String::new();
         // Functions that build `json` do not check its depth.
         crate::types::json::validate(text(&x[0])?)?;
-        strip_nulls_text(read(&x[0])?, &mut out);
+        strip_nulls_text(read(&x[0])?, opt(x, 1).map_or(Ok(false), boolean)?, &mut out);
         Ok(js(out))
     }),
     s("jsonb_array_length", |_, x| {

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+pub(super) mod constructors;
 mod entries;
-mod path;
+pub(super) mod path;
 mod populate;
 
 pub(super) use entries::{COMPARISON, ENTRIES};
@@ -296,7 +297,7 @@ fn steps(x: &[Datum], verb: &str) -> Result<Vec<String>> {
 }
 
 /// `json_strip_nulls`, on text: drops white space too.
-fn strip_nulls_text(v: &str, out: &mut String) {
+fn strip_nulls_text(v: &str, in_arrays: bool, out: &mut String) {
     if let Some(members) = raw::members(v) {
         out.push('{');
         let mut first = true;
@@ -306,21 +307,38 @@ fn strip_nulls_text(v: &str, out: &mut String) {
             }
             write_string(out, k);
             out.push(':');
-            limits::deeper(|| strip_nulls_text(m, out));
+            limits::deeper(|| strip_nulls_text(m, in_arrays, out));
         }
         out.push('}');
     } else if let Some(elements) = raw::elements(v) {
         out.push('[');
-        for (i, e) in elements.iter().enumerate() {
+        for (i, e) in elements.iter().filter(|e| !in_arrays || raw::type_name(e) != "null").enumerate() {
             if i > 0 {
                 out.push(',');
             }
-            limits::deeper(|| strip_nulls_text(e, out));
+            limits::deeper(|| strip_nulls_text(e, in_arrays, out));
         }
         out.push(']');
     } else {
         out.push_str(v.trim());
     }
+}
+
+/// `jsonb_strip_nulls` that also removes the null elements of arrays.
+fn strip_all_nulls(value: &Jsonb) -> Jsonb {
+    let kept = |part: &Jsonb| (!matches!(part, Jsonb::Null)).then(|| limits::deeper(|| strip_all_nulls(part)));
+    match value {
+        Jsonb::Object(pairs) => Jsonb::Object(pairs.iter().filter_map(|(key, part)| Some((key.clone(), kept(part)?))).collect()),
+        Jsonb::Array(elements) => Jsonb::Array(elements.iter().filter_map(kept).collect()),
+        scalar => scalar.clone(),
+    }
+}
+
+/// Whether an error is the fault of the value that was converted, so that `ON ERROR` may replace it. A cancellation, exhausted
+/// resources, a conflict of transactions, a missing right or a missing feature never is.
+fn is_data_error(error: &SqlError) -> bool {
+    let code = error.code.as_str();
+    error.kv().is_none() && code != "42501" && ["22", "23", "3F", "42"].iter().any(|class| code.starts_with(class))
 }
 
 fn wrong<T>(message: String) -> Result<T> {

@@ -95,6 +95,18 @@ fn field(ty: DataType, typmod: i32, value: Value<'_>, key: &str, io: Io<'_>) -> 
     }
 }
 
+/// A `jsonb` value as the result of `JSON_QUERY`. A string keeps its quotes. A domain is not checked.
+pub(super) fn convert(value: &Jsonb, ty: DataType, typmod: i32, io: Io<'_>) -> Result<Datum> {
+    let ((base, typmod), value) = (ty.base_with(typmod), Value::Tree(value));
+    match (value.kind(), base.element().filter(|_| !base.is_vector())) {
+        ("array", Some(element)) => array(element, typmod, value, "", io),
+        (_, Some(_)) => Err(SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, "expected JSON array")),
+        ("object", _) if base.is_composite() => row(base, None, value, io),
+        _ if base.is_composite() => Err(no_object(value)),
+        _ => parse_text(base, typmod, &value.as_json(), io),
+    }
+}
+
 /// An array with as many dimensions as the JSON arrays are deep.
 fn array(element: DataType, typmod: i32, value: Value<'_>, key: &str, io: Io<'_>) -> Result<Datum> {
     let malformed = || {
@@ -250,6 +262,10 @@ fn field_as(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Da
 pub(in crate::functions) const ENTRIES: &[Entry] = &[
     t("json_populate_record", |c, ty, x| populate(c, ty, x)),
     t("jsonb_populate_record", |c, ty, x| populate(c, ty, x)),
+    t("jsonb_populate_record_valid", |c, ty, x| match populate(c, ty, x) {
+        Err(error) if super::is_data_error(&error) && error.code != SqlState::DATATYPE_MISMATCH => Ok(Datum::Bool(false)),
+        outcome => outcome.map(|_| Datum::Bool(true)),
+    }),
     t("json_field_as", |c, ty, x| field_as(c, ty, x)),
     t("jsonb_field_as", |c, ty, x| field_as(c, ty, x)),
 ];

@@ -15,9 +15,10 @@ use super::whole_row::RecordFields;
 use super::{Binder, sort_operator};
 use crate::catalog::routine::{Routine, RoutineKind};
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::registry::functions_named;
+use crate::functions::registry::{functions_named, hiding_functions_named};
 use crate::functions::resolve::{ResolvedCall, resolve_function};
 use crate::functions::{FunctionBody, FunctionDef, json_aggregate_wrapper, spread};
+use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{Exclusion, FrameEnd};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
@@ -55,7 +56,8 @@ pub(super) fn is_syntax(name: &ast::ObjectName) -> bool {
 /// Whether a user's routine may stand in for a built-in aggregate that PostgreSQL 15 lacks.
 fn may_precede_built_in(candidates: &Candidates, name: &str) -> bool {
     let takes_bytea = |routine: &Routine| routine.parameters.iter().any(|parameter| parameter.ty == DataType::BYTEA);
-    name == "any_value" || (matches!(name, "min" | "max") && candidates.routines.iter().any(|(_, routine)| takes_bytea(routine)))
+    hiding_functions_named(name).is_empty()
+        || (matches!(name, "min" | "max") && candidates.routines.iter().any(|(_, routine)| takes_bytea(routine)))
 }
 
 fn is_ordered_set(aggregate: &str) -> bool {
@@ -83,16 +85,19 @@ pub(super) fn set_columns(call: &ResolvedCall) -> Vec<(&'static str, DataType)> 
 impl Binder<'_> {
     /// A call, as the syntax has it.
     pub(super) fn function(&mut self, f: &ast::Function) -> Result<Expr> {
+        if let Some(node) = JsonNode::of_call(f) {
+            return self.sql_json_call(f, &node);
+        }
         let is_call = matches!(f.args, FunctionArguments::List(_)) && !is_syntax(&f.name);
         match if is_call { self.candidates(&f.name)? } else { None } {
             Some(candidates) => self.function_among(&candidates, f),
             None if super::returning::is_merge_action(f) => self.merge_action_call(name_span(&f.name)),
-            None => self.built_in_function(f),
+            None => self.built_in_function(f).or_else(|error| self.json_constructor_instead(f, error)),
         }
     }
 
     /// A call by a name that users' routines have.
-    fn function_among(&mut self, candidates: &Candidates, f: &ast::Function) -> Result<Expr> {
+    pub(super) fn function_among(&mut self, candidates: &Candidates, f: &ast::Function) -> Result<Expr> {
         let span = name_span(&f.name);
         let name = idents(&f.name).last().map_or("", |name| name.value.as_str());
         let built_in = functions_named(name).first().filter(|_| candidates.includes_built_in).map(kind_of);
@@ -395,6 +400,11 @@ impl Binder<'_> {
         Ok(self.column_expr(id))
     }
 
+    /// A call of an aggregate, with or without OVER.
+    pub(super) fn aggregate_or_window(&mut self, name: &str, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<Expr> {
+        if f.over.is_some() { self.window_call(name, f, args, Kind::Aggregate, span) } else { self.aggregate_call(name, f, args, span) }
+    }
+
     fn aggregate_call(&mut self, name: &str, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<Expr> {
         let Some(level) = self.scopes.len().checked_sub(1) else {
             return self.fail(span, SqlState::GROUPING_ERROR, "aggregate functions are not allowed here");
@@ -438,6 +448,8 @@ impl Binder<'_> {
 
     fn aggregate_parts(&mut self, name: &str, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<AggregateCall> {
         let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+        let (name, bound) = self.chosen_aggregate(name, f, bound)?;
+        let name = name.as_str();
         let mut bound = self.in_order(name, bound, args, span)?;
         let mut order_asts: Vec<&ast::OrderByExpr> = args.order.clone();
         let within = !f.within_group.is_empty();
@@ -527,7 +539,7 @@ impl Binder<'_> {
                 Some(wrapper) => self.call_bound(wrapper, vec![arg], span)?,
                 None => arg,
             });
-            if def.name == "json_agg" {
+            if matches!(def.name, "json_agg" | "json_agg_strict") {
                 out.push(Expr::Const { value: Datum::Bool(is_structured), ty: DataType::BOOL });
             }
         }
@@ -616,9 +628,10 @@ impl Binder<'_> {
         let saved = self.scope()?.no_sets.replace(WINDOW_ARGUMENTS);
         let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>();
         self.scope()?.no_sets = saved;
-        let bound = self.in_order(name, bound?, args, span)?;
+        let (name, bound) = self.chosen_aggregate(name, f, bound?)?;
+        let bound = self.in_order(&name, bound, args, span)?;
         let types: Vec<DataType> = bound.iter().map(Expr::ty).collect();
-        let call = resolve_function(name, &types, false).map_err(|e| self.at(span, e))?;
+        let call = resolve_function(&name, &types, false).map_err(|e| self.at(span, e))?;
         self.asked.calls(call.def.oid);
         let bound = self.call_args(&call, bound, span)?;
         let bound = self.json_aggregate_args(call.def, bound, false, span)?;

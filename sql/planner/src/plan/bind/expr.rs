@@ -136,7 +136,10 @@ impl Binder<'_> {
             }
             E::Wildcard(_) => Err(self.source.near("syntax error", "*", e.span().start)),
             E::GroupingSets(_) | E::Cube(_) | E::Rollup(_) => self.unsupported(e.span(), "GROUPING SETS here"),
-            E::IsJson { .. } => self.unsupported(e.span(), "IS JSON"),
+            E::IsJson { expr, kind, unique_keys, negated } => {
+                let test = self.is_json_test(expr, kind.as_ref(), unique_keys.as_ref())?;
+                Ok(if *negated { Expr::Not(Box::new(test)) } else { test })
+            }
             E::IsNormalized { expr, form, negated } => {
                 let mut args = vec![self.expr(expr)?];
                 if let Some(form) = form {

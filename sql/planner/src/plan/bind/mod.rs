@@ -76,6 +76,7 @@ mod search;
 mod select;
 mod sort_operator;
 mod special;
+mod sql_json;
 pub mod stored;
 mod system_columns;
 pub mod table_expressions;

@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, SelectItem};
 
 use super::scope::idents;
+use crate::grammar::ast_extensions::json::JsonForm;
 
 /// A name for an expression and how good it is (PostgreSQL's FigureColname).
 pub fn name_of(e: &ast::Expr) -> Option<(String, u8)> {
@@ -21,6 +22,7 @@ pub fn name_of(e: &ast::Expr) -> Option<(String, u8)> {
         E::QualifiedWildcard(name, _) => idents(name).last().and_then(|i| strong(&i.value)),
         E::Nested(inner) => name_of(inner),
         E::Collate { expr, .. } => name_of(expr),
+        E::Function(f) if let Some(form) = JsonForm::of(&f.name) => strong(form.words()),
         E::Function(f) => idents(&f.name).last().and_then(|i| strong(&i.value)),
         E::Cast { expr, data_type, .. } => match name_of(expr) {
             Some((name, 2)) => Some((name, 2)),

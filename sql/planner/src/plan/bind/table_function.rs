@@ -13,6 +13,7 @@ use crate::catalog::routine::Routine;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
 use crate::functions::{FunctionBody, ORDINALITY, functions_named, runs_queries};
+use crate::grammar::ast_extensions::json::{JsonForm, JsonNode};
 use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction, collation_of};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
@@ -88,6 +89,9 @@ impl Binder<'_> {
             let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
             return self.named_item(item, alias);
         }
+        if let Some(node) = JsonNode::of(name, args) {
+            return self.sql_json_item(&node, ordinality, alias);
+        }
         let parts = idents(name);
         let function = match parts[..] {
             [f] if !in_information_schema("information_schema", &f.value) => f.value.clone(),
@@ -124,6 +128,18 @@ impl Binder<'_> {
         self.function_rel(&function, bound, variadic, ordinality, alias, span)
     }
 
+    /// `JSON_TABLE`, or another SQL/JSON function as one row.
+    fn sql_json_item(&mut self, node: &JsonNode<&ast::Expr>, ordinality: bool, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
+        if ordinality {
+            return self.unsupported(node.span, "WITH ORDINALITY for an SQL/JSON function");
+        }
+        if node.form == JsonForm::Table {
+            return self.in_function_arguments(|b| b.json_table(node, alias));
+        }
+        let value = self.in_function_arguments(|b| b.sql_json_value(node))?;
+        self.single_value(value, node.form.words().to_owned(), alias)
+    }
+
     /// `pg_available_extensions()`: the view of that name without `installed_version`.
     fn available_extensions(&mut self, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
         let missing = || SqlError::internal("no view pg_available_extensions");
@@ -137,6 +153,12 @@ impl Binder<'_> {
 
     /// The call of a user's function in FROM; `None` if the name means a built-in one.
     fn routine_in_from(&mut self, name: &ast::ObjectName, args: &[ast::FunctionArg], defined: &[Defined<'_>]) -> Result<Option<Call>> {
+        if let Some(name) = super::sql_json::ordinary_name(name, args) {
+            return match self.routine_in_from(&name, args, defined) {
+                Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => Ok(None),
+                outcome => outcome,
+            };
+        }
         let span = name_span(name);
         let Some(candidates) = (if is_syntax(name) { None } else { self.candidates(name)? }) else { return Ok(None) };
         let args = self.args(args, span)?;
@@ -257,6 +279,9 @@ impl Binder<'_> {
         };
         if let Some(call) = self.routine_in_from(&f.name, list, &definitions(columns))? {
             return Ok(vec![Member::Routine(call, collations(columns))]);
+        }
+        if JsonForm::of(&f.name).is_some() {
+            return self.unsupported(call.span(), "an SQL/JSON function in ROWS FROM");
         }
         let name = match idents(&f.name)[..] {
             [name] => name.value.clone(),

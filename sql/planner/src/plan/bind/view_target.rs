@@ -28,6 +28,7 @@ use crate::catalog::trigger::{TriggerEvent, view_as_target};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Source, Statement};
 use crate::functions::{FunctionBody, functions_named};
+use crate::grammar::ast_extensions::json::JsonForm;
 use crate::plan::asked::PlaceId;
 use crate::plan::expr::Expr;
 use crate::plan::logical::ColId;
@@ -512,7 +513,10 @@ fn combines_rows(catalog: &CatalogSnapshot, item: &impl ast::Visit) -> Option<&'
             let is_aggregate = !call.within_group.is_empty() || routine.is_some_and(|routine| routine.kind == RoutineKind::Aggregate);
             if call.over.is_some() {
                 ControlFlow::Break("that return window functions")
-            } else if is_aggregate || is(|body| matches!(body, FunctionBody::Aggregate { .. })) {
+            } else if is_aggregate
+                || JsonForm::of(&call.name).is_some_and(JsonForm::is_aggregate)
+                || is(|body| matches!(body, FunctionBody::Aggregate { .. }))
+            {
                 ControlFlow::Break("that return aggregate functions")
             } else if routine.is_some_and(|routine| routine.returns_set) || is(|body| matches!(body, FunctionBody::Set { .. })) {
                 ControlFlow::Break("that return set-returning functions")

@@ -3,6 +3,7 @@
 //! An error in folding is left to run time: the expression may never be reached (`CASE`), and PostgreSQL reports it then too.
 
 use crate::error::Result;
+use crate::functions::sql_json::is_path_call;
 use crate::functions::{EvalContext, FunctionBody, NoCatalog, Volatility};
 use crate::plan::PlanContext;
 use crate::plan::expr::Expr;
@@ -65,7 +66,7 @@ pub fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
     }
     children_mut(expr, &mut |e| fold_in_place(e, cx));
     let folded = match expr {
-        Expr::Call { function, args, ty } if function.0.volatility == Volatility::Immutable => {
+        Expr::Call { function, args, ty } if function.0.volatility == Volatility::Immutable && !is_path_call(function.0) => {
             if function.0.strict && args.iter().any(is_null) {
                 Some(Expr::Const { value: Datum::Null, ty: *ty })
             } else {

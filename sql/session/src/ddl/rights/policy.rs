@@ -16,6 +16,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::Statement;
 use crate::front::statement::PolicyDefinition;
 use crate::functions::{FunctionBody, functions_named};
+use crate::grammar::ast_extensions::json::JsonForm;
 use crate::rights::check::not_owner;
 use crate::rights::{PUBLIC, Policy, PolicyCommand};
 use crate::types::DataType;
@@ -232,6 +233,9 @@ fn refuse_aggregates(condition: &ast::Expr) -> Result<()> {
         let name = call.name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.as_str()).unwrap_or_default();
         match functions_named(name).first().map(|f| f.body) {
             Some(FunctionBody::Aggregate { .. }) => ControlFlow::Break((SqlState::GROUPING_ERROR, "aggregate functions")),
+            None if JsonForm::of(&call.name).is_some_and(JsonForm::is_aggregate) => {
+                ControlFlow::Break((SqlState::GROUPING_ERROR, "aggregate functions"))
+            }
             Some(FunctionBody::Window) => ControlFlow::Break((SqlState::WINDOWING_ERROR, "window functions")),
             Some(FunctionBody::Set { .. }) => ControlFlow::Break((SqlState::FEATURE_NOT_SUPPORTED, "set-returning functions")),
             _ => ControlFlow::Continue(()),

@@ -13,9 +13,12 @@
 //! A parameter `E` is the type of a subexpression: `Expr` in a node that is being built, `&Expr` in one that is read. Neither direction
 //! copies the subexpression. `Cow` fields serve the same purpose.
 //!
+//! The SQL/JSON functions have a node and a carrier of their own in [`json`]. Like a pinned name, that carrier can be written as SQL.
+//!
 //! To add an expression, add a variant to [`ExprNode`]. The compiler then asks for its encoding and for its case in the binder.
 
 mod carrier;
+pub mod json;
 #[cfg(test)]
 mod tests;
 

@@ -9,7 +9,7 @@ use crate::types::other::Other;
 use crate::types::other::jsonpath::JsonPath;
 use crate::types::{Datum, Jsonb};
 
-fn path(d: &Datum) -> Result<&JsonPath> {
+pub(super) fn path(d: &Datum) -> Result<&JsonPath> {
     match d {
         Datum::Other(o) => match &**o {
             Other::JsonPath(path) => Ok(path),

@@ -4,11 +4,16 @@
 //! the search. An error inside a condition makes it unknown; elsewhere it ends the evaluation, silently if the call says so. Errors that are not the data's
 //! fault ([`Fail::Hard`]) are never silenced.
 
+mod conversion;
 mod entries;
 mod moment;
+mod mutability;
 mod predicate;
+pub(in crate::functions) mod query;
+pub(in crate::functions) mod table;
 
 pub(in crate::functions) use entries::ENTRIES;
+pub use mutability::is_mutable_path;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -20,6 +25,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::functions::EvalContext;
 use crate::types::limits::deeper;
 use crate::types::other::jsonpath::{Arithmetic, DEEPEST, Item, JsonPath, Method, Path};
+use crate::types::release::Release;
 use crate::types::{Jsonb, Numeric};
 
 /// What an item is applied to and what it finds.
@@ -54,6 +60,8 @@ struct Base<'a> {
 pub(super) struct Run<'a> {
     root: &'a Jsonb,
     variables: Option<&'a Jsonb>,
+    /// The arguments of PASSING, if an SQL/JSON function evaluates the path. `.datetime()` then reads the forms of PostgreSQL 18.
+    passing: Option<&'a [(&'a str, Value<'a>)]>,
     lax: bool,
     ignore_structure: bool,
     /// The value of `@`.
@@ -168,7 +176,7 @@ impl<'a> Run<'a> {
         // The root is 0, the object of the variables 1.
         let generated = if variables.is_some() { 2 } else { 1 };
         let (lax, root) = (path.lax, root);
-        Ok(Run { root, variables, lax, ignore_structure: lax, current, array_length: -1, base, generated, zoned, context })
+        Ok(Run { root, variables, passing: None, lax, ignore_structure: lax, current, array_length: -1, base, generated, zoned, context })
     }
 
     /// Finds everything that a path names.
@@ -210,14 +218,9 @@ impl<'a> Run<'a> {
     fn item_inner(&mut self, path: &[Item], value: &Value<'a>, found: Found<'_, 'a>, unwrap: bool) -> Outcome<bool> {
         let Some((item, rest)) = path.split_first() else { return self.next(path, value.clone(), found) };
         let array = value.as_array().is_some();
-        let wants_no_array = matches!(
-            item,
-            Item::Key(_)
-                | Item::AnyKey
-                | Item::Filter(_)
-                | Item::Datetime(_)
-                | Item::Method(Method::Abs | Method::Floor | Method::Ceiling | Method::Double | Method::KeyValue)
-        );
+        let wants_no_array =
+            matches!(item, Item::Key(_) | Item::AnyKey | Item::Filter(_) | Item::Datetime(_) | Item::Decimal(_) | Item::Temporal(..))
+                || matches!(item, Item::Method(method) if !matches!(method, Method::Type | Method::Size));
         if unwrap && array && wants_no_array {
             return self.elements(path, value, found, false);
         }
@@ -274,17 +277,22 @@ impl<'a> Run<'a> {
                 let Some(text) = value.as_text() else {
                     return soft("22031", "jsonpath item method .datetime() can only be applied to a string");
                 };
-                let moment = Moment::read(text, template.as_deref())?;
+                let standard = if self.passing.is_some() && template.is_none() { Moment::read_standard(text) } else { None };
+                let moment = standard.map_or_else(|| Moment::read(text, template.as_deref()), Ok)?;
+                self.next(rest, Value::Moment(Box::new(moment)), found)
+            }
+            Item::Decimal(arguments) => self.next(rest, Value::number(conversion::decimal(value, "decimal", arguments)?), found),
+            Item::Temporal(method, precision) => {
+                let moment = self.temporal(*method, precision.as_ref(), value)?;
                 self.next(rest, Value::Moment(Box::new(moment)), found)
             }
             Item::Variable(name) => {
-                let Some((all, variable)) = self.variables.and_then(|all| all.get(name).map(|v| (all, v))) else {
+                let Some((base, variable)) = self.variable(name) else {
                     let message = format!("could not find jsonpath variable \"{name}\"");
                     return Err(Fail::Hard(SqlError::new(SqlState::UNDEFINED_OBJECT, message)));
                 };
-                let base = Base { object: Cow::Borrowed(all), id: 1 };
                 let outer = std::mem::replace(&mut self.base, base);
-                let outcome = self.next(rest, Value::Json(Cow::Borrowed(variable)), found);
+                let outcome = self.next(rest, variable, found);
                 self.base = outer;
                 outcome
             }
@@ -294,6 +302,18 @@ impl<'a> Run<'a> {
             Item::Text(s) => self.next(rest, Value::Json(Cow::Owned(Jsonb::string(s))), found),
             _ => Err(Fail::Hard(SqlError::internal("a jsonpath item out of place"))),
         }
+    }
+
+    /// The value of a variable, and what `.keyvalue()` counts its objects in.
+    fn variable(&self, name: &str) -> Option<(Base<'a>, Value<'a>)> {
+        let Some(passing) = self.passing else {
+            let all = self.variables?;
+            return Some((Base { object: Cow::Borrowed(all), id: 1 }, Value::Json(Cow::Borrowed(all.get(name)?))));
+        };
+        let at = passing.iter().position(|(passed, _)| *passed == name)?;
+        let value = passing[at].1.clone();
+        let object = if let Value::Json(json) = &value { json.clone() } else { Cow::Owned(Jsonb::Null) };
+        Some((Base { object, id: at as i64 + 1 }, value))
     }
 
     /// An error of the data's shape: none in lax mode.
@@ -466,7 +486,12 @@ impl<'a> Run<'a> {
                     _ => n.ceil(),
                 })
             }
+            Method::Double if self.passing.is_some() || Release::is_18() => Value::number(conversion::double(value)?),
             Method::Double => Value::number(double(value)?),
+            Method::Bigint | Method::Integer => Value::number(conversion::integer(value, method)?),
+            Method::Number => Value::number(conversion::decimal(value, name, &[])?),
+            Method::Boolean => Value::Json(Cow::Owned(Jsonb::Bool(conversion::boolean(value)?))),
+            Method::String => Value::Json(Cow::Owned(Jsonb::string(&conversion::string(value)?))),
             Method::KeyValue => return self.key_values(rest, value, found),
         };
         self.next(rest, result, found)
@@ -503,7 +528,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// `.double()`
+/// `.double()`, with the messages of PostgreSQL 15.
 fn double(value: &Value<'_>) -> Outcome<Numeric> {
     if let Some(n) = value.as_number() {
         return match crate::types::float::parse_f64(&n.to_string()) {

@@ -30,6 +30,12 @@ const FORMS: [&str; 10] = [
     "yyyy-mm-dd\"T\"HH24:MI:SS",
 ];
 
+/// The error for a conversion that depends on the session's time zone, in a function that must not.
+pub(super) fn needs_zone(from: DataType, to: DataType) -> SqlError {
+    let message = format!("cannot convert value from {} to {} without time zone usage", from.typname(), to.typname());
+    SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Use *_tz() function for time zone support.")
+}
+
 impl Moment {
     pub fn read(text: &str, template: Option<&str>) -> Outcome<Moment> {
         let made = |(value, ty, west)| Moment { value, ty, west };
@@ -43,6 +49,32 @@ impl Moment {
                 hard => hard,
             }),
         }
+    }
+
+    /// Reads the forms of PostgreSQL 18, which may have a fraction of a second and the abbreviation of a zone.
+    pub fn read_standard(text: &str) -> Option<Moment> {
+        let trimmed = text.trim_end();
+        let (stem, word) = trimmed.split_at(trimmed.trim_end_matches(|c: char| c.is_ascii_alphabetic()).len());
+        let text = match dt::abbreviations().iter().find(|(name, _)| name.eq_ignore_ascii_case(word)) {
+            Some((_, east)) => format!("{stem}{}{:02}:{:02}", if *east < 0 { '-' } else { '+' }, east.abs() / 3600, east.abs() / 60 % 60),
+            None => text.to_owned(),
+        };
+        let form = |form: &&str| if text.contains('.') { form.replace("SS", "SS.US") } else { (*form).to_owned() };
+        let (value, ty, west) = FORMS.iter().map(form).find_map(|form| read_strictly(&text, &form).ok())?;
+        Some(Moment { value, ty, west })
+    }
+
+    /// An SQL value, if it is a date or time. A `timestamptz` is shown in UTC.
+    pub fn of(value: &Datum) -> Option<Moment> {
+        let ty = match value {
+            Datum::Date(_) => DataType::DATE,
+            Datum::Time(_) => DataType::TIME,
+            Datum::TimeTz(..) => DataType::TIMETZ,
+            Datum::Timestamp(_) => DataType::TIMESTAMP,
+            Datum::TimestampTz(_) => DataType::TIMESTAMPTZ,
+            _ => return None,
+        };
+        Some(Moment { value: value.clone(), ty, west: 0 })
     }
 
     pub fn type_name(&self) -> &'static str {
@@ -74,6 +106,7 @@ impl Moment {
                 zone(&mut out, *west);
             }
             Datum::Timestamp(t) => dt::write_iso_timestamp(&mut out, *t),
+            Datum::TimestampTz(t) if !dt::is_finite(*t) => dt::write_iso_timestamp(&mut out, *t),
             Datum::TimestampTz(t) => {
                 dt::write_iso_timestamp(&mut out, t - i64::from(self.west) * dt::MICROS_PER_SECOND);
                 zone(&mut out, self.west);
@@ -92,9 +125,7 @@ impl Moment {
         }
         if has_zone(self) != has_zone(other) && !zoned {
             let (from, to) = if has_zone(self) { (other, self) } else { (self, other) };
-            let short = |m: &Moment| m.ty.typname();
-            let message = format!("cannot convert value from {} to {} without time zone usage", short(from), short(to));
-            return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Use *_tz() function for time zone support."));
+            return Err(needs_zone(from.ty, to.ty));
         }
         let zone = &context.session.timezone;
         let both_local = !has_zone(self) && !has_zone(other);

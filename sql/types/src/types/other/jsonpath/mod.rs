@@ -55,6 +55,34 @@ pub enum Method {
     Double,
     Ceiling,
     KeyValue,
+    Bigint,
+    Boolean,
+    Integer,
+    Number,
+    String,
+}
+
+/// The methods that read a string as a date or time of one type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Temporal {
+    Date,
+    Time,
+    TimeTz,
+    Timestamp,
+    TimestampTz,
+}
+
+impl Temporal {
+    /// The name, without its parentheses.
+    pub fn name(self) -> &'static str {
+        match self {
+            Temporal::Date => "date",
+            Temporal::Time => "time",
+            Temporal::TimeTz => "time_tz",
+            Temporal::Timestamp => "timestamp",
+            Temporal::TimestampTz => "timestamp_tz",
+        }
+    }
 }
 
 /// The flags of `like_regex`.
@@ -121,6 +149,10 @@ pub enum Item {
     Filter(Box<Path>),
     Method(Method),
     Datetime(Option<String>),
+    /// `.decimal()`, with no argument, the precision, or the precision and the scale.
+    Decimal(Vec<Numeric>),
+    /// `.time()` and its like, with the precision.
+    Temporal(Temporal, Option<Numeric>),
 }
 
 impl Arithmetic {
@@ -160,6 +192,11 @@ impl Method {
             Method::Double => "double",
             Method::Ceiling => "ceiling",
             Method::KeyValue => "keyvalue",
+            Method::Bigint => "bigint",
+            Method::Boolean => "boolean",
+            Method::Integer => "integer",
+            Method::Number => "number",
+            Method::String => "string",
         }
     }
 }
@@ -216,7 +253,8 @@ impl JsonPath {
                     size_of::<Item>()
                         + match item {
                             Item::Text(s) | Item::Variable(s) | Item::Key(s) | Item::Datetime(Some(s)) => s.len(),
-                            Item::Number(n) => n.size(),
+                            Item::Number(n) | Item::Temporal(_, Some(n)) => n.size(),
+                            Item::Decimal(arguments) => arguments.iter().map(Numeric::size).sum(),
                             Item::Binary(_, p) | Item::Compare(_, p) | Item::And(p) | Item::Or(p) | Item::StartsWith(p) => {
                                 of(&p.0) + of(&p.1)
                             }
@@ -344,6 +382,12 @@ fn write_item(item: &Item, accessor: bool, brackets: bool, followed: bool, out: 
         Item::Method(method) => {
             let _ = write!(out, ".{}()", method.name());
         }
+        Item::Decimal(arguments) => {
+            let _ = write!(out, ".decimal({})", arguments.iter().map(Numeric::to_string).collect::<Vec<_>>().join(","));
+        }
+        Item::Temporal(method, precision) => {
+            let _ = write!(out, ".{}({})", method.name(), precision.as_ref().map(Numeric::to_string).unwrap_or_default());
+        }
         Item::Datetime(template) => {
             out.push_str(".datetime(");
             if let Some(t) = template {
@@ -383,6 +427,8 @@ mod tests {
         assert_eq!(case("($.a == 1) is unknown"), r#"($."a" == 1) is unknown"#);
         assert_eq!(case("$.a like_regex \"^x\" flag \"im\""), r#"($."a" like_regex "^x" flag "im")"#);
         assert_eq!(case("1.type()"), r#"trailing junk after numeric literal at or near "1.t" of jsonpath input"#);
+        assert_eq!(case("0x1F + 0b11 * 1_000.5"), "(31 + 3 * 1000.5)");
+        assert_eq!(case("$.date.decimal(+4, -2).string().time_tz(3)"), r#"$."date".decimal(4,-2).string().time_tz(3)"#);
         assert_eq!(case("$.a ="), r#"syntax error at or near "=" of jsonpath input"#);
         assert_eq!(case("$."), "syntax error at end of jsonpath input");
         assert_eq!(case("@.a"), "@ is not allowed in root expressions");

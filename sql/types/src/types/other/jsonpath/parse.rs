@@ -4,7 +4,7 @@
 //! is wanted, and then an accessor must follow. Errors name the token at which no reading is left.
 
 use super::scan::{Scanner, Token, error_near};
-use super::{Arithmetic, Comparison, DEEPEST, Item, JsonPath, Method, Path, RegexFlags};
+use super::{Arithmetic, Comparison, DEEPEST, Item, JsonPath, Method, Path, RegexFlags, Temporal};
 use crate::error::{Result, SqlError, SqlState};
 use crate::regexp::compile;
 use crate::types::Numeric;
@@ -368,22 +368,62 @@ impl<'a> Parser<'a> {
         if quoted || !self.is("(") {
             return Ok(Item::Key(name));
         }
-        const METHODS: [Method; 7] =
-            [Method::Abs, Method::Size, Method::Type, Method::Floor, Method::Double, Method::Ceiling, Method::KeyValue];
-        let lower = name.to_ascii_lowercase();
-        let item = match METHODS.iter().find(|m| m.name() == lower) {
-            Some(method) => {
-                self.advance()?;
-                Item::Method(*method)
-            }
-            None if lower == "datetime" => {
-                self.advance()?;
-                Item::Datetime(if self.is(")") { None } else { Some(self.quoted()?) })
-            }
-            None => return Err(self.unexpected()),
-        };
+        let item = self.method(&name.to_ascii_lowercase())?;
         self.expect(")")?;
         Ok(item)
+    }
+
+    /// A method from its opening parenthesis up to the closing one.
+    fn method(&mut self, name: &str) -> Result<Item> {
+        use {Method as M, Temporal as T};
+        let named = |methods: &[Method]| methods.iter().copied().find(|method| method.name() == name);
+        if let Some(method) = named(&[M::Abs, M::Size, M::Type, M::Floor, M::Double, M::Ceiling, M::KeyValue]) {
+            return self.advance().map(|()| Item::Method(method));
+        }
+        if name == "datetime" {
+            self.advance()?;
+            return Ok(Item::Datetime(if self.is(")") { None } else { Some(self.quoted()?) }));
+        }
+        let conversion = named(&[M::Bigint, M::Boolean, M::Integer, M::Number, M::String]);
+        let temporal = [T::Date, T::Time, T::TimeTz, T::Timestamp, T::TimestampTz].into_iter().find(|method| method.name() == name);
+        if conversion.is_none() && temporal.is_none() && name != "decimal" {
+            return Err(self.unexpected());
+        }
+        // A path is stored and sent to other nodes as its text, which a node of cluster version 7 could not read.
+        if crate::types::own::seen().is_some_and(|catalog| !catalog.allows_newer_values()) {
+            let error = SqlError::unsupported(format!("jsonpath item method .{name}() before cluster version 8"));
+            return Err(error.hint("Finish the upgrade of the cluster first."));
+        }
+        self.advance()?;
+        Ok(match (conversion, temporal) {
+            (Some(method), _) => Item::Method(method),
+            (_, Some(method)) if method == T::Date || self.is(")") => Item::Temporal(method, None),
+            (_, Some(method)) => Item::Temporal(method, Some(self.integer()?)),
+            _ => Item::Decimal(self.decimal_arguments()?),
+        })
+    }
+
+    fn integer(&mut self) -> Result<Numeric> {
+        let Token::Number(digits, true) = &self.token else { return Err(self.unexpected()) };
+        let number = Numeric::parse(digits)?;
+        self.advance()?;
+        Ok(number)
+    }
+
+    fn decimal_arguments(&mut self) -> Result<Vec<Numeric>> {
+        let mut arguments = Vec::new();
+        let mut has_next = !self.is(")");
+        while has_next {
+            let is_negative = !self.take("+")? && self.take("-")?;
+            let number = self.integer()?;
+            arguments.push(if is_negative { number.neg() } else { number });
+            if arguments.len() > 2 {
+                let error = SqlError::new(SqlState::SYNTAX_ERROR, "invalid input syntax for type jsonpath");
+                return Err(error.detail(".decimal() can only have an optional precision[,scale]."));
+            }
+            has_next = self.take(",")?;
+        }
+        Ok(arguments)
     }
 }
 

@@ -1,6 +1,11 @@
 //! The tokens of a `jsonpath`.
 
+use num_bigint::BigInt;
+
 use crate::error::{Result, SqlError, SqlState};
+
+/// A `numeric` has at most 131,072 decimal digits before its point.
+const INTEGER_BITS_MAX: u64 = 435_412;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
@@ -32,6 +37,16 @@ fn is_special(c: char) -> bool {
 /// What may stand in a name without quotes.
 fn is_other(c: char) -> bool {
     !is_blank(c) && !is_special(c) && c != '"' && c != '\\'
+}
+
+/// Where the digits end that begin at `from`. One underscore may stand between two of them.
+fn end_of_digits(text: &[u8], from: usize, radix: u32) -> usize {
+    let is_digit = |at: usize| text.get(at).is_some_and(|byte| char::from(*byte).is_digit(radix));
+    let mut end = from;
+    while is_digit(end) || (end > from && text.get(end) == Some(&b'_') && is_digit(end + 1)) {
+        end += 1;
+    }
+    end
 }
 
 pub(super) struct Scanner<'a> {
@@ -99,8 +114,11 @@ impl<'a> Scanner<'a> {
 
     /// A number may not run into a name.
     fn number(&mut self) -> Result<Token> {
+        if let Some(number) = self.prefixed_integer()? {
+            return Ok(number);
+        }
         let b = self.rest.as_bytes();
-        let digits = |from: usize| from + b[from..].iter().take_while(|c| c.is_ascii_digit()).count();
+        let digits = |from: usize| end_of_digits(b, from, 10);
         // A leading zero is a number of its own.
         let mut end = if b[0] == b'0' { 1 } else { digits(0) };
         let mut whole = true;
@@ -122,7 +140,25 @@ impl<'a> Scanner<'a> {
             self.take(end + c.len_utf8());
             return Err(error_near("trailing junk after numeric literal", self.text));
         }
-        Ok(Token::Number(self.take(end).to_owned(), whole))
+        Ok(Token::Number(self.take(end).replace('_', ""), whole))
+    }
+
+    /// `0x1F`, `0o17` or `0b11`, in decimal digits.
+    fn prefixed_integer(&mut self) -> Result<Option<Token>> {
+        let radix = match self.rest.as_bytes() {
+            [b'0', b'x' | b'X', ..] => 16,
+            [b'0', b'o' | b'O', ..] => 8,
+            [b'0', b'b' | b'B', ..] => 2,
+            _ => return Ok(None),
+        };
+        let end = end_of_digits(self.rest.as_bytes(), 2, radix);
+        if end == 2 || self.rest[end..].starts_with(is_other) {
+            return Ok(None);
+        }
+        let digits = self.take(end)[2..].replace('_', "");
+        let value = BigInt::parse_bytes(digits.as_bytes(), radix).filter(|value| value.bits() <= INTEGER_BITS_MAX);
+        let value = value.ok_or_else(|| SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format"))?;
+        Ok(Some(Token::Number(value.to_string(), true)))
     }
 
     fn name(&mut self) -> Result<String> {

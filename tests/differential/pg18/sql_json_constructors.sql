@@ -1,0 +1,64 @@
+-- The SQL/JSON constructors, aggregates and IS JSON.
+select json('{"b": 1,  "a": 2}'), json(null), json('[1]' format json), json('\x5b315d'::bytea), json('{"a":1}'::jsonb);
+select json('{"a": {"a": 1}, "b": [{"a": "a"}, {"a": 2}]}' with unique keys), json('{"a":1,"a":2}' without unique);
+select json('{"a": [{"k": 1, "\u006b": 2}]}' with unique keys);
+select json(1 format json);
+select json('1'::jsonb with unique);
+select json('1' format json encoding utf8);
+select json('1' format json encoding latin1);
+select json_scalar(1.50), json_scalar('x'), json_scalar(null), json_scalar(date '2024-02-29'), json_scalar(array[1, 2]);
+select json_serialize('{"a" : 1}'), json_serialize('[1]' returning bytea), json_serialize('[1]'::json returning char(5));
+select json_serialize('[1, 2]' returning varchar(3));
+select json_serialize('1' returning int);
+select json_serialize(1);
+select json_object(), json_object(returning jsonb), json_object('a': 1, 'b' value 'x', 3: null, true: array[1]);
+select json_object('b': null, 'a': 1 absent on null), json_object('b': '1'::jsonb, 'a': 2), json_object('a': '[1]' format json returning text);
+select json_object('a': null, 'a': 1 absent on null with unique keys);
+select json_object('a': 1, 'a': 2 with unique returning jsonb);
+select json_object(null: 1);
+select json_object(null: 1 returning jsonb);
+select json_object(array[1]: 1);
+select json_object('a': 1 format json);
+select json_object('a': 1 returning int);
+select json_object('a': 1 returning text format json encoding utf8);
+select json_object('a': 1 returning bytea format json encoding utf16);
+select json_object('a': 1 returning record);
+select json_array(), json_array(1, null, 'x'), json_array(1, null null on null returning jsonb), json_array(json_array(1 returning text) format json);
+create table item (id int primary key, kind text, price numeric, seen timestamptz);
+insert into item values (1, 'a', 1.5, '2024-01-01 12:00+00'), (2, 'b', null, null), (3, 'a', 3, null);
+select json_array(select price from item order by id), json_array(select id from item where false), json_array(select id::text from item order by 1 format json returning jsonb);
+select json_array((select 1) union select 2 order by 1), json_array((select 1), 2);
+select id, json_array(select i.id from item i where i.kind = item.kind order by 1) from item order by id;
+select json_array(select 1, 2);
+select json_arrayagg(price order by id desc), json_arrayagg(price order by id null on null returning jsonb), json_arrayagg(id order by id) filter (where id > 1) from item;
+select json_arrayagg(i order by id), json_arrayagg(seen), json_arrayagg(null::int) from item i;
+select id, json_arrayagg(price) over (order by id), json_objectagg(id: price absent on null returning text) over (order by id) from item order by id;
+select json_objectagg(kind: id with unique keys) from item;
+select json_objectagg(kind: id with unique keys returning jsonb) from item;
+select json_objectagg(null::text: 1);
+select json_arrayagg(id order by id) over () from item;
+select id from item where json_arrayagg(id) is null;
+select json_agg_strict(price order by id), jsonb_agg_strict(price order by id), json_object_agg_strict(id, price order by id), jsonb_object_agg_unique_strict(id, price),
+  json_object_agg_unique(id, seen order by id), jsonb_object_agg_strict(id, seen) from item;
+select json_object_agg_unique_strict(kind, null::int) from item;
+select t, t is json, t is not json, t is json scalar, t is json array, t is json object with unique keys
+  from (values ('1'), ('[]'), (' {"a":1}'), ('{"a":1,"a":1}'), ('{'), (''), (null)) v (t);
+select '[]'::jsonb is json array, '{"a":1,"a":1}'::json is json with unique, '\x31'::bytea is json value;
+select 1 is json;
+select json_strip_nulls('[1, null, {"a": null, "b": [null]}]', true), jsonb_strip_nulls('[1, null, {"a": null}]', false), jsonb_strip_nulls('[null, [null]]', strip_in_arrays => true);
+create type narrow as (a char(2), b int[]);
+select jsonb_populate_record_valid(null::narrow, '{"a": "xy"}'), jsonb_populate_record_valid(null::narrow, '{"a": "xyz"}'), jsonb_populate_record_valid(null::narrow, '{"b": 1}');
+select json_object('{a,1}'), json_object('{a}', '{1}');
+-- Stored definitions.
+create view built as select json_object('k': id, kind: price absent on null with unique keys) as o, json_array(id, 'x' null on null returning jsonb) as a,
+  json_scalar(id) as s, json_serialize(kind format json returning bytea) as b, kind is not json array as j from item;
+select pg_get_viewdef('built', true);
+create view gathered as select kind, json_arrayagg(id order by id desc returning jsonb) filter (where id > 0), json_objectagg(id: price) from item group by kind;
+select pg_get_viewdef('gathered', true);
+select kind, "json_arrayagg" from gathered order by 1;
+delete from gathered;
+create index on item ((json_object('k': id returning jsonb)));
+create index on item ((json_object('k': seen returning jsonb)));
+create table checked (t text check (t is json object) default json_object('a': 1 returning text), n jsonb generated always as (json_array(t returning jsonb)) stored);
+insert into checked default values returning *;
+insert into checked values ('[]');

@@ -1,0 +1,20 @@
+-- The names of the SQL/JSON functions of PostgreSQL 16 and 17 are not reserved.
+create table json_table (json_value int, json_query text, json_exists bool, json_array int[], json text, value text[], format text);
+insert into json_table values (1, 'q', true, '{1}', '[1]', '{k,v}', 'f');
+select json_value, json_query, json_exists, json_array[1], json(json), json_object(value), json_object(value, value) from json_table;
+create function json_value(j jsonb, key text) returns text language sql immutable as $$ select 'own ' || (j ->> key) $$;
+create function json_exists(j jsonb, key text, other int default 0) returns int language plpgsql as $$ begin return other; end $$;
+create function json_array(variadic n int[]) returns int language sql as $$ select cardinality(n) $$;
+create function json_table(n int) returns table (x int) language sql as $$ select generate_series(1, n) $$;
+create function json_query(a int, b int) returns setof int language sql as $$ values (a), (b) $$;
+create aggregate json_arrayagg(int) (sfunc = int4pl, stype = int);
+create aggregate json_agg_strict(int) (sfunc = int4mul, stype = int);
+create procedure json_scalar(inout n int) language sql as $$ select n + 1 $$;
+select json_value('{"a": 1}', 'a'), json_value(key => 'a', j => '{"a": 2}'), json_exists('1', 'a'), json_exists('1', 'a', 3), json_array(1, 2), json_array(variadic '{1}');
+select * from json_table(2), json_query(5, 6) order by 1, 2;
+select * from rows from (json_query(5, 6), json_table(1)) with ordinality;
+select json_arrayagg(x order by x) filter (where x > 1), json_arrayagg(distinct x), json_agg_strict(x) from json_table(4);
+call json_scalar(1);
+create view own as select json_value('{"a": 1}', 'a'), q from json_query(1, 2) q;
+select * from own order by q;
+drop function json_value;
