@@ -18,6 +18,7 @@
 //!   updatable           what can be written through views
 //!   acl policies        access control lists, and what the session's role may see; row security
 //!   triggers            pg_trigger, and the definitions of triggers
+//!   event_triggers identities object_changes   pg_event_trigger, and the objects that those triggers are told of
 //!   gathered            what ANALYZE has found out about columns
 //!   asked shown         which relations a statement asks about; which of PostgreSQL's built-in objects there are
 //!   login_rules         pg_hba_file_rules, pg_ident_file_mappings
@@ -39,16 +40,19 @@ mod classes;
 mod constraints;
 mod definitions;
 mod dependencies;
+mod event_triggers;
 mod extended;
 mod extension_classes;
 mod extensions;
 pub mod extras;
 mod fixed;
 mod gathered;
+mod identities;
 mod information_schema;
 pub mod login_rules;
 mod lookup;
 mod not_null;
+mod object_changes;
 mod objects;
 mod operator_classes;
 mod partitions;
@@ -78,8 +82,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+pub use event_triggers::{CurrentEvent, EventFacts};
 pub use extras::SystemExtras;
+pub use identities::{Address, CatalogObject, Feature};
 pub use lookup::Lookup;
+pub use object_changes::{NamedObject, Objects};
 pub use operator_classes::{btree_class_input, default_family, has_default_class, is_default_btree_class};
 
 use crate::cancel;
@@ -240,7 +247,7 @@ fn is_asked(row: &Row, asked: &[Asked]) -> bool {
 
 /// The rows of a table that is made from the snapshot and what the session layer knows.
 fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
-    let topics: [fn(&Cx<'_>, &str) -> Option<Vec<Row>>; 18] = [
+    let topics: [fn(&Cx<'_>, &str) -> Option<Vec<Row>>; 19] = [
         dependencies::rows,
         extensions::rows,
         text_search::rows,
@@ -253,6 +260,7 @@ fn made_rows(table: &str, cx: &Cx<'_>) -> Result<Vec<Row>> {
         roles::rows,
         policies::rows,
         triggers::rows,
+        event_triggers::rows,
         extended::rows,
         objects::rows,
         activity::rows,

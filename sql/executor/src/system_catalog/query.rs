@@ -70,6 +70,7 @@ pub fn with_present_names(view: &View, text: &str) -> Option<String> {
     let named = pinned::rewritten(Definition::Query, text, |tree| {
         references::show_with(tree, &|value, ty| view.object_text(value, ty));
         name_relations(tree, &view.catalog);
+        pinned::changes::prepare_for_printing(tree);
         standard = Some(standard_sql(tree));
     });
     named.ok().and(standard)

@@ -31,12 +31,14 @@
 //!   object       schemas, databases, comments
 //!   rights       roles, privileges, policies; what every statement asks for
 //!   trigger      triggers
+//!   event_trigger  event triggers
 //!   statistics   extended statistics
 //!   regions      regions of databases, localities of tables, zones
 //!   inherit      INHERITS, and what goes on to heirs
 //! ```
 
 pub use alter::{duplicates, pass};
+pub use event_trigger::NamedObjects;
 pub use names::{object_name, quote};
 pub use rename::sequence_text;
 pub use rights::{SCRAM_ITERATIONS, md5_answer, scram_verifier};
@@ -50,6 +52,7 @@ mod collation;
 mod column;
 mod comment;
 mod constraint;
+mod event_trigger;
 mod exclusion;
 mod extension;
 mod generated;
@@ -354,6 +357,7 @@ impl DdlRun<'_> {
             Ddl::Routines(statement) => Box::pin(self.change_routines(statement)).await?,
             Ddl::Statistics(statement) => Box::pin(self.change_statistics(statement)).await?,
             Ddl::Trigger(statement) => Box::pin(self.change_trigger(statement)).await?,
+            Ddl::EventTrigger(statement) => Box::pin(self.change_event_trigger(statement)).await?,
             Ddl::Collation(statement) => Box::pin(self.change_collation(statement)).await?,
             Ddl::Regions(statement) => Box::pin(self.change_regions(statement)).await?,
             Ddl::Rights(statement) => Box::pin(self.change_rights(statement)).await?,
@@ -420,6 +424,7 @@ pub fn command_tag(ddl: &Ddl) -> &'static str {
         Ddl::Routines(statement) => statement.tag(),
         Ddl::Statistics(statement) => statement.tag(),
         Ddl::Trigger(statement) => statement.tag(),
+        Ddl::EventTrigger(statement) => statement.tag(),
         Ddl::Collation(statement) => match **statement {
             CollationStatement::Create { .. } => "CREATE COLLATION",
             CollationStatement::Alter { .. } => "ALTER COLLATION",

@@ -8,6 +8,7 @@ use super::DdlRun;
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::{division, each_part, parts};
 use crate::catalog::pinned::{self, Definition, PinnedRelation, Tree, each_definition, each_factor};
+use crate::catalog::routine::Body;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::{TypeDescriptor, TypeKind};
 use crate::error::Result;
@@ -27,6 +28,14 @@ impl DdlRun<'_> {
         let (relations, types) = self.with_definitions(&mut rewrite);
         relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
         types.into_iter().for_each(|ty| self.put_type(ty));
+        for mut routine in self.routines_where(|routine| routine.definitions().any(|text| text.contains(needle))) {
+            match &mut routine.body {
+                Body::Return(text) => rewrite(Definition::Query, text),
+                Body::Atomic(statements) => statements.iter_mut().for_each(|text| rewrite(Definition::Query, text)),
+                Body::Source(_) | Body::Aggregate(_) => {}
+            }
+            self.replace_routine(routine);
+        }
         outcome
     }
 

@@ -5,7 +5,8 @@
 //!
 //! CREATE INDEX outside a block runs online, in three steps of their own transactions. First the index appears as write-only, under a short lock, so that
 //! every later writer maintains it; then the entries of the existing rows are written beside the writers (`exec::backfill`); then readers may use it. A
-//! failure on the way removes the index.
+//! failure on the way removes the index. `ddl_command_end` triggers fire in the last of these transactions. After a `ddl_command_start` trigger, whose work
+//! must commit with the index, only CONCURRENTLY builds online.
 
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use super::api::ResultSink;
 use super::database::SqlCounters;
 use super::ddl_locks::{DdlLocking, runs_query};
 use super::ddl_retry::Tries;
+use super::event_triggers::WatchedCommand;
 use super::extras::standing;
 use super::run::Commit;
 use super::transaction::BeginOptions;
@@ -30,7 +32,7 @@ use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::catalog::xmin::XminTracking;
 use crate::catalog::{keys, object_locks};
-use crate::ddl::{DdlRun, Job, JobError, VALUES, command_tag, duplicates, may_stand_at, pass};
+use crate::ddl::{DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, may_stand_at, pass};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
 use crate::front::statement::CreateIndex;
@@ -56,7 +58,7 @@ struct Manner {
 
 impl Session {
     /// Runs a schema change and answers for it.
-    pub(super) async fn ddl(&mut self, ddl: &Ddl, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+    pub(super) async fn ddl(&mut self, ddl: &Ddl, text: &str, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
         let prepared = self.with_prepared_query(ddl).await?;
         let ddl = prepared.as_ref().unwrap_or(ddl);
         self.refuse_transition_tables(ddl)?;
@@ -84,7 +86,8 @@ impl Session {
         }
         if whole {
             // With table locks, the rows that it checks or copies cannot change. Without them its reads must hold at its commit.
-            let runs_query = runs_query(ddl) || !self.truncate_triggers(ddl).await?.is_empty();
+            let has_event_triggers = !self.db.catalog.latest().event_triggers(self.database).is_empty();
+            let runs_query = has_event_triggers || runs_query(ddl) || !self.truncate_triggers(ddl).await?.is_empty();
             let txn = self.transaction();
             let level = match (txn.leased, runs_query) {
                 (true, true) => txn.level,
@@ -97,17 +100,25 @@ impl Session {
         }
         sink.mark();
         let mut tries = Tries::default();
-        let outcome = self.ddl_until_done(ddl, whole, &mut tries).await;
+        let outcome = self.ddl_until_done(ddl, text, whole, &mut tries).await;
         self.let_writers_in(tries).await;
+        self.send_queued_notices(sink).await?;
         let (tag, notices) = outcome?;
         self.send_notices(notices, sink).await?;
         sink.complete(&tag).await
     }
 
     /// A schema change that is a `whole` transaction runs again after a conflict.
-    async fn ddl_until_done(&mut self, ddl: &Ddl, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+    async fn ddl_until_done(
+        &mut self,
+        ddl: &Ddl,
+        text: &str,
+        whole: bool,
+        tries: &mut Tries,
+    ) -> Result<(String, Vec<(&'static str, SqlError)>)> {
         loop {
-            let error = match self.ddl_once(ddl, whole, tries).await {
+            let advisory_locks = self.env.functions.advisory.mark();
+            let error = match self.ddl_once(ddl, text, whole, tries).await {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
@@ -117,12 +128,22 @@ impl Session {
                 return Err(self.explain_commit_error(error));
             }
             self.db.counters.retried(&error);
+            self.undo_nested_calls();
+            Box::pin(self.env.functions.advisory.take_back(&advisory_locks)).await?;
             if let Some(txn) = &mut self.txn {
                 txn.begin_anew();
                 txn.changes = None;
             }
             self.env.functions.notifications.restart();
             self.see_temporary();
+        }
+    }
+
+    /// Takes back what the routines and triggers of a failed try did to the session, and drops the notices of that try.
+    fn undo_nested_calls(&mut self) {
+        self.env.routines.notices = Default::default();
+        if let Some(undo) = self.env.routines.undo.take() {
+            self.undo_calls(*undo);
         }
     }
 
@@ -141,11 +162,12 @@ impl Session {
         if current || !owned { Ok(()) } else { self.clear_database(name, force).await }
     }
 
-    async fn ddl_once(&mut self, ddl: &Ddl, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+    async fn ddl_once(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
         // Without table locks, the statement locks the rows that it indexes after two failed tries.
         let locks = !self.transaction().leased && (!whole || tries.failed > 1);
         self.transaction().ddl = DdlLocking::of(ddl, whole, tries.failed);
         self.keep_writers_out(tries).await?;
+        let mut watched = Box::pin(self.start_command(ddl, text, whole)).await?;
         if let (Ddl::AlterTable { name, .. }, false) = (ddl, whole) {
             let named = self.relation(name).await.ok().map(|table| table.id);
             self.transaction().ddl.named = named;
@@ -154,27 +176,29 @@ impl Session {
         let steps = in_steps(ddl);
         let steps: Vec<&Ddl> = steps.iter().flatten().chain(steps.is_none().then_some(ddl)).collect();
         for (n, step) in steps.iter().enumerate() {
-            let changed = self.change_catalog(Change::Statement(step)).await?;
+            let mut changed = self.change_catalog(Change::Statement(step)).await?;
+            if let Some(command) = &mut watched {
+                Box::pin(self.watch_step(command, step, &mut changed)).await?;
+            }
             tag = changed.tag;
             notices.extend(changed.notices);
-            if whole && matches!(ddl, Ddl::CreateIndex(_)) {
-                let mut build_locks = self.lock_for_build(&changed.jobs).await?;
-                // Every writer must maintain the index before the first row is indexed.
-                self.commit_kv().await?;
-                self.finish_transaction(true);
-                for job in changed.jobs {
-                    if let Job::Backfill { table, index } = job {
-                        self.fill_online(table, index, &mut build_locks).await?;
-                    }
+            if whole && builds_online(ddl, &changed.jobs, watched.as_ref()) {
+                if let Some(command) = &mut watched {
+                    Box::pin(self.describe_command(command, ddl, text)).await?;
+                    self.run_deferred_checks(false).await?;
                 }
+                self.build_online(changed.jobs, watched.map(Arc::new)).await?;
                 return Ok((tag, notices));
             }
             if !self.transaction().leased {
                 self.note_tables(&changed.jobs, tries).await?;
             }
             let last = changed.jobs.iter().rposition(Job::reads_rows);
-            let ends = whole && n + 1 == steps.len() && !self.has_temporary();
+            let ends = whole && n + 1 == steps.len() && !self.has_temporary() && watched.is_none();
             for (at, job) in changed.jobs.into_iter().enumerate() {
+                if let (Some(command), Job::Rewrite { table, .. }) = (&watched, &job) {
+                    Box::pin(self.announce_rewrite(command, step, *table)).await?;
+                }
                 rows += self.job(job, Manner { locks, unread: ends && last.is_none_or(|last| at >= last) }).await?;
             }
             if changed.skipped {
@@ -183,6 +207,10 @@ impl Session {
         }
         self.fire_truncate_triggers(ddl, TriggerTiming::After).await?;
         self.lock_altered().await?;
+        if let Some(command) = &mut watched {
+            Box::pin(self.describe_command(command, ddl, text)).await?;
+            Box::pin(self.end_command(command)).await?;
+        }
         if whole {
             self.commit_kv().await?;
             SqlCounters::add(&self.db.counters.commits);
@@ -190,6 +218,27 @@ impl Session {
         }
         let tag = if tag == "SELECT" { format!("SELECT {rows}") } else { tag };
         Ok((tag, notices))
+    }
+
+    /// Notes a step for event triggers, and queues its notices behind theirs.
+    async fn watch_step(&mut self, command: &mut WatchedCommand, step: &Ddl, changed: &mut Changed) -> Result<()> {
+        self.queue_notices(std::mem::take(&mut changed.notices)).await?;
+        command.note_step(changed.before.clone(), std::mem::take(&mut changed.named));
+        self.announce_persistence(command, step, &changed.before).await
+    }
+
+    /// Commits the new indexes as write-only, and fills them beside the writers.
+    async fn build_online(&mut self, jobs: Vec<Job>, watched: Option<Arc<WatchedCommand>>) -> Result<()> {
+        let mut build_locks = self.lock_for_build(&jobs).await?;
+        // Every writer must maintain the index before the first row is indexed.
+        self.commit_kv().await?;
+        self.finish_transaction(true);
+        for job in jobs {
+            if let Job::Backfill { table, index } = job {
+                self.fill_online(table, index, &mut build_locks, watched.clone()).await?;
+            }
+        }
+        Ok(())
     }
 
     /// `IF NOT EXISTS` must not accept an unfinished index. Waits for its build, and removes it if the builder's node has died.
@@ -322,9 +371,13 @@ impl Session {
             only: false,
             orphans: vec![],
         };
+        let named = uses::unnoted(|| match &change {
+            Change::Statement(ddl) if !catalog.event_triggers(database).is_empty() => run.named_objects(ddl),
+            _ => NamedObjects::default(),
+        });
         let work: BoxFuture<'_, Result<String>> = Box::pin(run.carry_out(change));
         let tag = work.await?;
-        let changed = Changed { tag, notices: run.notices, jobs: run.jobs, skipped: run.skipped };
+        let changed = Changed { tag, notices: run.notices, jobs: run.jobs, skipped: run.skipped, before: catalog.clone(), named };
         Ok((changed, changes))
     }
 
@@ -491,8 +544,14 @@ impl Session {
     }
 
     /// The second and third step of an online CREATE INDEX.
-    async fn fill_online(&mut self, table: Oid, index: u32, build_locks: &mut ObjectLocks) -> Result<()> {
-        let outcome = self.fill_in_chunks(table, index).await;
+    async fn fill_online(
+        &mut self,
+        table: Oid,
+        index: u32,
+        build_locks: &mut ObjectLocks,
+        watched: Option<Arc<WatchedCommand>>,
+    ) -> Result<()> {
+        let outcome = self.fill_in_chunks(table, index, watched).await;
         if let Err(error) = outcome {
             self.abandon().await;
             // The removal may have to wait for a transaction that waits for these locks.
@@ -505,7 +564,7 @@ impl Session {
         Ok(())
     }
 
-    async fn fill_in_chunks(&mut self, table: Oid, index: u32) -> Result<()> {
+    async fn fill_in_chunks(&mut self, table: Oid, index: u32, watched: Option<Arc<WatchedCommand>>) -> Result<()> {
         if self.db.kv.version().allows(Version::NEGOTIATED) {
             for rows in self.fill_beside(table, index).await?.chunks(ROWS_ANEW) {
                 let chunk = Chunk::Rows(rows.to_vec());
@@ -522,7 +581,7 @@ impl Session {
             // Writers that come now look for their key in the index, which has all keys by now.
             self.in_own_transaction(&Step::Compare { table, index }).await?;
         }
-        self.in_own_transaction(&Step::Publish { table, index }).await.map(|_| ())
+        self.in_own_transaction(&Step::Publish { table, index, watched }).await.map(|_| ())
     }
 
     /// Fails if a query gives a row.
@@ -552,7 +611,13 @@ impl Session {
             Step::Begin { table } => self.whole_table(*table).await,
             Step::Chunk { table, index, chunk } => self.fill_chunk(*table, *index, chunk.clone()).await,
             Step::Compare { table, index } => self.unique_over_regions(*table, *index).await.map(|()| None),
-            Step::Publish { table, index } => self.change_catalog(Change::Publish { table: *table, index: *index }).await.map(|_| None),
+            Step::Publish { table, index, watched } => {
+                self.change_catalog(Change::Publish { table: *table, index: *index }).await?;
+                if let Some(command) = watched {
+                    Box::pin(self.end_command(command)).await?;
+                }
+                Ok(None)
+            }
             Step::Remove { table, index } => {
                 self.change_catalog(Change::RemoveUnfilled { table: *table, index: *index }).await.map(|_| None)
             }
@@ -582,10 +647,18 @@ impl Session {
                 self.txn = Some(self.new_transaction(false, &options));
             }
             self.transaction();
+            let notices = std::mem::take(&mut self.env.routines.notices);
+            self.env.routines.undo = None;
             let outcome = match self.step(step).await {
                 Ok(value) => self.commit_kv().await.map(|()| value),
                 Err(error) => Err(error),
             };
+            let again = outcome.as_ref().is_err_and(|error| matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. })));
+            if again {
+                self.undo_nested_calls();
+            }
+            let later = std::mem::replace(&mut self.env.routines.notices, notices);
+            self.env.routines.notices.append(later);
             match outcome {
                 Ok(value) => {
                     self.finish_transaction(true);
@@ -593,7 +666,6 @@ impl Session {
                 }
                 Err(error) => {
                     tries += 1;
-                    let again = matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }));
                     let error = self.explain_commit_error(error);
                     self.abandon().await;
                     if !again || tries > MAX_DDL_RETRIES {
@@ -612,6 +684,17 @@ pub(super) struct Changed {
     jobs: Vec<Job>,
     /// IF EXISTS found nothing.
     skipped: bool,
+    /// The catalog that it has changed.
+    before: Arc<CatalogSnapshot>,
+    /// What a statement names, if the database has event triggers.
+    named: NamedObjects,
+}
+
+/// Whether a statement that is a transaction of its own fills its index in later ones.
+fn builds_online(ddl: &Ddl, jobs: &[Job], watched: Option<&WatchedCommand>) -> bool {
+    let Ddl::CreateIndex(create) = ddl else { return false };
+    let builds_one = jobs.iter().filter(|job| matches!(job, Job::Backfill { .. })).count() == 1;
+    watched.is_none_or(|command| builds_one && (create.concurrently || !command.has_started))
 }
 
 /// ALTER TABLE with several actions, as one statement for each, in the order in which PostgreSQL carries them out. New types of columns stay together. `None`: any
@@ -711,8 +794,8 @@ enum Step {
     Chunk { table: Oid, index: u32, chunk: Chunk },
     /// See that no two regions have the same key.
     Compare { table: Oid, index: u32 },
-    /// Open the index to readers.
-    Publish { table: Oid, index: u32 },
+    /// Open the index to readers, and fire the event triggers that follow the statement.
+    Publish { table: Oid, index: u32, watched: Option<Arc<WatchedCommand>> },
     /// Remove the index.
     Remove { table: Oid, index: u32 },
     /// Close the index to readers.

@@ -148,7 +148,7 @@ pub const SETTINGS: &[Setting] = &[
     s("block_size", "8192", Kind::ReadOnly, "Page size reported to tools. Storage does not use pages of this size."),
     s("bytea_output", "hex", Kind::Enum(&["hex", "escape"]), "Text form of bytea results."),
     // There are no bodies to check: either value is true of none.
-    s("check_function_bodies", "on", Kind::Bool, "Accepted because dumps set it; there are no user routines to check."),
+    s("check_function_bodies", "on", Kind::Bool, "If off, CREATE FUNCTION does not check a body that is a string."),
     s(
         "client_connection_check_interval",
         "100",
@@ -201,6 +201,7 @@ pub const SETTINGS: &[Setting] = &[
     s("default_with_oids", "off", Kind::Fixed, "Always off. Dumps of PostgreSQL 11 and earlier set it."),
     // It warns of backslashes only where they escape, and in plain strings they never do.
     s("escape_string_warning", "on", Kind::Bool, "Warns of backslashes in ordinary strings."),
+    s("event_triggers", "on", Kind::Bool, "If off, which only superusers may set, no event trigger fires."),
     s(
         "extra_float_digits",
         "1",

@@ -27,6 +27,7 @@ rows! {
     (28, "xid", 4, true, 'b', 'U', false, 1011, 0, 'i', 'p', 0, "xid");
     (29, "cid", 4, true, 'b', 'U', false, 1012, 0, 'i', 'p', 0, "cid");
     (30, "oidvector", -1, false, 'b', 'A', false, 1013, 26, 'i', 'p', 0, "oidvector");
+    (32, "pg_ddl_command", 8, true, 'p', 'P', false, 0, 0, 'd', 'p', 0, "pg_ddl_command_");
     (114, "json", -1, false, 'b', 'U', false, 199, 0, 'i', 'x', 0, "json_");
     (142, "xml", -1, false, 'b', 'U', false, 143, 0, 'i', 'x', 0, "xml_");
     (143, "_xml", -1, false, 'b', 'A', false, 0, 142, 'i', 'x', 0, "array_");
@@ -142,6 +143,7 @@ rows! {
     (3802, "jsonb", -1, false, 'b', 'U', false, 3807, 0, 'i', 'x', 0, "jsonb_");
     (3807, "_jsonb", -1, false, 'b', 'A', false, 0, 3802, 'i', 'x', 0, "array_");
     (3831, "anyrange", -1, false, 'p', 'P', false, 0, 0, 'd', 'x', 0, "anyrange_");
+    (3838, "event_trigger", 4, true, 'p', 'P', false, 0, 0, 'i', 'p', 0, "event_trigger_");
     (3904, "int4range", -1, false, 'r', 'R', false, 3905, 0, 'i', 'x', 0, "range_");
     (3905, "_int4range", -1, false, 'b', 'A', false, 0, 3904, 'i', 'x', 0, "array_");
     (3906, "numrange", -1, false, 'r', 'R', false, 3907, 0, 'i', 'x', 0, "range_");

@@ -11,12 +11,14 @@
 //! * A relation is named by OID, with the ids of the columns that the query uses and the names that it uses for them ([`PinnedRelation`]).
 //!   The binder shows the query no other column. So every name in the text resolves as it did at creation, by the ordinary rules.
 //! * A function that returns a composite type has its columns by attribute number ([`function`]).
+//! * The target of INSERT, UPDATE, DELETE or MERGE is pinned by [`changes`].
 //! * Types, literals and fields of composite values are pinned by [`super::types::references`].
 //! * The expressions of a table name its columns by name. They are in the same descriptor, and a rename rewrites them.
 //!
 //! [`named`] gives a definition the present names, for display. [`each_definition`] lists the definitions of a relation.
 //! Nodes of cluster version 7 cannot read pinned text, so it is written only if [`is_active`].
 
+pub mod changes;
 mod definitions;
 pub mod function;
 pub mod named;
@@ -75,11 +77,15 @@ impl PinnedRelation {
     /// The relation that an item of FROM pins, if it is one.
     pub fn of(factor: &TableFactor) -> Option<PinnedRelation> {
         let TableFactor::Table { name, alias, args: None, .. } = factor else { return None };
-        let oid = relation_oid(name)?;
-        let part = |at: usize| Some(name.0.get(at)?.as_ident()?.value.clone());
+        let relation = PinnedRelation::named(name)?;
         let columns = alias.iter().flat_map(|alias| &alias.columns).map(PinnedColumn::of).collect::<Option<_>>()?;
         let aliased = alias.as_ref().is_some_and(|alias| alias.explicit);
-        Some(PinnedRelation { oid, schema: part(1)?, name: part(2)?, aliased, columns })
+        Some(PinnedRelation { aliased, columns, ..relation })
+    }
+
+    fn named(name: &ObjectName) -> Option<PinnedRelation> {
+        let part = |at: usize| Some(name.0.get(at)?.as_ident()?.value.clone());
+        Some(PinnedRelation { oid: relation_oid(name)?, schema: part(1)?, name: part(2)?, aliased: false, columns: Vec::new() })
     }
 
     /// The inverse of [`Self::of`].
@@ -161,7 +167,7 @@ pub fn columns<'c>(catalog: &'c CatalogSnapshot, relation: &'c RelationDescripto
 /// The parsed text of a definition.
 #[derive(Clone, Debug)]
 pub enum Tree {
-    /// Of a view or a materialized view.
+    /// Of a view, a materialized view, or a statement in the body of a routine.
     Query(Box<ast::Statement>),
     /// Of any other definition.
     Expression(Box<ast::Expr>),
@@ -189,13 +195,14 @@ impl std::fmt::Display for Tree {
 pub fn rewritten(definition: Definition, text: &str, change: impl FnOnce(&mut Tree)) -> Result<String> {
     let finish = |mut tree: Tree| {
         change(&mut tree);
+        changes::prepare_for_printing(&mut tree);
         tree.to_string()
     };
     if definition != Definition::Query {
         return Ok(finish(Tree::Expression(Box::new(parse_expression(text)?.1))));
     }
     let parsed = parse_one(text)?.ok_or_else(|| SqlError::internal("an empty stored query"))?;
-    let Statement::Query { ast: query, .. } = &parsed.statement else { return Err(SqlError::internal("a stored query that is none")) };
+    let (Statement::Query { ast: query, .. } | Statement::Dml(query)) = &parsed.statement else { return Err(SqlError::internal("a stored query that is none")) };
     Ok(with_stack(parsed.depth, || finish(Tree::Query(Box::new((**query).clone())))))
 }
 
@@ -217,7 +224,14 @@ pub fn relations(definition: Definition, text: &str) -> Vec<PinnedRelation> {
     let mut found = Vec::new();
     if text.contains("\"@") {
         // The binder reports a text that does not parse.
-        let _ = rewritten(definition, text, |tree| each_factor(tree, |factor| found.extend(PinnedRelation::of(factor))));
+        let _ = rewritten(definition, text, |tree| {
+            each_factor(tree, |factor| found.extend(PinnedRelation::of(factor)));
+            changes::each_statement(tree, |statement| {
+                if let ast::Statement::Insert(ast::Insert { table: ast::TableObject::TableName(name), .. }) = statement {
+                    found.extend(PinnedRelation::named(name));
+                }
+            });
+        });
     }
     found
 }

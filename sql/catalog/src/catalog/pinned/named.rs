@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, Expr, JoinConstraint, JoinOperator, ObjectName, SelectItem, TableAlias, TableFactor, VisitMut};
 
-use super::{PinnedRelation, PresentColumn, columns, identifier};
+use super::{PinnedRelation, PresentColumn, changes, columns, identifier};
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::partition::as_table;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -23,6 +23,7 @@ use crate::front::{Statement, parse_one};
 
 /// Replaces the pinned relations of a tree by their present names.
 pub fn name_relations(tree: &mut impl VisitMut, catalog: &CatalogSnapshot) {
+    changes::name_targets(tree, catalog);
     let mut names = Names::default();
     let _ = tree.visit(&mut names);
     let mut naming = Naming { catalog, names, aliased: BTreeSet::new() };
@@ -87,6 +88,11 @@ impl ast::VisitorMut for Names {
         ControlFlow::Continue(())
     }
 
+    fn pre_visit_statement(&mut self, statement: &mut ast::Statement) -> ControlFlow<()> {
+        changes::each_source(statement, |from| self.add_using(from));
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
         if let TableFactor::NestedJoin { table_with_joins, .. } = factor {
             self.add_using(table_with_joins);
@@ -108,6 +114,11 @@ impl ast::VisitorMut for Naming<'_> {
     fn pre_visit_select(&mut self, select: &mut ast::Select) -> ControlFlow<()> {
         let has_star = select.projection.iter().any(|item| matches!(item, SelectItem::Wildcard(_)));
         select.from.iter_mut().for_each(|from| self.join(from, has_star));
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_statement(&mut self, statement: &mut ast::Statement) -> ControlFlow<()> {
+        changes::each_source(statement, |from| self.join(from, false));
         ControlFlow::Continue(())
     }
 }

@@ -95,6 +95,12 @@ fn listening_channels(cx: &EvalContext<'_>, emit: &mut Emit<'_>) -> Result<()> {
     channels.elements.iter().try_for_each(|channel| emit(vec![channel.clone()]))
 }
 
+/// A set that the session's lookup has as a record of records.
+fn event_rows(cx: &EvalContext<'_>, function: &str, emit: &mut Emit<'_>) -> Result<()> {
+    let Datum::Record(rows) = super::ask(cx, function, &[])? else { return Ok(()) };
+    rows.iter().try_for_each(|row| if let Datum::Record(row) = row { emit(row.to_vec()) } else { Ok(()) })
+}
+
 /// `pg_get_keywords`: PostgreSQL's words, by which clients know what to quote.
 fn keywords(emit: &mut Emit<'_>) -> Result<()> {
     for line in include_str!("../data/keywords.txt").lines() {
@@ -130,6 +136,10 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("to_regoperator", |cx, x| Ok(named(cx, "regoperatorin", x))),
     set("pg_get_keywords", |_, _, emit| keywords(emit)),
     set("pg_listening_channels", |cx, _, emit| listening_channels(cx, emit)),
+    set("pg_event_trigger_ddl_commands", |cx, _, emit| event_rows(cx, "pg_event_trigger_ddl_commands", emit)),
+    set("pg_event_trigger_dropped_objects", |cx, _, emit| event_rows(cx, "pg_event_trigger_dropped_objects", emit)),
+    s("pg_event_trigger_table_rewrite_oid", |cx, x| super::ask(cx, "pg_event_trigger_table_rewrite_oid", x)),
+    s("pg_event_trigger_table_rewrite_reason", |cx, x| super::ask(cx, "pg_event_trigger_table_rewrite_reason", x)),
     s("pg_jit_available", |_, _| Ok(Datum::Bool(false))),
     // Collations have no versions, tables no files.
     nothing("pg_collation_actual_version"),

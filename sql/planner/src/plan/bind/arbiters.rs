@@ -146,7 +146,7 @@ impl Binder<'_> {
     /// The column that an element of the target is, or the hidden one that stands for it in an index.
     fn key_column(&mut self, element: &ast::Expr, table: &TableDescriptor, proposed: &RelEntry, row: &RelEntry) -> Result<u32> {
         if let Some(ident) = plain_column(element) {
-            return match table.column_named(&ident.value) {
+            return match table.column_named(&super::pinned::present_column(&ident.value)) {
                 Some(column) => Ok(column.id),
                 None => self.fail(ident.span, SqlState::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", ident.value)),
             };

@@ -15,6 +15,11 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::plan::logical::ColId;
 use crate::types::{DataType, NO_TYPMOD};
 
+/// The present name of a column, which a pinned statement names by number if it belongs to the target.
+pub(super) fn present_column(name: &str) -> Cow<'_, str> {
+    references::field_name(name).map_or(Cow::Borrowed(name), |present| Cow::Owned(present.to_string()))
+}
+
 impl Binder<'_> {
     /// A placeholder for a dropped column whose position the alias of a join may count.
     fn dropped_column(&mut self) -> ScopeCol {

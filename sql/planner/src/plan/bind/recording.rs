@@ -13,12 +13,15 @@ use sqlparser::tokenizer::{Location, Span};
 use super::Binder;
 use super::names::name_of;
 use super::recorded_rows::{Conversion, RecordedRows};
+use super::recorded_targets::{name_results, pin_target};
 use super::scope::{Found, RelEntry, RelKind, ScopeCol, idents, name_span};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned::named::constraint_of;
-use crate::catalog::pinned::{self, PinnedColumn, PinnedRelation, identifier, keeps_old_names};
+use crate::catalog::pinned::{self, PinnedColumn, PinnedRelation, changes, identifier, keeps_old_names};
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::{self, TypedLiteral};
 use crate::deparse::column_parts;
+use crate::grammar::ast_extensions::ReturningAliases;
 use crate::plan::PlanContext;
 use crate::plan::logical::ColId;
 use crate::types::own::attributes;
@@ -56,6 +59,8 @@ pub(crate) struct Recording {
     natural: BTreeMap<Location, Vec<String>>,
     /// The relation that qualifies a column reference, with the column's name.
     owners: BTreeMap<Location, (String, String)>,
+    /// The same for a column of a statement's target, with the column's stored name.
+    target_columns: BTreeMap<Location, (String, String, Ident)>,
     /// The type of each composite value of which a field is selected, with the field's name.
     fields: BTreeMap<Location, (DataType, String)>,
     /// The type of the value in each `(value).*`.
@@ -132,6 +137,14 @@ impl Binder<'_> {
     pub(super) fn record_owner(&mut self, parts: &[Ident], id: ColId, level: usize) {
         let (true, Some(first), Some(name)) = (self.is_recorded(), parts.first(), parts.last()) else { return };
         self.record_use(id);
+        let mut entries = self.scopes[level].entries.iter();
+        if let Some((target, stored)) = entries.find_map(|entry| Some((entry.name.clone(), self.stored_column(entry, id, &name.value)?))) {
+            let written = parts.iter().rev().nth(1).map_or(target, |relation| relation.value.clone());
+            if let Some(recording) = self.recorder() {
+                recording.target_columns.entry(first.span.start).or_insert((written, name.value.clone(), stored));
+            }
+            return;
+        }
         let scope = &self.scopes[level];
         if parts.len() == 2 || (parts.len() == 1 && scope.entries.len() < 2 && level + 1 == self.scopes.len()) {
             return;
@@ -142,6 +155,15 @@ impl Binder<'_> {
         if let Some(recording) = self.recorder().filter(|_| alike == 1 && !owner.is_empty()) {
             recording.owners.insert(first.span.start, (owner, name.value.clone()));
         }
+    }
+
+    /// The stored name of a column, if `entry` has it and is a row of the target of INSERT, UPDATE, DELETE or MERGE.
+    fn stored_column(&self, entry: &RelEntry, id: ColId, name: &str) -> Option<Ident> {
+        let recording = self.recording.as_ref().filter(|_| self.writes)?;
+        let oid = entry.oid.filter(|oid| recording.named_at.values().any(|named| *named == Some(*oid)))?;
+        let is_in_from = recording.relations.values().flat_map(|(_, numbers)| numbers).any(|ids| ids.contains(&id));
+        let is_its_own = matches!(entry.kind, RelKind::Relation) && entry.cols.iter().any(|col| col.id == id && col.name == name);
+        changes::column_reference(oid, name).filter(|_| is_its_own && !is_in_from)
     }
 
     /// The `*` at `span` stands for these columns. It stays if they have no unambiguous names.
@@ -167,7 +189,8 @@ impl Binder<'_> {
         let scope = self.scopes.iter().rev().find(|scope| scope.entries.iter().any(|entry| entry.name == owner.name))?;
         let alike: Vec<&RelEntry> = scope.entries.iter().filter(|entry| entry.name == owner.name).collect();
         let is_unique = matches!(alike[..], [entry] if is_only(&entry.cols)) && !owner.name.is_empty();
-        is_unique.then(|| (Some(owner.name.clone()), col.name.clone()))
+        let name = self.stored_column(owner, col.id, &col.name).map_or_else(|| col.name.clone(), |stored| stored.value);
+        is_unique.then(|| (Some(owner.name.clone()), name))
     }
 
     /// A join merges these columns: name, left, right. `natural` is its position if it is NATURAL.
@@ -233,13 +256,15 @@ impl Recording {
 
     /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the form that cluster version 7 reads.
     pub(super) fn write(&self, tree: &mut impl VisitMut, cx: &PlanContext<'_>, pins: bool) {
-        let _ = tree.visit(&mut Writer { recording: self, pins, conversions: Vec::new() });
+        let _ = tree.visit(&mut Writer { recording: self, catalog: cx.catalog, pins, conversions: Vec::new() });
         references::store_as(tree, &self.literals, cx.session, pins);
+        changes::prepare_for_printing(tree);
     }
 }
 
 struct Writer<'a> {
     recording: &'a Recording,
+    catalog: &'a CatalogSnapshot,
     pins: bool,
     /// For each expression that is being visited. It is looked up before its parts are replaced, and written after them.
     conversions: Vec<Option<Conversion>>,
@@ -251,6 +276,43 @@ impl ast::VisitorMut for Writer<'_> {
     fn pre_visit_select(&mut self, select: &mut ast::Select) -> ControlFlow<()> {
         select.from.iter_mut().for_each(|from| self.join(from, false));
         select.projection = std::mem::take(&mut select.projection).into_iter().flat_map(|item| self.select_items(item)).collect();
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_select(&mut self, select: &mut ast::Select) -> ControlFlow<()> {
+        name_results(&mut select.projection);
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_statement(&mut self, statement: &mut ast::Statement) -> ControlFlow<()> {
+        changes::each_source(statement, |from| self.join(from, false));
+        if let Some(items) = changes::returning(statement) {
+            *items = std::mem::take(items).into_iter().flat_map(|item| self.returned_items(item)).collect();
+        }
+        for insert in changes::merge_inserts(statement) {
+            if let ast::MergeInsertKind::Values(values) = &mut insert.kind {
+                self.expand_rows(values);
+            }
+        }
+        if let ast::Statement::Insert(ast::Insert { source: Some(source), .. }) = statement
+            && let ast::SetExpr::Values(values) = &mut *source.body
+        {
+            self.expand_rows(values);
+        }
+        // The elements of ON CONFLICT take no relation's name, so they are pinned before they would get one.
+        if let Some(target) = self.target_of(statement) {
+            changes::each_bare_column(statement, |name| {
+                changes::column_reference(target, &name.value).into_iter().for_each(|id| *name = id)
+            });
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_statement(&mut self, statement: &mut ast::Statement) -> ControlFlow<()> {
+        changes::returning(statement).into_iter().for_each(|items| name_results(items));
+        if let Some(relation) = self.target_of(statement).and_then(|target| self.catalog.relations.get(&target)) {
+            pin_target(statement, relation, self.catalog);
+        }
         ControlFlow::Continue(())
     }
 
@@ -282,6 +344,21 @@ impl ast::VisitorMut for Writer<'_> {
 }
 
 impl Writer<'_> {
+    fn target_of(&self, statement: &mut ast::Statement) -> Option<Oid> {
+        let (name, _) = changes::target(statement).filter(|_| self.pins)?;
+        *self.recording.named_at.get(&name_span(name).start)?
+    }
+
+    fn returned_items(&self, item: SelectItem) -> Vec<SelectItem> {
+        if ReturningAliases::of(&item).is_some() { vec![item] } else { self.select_items(item) }
+    }
+
+    fn expand_rows(&self, values: &mut ast::Values) {
+        for row in &mut values.rows {
+            row.content = std::mem::take(&mut row.content).into_iter().flat_map(|item| self.row_items(item)).collect();
+        }
+    }
+
     /// `is_aliased`: the join is part of one that has an alias.
     fn join(&self, from: &mut ast::TableWithJoins, is_aliased: bool) {
         for join in &mut from.joins {
@@ -391,6 +468,11 @@ impl Writer<'_> {
 
     fn qualify(&self, expr: &mut ast::Expr) {
         let parts = column_parts(expr).unwrap_or_default();
+        let of_target = parts.first().and_then(|first| self.recording.target_columns.get(&first.span.start));
+        if let Some((target, _, stored)) = of_target.filter(|(_, column, _)| parts.last().is_some_and(|last| last.value == *column)) {
+            *expr = ast::Expr::CompoundIdentifier(vec![identifier(target), stored.clone()]);
+            return;
+        }
         let owner = parts.first().and_then(|first| self.recording.owners.get(&first.span.start));
         if let Some((relation, column)) = owner.filter(|(_, column)| parts.last().is_some_and(|last| last.value == *column)) {
             *expr = ast::Expr::CompoundIdentifier(vec![identifier(relation), identifier(column)]);

@@ -266,9 +266,10 @@ impl Binder<'_> {
 
     /// An unqualified name as a column, through all query levels.
     fn unqualified_column(&mut self, ident: &Ident) -> Result<Expr> {
+        let name = super::pinned::present_column(&ident.value);
         for n in (0..self.scopes.len()).rev() {
             let scope = &self.scopes[n];
-            let mut matches = scope.star.iter().filter(|c| c.name == ident.value);
+            let mut matches = scope.star.iter().filter(|c| c.name == name);
             if let Some(first) = matches.next() {
                 if matches.next().is_some() {
                     return self.fail(ident.span, SqlState::AMBIGUOUS_COLUMN, format!("column reference \"{}\" is ambiguous", ident.value));
@@ -382,6 +383,7 @@ impl Binder<'_> {
             [_, schema, table, column] => (Some(schema), table, column),
             _ => return Ok(None),
         };
+        let name = super::pinned::present_column(&column.value);
         for n in (0..self.scopes.len()).rev() {
             let scope = &self.scopes[n];
             let hits = |e: &&RelEntry| e.name == table.value && schema.is_none_or(|s| e.schema.as_ref() == Some(&s.value));
@@ -389,7 +391,7 @@ impl Binder<'_> {
             if scope.entries[at + 1..].iter().any(|e| hits(&e)) {
                 return self.fail(table.span, SqlState::AMBIGUOUS_ALIAS, format!("table reference \"{}\" is ambiguous", table.value));
             }
-            let mut found = scope.entries[at].cols.iter().filter(|c| c.name == column.value);
+            let mut found = scope.entries[at].cols.iter().filter(|c| c.name == name);
             if let Some(first) = found.next() {
                 if found.next().is_some() {
                     return self.fail(

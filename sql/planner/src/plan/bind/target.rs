@@ -114,7 +114,7 @@ impl Binder<'_> {
         name: &str,
         span: Span,
     ) -> Result<&'t ColumnDescriptor> {
-        match table.column_named(name) {
+        match table.column_named(&super::pinned::present_column(name)) {
             Some(column) => Ok(column),
             None => {
                 self.fail(span, SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" of relation \"{}\" does not exist", relation.name))

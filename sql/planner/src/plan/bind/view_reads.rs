@@ -40,7 +40,7 @@ pub fn columns_read_by(cx: &PlanContext<'_>, routine: &Routine) -> Result<Vec<(O
 fn read_with(cx: &PlanContext<'_>, query: &str, variables: Option<Arc<Variables>>) -> Result<Vec<(Oid, u32)>> {
     let no_query = || SqlError::internal("a view without a query");
     let parsed = front::parse_one(query)?.ok_or_else(no_query)?;
-    let Statement::Query { ast, .. } = &parsed.statement else { return Err(no_query()) };
+    let (Statement::Query { ast, .. } | Statement::Dml(ast)) = &parsed.statement else { return Err(no_query()) };
     front::with_stack(parsed.depth, || {
         let mut params = Vec::new();
         let mut binder = Binder::new(cx, &parsed.source, &mut params).with_variables(variables);

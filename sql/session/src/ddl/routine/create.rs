@@ -3,7 +3,7 @@
 use sqlparser::ast;
 
 use super::{INVALID_DEFINITION, invalid};
-use crate::catalog::routine::{self, Body, Language, Mode, Parameter, Routine, RoutineKind, RoutineOptions, TRIGGER};
+use crate::catalog::routine::{self, Body, EVENT_TRIGGER, Language, Mode, Parameter, Routine, RoutineKind, RoutineOptions, TRIGGER};
 use crate::ddl::{DdlRun, Job};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateRoutine, ParameterDefinition, Persistence, RoutineBody};
@@ -86,12 +86,18 @@ fn check_types(routine: &Routine) -> Result<()> {
     let is_pseudo = |ty: DataType| ty.info().is_some_and(|info| info.kind == 'p') && !is_polymorphic(ty);
     let (code, language) = if is_sql { (INVALID_DEFINITION, "SQL") } else { (SqlState::FEATURE_NOT_SUPPORTED, "PL/pgSQL") };
     let returns = routine.returns;
-    if is_pseudo(returns) && !matches!(returns, DataType::RECORD | DataType::VOID) && (is_sql || returns != TRIGGER) {
+    if is_pseudo(returns)
+        && !matches!(returns, DataType::RECORD | DataType::VOID)
+        && (is_sql || !matches!(returns, TRIGGER | EVENT_TRIGGER))
+    {
         return Err(SqlError::new(code, format!("{language} functions cannot return type {}", returns.name())));
     }
     if let Some(input) = routine.inputs().find(|input| is_pseudo(input.ty) && (is_sql || input.ty != DataType::RECORD)) {
         let verb = if is_sql { "have arguments of" } else { "accept" };
         return Err(SqlError::new(code, format!("{language} functions cannot {verb} type {}", input.ty.name())));
+    }
+    if returns == EVENT_TRIGGER && !routine.parameters.is_empty() {
+        return invalid("event trigger functions cannot have declared arguments");
     }
     if returns == TRIGGER && !routine.parameters.is_empty() {
         let error = SqlError::new(INVALID_DEFINITION, "trigger functions cannot have declared arguments");

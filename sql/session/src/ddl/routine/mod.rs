@@ -91,9 +91,6 @@ impl DdlRun<'_> {
 
     fn parameter_type(&mut self, ty: &ParameterType) -> Result<DataType> {
         let name = match ty {
-            ParameterType::Named(ty) if ty.to_string() == "event_trigger" => {
-                return Err(SqlError::unsupported("an event trigger function"));
-            }
             ParameterType::Named(ty) => return self.analyzer.data_type(self.catalog(), ty).map(|(ty, _)| ty),
             ParameterType::OfColumn(name) => name,
         };
@@ -185,6 +182,14 @@ impl DdlRun<'_> {
             Some(types) if !self.visible_routines(&named.name)?.iter().any(|routine| routine.input_types() == types) => Ok(None),
             _ => self.find_routine(word, &named.name, types),
         }
+    }
+
+    /// The routine that a statement names, if there is one.
+    pub(super) fn routine_oid(&mut self, word: RoutineWord, named: &RoutineName) -> Option<Oid> {
+        let told = self.notices.len();
+        let types = named.parameters.as_deref().map(|parameters| self.input_types(parameters)).transpose();
+        self.notices.truncate(told);
+        Some(self.named_routine(word, named, types.ok()?.as_deref()).ok()??.id)
     }
 
     /// A copy of a routine that the role owns.

@@ -47,6 +47,8 @@ pub(super) enum Instance<'a> {
     Call(&'a Callee),
     /// The triggers of this one's relation that have the same transition tables.
     Trigger(&'a TriggerCall),
+    /// Any event trigger.
+    EventTrigger,
 }
 
 impl Instance<'_> {
@@ -146,6 +148,12 @@ fn trigger_header(routine: &Routine, rows: VariableType) -> Header {
     Header { name: routine.name.clone(), variables, collation: None, signature }
 }
 
+fn event_trigger_header(routine: &Routine) -> Header {
+    let variables = ["tg_event", "tg_tag"].map(|name| (vec![name.to_owned()], VariableType::Value(DataType::TEXT, NO_TYPMOD))).into();
+    let signature = Signature { returns: Returns::Void, returns_set: false, outputs: vec![], is_procedure: false, is_sql: false };
+    Header { name: routine.name.clone(), variables, collation: None, signature }
+}
+
 fn statements_of(routine: &Routine) -> Result<Vec<Parsed>> {
     let texts = match &routine.body {
         Body::Source(text) | Body::Return(text) => std::slice::from_ref(text),
@@ -162,6 +170,8 @@ impl Session {
         let catalog = self.planned_with().await?;
         let key = match instance {
             Instance::Call(callee) => (routine.id, callee.parameters.clone(), callee.columns.clone(), callee.collation.clone()),
+            // No call has a parameter of this type.
+            Instance::EventTrigger => (routine.id, vec![EVENT_TRIGGER], vec![], None),
             Instance::Trigger(call) => {
                 let tables = instance.transition().into_iter().flat_map(|names| [names.old, names.new]);
                 let row = DataType(call.relation.id);
@@ -177,6 +187,7 @@ impl Session {
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers"));
             }
             Instance::Call(callee) => call_header(routine, callee),
+            Instance::EventTrigger => event_trigger_header(routine),
             Instance::Trigger(call) => trigger_header(routine, variable_type(DataType(call.relation.id))),
         };
         let (code, sql) = self.compile_body(routine, &header, None).await?;
@@ -239,6 +250,7 @@ impl Session {
         self.lookup(&catalog);
         let header = match routine.returns {
             TRIGGER => trigger_header(routine, VariableType::Record),
+            EVENT_TRIGGER => event_trigger_header(routine),
             _ => call_header(
                 routine,
                 &Callee::new(routine, routine.parameters.iter().map(|p| example(p.ty)).collect(), example(routine.returns)),
@@ -275,7 +287,6 @@ impl Session {
 fn example(ty: DataType) -> DataType {
     match ty {
         DataType::ANYARRAY | DataType::ANYCOMPATIBLEARRAY => DataType::INT4.array_of(),
-        EVENT_TRIGGER => DataType::VOID,
         _ if is_polymorphic(ty) => DataType::INT4,
         _ => ty,
     }

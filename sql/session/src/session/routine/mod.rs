@@ -32,6 +32,7 @@ use super::Session;
 use super::api::ResultSink;
 use super::block::{BlockHost, on_enough_stack};
 use crate::catalog::descriptor::Oid;
+use crate::catalog::event_trigger::DdlEvent;
 use crate::catalog::routine::{Body, Routine};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
@@ -42,6 +43,7 @@ use crate::plan::routine::Callee;
 use crate::procedural::frame::Typed;
 use crate::procedural::signature::Returns;
 use crate::procedural::{self, Results};
+use crate::system_catalog::CurrentEvent;
 use crate::types::{Array, DataType, Datum};
 use compile::{Cache, Instance};
 pub(super) use procedure::{Control, ProcedureCall, result_fields};
@@ -69,6 +71,8 @@ pub struct Routines {
     /// The transition tables of the innermost routine, if it runs as a trigger that has some.
     pub(super) transition: Option<Arc<TransitionNames>>,
     pub(super) notices: notices::Queue,
+    /// The event of the innermost event trigger.
+    pub(super) event: CurrentEvent,
     cache: Cache,
 }
 
@@ -79,7 +83,14 @@ impl Routines {
         self.is_restricted = false;
         self.in_use.clear();
         self.transition = None;
+        self.event.replace(None);
     }
+}
+
+/// A call inside a statement.
+enum Nested<'a> {
+    Executor(RoutineCall<'a>),
+    EventTrigger(Arc<Routine>, Vec<Typed>),
 }
 
 /// `54001` if no further call may begin while `depth` calls are in progress.
@@ -102,6 +113,21 @@ impl Session {
         if let RoutineCall::Function(callee, _) = call {
             self.must_execute(callee.routine).await?;
         }
+        let retries = self.transaction().answered == 0;
+        self.run_nested(Nested::Executor(call), retries).await
+    }
+
+    /// Runs the function of an event trigger. `retries`: a conflict makes the schema change run again.
+    pub(super) async fn call_event_trigger(&mut self, function: Oid, event: DdlEvent, tag: &str, retries: bool) -> Result<()> {
+        // The function sees what the schema change and earlier triggers have written.
+        self.transaction().kv.begin_statement();
+        let routine = routine_of(&*self.catalog().await?, function)?;
+        let arguments = [event.name(), tag].map(|text| Typed::new(Datum::text(text), DataType::TEXT)).into();
+        self.run_nested(Nested::EventTrigger(routine, arguments), retries).await.map(|_| ())
+    }
+
+    /// Runs a routine inside the current statement, which goes on afterwards.
+    async fn run_nested(&mut self, call: Nested<'_>, retries: bool) -> Result<Returned> {
         self.apply_function_effects()?;
         self.prepare_undo();
         let txn = self.transaction();
@@ -109,10 +135,11 @@ impl Session {
         // No nested statement is the first of the transaction.
         txn.answered += 1;
         let retries_outside = self.env.routines.retries_outside;
-        self.env.routines.retries_outside |= answered == 0;
+        self.env.routines.retries_outside |= retries;
         let outcome = match call {
-            RoutineCall::Function(callee, args) => self.call_function(callee, args).await,
-            RoutineCall::Trigger(trigger) => self.call_trigger(trigger).await,
+            Nested::Executor(RoutineCall::Function(callee, args)) => self.call_function(callee, args).await,
+            Nested::Executor(RoutineCall::Trigger(trigger)) => self.call_trigger(trigger).await,
+            Nested::EventTrigger(routine, arguments) => self.call_queued(&routine, Instance::EventTrigger, arguments).await,
         };
         self.env.routines.retries_outside = retries_outside;
         let txn = self.transaction();

@@ -31,7 +31,7 @@ impl Queue {
         self.notices.push(("WARNING", warning));
     }
 
-    pub(super) fn append(&mut self, later: Queue) {
+    pub(in crate::session) fn append(&mut self, later: Queue) {
         self.notices.extend(later.notices);
         self.bytes += later.bytes;
     }

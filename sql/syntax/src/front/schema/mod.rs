@@ -18,6 +18,7 @@
 //!   server       databases and roles
 //!   rights       privileges, default settings, policies
 //!   trigger      triggers
+//!   event_trigger  event triggers
 //!   region       regions, localities, zones
 //! ```
 //! Expressions, types and queries are left to the parser below [`Reader`]; everything around them is read here.
@@ -28,6 +29,7 @@ mod alter;
 mod collation;
 mod column;
 mod constraint_nodes;
+mod event_trigger;
 mod index;
 pub(in crate::front) mod nodes;
 mod object;
@@ -60,6 +62,9 @@ pub(super) fn ddl(r: &mut Reader<'_>) -> Result<Statement> {
 
 fn read(r: &mut Reader<'_>) -> Result<Ddl> {
     if let Some(ddl) = routine::statement(r)? {
+        return Ok(ddl);
+    }
+    if let Some(ddl) = event_trigger::statement(r)? {
         return Ok(ddl);
     }
     match (r.word().unwrap_or(""), r.word_at(1).unwrap_or("")) {
@@ -126,7 +131,6 @@ const OBJECTS: &[&str] = &[
     "access method",
     "cast",
     "conversion",
-    "event trigger",
     "foreign data wrapper",
     "foreign table",
     "language",

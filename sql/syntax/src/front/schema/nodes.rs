@@ -8,6 +8,7 @@ pub use super::advice::{Advice, Identifying, Kept};
 pub use super::collation::{CollationAction, CollationStatement};
 pub use super::column::ForeignClauses;
 pub use super::constraint_nodes::{ConstraintDefinition, ExclusionDefinition, ForeignDefinition, KeyDefinition, Rule};
+pub use super::event_trigger::{EventTriggerAction, EventTriggerStatement};
 pub use super::region::{LocalityClause, RegionChange, RegionStatement, RegionsShown, ZoneChange, ZoneTarget};
 pub use super::rights::{
     GrantTarget, PolicyDefinition, PrivilegeChange, RightsStatement, RoleGrant, RoleGrantOptions, SettingOf, SettingValue,
@@ -36,6 +37,8 @@ pub enum Ddl {
     CreateIndex(Box<CreateIndex>),
     /// CREATE, ALTER and DROP TRIGGER.
     Trigger(Box<TriggerStatement>),
+    /// CREATE, ALTER, DROP and COMMENT ON EVENT TRIGGER.
+    EventTrigger(Box<EventTriggerStatement>),
     /// CREATE VIEW.
     CreateView(Box<CreateView>),
     /// CREATE SEQUENCE.
