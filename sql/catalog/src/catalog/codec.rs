@@ -54,6 +54,9 @@ const OPTIONS_FIELD: u32 = 9;
 /// The number of the field with a database's locale, since [`super::locale::SINCE`].
 const LOCALE_FIELD: u32 = 20;
 
+/// The event triggers of a database.
+const EVENT_TRIGGERS_FIELD: u32 = 60;
+
 /// The numbers of the fields since [`SQL_OF_18`]: the ids of virtual columns, the options of NOT NULL constraints by column, the ids of
 /// indexes `WITHOUT OVERLAPS`, the options of foreign keys, and those of a role's memberships.
 const VIRTUAL_COLUMNS_FIELD: u32 = 40;
@@ -130,7 +133,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options, locale }
+    transient { type_options, locale, event_triggers }
 }
 
 stored_form! {
@@ -386,7 +389,8 @@ impl Descriptor {
             Descriptor::Database(database) => {
                 writer.field(since, TAIL_FIELD, &DatabaseTail::of(database))?;
                 writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)?;
-                writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)
+                writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)?;
+                writer.field(super::event_trigger::SINCE, EVENT_TRIGGERS_FIELD, &database.event_triggers)
             }
             Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
             Descriptor::Role(role) => {
@@ -414,6 +418,7 @@ impl Descriptor {
                 fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database);
                 database.type_options = fields.take(OPTIONS_FIELD)?;
                 database.locale = fields.take(LOCALE_FIELD)?;
+                database.event_triggers = fields.take(EVENT_TRIGGERS_FIELD)?;
             }
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),
             Descriptor::Role(role) => {

@@ -79,6 +79,8 @@ pub struct DatabaseDescriptor {
     pub type_options: BTreeMap<Oid, super::types::TypeOptions>,
     /// Its locale, unless that is the default one.
     pub locale: Option<super::locale::DatabaseLocale>,
+    /// `CREATE EVENT TRIGGER`
+    pub event_triggers: Vec<super::event_trigger::EventTrigger>,
 }
 
 /// An extension. What it brings is built in.

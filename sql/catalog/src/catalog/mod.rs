@@ -42,6 +42,7 @@ pub mod constraint;
 mod deprecated;
 pub mod descriptor;
 pub mod distribution;
+pub mod event_trigger;
 pub mod extension;
 mod follow;
 pub mod garbage;

@@ -69,6 +69,9 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     cx.view.types().for_each(|ty| found.user_type(ty));
     cx.view.routines().for_each(|routine| found.routine(routine));
     cx.relations().for_each(|relation| found.relation(relation));
+    for trigger in cx.view.event_triggers() {
+        found.add(Object("pg_event_trigger", trigger.id, 0), Object("pg_proc", trigger.function, 0), NORMAL);
+    }
     Some(found.rows)
 }
 

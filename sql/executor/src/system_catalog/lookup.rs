@@ -36,6 +36,8 @@ pub struct Lookup {
     present: Option<Arc<CatalogSnapshot>>,
     /// The channels that the session listens on.
     channels: Option<Arc<Mutex<Vec<String>>>>,
+    /// The event of the event trigger that the session is running.
+    event: super::CurrentEvent,
 }
 
 impl Lookup {
@@ -59,7 +61,7 @@ impl Lookup {
             divided: Arc::default(),
             earth: Arc::default(),
         };
-        Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None, channels: None }
+        Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None, channels: None, event: Default::default() }
     }
 
     /// As a session sees it: its search path decides what is visible, its user is the one whose privileges are asked for.
@@ -84,6 +86,11 @@ impl Lookup {
     /// Answers `pg_listening_channels()` from this list, which the session keeps current.
     pub fn with_channels(self, channels: Arc<Mutex<Vec<String>>>) -> Self {
         Lookup { channels: Some(channels), ..self }
+    }
+
+    /// Answers the functions `pg_event_trigger_…` from this event, which the session keeps current.
+    pub fn with_event(self, event: super::CurrentEvent) -> Self {
+        Lookup { event, ..self }
     }
 
     /// The lookup that answers questions about privileges.
@@ -156,6 +163,7 @@ impl CatalogLookup for Lookup {
                 let regions = database.and_then(|database| database.regions.as_ref()).ok_or_else(without_regions);
                 regions.map(|regions| Datum::text(regions.or_primary(text(0))))
             }
+            _ if name.starts_with("pg_event_trigger_") => self.event.answer(name),
             "pg_listening_channels" => Ok(super::array(DataType::TEXT, self.channels.as_ref()?.lock().clone())),
             "pg_table_is_visible" => Ok(match self.view.class(oid()) {
                 Some(class) => Datum::Bool(self.view.is_visible(&class, oid())),
@@ -374,6 +382,9 @@ impl Lookup {
         if let Some(extension) = self.view.extensions().find(|extension| extension.id == oid && asked("pg_extension")) {
             return extension.comment.clone();
         }
+        if let Some(trigger) = self.view.event_trigger(oid).filter(|_| asked("pg_event_trigger")) {
+            return trigger.comment.clone();
+        }
         let of_trigger = || if asked("pg_trigger") { super::triggers::comment(&self.view, oid) } else { None };
         user_types::comment(&self.view, oid, class, 0).or_else(of_trigger)
     }
@@ -471,6 +482,7 @@ impl Lookup {
             "pg_collation" => Some(format!("collation {}", collation::shown_name(&self.collation_named(oid)?))),
             "pg_am" | "pg_opclass" | "pg_opfamily" => extension_classes::describe(&self.view, fixed::relation_by_oid(class)?.name, oid),
             "pg_trigger" => super::triggers::describe(&self.view, oid),
+            "pg_event_trigger" => Some(format!("event trigger {}", self.view.event_trigger(oid)?.name)),
             "pg_rewrite" => Some(format!("rule _RETURN on view {}", self.view.shown_name(oid)?)),
             "pg_constraint" => {
                 let (r, _, c): (_, _, Constraint<'_>) = self.view.constraint(oid)?;

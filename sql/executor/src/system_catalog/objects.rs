@@ -108,6 +108,7 @@ fn pg_description(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = super::extensions::comments(cx);
     out.extend(super::user_types::comments(cx));
     out.extend(cx.view.routines().filter_map(|routine| Some(row![routine.id, class("pg_proc"), 0, routine.comment.as_ref()?])));
+    out.extend(cx.view.event_triggers().iter().filter_map(|t| Some(row![t.id, class("pg_event_trigger"), 0, t.comment.as_ref()?])));
     let (pg_class, pg_namespace) = (class("pg_class"), class("pg_namespace"));
     for (oid, _, _, comment) in cx.view.schemas() {
         out.extend(comment.map(|text| row![oid, pg_namespace, 0, text]));
@@ -150,6 +151,7 @@ fn pg_shdepend(cx: &Cx<'_>) -> Vec<Row> {
     for d in catalog.databases.values() {
         d.collations.iter().for_each(|c| note(d.id, class("pg_collation"), c.id, c.owner, &Grants::Standard));
         d.extensions.iter().for_each(|e| note(d.id, class("pg_extension"), e.id, e.owner, &Grants::Standard));
+        d.event_triggers.iter().for_each(|t| note(d.id, class("pg_event_trigger"), t.id, t.owner, &Grants::Standard));
         d.default_grants.iter().for_each(|g| note(d.id, class("pg_default_acl"), g.id, g.role, &Grants::Listed(g.items.clone())));
         d.functions.iter().for_each(|(f, items)| note(d.id, class("pg_proc"), *f, ROOT_ROLE_OID, &Grants::Listed(items.clone())));
         d.system.iter().for_each(|(r, items)| note(d.id, class("pg_class"), *r, ROOT_ROLE_OID, &Grants::Listed(items.clone())));

@@ -329,6 +329,7 @@ impl Session {
             Some(names) if (names.version, names.present) == (catalog.version, present) => names.clone(),
             _ => {
                 let lookup = Lookup::new(catalog.clone(), self.database).for_session(&self.env.view).with_present(newer);
+                let lookup = lookup.with_event(self.env.routines.event.clone());
                 let lookup = Arc::new(lookup.with_channels(self.env.functions.notifications.channels.clone()));
                 let analyzer = SessionAnalyzer::new(self.database, self.env.view.clone());
                 let expressions =

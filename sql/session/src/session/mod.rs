@@ -55,6 +55,7 @@ mod ddl_locks;
 mod ddl_retry;
 mod environment;
 mod error_redaction;
+mod event_triggers;
 mod explain;
 mod extended;
 mod extras;

@@ -102,7 +102,7 @@ impl Session {
             }
             front::Statement::Query { .. } | front::Statement::Dml(_) => self.plan_and_run(parsed, commit, sink).await,
             front::Statement::Ddl(ddl) => {
-                let outcome = Box::pin(self.ddl(ddl, alone, sink)).await;
+                let outcome = Box::pin(self.ddl(ddl, parsed.text(), alone, sink)).await;
                 self.tell_of(parsed, &outcome).await;
                 outcome
             }

@@ -63,6 +63,7 @@ mod pinned;
 mod populate;
 mod query;
 mod recorded_rows;
+mod recorded_targets;
 mod recording;
 mod records;
 mod recursion;

@@ -374,7 +374,9 @@ pub fn migrate_query(cx: &PlanContext<'_>, parsed: &Parsed) -> Result<StoredQuer
 }
 
 fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>) -> Result<StoredQuery> {
-    let Statement::Query { ast: tree, as_of: None } = &parsed.statement else {
+    // Only the body of a routine has variables.
+    let ((Statement::Query { ast: tree, as_of: None }, _) | (Statement::Dml(tree), Some(_))) = (&parsed.statement, &parsed.variables)
+    else {
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "views must not contain data-modifying statements in WITH"));
     };
     if parsed.parameters > 0 && parsed.variables.is_none() {
@@ -391,7 +393,7 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
         };
         let text = checked_form(cx, write, |text| {
             let Some(stored) = crate::front::parse_one(text)? else { return Ok(false) };
-            let Statement::Query { ast: tree, .. } = &stored.statement else { return Ok(false) };
+            let (Statement::Query { ast: tree, .. } | Statement::Dml(tree)) = &stored.statement else { return Ok(false) };
             let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, parsed, &stored.source, tree, Box::default()))?;
             Ok(again.columns == shape.columns)
         })?;

@@ -99,6 +99,7 @@ impl DdlRun<'_> {
             },
             Ddl::DropAbsent(_) => Ok(()),
             // These statements check rights where they are carried out.
+            Ddl::EventTrigger(_) => Ok(()),
             Ddl::AlterDatabase { .. } | Ddl::AlterSchema { .. } | Ddl::Routines(_) | Ddl::Trigger(_) => Ok(()),
             Ddl::CreateRole { .. } | Ddl::AlterRole { .. } | Ddl::RenameRole { .. } | Ddl::DropRole { .. } | Ddl::Rights(_) => Ok(()),
             Ddl::SplitAt { .. } => Err(refused("must be superuser to split ranges")),

@@ -68,6 +68,9 @@ impl DdlRun<'_> {
             for collation in d.collations.iter().filter(|c| c.owner == role) {
                 tell(Some(d.id), collation.id, format!("owner of collation {}", collation.name));
             }
+            for trigger in d.event_triggers.iter().filter(|trigger| trigger.owner == role) {
+                tell(Some(d.id), trigger.id, format!("owner of event trigger {}", trigger.name));
+            }
             for (function, items) in &d.functions {
                 if named_in(items).any(|named| named == role) {
                     let name = crate::functions::function_by_oid(*function).map_or("", |f| f.name);
@@ -145,6 +148,7 @@ impl DdlRun<'_> {
         self.privileged_over(&[to], "reassign")?;
         for role in from {
             self.must_not_be_pinned(role, "reassign ownership of")?;
+            self.reassign_event_triggers(role, to)?;
             for database in self.catalog().databases.values().filter(|d| d.owner == role).cloned().collect::<Vec<_>>() {
                 let mut database = database.as_ref().clone();
                 database.grants = database.grants.with_owner(role, to);
@@ -202,6 +206,7 @@ impl DdlRun<'_> {
         for role in &roles {
             self.must_not_be_pinned(*role, "drop")?;
             self.revoke_all(*role)?;
+            self.edit_event_triggers(|all| all.retain(|trigger| trigger.owner != *role))?;
         }
         let here = self.database;
         let owned = |owner: Oid, database: Oid| roles.contains(&owner) && database == here;

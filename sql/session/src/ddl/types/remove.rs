@@ -40,6 +40,7 @@ enum Part {
     Policy(Oid, String),
     /// A relation's trigger.
     Trigger(Oid, Oid),
+    EventTrigger(Oid),
     /// A constraint of a domain.
     DomainCheck(DataType, Oid),
     Routine(Oid),
@@ -59,6 +60,7 @@ impl Part {
             | Part::Key(id, _)
             | Part::Trigger(id, _)
             | Part::Policy(id, _) => Some(*id),
+            Part::EventTrigger(_) => None,
             Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::Removed => None,
         }
     }
@@ -257,6 +259,10 @@ impl DdlRun<'_> {
         callers.extend(
             self.routines_where(|other| other.called_routines().contains(&id)).iter().map(|other| self.routine_dependent(other, &on)),
         );
+        for trigger in self.catalog().event_triggers(self.database).iter().filter(|trigger| trigger.function == id) {
+            let called = format!("event trigger {}", trigger.name);
+            callers.push(Dependent { order: (trigger.id, 0, 0), called, on: on.clone(), part: Part::EventTrigger(trigger.id) });
+        }
         let calls = |column: &ColumnDescriptor| column.generated.iter().flat_map(|text| routine::pinned_in(text)).any(|oid| oid == id);
         for relation in self.catalog().relations.values().filter(|relation| relation.partitioned.is_some()) {
             if relation.table().is_some_and(|table| table.columns.iter().any(|column| column.partition_key && calls(column))) {
@@ -428,6 +434,7 @@ impl DdlRun<'_> {
         match part {
             Part::View(_) | Part::Key(..) | Part::Removed => Ok(()),
             Part::Trigger(relation, trigger) => self.remove_trigger(relation, trigger),
+            Part::EventTrigger(id) => self.edit_event_triggers(|all| all.retain(|trigger| trigger.id != id)),
             Part::DomainCheck(ty, oid) => {
                 let Some(mut descriptor) = self.catalog().types.get(&ty.0).map(|ty| ty.as_ref().clone()) else { return Ok(()) };
                 if let TypeKind::Domain(domain) = &mut descriptor.kind {

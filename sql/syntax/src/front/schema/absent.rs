@@ -59,7 +59,6 @@ const KINDS: &[AbsentKind] = &[
     kind("foreign table", "foreign table", AbsentForm::Plain),
     kind("server", "server", AbsentForm::Plain),
     kind("language", "language", AbsentForm::Plain),
-    kind("event trigger", "event trigger", AbsentForm::Plain),
     kind("publication", "publication", AbsentForm::Plain),
     kind("subscription", "subscription", AbsentForm::Plain),
 ];
