@@ -41,6 +41,7 @@ enum Part {
     Policy(Oid, String),
     /// A relation's trigger.
     Trigger(Oid, Oid),
+    EventTrigger(Oid),
     /// A constraint of a domain.
     DomainCheck(DataType, Oid),
     Routine(Oid),
@@ -62,6 +63,7 @@ impl Part {
             | Part::Key(id, _)
             | Part::Trigger(id, _)
             | Part::Policy(id, _) => Some(*id),
+            Part::EventTrigger(_) => None,
             Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::UserObject(_) | Part::Removed => None,
         }
     }
@@ -262,6 +264,10 @@ impl DdlRun<'_> {
         callers.extend(
             self.routines_where(|other| other.called_routines().contains(&id)).iter().map(|other| self.routine_dependent(other, &on)),
         );
+        for trigger in self.catalog().event_triggers(self.database).iter().filter(|trigger| trigger.function == id) {
+            let called = format!("event trigger {}", trigger.name);
+            callers.push(Dependent { order: (trigger.id, 0, 0), called, on: on.clone(), part: Part::EventTrigger(trigger.id) });
+        }
         callers.extend(self.tables_partitioned_by(&on, &|text| routine::pinned_in(text).any(|pinned| pinned == id)));
         // What uses the routine through an operator depends on that operator.
         let objects = self.user_objects_over(&on, |object| object.function() == id);
@@ -448,6 +454,7 @@ impl DdlRun<'_> {
         match part {
             Part::View(_) | Part::Key(..) | Part::Removed => Ok(()),
             Part::Trigger(relation, trigger) => self.remove_trigger(relation, trigger),
+            Part::EventTrigger(id) => self.edit_event_triggers(|all| all.retain(|trigger| trigger.id != id)),
             Part::DomainCheck(ty, oid) => {
                 let Some(mut descriptor) = self.catalog().types.get(&ty.0).map(|ty| ty.as_ref().clone()) else { return Ok(()) };
                 if let TypeKind::Domain(domain) = &mut descriptor.kind {
