@@ -15,9 +15,10 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::{TypedLiteral, is_read_by_settings};
 use crate::error::Result;
 use crate::front::{Ast, Parsed, Statement};
+use crate::functions::SessionView;
 use crate::plan::PlanContext;
 use crate::plan::bind::stored;
-use crate::types::{DataType, SessionView, to_text};
+use crate::types::{DataType, to_text};
 use crate::value::neutral_session;
 
 /// What a statement remembers of its first binding.

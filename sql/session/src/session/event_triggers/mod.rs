@@ -9,6 +9,8 @@ mod commands;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+
 use super::Session;
 use super::block::on_enough_stack;
 use crate::catalog::descriptor::{Oid, PartRows};
@@ -195,15 +197,18 @@ impl Session {
     }
 
     /// Runs the triggers of an event, and returns whether it has any.
-    async fn fire_event(&mut self, event: DdlEvent, command: &WatchedCommand, facts: EventFacts) -> Result<bool> {
-        let catalog = self.catalog().await?;
-        let functions = self.triggered_functions(&catalog, event, &command.tag);
-        for function in &functions {
-            let outer = self.env.routines.event.replace(Some(facts.clone()));
-            let outcome = on_enough_stack(self.call_event_trigger(*function, event, &command.tag, command.retries)).await;
-            self.env.routines.event.replace(outer);
-            outcome?;
-        }
-        Ok(!functions.is_empty())
+    fn fire_event<'a>(&'a mut self, event: DdlEvent, command: &'a WatchedCommand, facts: EventFacts) -> BoxFuture<'a, Result<bool>> {
+        // Boxed, because a trigger runs statements, and those can be schema changes.
+        Box::pin(async move {
+            let catalog = self.catalog().await?;
+            let functions = self.triggered_functions(&catalog, event, &command.tag);
+            for function in &functions {
+                let outer = self.env.routines.event.replace(Some(facts.clone()));
+                let outcome = on_enough_stack(self.call_event_trigger(*function, event, &command.tag, command.retries)).await;
+                self.env.routines.event.replace(outer);
+                outcome?;
+            }
+            Ok(!functions.is_empty())
+        })
     }
 }
