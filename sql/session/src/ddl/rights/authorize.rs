@@ -320,7 +320,8 @@ impl DdlRun<'_> {
     }
 
     fn may_comment(&self, object: &str, name: &ast::ObjectName, on: Option<&ast::ObjectName>) -> Result<()> {
-        let last = self.split_name(name)?.1;
+        // A column's name has one part more than `split_name` takes.
+        let last = if object == "column" { String::new() } else { self.split_name(name)?.1 };
         match object {
             "column" => {
                 let mut owner = name.clone();
