@@ -7,6 +7,7 @@
 //! has read under that lock. A parent's writer holds its row before it looks for children, so it sees every child that has counted on the
 //! row. It then checks those children in the same way, which locks the parents that remain.
 
+use meridian_clock::controls::{self, Control};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, RetryCause, Scan};
@@ -203,6 +204,7 @@ impl<'a> ParentRows<'a> {
     async fn lock(&self, parents: &[Parent], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Key>> {
         let mut expected = values_of(table_of(self.relation)?, &self.key.descriptor()?.referenced_columns, row);
         let lock = Some(Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) });
+        let lock = lock.filter(|_| !controls::off(Control::PeriodLocks));
         let got = cx.get(parents.iter().map(|parent| Get { key: parent.row.clone(), columns: Columns::All, lock }).collect()).await?;
         for (parent, got) in parents.iter().zip(got) {
             let mut present = Vec::with_capacity(self.row.width);
