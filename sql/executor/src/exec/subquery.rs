@@ -11,8 +11,8 @@ use super::eval::{EvalCx, Pending, Slot, SubRows, eval};
 use super::relational::lock_rows::Pace;
 use super::{open_node, sequence, value, walk};
 use crate::error::Result;
-use crate::plan::expr::Expr;
-use crate::plan::node::{Node, Plan};
+use crate::plan::expr::{Expr, FunctionRef};
+use crate::plan::node::{Node, Plan, ProjectSetExpr};
 use crate::types::Datum;
 
 /// Rows that expressions are evaluated over between two looks at whether the statement may go on, and where.
@@ -40,7 +40,7 @@ impl SubqueryState {
         let reusable = !walk::any_node(plan, &mut |p| match &p.node {
             Node::WorkTable { .. } => true,
             _ if correlated => {
-                let mut volatile = false;
+                let mut volatile = has_volatile_set(&p.node);
                 walk::for_each_expr(p, &mut |e| volatile |= walk::any(e, &mut is_volatile));
                 volatile
             }
@@ -57,6 +57,16 @@ impl SubqueryState {
         });
         ctes.retain(|cte| !own.contains(cte));
         SubqueryState { reads, ctes, reusable, last: None }
+    }
+}
+
+/// Whether a node takes its rows from a volatile function.
+fn has_volatile_set(node: &Node) -> bool {
+    let is_volatile = |function: &FunctionRef| function.0.volatility == crate::functions::Volatility::Volatile;
+    match node {
+        Node::FunctionScan { function, .. } => is_volatile(function),
+        Node::ProjectSet { exprs, .. } => exprs.iter().any(|e| matches!(e, ProjectSetExpr::Set { function, .. } if is_volatile(function))),
+        _ => false,
     }
 }
 

@@ -653,10 +653,20 @@ impl Rel {
 
     /// Whether the tree calls a volatile function, in its subqueries and CTEs too.
     pub fn calls_volatile(&self) -> bool {
-        let mut found = false;
+        let mut found = self.has_volatile_set();
         self.exprs(&mut |e| found = found || any(e, &|e| is_volatile_call(e) || matches!(e, Expr::Subquery { volatile: true, .. })));
         self.inputs(&mut |input| found = found || input.calls_volatile());
         found
+    }
+
+    /// Whether this node takes its rows from a volatile function.
+    pub fn has_volatile_set(&self) -> bool {
+        let is_volatile = |function: &FunctionRef| function.0.volatility == crate::functions::Volatility::Volatile;
+        match self {
+            Rel::Function { function, .. } => is_volatile(function),
+            Rel::ProjectSet { sets, .. } => sets.iter().any(|set| is_volatile(&set.1)),
+            _ => false,
+        }
     }
 
     fn defined(&self, out: &mut ColSet) {

@@ -436,7 +436,7 @@ impl Binder<'_> {
             return self.fail(span, code, format!("aggregate functions are not allowed in {place}"));
         }
         // The same aggregate twice is computed once, unless its arguments differ each time.
-        let is_stable = !call.args.iter().chain(&call.filter).any(volatile);
+        let is_stable = !call.args.iter().chain(&call.filter).chain(call.order.iter().map(|key| &key.expr)).any(volatile);
         let printed = format!("{call:?}");
         if let Some((id, _)) = self.scopes[owner].aggregates.iter().find(|(_, c)| is_stable && format!("{c:?}") == printed) {
             let id = *id;
@@ -611,7 +611,9 @@ impl Binder<'_> {
         let printed = format!("{partition:?}{order:?}{call:?}");
         let is_same =
             |w: &&PendingWindow| w.call.function == call.function && format!("{:?}{:?}{:?}", w.partition, w.order, w.call) == printed;
-        if let Some(window) = self.scopes[level].windows.iter().find(is_same).filter(|_| !call.args.iter().any(volatile)) {
+        if let Some(window) =
+            self.scopes[level].windows.iter().find(is_same).filter(|_| !call.args.iter().chain(&call.filter).any(volatile))
+        {
             return Ok(self.column_expr(window.col));
         }
         let id = self.column(name, call.ty, -1);

@@ -246,6 +246,8 @@ impl Binder<'_> {
         }
         let local: ColSet = rel.outputs().into_iter().collect();
         calls.iter_mut().for_each(|(_, call)| self.share_sorted_arguments(&mut rel, call));
+        // A filter is read twice: it also guards the arguments.
+        calls.iter_mut().flat_map(|(_, call)| &mut call.filter).for_each(|filter| self.compute_if_volatile(&mut rel, filter));
         let mut marks = Vec::new();
         for (id, args) in groupings {
             let ordinals =

@@ -165,6 +165,7 @@ impl Binder<'_> {
             && query.with.is_none()
             && query.order_by.is_none()
             && query.limit_clause.is_none()
+            && query.fetch.is_none()
         {
             let mut width = None;
             let mut defaults: Vec<Option<Expr>> = vec![None; table.columns.len()];

@@ -41,6 +41,7 @@ mod citext;
 mod coerce;
 mod ctid_lookup;
 pub mod cursor_key;
+mod exists;
 mod expr;
 pub mod extension_calls;
 mod from;
@@ -246,6 +247,8 @@ pub struct Binder<'a> {
     pub(super) system_rows: FxHashMap<ColId, system_columns::SystemRow>,
     /// The statement names a `ctid`.
     pub(super) has_ctid: bool,
+    /// The name of the first column of the subquery that was bound last.
+    pub(super) subquery_column: Option<String>,
     /// See [`Asked::untracked_xmin`].
     pub(super) untracked_xmin: Vec<Oid>,
     /// The table that UPDATE or DELETE has found last.
@@ -319,6 +322,7 @@ impl<'a> Binder<'a> {
             unlisted: FxHashMap::default(),
             system_rows: FxHashMap::default(),
             has_ctid: false,
+            subquery_column: None,
             untracked_xmin: Vec::new(),
             changed: None,
             heir: None,

@@ -354,7 +354,8 @@ impl Binder<'_> {
                 if let Some(first) = entry.and_then(|e| e.cols.first()).filter(|_| self.view_depth == 0) {
                     self.asked.also(first.id, crate::rights::Privileges::SELECT);
                 }
-                Ok(entry.and_then(|entry| self.table_oid(entry)))
+                let found = entry.and_then(|entry| Some((entry.presence, self.table_oid(entry)?)));
+                Ok(found.map(|(presence, oid)| self.unless_padded(presence, oid)))
             }
             ROWID_NAME => {
                 let entries = &self.scopes[level].entries;

@@ -213,6 +213,7 @@ impl Binder<'_> {
         let keys = order.iter_mut().map(|order| &mut order.key).chain(&mut on).filter_map(Key::own_expr);
         let users = items.iter_mut().map(|item| &mut item.expr).chain(keys).collect();
         self.compute_volatile_keys(&mut rel, &mut windows, users);
+        windows.iter_mut().flat_map(|window| &mut window.call.filter).for_each(|filter| self.compute_if_volatile(&mut rel, filter));
         for group in group_windows(windows) {
             let calls = group.iter().map(|w| (w.col, w.call.clone())).collect();
             let Some(first) = group.into_iter().next() else { continue };
@@ -505,8 +506,12 @@ impl Binder<'_> {
         Ok((exprs, output))
     }
 
-    /// The name PostgreSQL gives an unnamed output column.
+    /// The name PostgreSQL gives an unnamed output column, which has just been bound.
     fn column_name(&self, e: &ast::Expr) -> String {
+        // Only binding tells what a `*` stands for.
+        if let (ast::Expr::Subquery(_), None, Some(name)) = (super::row_subquery::bare(e), names::name_of(e), &self.subquery_column) {
+            return name.clone();
+        }
         names::name_of(e).map_or_else(|| "?column?".to_owned(), |n| n.0)
     }
 

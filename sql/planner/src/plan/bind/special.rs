@@ -15,6 +15,7 @@ use crate::functions::resolve::resolve_operator;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::*;
+use crate::types::other::is_shape;
 use crate::types::{DataType, Datum};
 
 impl Binder<'_> {
@@ -333,6 +334,13 @@ impl Binder<'_> {
         if let Some(test) = self.in_list_by_user(&left, &bound, negated, span)? {
             return Ok(test);
         }
+        // For shapes `<>` is not the negation of `=`: NaN fails both, and some types have only one of them.
+        if negated && bound.iter().chain([&left]).any(|value| is_shape(value.ty())) {
+            let mut once = Once::among([]);
+            let left = once.repeat(left);
+            let tests = bound.into_iter().map(|item| self.operator("<>", left.clone(), item, span, span)).collect::<Result<_>>()?;
+            return Ok(once.around(Expr::And(tests)));
+        }
         let items = bound.into_iter().zip(items.iter().map(Spanned::span)).collect();
         // NOT IN means `<>`, so a user's `=` has no part in it.
         self.with_operators_of_users(!negated, |binder| binder.equals_any(left, items, span)).map(signed)
@@ -502,13 +510,14 @@ impl Binder<'_> {
     pub(super) fn subquery(&mut self, query: &ast::Query) -> Result<(usize, Vec<ColId>)> {
         let (rel, output) = self.query(query)?;
         let cols: Vec<ColId> = output.iter().map(|o| o.0).collect();
+        self.subquery_column = output.into_iter().next().map(|o| o.1);
         let free = rel.free(&self.subqueries);
         self.subqueries.push(Subquery { rel, cols: cols.clone(), free });
         Ok((self.subqueries.len() - 1, cols))
     }
 
     /// The expression for a bound subquery. One that is written twice beside GROUP BY or DISTINCT is the same value, unless it is volatile.
-    fn subquery_value(&mut self, query: &ast::Query, index: usize, kind: SubqueryKind, ty: DataType) -> Expr {
+    pub(super) fn subquery_value(&mut self, query: &ast::Query, index: usize, kind: SubqueryKind, ty: DataType) -> Expr {
         let value = self.subqueries[index].reference(index, kind, ty);
         let written = self.scopes.last_mut().and_then(|scope| scope.written_subqueries.as_mut());
         match (written, &value) {
@@ -517,18 +526,6 @@ impl Binder<'_> {
             }
             _ => value,
         }
-    }
-
-    pub(super) fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Expr> {
-        let (index, _) = self.subquery(query)?;
-        // The select list is not evaluated.
-        let Subquery { rel, cols, .. } = &mut self.subqueries[index];
-        if let Rel::Project { exprs, .. } = rel {
-            exprs.retain(|item| !volatile(&item.1));
-            cols.retain(|col| exprs.iter().any(|item| item.0 == *col));
-        }
-        let test = self.subquery_value(query, index, SubqueryKind::Exists, DataType::BOOL);
-        Ok(if negated { Expr::Not(Box::new(test)) } else { test })
     }
 
     pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Expr> {

@@ -125,6 +125,9 @@ impl Binder<'_> {
         if !defined.is_empty() && alias.is_none_or(|alias| alias.columns.iter().all(|column| column.data_type.is_none())) {
             return self.unsupported(span, "a column definition list for this built-in function");
         }
+        if parts.len() == 1 && function == "unnest" && bound.len() > 1 && !variadic {
+            return self.side_by_side(unnested(bound), ordinality, alias, span);
+        }
         self.function_rel(&function, bound, variadic, ordinality, alias, span)
     }
 

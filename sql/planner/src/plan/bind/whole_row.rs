@@ -56,7 +56,12 @@ impl Binder<'_> {
             }
             None => self.named_row(entry.cols.iter().map(|col| col.name.clone()).zip(columns).collect()),
         };
-        let missing = match entry.presence {
+        self.unless_padded(entry.presence, row)
+    }
+
+    /// `value`, or NULL where an outer join has found no row of the relation.
+    pub(super) fn unless_padded(&mut self, presence: Presence, value: Expr) -> Expr {
+        let missing = match presence {
             Presence::Always => None,
             Presence::MarkedBy(id) => Some(Expr::IsNull { input: Box::new(self.column_expr(id)), negated: false }),
             Presence::Unmarked => {
@@ -64,7 +69,7 @@ impl Binder<'_> {
                 None
             }
         };
-        unless_missing(missing, row)
+        unless_missing(missing, value)
     }
 
     /// A `record` whose fields have these names, and the type modifiers of their values.

@@ -271,10 +271,21 @@ pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum
         SubqueryKind::Array { element } => {
             let values = rows.datums.iter().step_by(rows.width.max(1)).cloned().collect::<Vec<_>>();
             match element.element().filter(|_| !element.is_vector()) {
-                Some(inner) => array_from(values, inner, true),
+                Some(inner) => values.iter().try_for_each(must_be_subarray).and_then(|()| array_from(values, inner, true)),
                 None => array_from(values, *element, false),
             }
         }
+    }
+}
+
+/// `ARRAY(query)` over arrays refuses what `array_agg` refuses.
+fn must_be_subarray(value: &Datum) -> Result<()> {
+    match value {
+        Datum::Null => Err(SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays")),
+        Datum::Array(array) if array.elements.is_empty() => {
+            Err(SqlError::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays"))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -20,7 +20,8 @@ impl Lowerer<'_> {
         let mut inner = ColSet::default();
         a.groups.iter().for_each(|g| columns_of(&g.1, &self.subqueries, &mut inner));
         // An unused aggregate is not computed, unless its arguments are volatile; groups are always needed.
-        let calls: Vec<&(ColId, AggregateCall)> = a.calls.iter().filter(|c| need.contains(&c.0) || c.1.args.iter().any(volatile)).collect();
+        let has_effects = |call: &AggregateCall| call.args.iter().chain(call.order.iter().map(|key| &key.expr)).any(volatile);
+        let calls: Vec<&(ColId, AggregateCall)> = a.calls.iter().filter(|c| need.contains(&c.0) || has_effects(&c.1)).collect();
         for (_, call) in &calls {
             call.args.iter().chain(&call.filter).for_each(|e| columns_of(e, &self.subqueries, &mut inner));
             call.order.iter().for_each(|k| columns_of(&k.expr, &self.subqueries, &mut inner));

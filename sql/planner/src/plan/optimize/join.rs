@@ -45,7 +45,8 @@ impl Lowerer<'_> {
     pub(super) fn join_tree(&mut self, rel: &Rel, need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
         let Rel::Join { left, right, kind, on } = rel else { return self.lower(rel, need, want, limit) };
         if !is_inner(*kind, right, on) {
-            if *kind == JoinKind::Left && right.outputs().iter().all(|c| !need.contains(c)) && one_partner(right, on) {
+            let is_unused = *kind == JoinKind::Left && right.outputs().iter().all(|c| !need.contains(c));
+            if is_unused && one_partner(right, on) && !right.calls_volatile() {
                 return self.lower(left, need, want, limit);
             }
             let mut inner = need.clone();

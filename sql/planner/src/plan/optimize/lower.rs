@@ -300,7 +300,12 @@ impl<'a> Lowerer<'a> {
                 Ok(Phys { plan: self.plan(node, &phys.layout, rows, cost), layout: phys.layout, order: phys.order })
             }
             Rel::SetOp { kind, all, cols, left, left_cols, right, right_cols } => {
-                self.set_op(*kind, *all, cols, (left, left_cols), (right, right_cols))
+                // UNION ALL compares nothing, so it computes only the columns that are needed.
+                let is_pruned = *kind == SetOpKind::Union && *all && cols.iter().any(|c| !need.contains(c)) && !rel.calls_volatile();
+                let kept = |ids: &[ColId]| -> Vec<ColId> {
+                    cols.iter().zip(ids).filter(|(col, _)| !is_pruned || need.contains(*col)).map(|(_, id)| *id).collect()
+                };
+                self.set_op(*kind, *all, &kept(cols), (left, &kept(left_cols)), (right, &kept(right_cols)))
             }
             Rel::With { ctes, body } => self.with(ctes, body, need, want, limit),
             Rel::CteScan { cte, cols } => {

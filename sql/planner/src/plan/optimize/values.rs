@@ -33,6 +33,7 @@ pub(super) fn has_one_value(e: &Expr, subqueries: &[Subquery], own: &ColSet) -> 
 /// Whether nobody can tell how often a tree is run.
 pub(super) fn is_quiet(rel: &Rel, subqueries: &[Subquery]) -> bool {
     let mut quiet = !matches!(rel, Rel::Insert(_) | Rel::Update(_) | Rel::Delete(_) | Rel::Merge(_) | Rel::Lock { .. });
+    quiet &= !rel.has_volatile_set();
     rel.exprs(&mut |e| quiet = quiet && !volatile(e) && are_quiet(e, subqueries));
     rel.inputs(&mut |input| quiet = quiet && is_quiet(input, subqueries));
     quiet

@@ -1,0 +1,22 @@
+-- Volatile functions in FROM, in FILTER and in the order of aggregates run as often as in PostgreSQL.
+create table t (a int primary key, b int);
+insert into t values (1, 10), (2, 20), (3, null), (4, 20);
+create table log (n int);
+create sequence q;
+create function logged(x int) returns int language plpgsql as $$ begin insert into log values (x); return x; end $$;
+create function new_ids(int) returns setof bigint language sql as $$ select nextval('q') $$;
+create function calls() returns int[] language sql as $$ with d as (delete from log returning n) select array_agg(n order by n) from d $$;
+with w as (select * from new_ids(0) v) select a, z.v from t, lateral (select max(v + 0 * a) v from w) z order by 1;
+with w as (select a, x from t, logged(a) x) select * from w where a = 2;
+select calls();
+select count(distinct (select v from new_ids(a * 0) v)), count(distinct (select new_ids(z))) from (select a, 0 as z from t offset 0) s;
+select t.a from t left join lateral (select logged(t.a)) x on true order by 1;
+select calls();
+select sum(logged(a)) filter (where random() > 2), sum(1 / (a - 1)) filter (where a <> 1 and random() < 2) from t;
+select calls();
+select array_agg(a order by logged(a)), array_agg(a order by logged(a)) from t;
+select calls();
+select sum(a) filter (where logged(a) > 1) over (), sum(a) filter (where logged(a) > 1) over () from t;
+select calls();
+select count(*) from (select count(*) filter (where logged(a) > 0), array_agg(a order by logged(-a)) from t) z;
+select calls();
