@@ -23,6 +23,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::{SystemTables, TableExpressions};
 use crate::front::{BorderChange, IndexName, Parsed, Source};
 use crate::functions::{CatalogLookup, EvalContext, SessionView, Volatility};
+use crate::grammar::ast_extensions::json::JsonForm;
 use crate::plan::PlanContext;
 use crate::plan::bind::stored::{self, Purpose};
 use crate::plan::bind::table_expressions::{CollationEffect, bind_computed, bind_condition, bind_predicate, collation_effect};
@@ -151,6 +152,7 @@ impl Analyzer for SessionAnalyzer {
         let expr = unqualified(expr, &table.name);
         let bound = stored::bind_ast(&self.context(catalog, &lookup), &Source::new(""), &expr, &columns, Purpose::Key, None)?;
         let name = match &expr {
+            ast::Expr::Function(function) if let Some(form) = JsonForm::of(&function.name) => Some(form.words().to_owned()),
             ast::Expr::Function(function) => function.name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()),
             _ => None,
         };
