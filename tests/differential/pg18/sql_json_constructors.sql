@@ -53,10 +53,11 @@ select json_object('{a,1}'), json_object('{a}', '{1}');
 create view built as select json_object('k': id, kind: price absent on null with unique keys) as o, json_array(id, 'x' null on null returning jsonb) as a,
   json_scalar(id) as s, json_serialize(kind format json returning bytea) as b, kind is not json array as j from item;
 select pg_get_viewdef('built', true);
-create view gathered as select kind, json_arrayagg(id order by id desc returning jsonb) filter (where id > 0), json_objectagg(id: price) from item group by kind;
+create view gathered as select kind, json_arrayagg(id order by id desc returning jsonb) filter (where id > 0) as ids, json_objectagg(id: price) as prices from item group by kind;
 select pg_get_viewdef('gathered', true);
-select kind, "json_arrayagg" from gathered order by 1;
-delete from gathered;
+select kind, ids from gathered order by 1;
+create view total as select json_arrayagg(id) from item;
+select is_updatable from information_schema.views where table_name = 'total';
 create index on item ((json_object('k': id returning jsonb)));
 create index on item ((json_object('k': seen returning jsonb)));
 create table checked (t text check (t is json object) default json_object('a': 1 returning text), n jsonb generated always as (json_array(t returning jsonb)) stored);

@@ -1,6 +1,8 @@
 -- JSON_EXISTS, JSON_QUERY and JSON_VALUE.
 create table doc (id int primary key, j jsonb);
-insert into doc values (1, '{"a": 1, "s": "text", "l": [1, 2], "o": {"x": 1, "y": "b"}, "t": true, "n": null, "d": "2024-02-29"}'), (2, '[]'), (3, null);
+insert into doc values (1, '{"a": 1, "s": "text", "l": [1, 2], "o": {"x": 1, "y": "b"}, "t": true, "n": null, "d": "2024-02-29"}'), (2, '[]');
+select json_exists(null::jsonb, '$' true on error), json_value(null::jsonb, '$' default 1 on empty), json_query('1', null);
+select json_value('"a"', '$' returning jsonb);
 select id, json_exists(j, '$.a'), json_exists(j, 'strict $.z'), json_exists(j, 'strict $.z' true on error), json_exists(j, 'strict $.z' unknown on error) from doc order by id;
 select json_exists(j, 'strict $.z' error on error) from doc where id = 1;
 select json_exists(j, '$.l[*] ? (@ > $low && $word == "w")' passing 1 as low, 'w' as word) from doc order by id;
@@ -9,7 +11,7 @@ select json_exists('{', '$');
 select json_exists(1, '$');
 select json_exists('1', 1);
 select json_exists('1', '$' null on error);
-select json_value(j, '$.a'), json_value(j, '$.s'), json_value(j, '$.t'), json_value(j, '$.n'), json_value(j, '$.l'), json_value(j, '$.s' returning jsonb),
+select json_value(j, '$.a'), json_value(j, '$.s'), json_value(j, '$.t'), json_value(j, '$.n'), json_value(j, '$.l'),
   json_value(j, '$.a' returning numeric(4, 2)), json_value(j, '$.s' returning char(2)), json_value(j, '$.d' returning date) from doc order by id;
 select json_value(j, '$.s' returning int default -1 on empty default 2 * 3 on error) from doc order by id;
 select json_value(j, '$.l' error on error) from doc where id = 1;
@@ -51,7 +53,8 @@ create index on doc (json_value(j, '$.d.date()'));
 create index on doc (json_exists(j, '$.d.datetime() < $x' passing date '2024-01-01' as x));
 create index on doc (json_exists(j, '$.d.datetime("YYYY-MM-DD") < $x' passing date '2024-01-01' as x));
 create index on doc (json_query(j, j ->> 'path'));
-create view asked as select json_value(j, '$.a' passing id as "I d" returning positive default 1 on empty default 2 on error) as v, json_query(j, '$.l' with wrapper error on error) as q,
+create view asked as select json_value(j, '$.a' passing id as "I d" returning int default 1 on empty default 2 on error) as v,
+  json_value(j, '$.a' returning positive default 3::positive on empty error on error) as p, json_query(j, '$.l' with wrapper error on error) as q,
   json_exists(j, '$.s') as e from doc where id < 3;
 select pg_get_viewdef('asked', true);
 alter domain positive rename to above_zero;

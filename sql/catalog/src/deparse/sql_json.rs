@@ -50,7 +50,8 @@ impl JsonWriter<'_> {
         use JsonForm as F;
         let mut text = match (node.form, &node.operands[..]) {
             (F::Object | F::ObjectAgg, all) => {
-                let pair = |pair: &[JsonOperand<&Expr>]| format!("{} : {}", self.formatted(&pair[0]), self.formatted(&pair[1]));
+                let pair =
+                    |pair: &[JsonOperand<&Expr>]| format!("{} : {}", self.untyped(pair[0].value, DataType::TEXT), self.formatted(&pair[1]));
                 all.chunks_exact(2).map(pair).collect::<Vec<_>>().join(", ")
             }
             (F::Exists | F::Query | F::Value | F::Table, [document, path]) => {
@@ -81,13 +82,17 @@ impl JsonWriter<'_> {
         (self.operand)(operand.value, Some(DataType::TEXT)) + &format_clause(operand.format)
     }
 
-    /// A constant path stands without its type.
     fn path(&self, path: &Expr) -> String {
-        let literal = match unnest(path) {
-            Expr::Cast { expr, data_type, .. } if parse_type(data_type) == Some(DataType::JSONPATH) => string_of(expr),
+        self.untyped(path, DataType::JSONPATH)
+    }
+
+    /// A path or a key. A constant stands without its type if that is the one that a literal takes here.
+    fn untyped(&self, operand: &Expr, ty: DataType) -> String {
+        let literal = match unnest(operand) {
+            Expr::Cast { expr, data_type, .. } if parse_type(data_type) == Some(ty) => string_of(expr),
             other => literal_text(other).map(str::to_owned),
         };
-        literal.map_or_else(|| (self.operand)(path, None), |text| string_constant(&text))
+        literal.map_or_else(|| (self.operand)(operand, None), |text| string_constant(&text))
     }
 
     /// The clauses from the wrapper on.

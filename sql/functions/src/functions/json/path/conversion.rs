@@ -3,7 +3,6 @@
 use super::moment::{Moment, needs_zone};
 use super::{Fail, Outcome, Run, Value, soft};
 use crate::error::{Result, SqlError};
-use crate::functions::args::invalid;
 use crate::functions::json::is_data_error;
 use crate::types::casts::{CastContext, apply_typmod, cast_with, find_cast};
 use crate::types::data_type::make_numeric_typmod;
@@ -69,10 +68,10 @@ pub(super) fn decimal(value: &Value<'_>, method: &str, arguments: &[Numeric]) ->
     };
     let (precision, scale) = (argument(0, "precision")?, argument(1, "scale")?);
     if !(1..=1000).contains(&precision) {
-        return Err(Fail::Hard(invalid(format!("NUMERIC precision {precision} must be between 1 and 1000"))));
+        return soft("22023", format!("NUMERIC precision {precision} must be between 1 and 1000"));
     }
     if !(-1000..=1000).contains(&scale) {
-        return Err(Fail::Hard(invalid(format!("NUMERIC scale {scale} must be between -1000 and 1000"))));
+        return soft("22023", format!("NUMERIC scale {scale} must be between -1000 and 1000"));
     }
     read(number.apply_typmod(make_numeric_typmod(precision, scale)), &text, method, "numeric")
 }

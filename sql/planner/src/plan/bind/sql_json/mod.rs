@@ -168,7 +168,7 @@ impl Binder<'_> {
         }
         match self.try_coerce(value, to, typmod, CastContext::Assignment, span)? {
             Some(value) => Ok(value),
-            None => self.fail(span, SqlState::CANNOT_COERCE, format!("cannot cast type {} to {}", from.name(), to.name())),
+            None => Err(SqlError::new(SqlState::CANNOT_COERCE, format!("cannot cast type {} to {}", from.name(), to.name()))),
         }
     }
 
