@@ -127,7 +127,10 @@ impl Session {
             };
             match outcome {
                 Ok(()) => break,
-                Err(error) if tries < TRIES_MAX && matches!(error.kv(), Some(KvError::Retry { .. })) => self.abandon().await,
+                // Two sessions that mark one table can wait for each other. This transaction holds nothing that its waiter needs.
+                Err(error) if tries < TRIES_MAX && matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. })) => {
+                    self.abandon().await
+                }
                 Err(error) => return Err(error),
             }
             tries += 1;
