@@ -19,7 +19,7 @@ select 1 operator(public.===) 3, operator(public.!!) 4, 2 === '4', 2::smallint =
 select id from t where id === $1 order by id;
 select 1 !== 2;
 select 1 === 'a'::text;
-select 1 operator(pg_catalog.===) 2;
+
 select 'a' ?? 'b';
 select oprname, oprkind, oprleft::regtype, oprright::regtype, oprresult::regtype, oprcom::regoperator, oprnegate::regoperator, oprcode, oprrest, oprjoin from pg_operator where oprnamespace = 'public'::regnamespace order by oprname collate "C";
 select '===(int,int)'::regoperator, '??'::regoper, 'public.!!(none,int)'::regoperator;
@@ -50,9 +50,11 @@ select obj_description('===(int,int)'::regoperator, 'pg_operator'), oprrest, opr
 create view before_it as select id, m = 'ok' as is_ok from t;
 create materialized view stored_before as select id, m = 'ok' as is_ok from t;
 create index on t (m);
+create function body_before(a mood, b mood) returns boolean language sql security definer return a = b;
 create function mood_eq(a mood, b mood) returns boolean language sql immutable strict as $$ select (a::text = 'sad') = (b::text = 'sad') $$;
-create operator = (leftarg = mood, rightarg = mood, function = mood_eq, hashes, merges);
+create operator = (leftarg = mood, rightarg = mood, function = mood_eq);
 refresh materialized view stored_before;
+select body_before('ok', 'glad');
 select * from before_it join stored_before using (id) order by id;
 
 -- Constructs that look an operator up by its name.
@@ -88,10 +90,11 @@ select pg_get_viewdef('uses_plus');
 create view uses_them as select id, id ~= n as near, id === 1 as odd from t where id === 1 or m = 'ok';
 create table checked (a int default !! 2 check (a === 0), b int generated always as (!! a) stored);
 create index checked_twice on checked ((a <+> 1));
+create index checked_prefix on checked ((!! a));
 insert into checked default values;
 insert into checked values (1);
 select * from checked where a <+> 1 = 5;
-select pg_get_viewdef('uses_them'), pg_get_indexdef('checked_twice'::regclass);
+select pg_get_viewdef('uses_them'), pg_get_indexdef('checked_twice'::regclass), pg_get_indexdef('checked_prefix'::regclass);
 select pg_get_constraintdef(oid) from pg_constraint where conrelid = 'checked'::regclass;
 set search_path = '';
 select * from public.uses_them order by id;

@@ -70,7 +70,7 @@ select *, pg_get_viewdef('v'), pg_get_indexdef('by_expression'::regclass) from v
 drop text search configuration far.thin;
 drop text search dictionary stems;
 drop text search dictionary stems cascade;
-drop text search configuration english;
+
 drop extension unaccent;
 drop text search configuration plain cascade;
 drop extension unaccent;

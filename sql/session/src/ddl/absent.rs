@@ -1,4 +1,4 @@
-//! DROP of what is not there: rules, operators and their like, but for those that are built in.
+//! DROP of what is not there: rules, operator classes and their like, but for those that are built in.
 
 use sqlparser::ast;
 
@@ -219,6 +219,10 @@ fn absent(kind: AbsentKind, object: &AbsentObject, types: Option<&[Option<DataTy
             let left = left.map_or(String::new(), |left| format!("{} ", left.name()));
             let message = format!("operator does not exist: {left}{name} {}", right.name());
             SqlError::new(SqlState::UNDEFINED_FUNCTION, message)
+        }
+        (AbsentForm::Cast, _) if skipped => {
+            let types: Vec<String> = object.types.iter().flatten().flatten().map(written).collect();
+            undefined(format!("cast from type {} does not exist", types.join(" to type ")))
         }
         (AbsentForm::Cast, Some([Some(from), Some(to)])) => {
             undefined(format!("cast from type {} to type {} does not exist", from.name(), to.name()))

@@ -20,6 +20,9 @@ use crate::types::{DataType, own};
 
 const WRAPPER: &str = "@using";
 
+/// Put before the pinned body of a routine when it runs. A body without relations has no other sign that it is pinned.
+pub const PINNED_BODY: &str = "/* pinned */ ";
+
 /// An object of a user that an expression uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pin {

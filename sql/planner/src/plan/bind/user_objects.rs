@@ -15,7 +15,7 @@ use super::arguments::Args;
 use super::expr::call_expr;
 use super::overloads::Candidates;
 use crate::catalog::descriptor::Oid;
-use crate::catalog::pinned::user_objects::{Pin, unwrap, wrap};
+use crate::catalog::pinned::user_objects::{PINNED_BODY, Pin, unwrap, wrap};
 use crate::catalog::pinned::{identifier, relation_oid};
 use crate::catalog::routine::FIRST_OID;
 use crate::catalog::user_objects::{UserCast, UserObject};
@@ -139,7 +139,8 @@ impl<'a> Binder<'a> {
     /// Binds a statement with `bind`, among the objects that its clauses see.
     pub(super) fn at_statement<T>(&mut self, statement: &ast::Statement, bind: fn(&mut Self, &ast::Statement) -> T) -> T {
         let is_pinned = |name: &ast::ObjectName| relation_oid(name).map_or(ControlFlow::Continue(()), ControlFlow::Break);
-        self.site.is_stored = !self.user_objects.is_empty() && ast::visit_relations(statement, is_pinned).is_break();
+        self.site.is_stored = !self.user_objects.is_empty()
+            && (self.source.text().starts_with(PINNED_BODY) || ast::visit_relations(statement, is_pinned).is_break());
         self.among_casts(|binder| bind(binder, statement))
     }
 

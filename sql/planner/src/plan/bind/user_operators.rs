@@ -47,11 +47,28 @@ fn exact_match(signatures: &[&[DataType]], types: &[DataType]) -> Option<usize> 
     }
 }
 
+/// The types to which an operator converts operands of these types.
+fn operand_types(object: &UserObject, types: &[DataType]) -> Result<Vec<DataType>> {
+    let declared = object.operator().map(|operator| operator.operands()).unwrap_or_default();
+    // Only `anyelement` and its kin keep a domain.
+    let keeps_domain = |ty: DataType| matches!(ty, DataType::ANYELEMENT | DataType::ANYNONARRAY | DataType::ANYCOMPATIBLE);
+    let given: Vec<DataType> = types.iter().zip(&declared).map(|(ty, to)| if keeps_domain(*to) { *ty } else { ty.base() }).collect();
+    solve_polymorphic(&given, &declared, DataType::VOID).map(|(concrete, _)| concrete)
+}
+
 fn is_null(value: &Expr) -> Expr {
     Expr::IsNull { input: Box::new(value.clone()), negated: false }
 }
 
 impl Binder<'_> {
+    /// Gives an error the position of an operator with `count` operands. `span` is the left operand, or the prefix operator.
+    fn at_operator(&self, span: Span, count: usize, error: SqlError) -> SqlError {
+        match self.source.position_after(span).filter(|_| count == 2 && self.view_depth == 0) {
+            Some(position) => error.position(position),
+            None => self.at(span, error),
+        }
+    }
+
     /// The position of a schema among those in which the present site looks for operators.
     fn rank_of_schema(&self, schema: u32) -> Result<Option<usize>> {
         let catalog = self.cx.catalog;
@@ -100,6 +117,8 @@ impl Binder<'_> {
         let signatures: Vec<&[DataType]> = visible.iter().map(|one| &one.operands[..]).collect();
         match exact_match(&signatures, types).map_or_else(|| choose_overload(&signatures, types), Overload::One) {
             Overload::One(at) => Ok(visible[at].object.clone()),
+            // Untyped operands fit a polymorphic operator, which then cannot be applied.
+            Overload::None if types.iter().all(|ty| *ty == DataType::UNKNOWN) && visible.len() == 1 => Ok(visible[0].object.clone()),
             Overload::None => Ok(None),
             Overload::Ambiguous => {
                 let is_users = |one: &&Candidate| one.object.is_some() && choose_overload(&[&one.operands], types) != Overload::None;
@@ -107,18 +126,10 @@ impl Binder<'_> {
                     return Ok(None);
                 }
                 let error = SqlError::new(SqlState::AMBIGUOUS_FUNCTION, format!("operator is not unique: {}", shown(name, types)));
-                Err(self.at(span, error.hint("Could not choose a best candidate operator. You might need to add explicit type casts.")))
+                let error = error.hint("Could not choose a best candidate operator. You might need to add explicit type casts.");
+                Err(self.at_operator(span, types.len(), error))
             }
         }
-    }
-
-    /// The types to which an operator converts operands of these types.
-    fn operand_types(&self, object: &UserObject, types: &[DataType], span: Span) -> Result<Vec<DataType>> {
-        let declared = object.operator().map(|operator| operator.operands()).unwrap_or_default();
-        // Only `anyelement` and its kin keep a domain.
-        let keeps_domain = |ty: DataType| matches!(ty, DataType::ANYELEMENT | DataType::ANYNONARRAY | DataType::ANYCOMPATIBLE);
-        let given: Vec<DataType> = types.iter().zip(&declared).map(|(ty, to)| if keeps_domain(*to) { *ty } else { ty.base() }).collect();
-        solve_polymorphic(&given, &declared, DataType::VOID).map(|(concrete, _)| concrete).map_err(|error| self.at(span, error))
     }
 
     /// Applies the result of [`Self::user_operator`].
@@ -126,10 +137,10 @@ impl Binder<'_> {
         let Some(operator) = object.operator() else { return Err(SqlError::internal("an operator that is none")) };
         if operator.function == 0 {
             let message = format!("operator is only a shell: {}", shown(&object.name, &operator.operands()));
-            return self.fail(span, SqlState::UNDEFINED_FUNCTION, message);
+            return Err(self.at_operator(span, operands.len(), SqlError::new(SqlState::UNDEFINED_FUNCTION, message)));
         }
         self.note_use(Pin::Operator(object.id), operator.function)?;
-        let types = self.operand_types(object, &operands.iter().map(Expr::ty).collect::<Vec<_>>(), span)?;
+        let types = operand_types(object, &operands.iter().map(Expr::ty).collect::<Vec<_>>())?;
         let mut args = Vec::with_capacity(operands.len());
         for (operand, ty) in operands.into_iter().zip(types) {
             self.record_argument(&operand, ty);
@@ -164,7 +175,7 @@ impl Binder<'_> {
     }
 
     fn converted_operands(&mut self, object: &UserObject, [left, right]: [Expr; 2], span: Span) -> Result<[Expr; 2]> {
-        let types = self.operand_types(object, &[left.ty(), right.ty()], span)?;
+        let types = operand_types(object, &[left.ty(), right.ty()])?;
         let [a, b] = types[..] else { return Err(SqlError::internal("a binary operator without two operands")) };
         Ok([self.coerce(left, a, span)?, self.coerce(right, b, span)?])
     }
@@ -200,9 +211,10 @@ impl Binder<'_> {
     /// `left op ANY (array)` or `ALL`.
     pub(super) fn array_by_user(&mut self, object: &UserObject, left: Expr, array: Expr, all: bool, span: Span) -> Result<Expr> {
         if object.operator().is_some_and(|operator| operator.function != 0 && operator.result != DataType::BOOL) {
-            return self.fail(span, SqlState::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires operator to yield boolean");
+            let error = SqlError::new(SqlState::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires operator to yield boolean");
+            return Err(self.at_operator(span, 2, error));
         }
-        let array = match self.operand_types(object, &[left.ty(), DataType::UNKNOWN], span) {
+        let array = match operand_types(object, &[left.ty(), DataType::UNKNOWN]) {
             Ok(types) if array.ty() == DataType::UNKNOWN => self.coerce(array, types[1].array_of(), span)?,
             Err(error) if array.ty() == DataType::UNKNOWN => return Err(error),
             _ => array,

@@ -9,9 +9,10 @@ use crate::ddl::DdlRun;
 use crate::ddl::names::display;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Attribute, AttributeValue};
-use crate::functions::operators_named;
+use crate::functions::{all_operators, operators_named};
 use crate::rights::check::denied;
 use crate::types::DataType;
+use crate::types::release::Release;
 
 /// The two operators that an operator can name.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -110,6 +111,9 @@ impl DdlRun<'_> {
                 Some(other) => other,
                 None => self.create_shell(name, shell).await?,
             };
+            if Release::is_18() {
+                self.check_unpaired(object.id, link, other)?;
+            }
             self.link(object.id, link, other)?;
             *link.of(&mut operator) = other;
         }
@@ -180,6 +184,23 @@ impl DdlRun<'_> {
         Ok(id)
     }
 
+    /// The rules of PostgreSQL 18: operator `other` must not be paired with any but operator `id`, which is not its own negator.
+    fn check_unpaired(&self, id: Oid, link: Link, other: Oid) -> Result<()> {
+        if other == id && link == Link::Negator {
+            return error("42P13", "operator cannot be its own negator");
+        }
+        let word = if link == Link::Commutator { "commutator" } else { "negator" };
+        let of_user = |oid: Oid| self.catalog().user_object(self.database, oid);
+        let built_in = |oid: Oid| all_operators().find(|operator| operator.oid == oid);
+        let name_of = |oid: Oid| of_user(oid).map(|object| object.name.as_str()).or_else(|| Some(built_in(oid)?.name));
+        let partner = match of_user(other).and_then(|object| object.operator().cloned()) {
+            Some(mut operator) => Some(*link.of(&mut operator)).filter(|partner| *partner != id).and_then(name_of),
+            None => built_in(other).and_then(|operator| if link == Link::Commutator { operator.commutator } else { operator.negator }),
+        };
+        let Some((name, partner)) = name_of(other).zip(partner) else { return Ok(()) };
+        error("42P13", format!("{word} operator {name} is already the {word} of operator {partner}"))
+    }
+
     /// Makes operator `other` refer back to operator `id`, unless it refers to one already.
     fn link(&mut self, id: Oid, link: Link, other: Oid) -> Result<()> {
         if other == id && link == Link::Negator {
@@ -214,6 +235,7 @@ impl DdlRun<'_> {
                     if ![0, other].contains(link.of(&mut operator)) {
                         return is_fixed();
                     }
+                    self.check_unpaired(object.id, link, other)?;
                     self.link(object.id, link, other)?;
                     *link.of(&mut operator) = other;
                 }
