@@ -147,7 +147,7 @@ impl Printer<'_> {
     pub fn key(&self, text: &str) -> String {
         let printed = self.expression(text);
         match crate::front::parse_expression(text) {
-            Ok((_, Expr::Function(_))) => printed,
+            Ok((_, Expr::Function(_))) if !text.starts_with("\"@using\"(") => printed,
             Ok((_, Expr::Collate { mut expr, collation })) => match is_plain_column(&expr) {
                 Some(column) => format!("{} COLLATE {}", quote_ident(column), collation_name(&collation)),
                 None => {
@@ -247,6 +247,7 @@ impl Printer<'_> {
                 Printed { text: format!("{op} {}", self.operand(expr, None, Binding::Unary)), binding }
             }
             Expr::Prefixed { .. } if let Some(printed) = self.extension_prefix_operator(expr) => printed,
+            Expr::Prefixed { .. } if let Some(printed) = self.user_prefix_operator(expr) => printed,
             Expr::IsNull(e) => self.is(e, "NULL"),
             Expr::IsNotNull(e) => self.is(e, "NOT NULL"),
             Expr::IsTrue(e) => self.is(e, "TRUE"),
@@ -468,6 +469,16 @@ impl Printer<'_> {
         let function = crate::functions::resolve_operator(symbol, None, self.type_of(operand)?).ok()?.operator.function;
         let prefix = extension::prefix(Some(crate::functions::extension_of(function.oid)?));
         let operator = if prefix.is_empty() { symbol.to_owned() } else { format!("OPERATOR({prefix}{symbol})") };
+        Some(Printed { text: format!("{operator} {}", self.operand(operand, None, Binding::Unary)), binding: Binding::Other })
+    }
+
+    /// A prefix operator that cannot be a built-in one.
+    fn user_prefix_operator(&self, expr: &Expr) -> Option<Printed> {
+        let ExprNode::PrefixOperator { name, operand } = ExprNode::of(expr)? else { return None };
+        if name.starts_with("pg_catalog.") || crate::functions::operators_named(name).iter().any(|operator| operator.left.is_none()) {
+            return None;
+        }
+        let operator = if name.contains('.') { format!("OPERATOR({name})") } else { name.to_owned() };
         Some(Printed { text: format!("{operator} {}", self.operand(operand, None, Binding::Unary)), binding: Binding::Other })
     }
 

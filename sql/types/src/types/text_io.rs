@@ -371,7 +371,8 @@ fn find_reg(ty: DataType, text: &str, io: &Io<'_>, missing: impl Fn(SqlState, &s
 
 fn write_reg(out: &mut String, ty: DataType, oid: u32, io: &Io<'_>) {
     if oid == 0 {
-        return out.push('-');
+        // `-` is the name of an operator.
+        return out.push(if matches!(ty, DataType::REGOPER | DataType::REGOPERATOR) { '0' } else { '-' });
     }
     let name = match (ty, io.catalog) {
         (DataType::REGTYPE, _) => DataType(oid).info().map(|_| DataType(oid).name()),

@@ -160,7 +160,8 @@ fn statements_of(routine: &Routine) -> Result<Vec<Parsed>> {
         Body::Atomic(queries) => queries,
         Body::Aggregate(_) => &[],
     };
-    let statements = texts.iter().map(|text| front::parse(text)).collect::<Result<Vec<_>>>()?;
+    let mark = if matches!(routine.body, Body::Source(_)) { "" } else { crate::catalog::pinned::user_objects::PINNED_BODY };
+    let statements = texts.iter().map(|text| front::parse(&format!("{mark}{text}"))).collect::<Result<Vec<_>>>()?;
     Ok(statements.into_iter().flatten().collect())
 }
 
