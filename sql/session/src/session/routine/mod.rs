@@ -26,6 +26,7 @@ mod undo;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use meridian_txn::api::View;
 
 use super::Session;
@@ -114,7 +115,8 @@ impl Session {
             self.must_execute(callee.routine).await?;
         }
         let retries = self.transaction().answered == 0;
-        self.run_nested(Nested::Executor(call), retries).await
+        let nested: BoxFuture<'_, Result<Returned>> = Box::pin(self.run_nested(Nested::Executor(call), retries));
+        nested.await
     }
 
     /// Runs the function of an event trigger. `retries`: a conflict makes the schema change run again.
@@ -123,7 +125,8 @@ impl Session {
         self.transaction().kv.begin_statement();
         let routine = routine_of(&*self.catalog().await?, function)?;
         let arguments = [event.name(), tag].map(|text| Typed::new(Datum::text(text), DataType::TEXT)).into();
-        self.run_nested(Nested::EventTrigger(routine, arguments), retries).await.map(|_| ())
+        let nested: BoxFuture<'_, Result<Returned>> = Box::pin(self.run_nested(Nested::EventTrigger(routine, arguments), retries));
+        nested.await.map(|_| ())
     }
 
     /// Runs a routine inside the current statement, which goes on afterwards.
