@@ -120,13 +120,16 @@ impl Session {
     }
 
     /// Runs the function of an event trigger. `retries`: a conflict makes the schema change run again.
-    pub(super) async fn call_event_trigger(&mut self, function: Oid, event: DdlEvent, tag: &str, retries: bool) -> Result<()> {
-        // The function sees what the schema change and earlier triggers have written.
-        self.transaction().kv.begin_statement();
-        let routine = routine_of(&*self.catalog().await?, function)?;
-        let arguments = [event.name(), tag].map(|text| Typed::new(Datum::text(text), DataType::TEXT)).into();
-        let nested: BoxFuture<'_, Result<Returned>> = Box::pin(self.run_nested(Nested::EventTrigger(routine, arguments), retries));
-        nested.await.map(|_| ())
+    ///
+    /// The future is boxed because the function can run a schema change in turn.
+    pub(super) fn call_event_trigger(&mut self, function: Oid, event: DdlEvent, tag: &str, retries: bool) -> BoxFuture<'_, Result<()>> {
+        let arguments: Vec<Typed> = [event.name(), tag].map(|text| Typed::new(Datum::text(text), DataType::TEXT)).into();
+        Box::pin(async move {
+            // The function sees what the schema change and earlier triggers have written.
+            self.transaction().kv.begin_statement();
+            let routine = routine_of(&*self.catalog().await?, function)?;
+            self.run_nested(Nested::EventTrigger(routine, arguments), retries).await.map(|_| ())
+        })
     }
 
     /// Runs a routine inside the current statement, which goes on afterwards.
