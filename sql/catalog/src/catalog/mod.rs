@@ -31,6 +31,7 @@
 //!   xmin           tables that record which transaction wrote each row
 //!   types          types that users make
 //!   routine        functions and procedures of users
+//! user_objects  operators, casts and text search objects of users
 //! ```
 
 pub mod advice;
@@ -72,6 +73,7 @@ pub mod temporary;
 pub mod terms;
 pub mod trigger;
 pub mod types;
+pub mod user_objects;
 pub mod uses;
 pub mod xmin;
 

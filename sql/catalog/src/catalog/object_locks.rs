@@ -212,8 +212,8 @@ impl<'a> ChangeLocks<'a> {
     /// Keeps the objects that the step has looked up from being dropped or renamed.
     pub fn used(&mut self, uses: &Uses) {
         for one in uses.iter() {
-            if let Use::Object(kind @ (Kind::Database | Kind::Schema | Kind::Relation | Kind::Role | Kind::Type | Kind::Routines), oid) =
-                one
+            if let Use::Object(kind, oid) = one
+                && !matches!(kind, Kind::Comment | Kind::Statistics)
                 && !self.changes.has_touched(*kind, *oid)
             {
                 self.object(*kind, *oid, LockMode::AccessShare);
@@ -224,6 +224,9 @@ impl<'a> ChangeLocks<'a> {
     /// Locks what the step has changed. `mode`: for tables, views and types that stay; `None` if the change does not concern their users.
     pub fn changed(&mut self, mode: Option<LockMode>) {
         for (kind, oid) in self.changes.touched() {
+            if kind == Kind::Relation {
+                self.statistics_names(oid);
+            }
             // A comment has the OID of its object, which two transactions may comment on.
             if kind != Kind::Comment && !self.is_shared(kind, oid) {
                 continue;
@@ -248,6 +251,17 @@ impl<'a> ChangeLocks<'a> {
         }
     }
 
+    /// Locks the names that the step gives to statistics objects of a table.
+    fn statistics_names(&mut self, table: Oid) {
+        let objects = |catalog: &'a CatalogSnapshot| uses::unnoted(|| catalog.relations.get(&table)).map_or(&[][..], |r| &r.statistics[..]);
+        let (before, after) = (objects(self.before), objects(self.changes.snapshot()));
+        for object in after.iter().filter(|new| before.iter().all(|old| (old.schema, &old.name) != (new.schema, &new.name))) {
+            if self.is_shared(Kind::Schema, object.schema) {
+                self.locks.insert(Lockable::Name(Kind::Statistics, object.schema, object.name.clone()).lock(LockMode::Exclusive));
+            }
+        }
+    }
+
     /// Whether the object is dropped or renamed, or a database loses something that new tables may refer to.
     fn concerns_users(&self, kind: Kind, oid: Oid) -> bool {
         let (before, after) = (self.before, self.changes.snapshot());
@@ -264,6 +278,9 @@ impl<'a> ChangeLocks<'a> {
             Kind::Routines => {
                 let is_gone = |id: Oid| after.routines.get(&oid).is_none_or(|overloads| overloads.routines.iter().all(|r| r.id != id));
                 before.routines.get(&oid).is_some_and(|overloads| overloads.routines.iter().any(|routine| is_gone(routine.id)))
+            }
+            Kind::UserObjects => {
+                before.user_objects_of(oid).iter().any(|old| after.user_object(oid, old.id).is_none_or(|new| new.body != old.body))
             }
             Kind::Comment | Kind::Statistics => false,
         }

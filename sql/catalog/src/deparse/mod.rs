@@ -8,6 +8,7 @@
 
 mod in_list;
 pub mod scope;
+mod sql_json;
 pub mod standard;
 mod typing;
 
@@ -21,6 +22,7 @@ use crate::catalog::pinned::named::name_relations;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::functions::quote_ident;
+use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{ExprNode, FrameEnd};
 use crate::types::release::Release;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type, format_typed, parse_text, to_text};
@@ -282,6 +284,8 @@ impl Printer<'_> {
             Expr::Subquery(query) => atom(format!("({})", self.query(query))),
             Expr::AnyOp { left, compare_op, right, .. } => self.compare_array(left, compare_op, "ANY", right),
             Expr::AllOp { left, compare_op, right } => self.compare_array(left, compare_op, "ALL", right),
+            Expr::IsJson { expr, kind, unique_keys, negated } => self.json_test(expr, kind.as_ref(), unique_keys.as_ref(), *negated),
+            Expr::Function(function) if let Some(node) = JsonNode::of_call(function) => self.sql_json(function, &node),
             Expr::Function(function) => self.function(function),
             Expr::Array(array) => {
                 let element = match array.elem.iter().all(is_untyped) {
@@ -439,18 +443,20 @@ impl Printer<'_> {
 
     /// `left op right`, each side seen in the type that the other gives it.
     fn compare(&self, left: &Expr, op: &str, right: &Expr) -> Printed {
-        let binding = match op {
+        // A visible operator of a user has the form `OPERATOR(symbol)` here. The types of its parameters are not known.
+        let is_users = op.starts_with("OPERATOR(") && !op.starts_with("OPERATOR(pg_catalog.");
+        let binding = match bare_symbol(op) {
             "+" | "-" => Binding::Sum,
             "*" | "/" | "%" => Binding::Product,
             "=" | "<>" | "<" | "<=" | ">" | ">=" => Binding::Comparison,
             "IS DISTINCT FROM" => Binding::Is,
             _ => Binding::Other,
         };
-        let (a, b) = (self.type_of(left), self.type_of(right));
+        let (a, b) = if is_users { (None, None) } else { (self.type_of(left), self.type_of(right)) };
         let call = self.operator(if binding == Binding::Is { "=" } else { op }, left, right);
         let parameter = |at: usize| call.as_ref().and_then(|call| call.arg_types.get(at).copied());
         // `^` binds more tightly than all other binary operators.
-        let around = if op == "^" { Binding::Unary } else { binding };
+        let around = if bare_symbol(op) == "^" { Binding::Unary } else { binding };
         let (left, right) = (self.side(left, b, parameter(0), around), self.side(right, a, parameter(1), around));
         Printed { text: format!("{left} {} {right}", operator_name(op, a, b)), binding }
     }
@@ -539,6 +545,11 @@ impl Printer<'_> {
         if !function.within_group.is_empty() {
             text += &format!(" WITHIN GROUP (ORDER BY {})", self.order(&function.within_group));
         }
+        atom(text + &self.filter_and_window(function))
+    }
+
+    fn filter_and_window(&self, function: &ast::Function) -> String {
+        let mut text = String::new();
         if let Some(filter) = &function.filter {
             text += &format!(" FILTER (WHERE {})", self.whole(filter, None));
         }
@@ -547,7 +558,7 @@ impl Printer<'_> {
             Some(ast::WindowType::NamedWindow(name)) => text += &format!(" OVER {}", quote_ident(&name.value)),
             Some(ast::WindowType::WindowSpec(window)) => text += &format!(" OVER ({})", self.window(window)),
         }
-        atom(text)
+        text
     }
 
     /// What stands in the parentheses of a window.
@@ -706,8 +717,13 @@ fn operator_name(written: &str, left: Option<DataType>, right: Option<DataType>)
     let resolved = left.or(right).and_then(|_| crate::functions::resolve_operator(symbol, Some(known(left)), known(right)).ok());
     match resolved.map(|found| extension::function_prefix(found.operator.function.oid)).filter(|prefix| !prefix.is_empty()) {
         Some(prefix) => format!("OPERATOR({prefix}{symbol})"),
-        None => symbol.to_owned(),
+        None => bare_symbol(symbol).to_owned(),
     }
+}
+
+/// The symbol in `OPERATOR(symbol)`. Any other operator stays as it is.
+fn bare_symbol(written: &str) -> &str {
+    written.strip_prefix("OPERATOR(").and_then(|rest| rest.strip_suffix(')')).filter(|name| !name.contains('.')).unwrap_or(written)
 }
 
 /// A collation's name as it is always shown: without its schema, in quotes.

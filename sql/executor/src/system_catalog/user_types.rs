@@ -13,7 +13,7 @@ use super::view::{View, shown_columns};
 use super::{Cx, Lookup, fixed};
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
-use crate::catalog::types::{CompositeDescriptor, DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, array_name, earth};
+use crate::catalog::types::{CompositeDescriptor, DomainCheck, DomainDescriptor, TypeDescriptor, TypeKind, earth};
 use crate::error::Result;
 use crate::functions::{EvalContext, quote_ident};
 use crate::plan::PlanContext;
@@ -21,6 +21,7 @@ use crate::plan::bind::stored::bind_domain;
 use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
 use crate::rights::ObjectKind;
+use crate::types::other::language::{Dictionary, Mappings};
 use crate::types::own::{self, KnowsTypes, OwnKind, Shape};
 use crate::types::{DataType, Datum, NO_TYPMOD};
 use crate::value::neutral_session;
@@ -73,7 +74,7 @@ impl View {
             return ty.info().map(|info| (self.schema_of_member(ty.extension()), info.name.to_owned()));
         }
         if let Some(element) = ty.element() {
-            return self.type_place(element).map(|(schema, name)| (schema, array_name(&name)));
+            return self.type_place(element).map(|(schema, name)| (schema, self.catalog.array_name_in(schema, &name)));
         }
         if let Some(OwnKind::Row(relation)) = ty.own_kind() {
             return self.catalog.relations.get(&relation).map(|r| (r.schema, r.name.clone()));
@@ -141,6 +142,10 @@ impl KnowsTypes for Lookup {
         eval(&check, std::slice::from_ref(value), &mut EvalCx::new(functions, &[], &[])).map(drop)
     }
 
+    fn allows_newer_values(&self) -> bool {
+        crate::catalog::pinned::is_active(&self.view.catalog)
+    }
+
     fn shape(&self, ty: DataType) -> Option<Shape> {
         let Some(OwnKind::Row(relation)) = ty.own_kind() else { return Some(self.view.catalog.own_type(ty)?.shape()) };
         let relation = self.view.catalog.relations.get(&relation)?;
@@ -171,8 +176,40 @@ impl KnowsTypes for Lookup {
         Some((self.view.schema_name(schema)?.to_owned(), self.view.is_in_path(schema)))
     }
 
+    fn has_ascii_letters(&self) -> bool {
+        crate::catalog::locale::of(&self.view.catalog, self.view.database).is_some_and(|locale| locale.has_ascii_letters())
+    }
+
+    fn has_values_of_18(&self) -> bool {
+        self.view.catalog.forms.allows(crate::catalog::options::SQL_OF_18)
+    }
+
     fn routine_name(&self, routine: Oid) -> Option<String> {
         self.view.routine(routine).map(|routine| self.view.routine_call_name(routine))
+    }
+
+    fn operator_name(&self, operator: Oid) -> Option<Vec<String>> {
+        self.view.user_object(operator).map(|object| self.view.user_object_name(object))
+    }
+
+    fn search_object_oid(&self, ty: DataType, schema: Option<&str>, name: &str) -> Option<Oid> {
+        self.view.search_object_oid(ty, schema, name)
+    }
+
+    fn search_object_name(&self, ty: DataType, oid: Oid, qualified: bool) -> Option<String> {
+        self.view.search_object_name(ty, oid, qualified)
+    }
+
+    fn search_mappings(&self, configuration: Oid) -> Option<Mappings> {
+        self.view.search_mappings(configuration)
+    }
+
+    fn search_dictionary(&self, dictionary: Oid) -> Option<Dictionary> {
+        self.view.search_dictionary(dictionary)
+    }
+
+    fn has_search_objects(&self) -> bool {
+        self.view.user_objects().any(|object| matches!(object.class(), "pg_ts_config" | "pg_ts_dict"))
     }
 
     fn collation_name(&self, name: &str) -> Option<String> {
@@ -279,11 +316,11 @@ impl TypeRow {
     }
 
     /// Its array type's row.
-    fn array(&self) -> Option<TypeRow> {
+    fn array(&self, view: &View) -> Option<TypeRow> {
         let ty = self.ty.array_type()?;
         Some(TypeRow {
             ty,
-            name: array_name(&self.name),
+            name: view.catalog.array_name_in(self.schema, &self.name),
             schema: self.schema,
             owner: self.owner,
             relation: 0,
@@ -326,7 +363,7 @@ pub fn pg_type(cx: &Cx<'_>) -> Vec<Row> {
         domain: None,
         acl: Datum::Null,
     }));
-    all.into_iter().flat_map(|row| [row.array(), Some(row)]).flatten().filter_map(|row| row.row(&cx.view)).collect()
+    all.into_iter().flat_map(|row| [row.array(&cx.view), Some(row)]).flatten().filter_map(|row| row.row(&cx.view)).collect()
 }
 
 /// Labels have no OIDs of their own: they are made from the type's and the label's number.

@@ -35,6 +35,7 @@
 //!   statistics   extended statistics
 //!   regions      regions of databases, localities of tables, zones
 //!   inherit      INHERITS, and what goes on to heirs
+//!   inherited_checks  checks that a table shares with its parents
 //! ```
 
 pub use alter::{duplicates, pass};
@@ -58,6 +59,7 @@ mod extension;
 mod generated;
 mod index;
 mod inherit;
+mod inherited_checks;
 mod like;
 mod locale;
 mod method;
@@ -80,6 +82,7 @@ mod temporal;
 mod trigger;
 mod typed;
 mod types;
+mod user_objects;
 mod view;
 
 use sqlparser::ast;
@@ -359,6 +362,7 @@ impl DdlRun<'_> {
             Ddl::Trigger(statement) => Box::pin(self.change_trigger(statement)).await?,
             Ddl::EventTrigger(statement) => Box::pin(self.change_event_trigger(statement)).await?,
             Ddl::Collation(statement) => Box::pin(self.change_collation(statement)).await?,
+            Ddl::UserObjects(statement) => Box::pin(self.change_user_objects(statement)).await?,
             Ddl::Regions(statement) => Box::pin(self.change_regions(statement)).await?,
             Ddl::Rights(statement) => Box::pin(self.change_rights(statement)).await?,
             Ddl::SplitAt { .. } => return Err(SqlError::internal("SPLIT AT is not a catalog change")),
@@ -429,6 +433,7 @@ pub fn command_tag(ddl: &Ddl) -> &'static str {
             CollationStatement::Create { .. } => "CREATE COLLATION",
             CollationStatement::Alter { .. } => "ALTER COLLATION",
         },
+        Ddl::UserObjects(statement) => statement.tag,
         Ddl::Regions(statement) => statement.tag(),
         Ddl::Rights(statement) => statement.tag(),
         Ddl::SplitAt { .. } => "a schema change",

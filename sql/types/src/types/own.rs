@@ -25,6 +25,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::enums::Position;
+use super::other::language::{Dictionary, Mappings};
 use super::release::Release;
 use super::{DataType, Datum};
 use crate::error::Result;
@@ -217,6 +218,14 @@ pub trait KnowsTypes: Send + Sync {
     fn extension_schema(&self, _extension: &str) -> Option<(String, bool)> {
         None
     }
+    /// Whether only ASCII has letters under the database's `LC_CTYPE`.
+    fn has_ascii_letters(&self) -> bool {
+        false
+    }
+    /// Whether every node knows infinite intervals and the casts between `bytea` and integers.
+    fn has_values_of_18(&self) -> bool {
+        true
+    }
     /// The name of a user's collation as SQL writes it, with its schema if that is not in the search path.
     fn collation_name(&self, _name: &str) -> Option<String> {
         None
@@ -225,9 +234,37 @@ pub trait KnowsTypes: Send + Sync {
     fn field_collation(&self, _row: DataType, _field: &str) -> Option<String> {
         None
     }
+    /// Whether every node can read the values that begin with cluster version 8.
+    fn allows_newer_values(&self) -> bool {
+        true
+    }
     /// The name of a user's function as SQL writes it, with its schema unless the name alone finds it.
     fn routine_name(&self, _routine: u32) -> Option<String> {
         None
+    }
+    /// The name of a user's operator as SQL: its schema unless it is visible, and its symbol.
+    fn operator_name(&self, _operator: u32) -> Option<Vec<String>> {
+        None
+    }
+    /// The OID of a text search configuration or dictionary that is not built in. `ty` is `regconfig` or `regdictionary`.
+    fn search_object_oid(&self, _ty: DataType, _schema: Option<&str>, _name: &str) -> Option<u32> {
+        None
+    }
+    /// The name of one as SQL, with its schema if it is not visible or if `qualified`.
+    fn search_object_name(&self, _ty: DataType, _oid: u32, _qualified: bool) -> Option<String> {
+        None
+    }
+    /// The dictionaries of a user's text search configuration.
+    fn search_mappings(&self, _configuration: u32) -> Option<Mappings> {
+        None
+    }
+    /// A user's text search dictionary.
+    fn search_dictionary(&self, _dictionary: u32) -> Option<Dictionary> {
+        None
+    }
+    /// Whether users have created a text search configuration or dictionary in the database.
+    fn has_search_objects(&self) -> bool {
+        false
     }
 }
 
@@ -291,6 +328,11 @@ pub fn seen() -> Option<Arc<dyn KnowsTypes>> {
 /// Whether the database of the running statement has created an extension.
 pub fn has_extension(extension: &str) -> bool {
     seen().is_some_and(|catalog| catalog.extension_schema(extension).is_some())
+}
+
+/// See [`KnowsTypes::has_values_of_18`].
+pub fn has_values_of_18() -> bool {
+    seen().is_none_or(|catalog| catalog.has_values_of_18())
 }
 
 /// Takes what the running statement sees along to another thread.

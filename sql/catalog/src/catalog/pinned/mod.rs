@@ -22,6 +22,7 @@ pub mod changes;
 mod definitions;
 pub mod function;
 pub mod named;
+pub mod user_objects;
 
 use std::ops::ControlFlow;
 

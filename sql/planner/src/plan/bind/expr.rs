@@ -23,7 +23,7 @@ impl Binder<'_> {
             Err(crate::front::too_deep())
         } else {
             // The parser's tree finds the place of an expression by going down into it, on what is left of the stack.
-            stacker::maybe_grow(1 << 20, 8 << 20, || self.expr_inner(e))
+            stacker::maybe_grow(1 << 20, 8 << 20, || self.at_site(e, Self::expr_inner))
         };
         self.expr_depth -= 1;
         result.inspect(|bound| {
@@ -129,14 +129,17 @@ impl Binder<'_> {
             // Where no list of columns can stand, `t.*` is the row.
             E::QualifiedWildcard(name, _) => {
                 if let Some(fields) = self.variable_fields(name)? {
-                    return Ok(super::whole_row::named_row(fields));
+                    return Ok(self.named_row(fields));
                 }
                 let entry = self.relation_in_sight(name)?;
                 Ok(self.relation_value(&entry, super::scope::name_span(name), self.scopes.len() - 1))
             }
             E::Wildcard(_) => Err(self.source.near("syntax error", "*", e.span().start)),
             E::GroupingSets(_) | E::Cube(_) | E::Rollup(_) => self.unsupported(e.span(), "GROUPING SETS here"),
-            E::IsJson { .. } => self.unsupported(e.span(), "IS JSON"),
+            E::IsJson { expr, kind, unique_keys, negated } => {
+                let test = self.is_json_test(expr, kind.as_ref(), unique_keys.as_ref())?;
+                Ok(if *negated { Expr::Not(Box::new(test)) } else { test })
+            }
             E::IsNormalized { expr, form, negated } => {
                 let mut args = vec![self.expr(expr)?];
                 if let Some(form) = form {
@@ -254,6 +257,9 @@ impl Binder<'_> {
 
     /// The same where two rows are values, in which NULL equals NULL, and not lists of operands.
     pub(super) fn value_operator(&mut self, name: &str, l: Expr, r: Expr, left: Span, right: Span) -> Result<Expr> {
+        if let Some(operator) = self.user_operator(name, &[l.ty(), r.ty()], left)? {
+            return self.apply_user_operator(&operator, vec![l, r], left);
+        }
         let resolved = match resolve_operator(name, Some(l.ty()), r.ty()) {
             Ok(resolved) => resolved,
             Err(error) => {
@@ -265,7 +271,7 @@ impl Binder<'_> {
             }
         };
         self.has_case |= crate::plan::collation::classifies_letters(resolved.call.def.name);
-        let l = self.coerce(l, resolved.call.arg_types[0], left)?;
+        let l = self.coerce(self.with_field_modifiers(resolved.call.def, l), resolved.call.arg_types[0], left)?;
         let r = self.coerce(r, resolved.call.arg_types[1], right)?;
         Ok(call_expr(resolved.call.def, vec![l, r], resolved.call.returns))
     }
@@ -314,6 +320,9 @@ impl Binder<'_> {
 
     fn prefix_operator(&mut self, name: &str, expr: &ast::Expr, span: Span) -> Result<Expr> {
         let bound = self.expr(expr)?;
+        if let Some(operator) = self.user_operator(name, &[bound.ty()], span)? {
+            return self.apply_user_operator(&operator, vec![bound], span);
+        }
         let resolved = resolve_operator(name, None, bound.ty()).map_err(|x| self.at(span, x))?;
         let arg = self.coerce(bound, resolved.call.arg_types[0], expr.span())?;
         Ok(call_expr(resolved.call.def, vec![arg], resolved.call.returns))
@@ -347,6 +356,9 @@ impl Binder<'_> {
         if is_null(&left) || is_null(&right) {
             let input = self.settle(if is_null(&left) { right } else { left })?;
             return Ok(Expr::IsNull { input: Box::new(input), negated: !negated });
+        }
+        if let Some(equal) = self.user_operator("=", &[left.ty(), right.ty()], l)? {
+            return self.distinct_by_user(&equal, [left, right], negated, l);
         }
         let types = [left.ty().base(), right.ty().base()];
         let is_moment = |ty: DataType| matches!(ty, DataType::DATE | DataType::TIMESTAMP | DataType::TIMESTAMPTZ);
@@ -475,7 +487,7 @@ pub(super) fn operator_name(op: &Op) -> Option<String> {
             Some((last, schema)) if schema.iter().all(|s| s == "pg_catalog" || crate::catalog::extension::has_operator(s, last)) => {
                 last.clone()
             }
-            _ => return None,
+            _ => parts.join("."),
         },
         Op::Custom(name) => name.clone(),
         other => other.to_string(),

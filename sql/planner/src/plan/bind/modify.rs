@@ -60,7 +60,7 @@ impl Binder<'_> {
         let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name)?;
         self.are_columns_of(written.place, &new_row);
         new_entry.schema = entry.schema.clone();
-        let mut checks = self.row_checks(&table, &new_row, &new_entry)?;
+        let mut checks = self.row_checks(&relation.as_enforced(&table), &new_row, &new_entry)?;
         checks.checks.extend(self.view_checks(&written, &new_entry)?);
         let new_entry = self.entry_as_named(&written, &new_entry)?;
         self.add_system_columns(&new_entry, &relation, &new_row, RowVersion::Updated);
@@ -265,7 +265,7 @@ impl Binder<'_> {
             };
             let value = self.literal(text, self.cols[*id].ty, -1, Span::empty())?;
             let column = self.column_expr(*id);
-            preds.push(self.operator("=", column, value, Span::empty(), Span::empty())?);
+            preds.push(self.built_in_only(|binder| binder.operator("=", column, value, Span::empty(), Span::empty()))?);
         }
         Ok(Expr::And(preds))
     }

@@ -55,7 +55,7 @@ impl DdlRun<'_> {
                     note_private(&mut relation, constraint);
                     let check = relation.table().and_then(|t| t.checks.last().cloned());
                     self.changes.put_relation(relation.clone());
-                    self.jobs.extend(check.map(|c| self.check_rows(&relation, &c)));
+                    self.jobs.extend(check.filter(|c| c.validated).map(|c| self.check_rows(&relation, &c)));
                 }
                 Rule::Foreign(_) | Rule::ForeignWith(..) | Rule::TemporalKey(_) | Rule::UsingIndex { .. } | Rule::Exclude(_) => {}
             }
@@ -434,7 +434,11 @@ impl DdlRun<'_> {
     /// The text of a USING expression for the rewrite, which finds users' functions only by OID and reports any error in the expression.
     fn conversion(&self, table: &RelationDescriptor, using: &ast::Expr) -> String {
         let pinned = self.analyzer.expression(self.catalog(), Some(table), using, DataType::ANY, crate::types::NO_TYPMOD, "USING");
-        pinned.ok().filter(|text| crate::catalog::routine::pinned_in(text).next().is_some()).unwrap_or_else(|| using.to_string())
+        let has_pins = crate::catalog::pinned::user_objects::has_pins;
+        pinned
+            .ok()
+            .filter(|text| crate::catalog::routine::pinned_in(text).next().is_some() || has_pins(text))
+            .unwrap_or_else(|| using.to_string())
     }
 }
 

@@ -44,6 +44,7 @@ mod statistics;
 mod table;
 mod trigger;
 mod types;
+mod user_objects;
 mod view;
 
 use super::lex;
@@ -62,6 +63,9 @@ pub(super) fn ddl(r: &mut Reader<'_>) -> Result<Statement> {
 
 fn read(r: &mut Reader<'_>) -> Result<Ddl> {
     if let Some(ddl) = routine::statement(r)? {
+        return Ok(ddl);
+    }
+    if let Some(ddl) = user_objects::statement(r)? {
         return Ok(ddl);
     }
     if let Some(ddl) = event_trigger::statement(r)? {

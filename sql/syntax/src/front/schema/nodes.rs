@@ -22,6 +22,7 @@ pub use super::trigger::{
     CreateTrigger, TransitionName, TriggerConstraintClause, TriggerEvent, TriggerFiring, TriggerSelection, TriggerStatement, TriggerTiming,
 };
 pub use super::types::{AttributeAction, AttributeDefinition, DomainClause, TypeAction, TypeStatement};
+pub use super::user_objects::{Attribute, AttributeValue, CastDefinition, MappingChange, ObjectAction, ObjectChange, ObjectStatement};
 use crate::front::statement::Parsed;
 
 /// Schema changes.
@@ -41,6 +42,8 @@ pub enum Ddl {
     EventTrigger(Box<EventTriggerStatement>),
     /// CREATE VIEW.
     CreateView(Box<CreateView>),
+    /// Operators, casts, text search configurations and dictionaries.
+    UserObjects(Box<ObjectStatement>),
     /// CREATE SEQUENCE.
     CreateSequence(Box<CreateSequence>),
     /// Functions, procedures and aggregates.
