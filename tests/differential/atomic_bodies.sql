@@ -78,11 +78,13 @@ insert into base values (5);
 create procedure bump() begin atomic update base set a = a + 1; update only base set a = a * 2; end;
 alter table base rename a to z;
 call bump();
+create procedure fold() begin atomic merge into base using (values (2), (40)) s (n) on z = n when matched then update set z = z + 100 when not matched then insert values (n); end;
+call fold();
 select * from base order by 1;
 -- Arbiters with expressions.
 create table account (name text, live bool);
-create unique index on account (lower(name)) where live;
 create procedure open(n text) begin atomic insert into account values (n, true) on conflict (lower(name)) where live do update set name = n; end;
+create unique index on account (lower(name)) where live;
 alter table account rename name to login;
 call open('Ann');
 call open('ANN');

@@ -8,6 +8,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::catalog::routine::{self, Routine};
 use crate::catalog::types::{TypeDescriptor, TypeKind};
+use crate::catalog::user_objects::{ObjectBody, UserObject};
 use crate::functions::quote_ident;
 use crate::rights::{DefaultGrants, ObjectKind};
 use crate::types::DataType;
@@ -200,7 +201,11 @@ impl Inventory<'_> {
         }
         self.add_type(CatalogObject { age: (relation.id, 1), ..self.type_object(DataType(relation.id)).within(&this) });
         if kind != "table" {
-            self.objects.push(CatalogObject { age: (relation.id, 4), ..this.part("pg_rewrite", relation.id, "rule", "_RETURN") });
+            self.objects.push(CatalogObject {
+                age: (relation.id, 4),
+                schema: None,
+                ..this.part("pg_rewrite", relation.id, "rule", "_RETURN")
+            });
         }
         let columns = shown_columns(relation);
         columns.iter().for_each(|column| self.column(&this, column));
@@ -303,6 +308,25 @@ impl Inventory<'_> {
         }
         database.default_grants.iter().for_each(|grants| self.default_grants(grants));
         self.objects.iter_mut().for_each(|object| object.holder = database.id);
+        self.view.catalog.user_objects_of(database.id).iter().for_each(|own| self.user_object(own));
+    }
+
+    fn user_object(&mut self, own: &UserObject) {
+        let (view, object) = (self.view, CatalogObject::new(own.class(), own.id, own.noun(), &own.name));
+        let name = |ty: DataType| qualified_type(view, ty);
+        self.objects.push(match &own.body {
+            ObjectBody::Cast(cast) => {
+                let (from, to) = (name(cast.from), name(cast.to));
+                CatalogObject { identity: format!("({from} AS {to})"), names: vec![from], arguments: vec![to], has_name: false, ..object }
+            }
+            ObjectBody::Operator(operator) => {
+                let (schema, left) = (quote_ident(&schema_name(view, own.schema)), operator.left.map_or_else(|| "NONE".to_owned(), name));
+                let identity = format!("{schema}.{}({left},{})", own.name, name(operator.right));
+                let arguments = operator.operands().into_iter().map(name).collect();
+                CatalogObject { identity, arguments, has_name: false, ..object.in_schema(view, own.schema).owned_by(own.owner) }
+            }
+            _ => object.in_schema(view, own.schema).owned_by(own.owner),
+        });
     }
 
     fn default_grants(&mut self, grants: &DefaultGrants) {

@@ -65,6 +65,7 @@ mod roles;
 mod routines;
 mod row_types;
 mod shown;
+mod simple_bodies;
 mod statistics;
 #[cfg(test)]
 mod tests;

@@ -121,8 +121,7 @@ impl Graph {
             let Some(object) = gone.get(&from).filter(|_| from != on) else { continue };
             graph.dependents.entry(on).or_default().insert((object.age, from));
             if kind == b'n' {
-                graph.normal.insert(from);
-                graph.normal.extend(gone.get(&part).filter(|part| part.class == "pg_rewrite").map(|rule| rule.address));
+                graph.normal.extend([from, part]);
             }
         }
         graph

@@ -179,7 +179,7 @@ impl QueryPrinter<'_> {
     }
 
     /// `names`: what the columns are called, if not as the query says. `visible`: whether anybody sees that.
-    fn query(&self, query: &ast::Query, outer: Option<&Scope<'_>>, names: Option<&[String]>, visible: bool) -> Option<String> {
+    pub fn query(&self, query: &ast::Query, outer: Option<&Scope<'_>>, names: Option<&[String]>, visible: bool) -> Option<String> {
         if !query.locks.is_empty() {
             return None;
         }

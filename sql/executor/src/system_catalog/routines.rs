@@ -155,9 +155,15 @@ impl View {
     /// A body in standard SQL, with the present names.
     fn sql_body(&self, routine: &Routine) -> Option<String> {
         match &routine.body {
-            Body::Return(text) => Some(format!("RETURN {}", query::returned_expression(self, text)?)),
+            Body::Return(text) => {
+                let value = super::simple_bodies::returned(self, routine, text).or_else(|| query::returned_expression(self, text))?;
+                Some(format!("RETURN {value}"))
+            }
             Body::Atomic(queries) => {
-                let statements = queries.iter().map(|text| Some(format!(" {};\n", query::with_present_names(self, text)?)));
+                let statements = queries.iter().map(|text| {
+                    let as_written = || Some(format!(" {}", query::with_present_names(self, text)?));
+                    Some(super::simple_bodies::statement(self, routine, text).or_else(as_written)? + ";\n")
+                });
                 Some(format!("BEGIN ATOMIC\n{}END", statements.collect::<Option<String>>()?))
             }
             Body::Source(_) | Body::Aggregate(_) => None,

@@ -129,8 +129,15 @@ async fn formatted(frame: &Frame, format: &str, raise: &Raise, host: &mut impl H
     Ok(out)
 }
 
+fn with_callers(context: String, host: &mut impl Host) -> String {
+    match host.call_stack() {
+        Some(stack) => stack.with_callers(context),
+        None => context,
+    }
+}
+
 /// GET DIAGNOSTICS.
-pub fn diagnose(machine: &mut Machine, stacked: bool, items: &[(Target, Diagnostic)], host: &impl Host) -> Result<()> {
+pub fn diagnose(machine: &mut Machine, stacked: bool, items: &[(Target, Diagnostic)], host: &mut impl Host) -> Result<()> {
     let error = machine.error.as_deref().cloned();
     if stacked && error.is_none() {
         return Err(SqlError::new(NO_HANDLER, "GET STACKED DIAGNOSTICS cannot be used outside an exception handler"));
@@ -143,10 +150,10 @@ pub fn diagnose(machine: &mut Machine, stacked: bool, items: &[(Target, Diagnost
                 assign(&mut machine.frame, target, count, host)?;
                 continue;
             }
-            Diagnostic::Context => Some(machine.context()),
+            Diagnostic::Context => Some(with_callers(machine.context(), host)),
             Diagnostic::Detail => fields.detail.clone(),
             Diagnostic::Hint => fields.hint.clone(),
-            Diagnostic::ErrorContext => fields.context.clone(),
+            Diagnostic::ErrorContext => fields.context.clone().map(|context| with_callers(context, host)),
             Diagnostic::Column => fields.column.clone(),
             Diagnostic::Constraint => fields.constraint.clone(),
             Diagnostic::Datatype => fields.datatype.clone(),

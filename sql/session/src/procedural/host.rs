@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use super::call_stack::CallStack;
 use super::code::SqlId;
 use super::extra_checks::{CheckLevel, ExtraCheck};
 use super::frame::{Frame, Typed};
@@ -130,6 +131,10 @@ pub trait Host {
     fn text(&self, value: &Typed) -> String;
     /// The level of an optional check at present; `None`: it is off.
     fn extra_check(&self, _check: ExtraCheck) -> Option<CheckLevel> {
+        None
+    }
+    /// The routines that are running, if the host keeps them.
+    fn call_stack(&mut self) -> Option<&mut CallStack> {
         None
     }
     /// Tells the client something.

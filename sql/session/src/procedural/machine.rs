@@ -87,6 +87,13 @@ pub async fn run_routine(
     results: Results,
     host: &mut impl Host,
 ) -> Result<Returned> {
+    let depth = host.call_stack().map(|stack| stack.enter(name.clone(), code.clone()));
+    let outcome = run_steps(code, name, arguments, results, host).await;
+    host.call_stack().zip(depth).into_iter().for_each(|(stack, depth)| stack.truncate(depth));
+    outcome
+}
+
+async fn run_steps(code: Arc<Code>, name: Arc<str>, arguments: Vec<Typed>, results: Results, host: &mut impl Host) -> Result<Returned> {
     let frame = Frame::new(code.clone(), host.memory_max());
     let mut machine = Machine { code, name, frame, stack: vec![], at: 0, count: 0, error: None, again: false, results };
     machine.take_arguments(arguments)?;
@@ -94,6 +101,7 @@ pub async fn run_routine(
     let mut steps = 0u32;
     loop {
         steps = steps.wrapping_add(1);
+        host.call_stack().into_iter().for_each(|stack| stack.reach(machine.at));
         let go_on = if steps.is_multiple_of(STEPS_APART) { host.go_on().await } else { cancel::check() };
         let outcome = match go_on {
             Ok(()) => machine.step(host).await,
@@ -113,12 +121,7 @@ pub async fn run_routine(
 impl Machine {
     /// `PL/pgSQL function f() line 3 at IF`
     pub(super) fn context(&self) -> String {
-        let place = self.code.places.get(self.at).copied().unwrap_or_default();
-        match &self.code.signature {
-            Some(signature) if signature.is_sql => format!("SQL function \"{}\" statement {}", self.name, place.line),
-            Some(_) if place.line == 0 => format!("PL/pgSQL function {}", self.name),
-            _ => format!("PL/pgSQL function {} line {} {}", self.name, place.line, place.doing),
-        }
+        super::call_stack::context_line(&self.name, &self.code, self.at)
     }
 
     /// Carries out one step.
@@ -182,6 +185,8 @@ impl Machine {
             }
             Step::Rows { query, .. } => self.begin_rows(query, host).await?,
             Step::Elements { array, slice, into } => self.begin_elements(*array, *slice, into, host).await?,
+            // Since PostgreSQL 16 a bound cursor gets a name of its own when it is opened.
+            Step::Named(_) if crate::types::release::Release::is_18() => {}
             Step::Named(cursor) => self.name_cursor(*cursor)?,
             Step::Open { cursor, query, scroll } => _ = self.open(*cursor, query, *scroll, host).await?,
             Step::Fetch { cursor, way, count, into } => self.fetch(*cursor, (*way, *count), into.as_ref(), host).await?,

@@ -17,6 +17,7 @@
 //! Promises: a block without an end can be stopped at every step, and its variables hold no more than the host allows; however deep blocks and loops are nested, running them
 //! needs no more stack.
 
+pub mod call_stack;
 pub mod code;
 pub mod conditions;
 mod diagnostics;

@@ -224,7 +224,7 @@ impl Session {
     async fn watch_step(&mut self, command: &mut WatchedCommand, step: &Ddl, changed: &mut Changed) -> Result<()> {
         self.queue_notices(std::mem::take(&mut changed.notices)).await?;
         command.note_step(changed.before.clone(), std::mem::take(&mut changed.named));
-        self.announce_persistence(command, step, &changed.before).await
+        self.announce_in_place(command, step, &changed.before, &changed.jobs).await
     }
 
     /// Commits the new indexes as write-only, and fills them beside the writers.
@@ -642,7 +642,8 @@ impl Session {
     async fn in_own_transaction(&mut self, step: &Step) -> Result<Option<Span>> {
         let mut tries = 0;
         loop {
-            if self.txn.is_none() && matches!(step, Step::Publish { .. } | Step::Remove { .. }) {
+            // Event triggers run at the session's isolation level.
+            if self.txn.is_none() && matches!(step, Step::Publish { watched: None, .. } | Step::Remove { .. }) {
                 let options = BeginOptions { level: Some("read committed"), read_only: Some(false), ..BeginOptions::default() };
                 self.txn = Some(self.new_transaction(false, &options));
             }

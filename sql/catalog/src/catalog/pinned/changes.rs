@@ -49,6 +49,16 @@ pub fn target(statement: &mut Statement) -> Option<(&mut ObjectName, Option<Stri
     Some((name, alias.as_ref().map(|alias| alias.name.value.clone())))
 }
 
+/// The relations that a pinned statement changes.
+pub fn targets(text: &str) -> Vec<Oid> {
+    let mut found = Vec::new();
+    // The default of a parameter is no statement.
+    let _ = super::rewritten(super::Definition::Query, text, |tree| {
+        each_statement(tree, |statement| found.extend(target(statement).and_then(|(name, _)| relation_oid(name))));
+    });
+    found
+}
+
 /// Gives the target of a statement an alias, or none.
 pub fn set_alias(statement: &mut Statement, name: Option<&str>) {
     if let Statement::Insert(insert) = statement {

@@ -20,6 +20,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::fk;
 use crate::exec::spill::BatchLog;
 use crate::types::Datum;
+use crate::types::release::Release;
 
 /// Relation, trigger, event, number in the statement, generation of its transition tables, OLD, NEW.
 const EVENT_WIDTH: usize = 7;
@@ -45,6 +46,8 @@ pub(super) struct DeferredEvents {
     pub relations: Vec<Oid>,
     /// How many key checks the transaction had deferred before them.
     checks_before: usize,
+    /// The role that has queued them, as which PostgreSQL 18 runs them.
+    role: Option<Oid>,
 }
 
 /// [`DeferredEvents`] that are being collected.
@@ -188,8 +191,10 @@ impl Dispatch {
         let mut checks = fk::DueChecks::take(self.is_commit, cx);
         for events in deferred {
             checks.make_first(events.checks_before, cx).await?;
-            self.run(&events.log, Pass::All, cx).await?;
-            self.finish(cx)?;
+            let outer = std::mem::replace(&mut cx.state.routine_role, events.role);
+            let outcome = self.run(&events.log, Pass::All, cx).await.and_then(|()| self.finish(cx));
+            cx.state.routine_role = outer;
+            outcome?;
         }
         checks.make_first(usize::MAX, cx).await
     }
@@ -239,7 +244,9 @@ impl Dispatch {
     /// Hands the events that were deferred to the transaction.
     fn finish(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
         if let Deferring { log: Some(log), relations } = std::mem::take(&mut self.deferring) {
-            let events = DeferredEvents { log: log.finish()?, relations, checks_before: cx.deferred.key_checks() };
+            let present = cx.catalog.role_named(&cx.session.user).map(|role| role.id);
+            let role = cx.state.routine_role.or(present).filter(|_| cx.session.release() == Release::Pg18);
+            let events = DeferredEvents { log: log.finish()?, relations, checks_before: cx.deferred.key_checks(), role };
             cx.deferred.triggers.deferred.push_back(Arc::new(events));
         }
         Ok(())

@@ -41,7 +41,11 @@ impl Binder<'_> {
         let stored = target.relation.table().map_or(&[][..], |table| &table.columns);
         let cols = stored.iter().zip(new_row).map(|(column, id)| ScopeCol { name: column.name.clone(), id: *id }).collect();
         let row = RelEntry { cols, ..self.row_entry(&target.relation, &target.relation.name)?.1 };
-        let wanted = elements.iter().map(|element| self.arbiter_key(element, table, proposed, &row)).collect::<Result<Vec<_>>>()?;
+        // A dump creates a routine before the indexes that its body needs.
+        let is_stored = self.recording.is_some();
+        let is_decided = |key: &Result<Key<'_>>| !(is_stored && key.as_ref().is_err_and(|error| error.code == no_arbiter().code));
+        let wanted = elements.iter().map(|element| self.arbiter_key(element, table, proposed, &row));
+        let wanted = wanted.filter(is_decided).collect::<Result<Vec<_>>>()?;
         let mut keys: Vec<u32> = wanted.iter().map(|key| key.column).collect();
         keys.sort_unstable();
         keys.dedup();
@@ -63,7 +67,7 @@ impl Binder<'_> {
         if found.is_empty() {
             found = others;
         }
-        if found.is_empty() { Err(no_arbiter()) } else { Ok(found) }
+        if found.is_empty() && !is_stored { Err(no_arbiter()) } else { Ok(found) }
     }
 
     /// `ON CONSTRAINT name`

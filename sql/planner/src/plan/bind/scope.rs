@@ -388,6 +388,8 @@ impl Binder<'_> {
             _ => return Ok(None),
         };
         let name = super::pinned::present_column(&column.value);
+        // MERGE also reads an inheritance parent as a pinned relation, which hides its columns from plain names.
+        let is_meant = |own: &str| own == name || (name != column.value && own.strip_prefix(MARKER) == Some(&*name));
         for n in (0..self.scopes.len()).rev() {
             let scope = &self.scopes[n];
             let hits = |e: &&RelEntry| e.name == table.value && schema.is_none_or(|s| e.schema.as_ref() == Some(&s.value));
@@ -395,7 +397,7 @@ impl Binder<'_> {
             if scope.entries[at + 1..].iter().any(|e| hits(&e)) {
                 return self.fail(table.span, SqlState::AMBIGUOUS_ALIAS, format!("table reference \"{}\" is ambiguous", table.value));
             }
-            let mut found = scope.entries[at].cols.iter().filter(|c| c.name == name);
+            let mut found = scope.entries[at].cols.iter().filter(|c| is_meant(&c.name));
             if let Some(first) = found.next() {
                 if found.next().is_some() {
                     return self.fail(

@@ -80,6 +80,7 @@ impl DdlRun<'_> {
                 TriggerStatement::Rename { name, table, .. } => altered(self.named_part("pg_trigger", table, name)),
                 TriggerStatement::Drop { name, table, .. } => dropped(self.named_part("pg_trigger", table, name)),
             },
+            Ddl::UserObjects(statement) => self.named_user_objects(statement),
             Ddl::Rights(statement) => self.named_by_rights(statement),
             Ddl::Types(statement) => self.named_types(statement),
             Ddl::Routines(statement) => self.named_routines(statement),
@@ -123,6 +124,20 @@ impl DdlRun<'_> {
             "collation" => Some(object("pg_collation", Some(self.database), Some(last))),
             "type" | "domain" => self.named_type("pg_type", name),
             _ => self.named_relation(name),
+        }
+    }
+
+    fn named_user_objects(&self, statement: &ObjectStatement) -> NamedObjects {
+        let found = |named: &AbsentObject| {
+            let own = self.find_user_object(statement.kind, named).ok()??;
+            Some(object(own.class(), Some(own.id), None))
+        };
+        match &statement.action {
+            ObjectAction::Alter(named, _) => altered(found(named)),
+            ObjectAction::Drop(drop, _) => dropped(drop.objects.iter().filter_map(found)),
+            // CREATE OPERATOR can fill a shell, or add shells beside the operator.
+            ObjectAction::Create(name, _) if statement.kind.words == "operator" => altered(self.named_in("pg_operator", None, name)),
+            ObjectAction::Create(..) | ObjectAction::CreateCast(_) => NamedObjects::default(),
         }
     }
 

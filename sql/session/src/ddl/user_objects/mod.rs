@@ -108,7 +108,7 @@ impl DdlRun<'_> {
         named.types.iter().flatten().map(resolved).collect()
     }
 
-    fn find_user_object(&self, kind: AbsentKind, named: &AbsentObject) -> Result<Option<UserObject>> {
+    pub(super) fn find_user_object(&self, kind: AbsentKind, named: &AbsentObject) -> Result<Option<UserObject>> {
         let types = self.written_types(named)?;
         match kind.form {
             AbsentForm::Cast => {

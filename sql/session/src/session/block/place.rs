@@ -3,18 +3,30 @@
 use crate::error::SqlError;
 use crate::procedural::code::{Form, Sql};
 use crate::procedural::with_context;
+use crate::types::release::Release;
 
 /// An error of a piece of the block's text.
 pub(super) fn in_piece(error: SqlError, sql: &Sql) -> SqlError {
-    let what = match sql.form {
-        Form::Expression => "SQL expression",
-        Form::Statement => "SQL statement",
-        Form::Assignment => "PL/pgSQL assignment",
-        // The machine names the function and the statement's number.
-        Form::Body if error.more.as_ref().is_none_or(|more| more.position.is_none()) => return error,
-        Form::Body => "",
-    };
-    within(error, what, &sql.text, sql.before)
+    match noun(sql) {
+        None if error.more.as_ref().is_none_or(|more| more.position.is_none()) => error,
+        what => within(error, what.unwrap_or_default(), &sql.text, sql.before),
+    }
+}
+
+/// What a context calls a piece. `None`: the machine names the function and the statement's number.
+fn noun(sql: &Sql) -> Option<&'static str> {
+    match sql.form {
+        Form::Expression if Release::is_18() => Some("PL/pgSQL expression"),
+        Form::Expression => Some("SQL expression"),
+        Form::Statement => Some("SQL statement"),
+        Form::Assignment => Some("PL/pgSQL assignment"),
+        Form::Body => None,
+    }
+}
+
+/// The line of a context that names a piece.
+pub(super) fn piece_line(sql: &Sql) -> Option<String> {
+    noun(sql).map(|what| format!("{what} \"{}\"", sql.text))
 }
 
 /// An error of a text that the block has made.

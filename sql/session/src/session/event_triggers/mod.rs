@@ -13,13 +13,12 @@ use futures::future::BoxFuture;
 
 use super::Session;
 use super::block::on_enough_stack;
-use crate::catalog::descriptor::{Oid, PartRows};
+use crate::catalog::descriptor::Oid;
 use crate::catalog::event_trigger::DdlEvent;
-use crate::catalog::partition::parts;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::ddl::{NamedObjects, command_tag};
+use crate::ddl::{Job, NamedObjects, command_tag};
 use crate::error::{Result, SqlError};
-use crate::front::statement::{AlterAction, ColumnChange, ColumnProperty, Ddl, GrantTarget, RightsStatement};
+use crate::front::statement::{AlterAction, ColumnChange, Ddl, GrantTarget, RightsStatement};
 use crate::rights::ObjectKind;
 use crate::system_catalog::{EventFacts, NamedObject};
 use crate::types::release::Release;
@@ -76,10 +75,6 @@ fn rewrite_reason(step: &Ddl) -> i32 {
     let of_action = |action: &AlterAction| match action {
         AlterAction::AlterColumn { change: ColumnChange::Type { .. }, .. } => REWRITES_TYPE,
         AlterAction::AlterColumn { change: ColumnChange::SetExpression(_), .. } => REWRITES_DEFAULT,
-        AlterAction::AddColumn { column, .. } => {
-            let is_only_key = matches!(column.properties[..], [ColumnProperty::Constraint(_)]) && !column.ty.to_string().contains("serial");
-            if is_only_key { 0 } else { REWRITES_DEFAULT }
-        }
         _ => 0,
     };
     match step {
@@ -109,44 +104,54 @@ impl Session {
         outcome
     }
 
-    /// Fires `table_rewrite` for a table that a step is about to rewrite, or for each of its partitions that has rows.
+    /// Fires `table_rewrite` for a table that a step is about to copy.
     pub(super) async fn announce_rewrite(&mut self, command: &WatchedCommand, step: &Ddl, table: Oid) -> Result<()> {
-        let (reason, catalog) = (rewrite_reason(step), self.catalog().await?);
-        let Some(relation) = catalog.relations.get(&table).filter(|_| reason != 0) else { return Ok(()) };
-        let tables: Vec<Oid> = match &relation.partitioned {
-            None => vec![table],
-            Some(table) => {
-                parts(&table.division).iter().filter(|part| matches!(part.rows, PartRows::Numbered(_))).map(|part| part.relation).collect()
-            }
+        self.fire_rewrite(command, table, rewrite_reason(step)).await
+    }
+
+    /// Fires `table_rewrite` where PostgreSQL copies a table and Meridian changes it in place.
+    pub(super) async fn announce_in_place(
+        &mut self,
+        command: &WatchedCommand,
+        step: &Ddl,
+        before: &CatalogSnapshot,
+        jobs: &[Job],
+    ) -> Result<()> {
+        let Ddl::AlterTable { actions, .. } = step else { return Ok(()) };
+        let reason = match actions[..] {
+            [AlterAction::SetLogged(_)] => REWRITES_PERSISTENCE,
+            [AlterAction::AddColumn { .. }] if jobs.iter().any(|job| matches!(job, Job::Run(_))) => REWRITES_DEFAULT,
+            _ => return Ok(()),
         };
-        for rewritten in tables {
-            self.fire_rewrite(command, table, (rewritten, reason)).await?;
-        }
-        Ok(())
-    }
-
-    /// Fires `table_rewrite` for the tables that a step has made logged or unlogged, which PostgreSQL rewrites.
-    pub(super) async fn announce_persistence(&mut self, command: &WatchedCommand, step: &Ddl, before: &CatalogSnapshot) -> Result<()> {
-        if !matches!(step, Ddl::AlterTable { actions, .. } if matches!(actions[..], [AlterAction::SetLogged(_)])) {
-            return Ok(());
-        }
         let after = self.catalog().await?;
+        let shape = |catalog: &CatalogSnapshot, oid: Oid| {
+            let relation = catalog.relations.get(&oid)?;
+            Some((relation.unlogged, relation.table()?.columns.len()))
+        };
         for oid in after.changed_since(before) {
-            let both = before.relations.get(&oid).zip(after.relations.get(&oid));
-            if both.is_some_and(|(old, new)| old.unlogged != new.unlogged && new.table().is_some()) {
-                self.fire_rewrite(command, oid, (oid, REWRITES_PERSISTENCE)).await?;
+            if shape(before, oid).zip(shape(&after, oid)).is_some_and(|(old, new)| old != new) {
+                self.fire_rewrite(command, oid, reason).await?;
             }
         }
         Ok(())
     }
 
-    /// The triggers cannot alter `table`.
-    async fn fire_rewrite(&mut self, command: &WatchedCommand, table: Oid, rewrite: (Oid, i32)) -> Result<()> {
-        self.env.routines.in_use.push(Arc::from([table]));
-        let outcome =
-            self.fire_event(DdlEvent::TableRewrite, command, EventFacts { rewrite: Some(rewrite), ..EventFacts::default() }).await;
-        self.env.routines.in_use.pop();
-        outcome.map(|_| ())
+    /// Fires `table_rewrite` for a table, or for each of its partitions that has rows. The triggers cannot alter the table.
+    async fn fire_rewrite(&mut self, command: &WatchedCommand, table: Oid, reason: i32) -> Result<()> {
+        let catalog = self.catalog().await?;
+        let Some(relation) = catalog.relations.get(&table).filter(|_| reason != 0) else { return Ok(()) };
+        let leaves: Vec<Oid> = match &relation.partitioned {
+            None => vec![table],
+            Some(table) => table.leaves().iter().map(|(_, part)| part.relation).collect(),
+        };
+        for leaf in leaves {
+            self.env.routines.in_use.push(Arc::from([table]));
+            let facts = EventFacts { rewrite: Some((leaf, reason)), ..EventFacts::default() };
+            let outcome = self.fire_event(DdlEvent::TableRewrite, command, facts).await;
+            self.env.routines.in_use.pop();
+            outcome?;
+        }
+        Ok(())
     }
 
     /// Lists what the statement has created, altered and dropped, if a trigger could ask for it.

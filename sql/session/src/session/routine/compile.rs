@@ -268,7 +268,11 @@ impl Session {
             columns = None;
             if crate::session::extended::plannable(&parsed) {
                 parsed.variables = Some(Arc::new(variables_of(&frame.code.names, sight, frame.code.options.conflict, &frame)));
-                let planned = self.plan(&parsed, &[], false).await.map_err(|error| in_source(error, &text, before, &context))?;
+                let planned = match self.plan(&parsed, &[], false).await {
+                    // The index need not exist until the routine is called.
+                    Err(error) if error.message.ends_with("matching the ON CONFLICT specification") => return Ok(()),
+                    outcome => outcome.map_err(|error| in_source(error, &text, before, &context))?,
+                };
                 let field = |field: &crate::session::api::Field| Field { name: field.name.clone(), ty: field.ty, typmod: field.typmod };
                 columns = planned.fields.as_ref().map(|fields| fields.iter().map(field).collect::<Vec<_>>());
             }

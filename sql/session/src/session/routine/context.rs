@@ -4,7 +4,7 @@ use meridian_txn::api::View;
 
 use crate::catalog::descriptor::Oid;
 use crate::catalog::routine::{Routine, RoutineKind};
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, SqlState};
 use crate::exec::routine::{Returned, RoutineCall};
 use crate::functions::Volatility;
 use crate::rights::Rights;
@@ -26,7 +26,7 @@ impl Session {
     pub(super) async fn run_routine_as(&mut self, role: Option<Oid>, call: RoutineCall<'_>) -> Result<Returned> {
         let Some(role) = role.filter(|role| *role != self.env.role) else { return self.run_routine(call).await };
         let (catalog, identity) = (self.planned_with().await?, self.env.settings.identity().clone());
-        let owner = catalog.role(role).ok_or_else(|| SqlError::internal("a table without its owner"))?;
+        let owner = catalog.role(role).ok_or_else(|| SqlError::new(SqlState::UNDEFINED_OBJECT, format!("invalid role OID: {role}")))?;
         self.env.settings.act_as(identity.with_role(owner.id, &owner.name), &catalog);
         self.env.refresh();
         let is_definer = std::mem::replace(&mut self.env.routines.is_definer, true);

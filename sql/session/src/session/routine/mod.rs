@@ -26,7 +26,6 @@ mod undo;
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use meridian_txn::api::View;
 
 use super::Session;
@@ -41,6 +40,7 @@ use crate::exec::routine::{Returned, RoutineCall, TriggerCall};
 use crate::exec::spill::RowStore;
 use crate::front::variables::TransitionNames;
 use crate::plan::routine::Callee;
+use crate::procedural::call_stack::CallStack;
 use crate::procedural::frame::Typed;
 use crate::procedural::signature::Returns;
 use crate::procedural::{self, Results};
@@ -74,6 +74,7 @@ pub struct Routines {
     pub(super) notices: notices::Queue,
     /// The event of the innermost event trigger.
     pub(super) event: CurrentEvent,
+    pub(super) stack: CallStack,
     cache: Cache,
 }
 
@@ -83,6 +84,7 @@ impl Routines {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.undo) = (0, None, false, false, None);
         self.is_restricted = false;
         self.in_use.clear();
+        self.stack.truncate(0);
         self.transition = None;
         self.event.replace(None);
     }
@@ -115,21 +117,16 @@ impl Session {
             self.must_execute(callee.routine).await?;
         }
         let retries = self.transaction().answered == 0;
-        let nested: BoxFuture<'_, Result<Returned>> = Box::pin(self.run_nested(Nested::Executor(call), retries));
-        nested.await
+        self.run_nested(Nested::Executor(call), retries).await
     }
 
     /// Runs the function of an event trigger. `retries`: a conflict makes the schema change run again.
-    ///
-    /// The future is boxed because the function can run a schema change in turn.
-    pub(super) fn call_event_trigger(&mut self, function: Oid, event: DdlEvent, tag: &str, retries: bool) -> BoxFuture<'_, Result<()>> {
-        let arguments: Vec<Typed> = [event.name(), tag].map(|text| Typed::new(Datum::text(text), DataType::TEXT)).into();
-        Box::pin(async move {
-            // The function sees what the schema change and earlier triggers have written.
-            self.transaction().kv.begin_statement();
-            let routine = routine_of(&*self.catalog().await?, function)?;
-            self.run_nested(Nested::EventTrigger(routine, arguments), retries).await.map(|_| ())
-        })
+    pub(super) async fn call_event_trigger(&mut self, function: Oid, event: DdlEvent, tag: &str, retries: bool) -> Result<()> {
+        // The function sees what the schema change and earlier triggers have written.
+        self.transaction().kv.begin_statement();
+        let routine = routine_of(&*self.catalog().await?, function)?;
+        let arguments = [event.name(), tag].map(|text| Typed::new(Datum::text(text), DataType::TEXT)).into();
+        self.run_nested(Nested::EventTrigger(routine, arguments), retries).await.map(|_| ())
     }
 
     /// Runs a routine inside the current statement, which goes on afterwards.
