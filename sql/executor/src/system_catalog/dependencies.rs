@@ -12,7 +12,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::catalog::pinned::{self, Definition};
 use crate::catalog::routine::{self, Routine};
-use crate::catalog::trigger::Trigger;
+use crate::catalog::trigger::{Trigger, TriggerTiming};
 use crate::catalog::types::{DomainDescriptor, TypeDescriptor, TypeKind, references};
 use crate::catalog::user_objects::UserObject;
 use crate::types::DataType;
@@ -171,6 +171,11 @@ impl Dependencies<'_> {
             self.uses_types_in(this, text);
             let read = pinned::relations(Definition::Query, text).into_iter().map(|relation| relation.oid);
             read.chain(references::relation_constants(text)).for_each(|oid| self.add(this, class(oid), NORMAL));
+            // A body that writes to a view cannot be bound before the view has its INSTEAD OF triggers.
+            let view = self.view;
+            let targets = pinned::changes::targets(text).into_iter().filter_map(|oid| view.catalog.relations.get(&oid));
+            let replacing = targets.flat_map(|target| &target.triggers.list).filter(|trigger| trigger.timing == TriggerTiming::InsteadOf);
+            replacing.for_each(|trigger| self.add(this, Object("pg_trigger", trigger.id, 0), NORMAL));
         }
     }
 

@@ -525,6 +525,8 @@ async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: boo
     let mut excluding: Vec<(Excluding, Vec<Vec<Datum>>)> = Vec::new();
     for check in checks {
         match check {
+            // The key has been dropped with the table that it refers to.
+            Check::ParentExists { key, .. } if deferred && !cx.catalog.relations.contains_key(&key.descriptor()?.referenced_table) => {}
             Check::ParentExists { key, values } => parents.add(&key.child, key.index, &values),
             Check::NoChildren { key, values } => match orphans.iter_mut().find(|(k, _)| k.child.id == key.child.id && k.index == key.index)
             {

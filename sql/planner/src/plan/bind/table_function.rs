@@ -109,6 +109,9 @@ impl Binder<'_> {
         if let ([_], "coalesce" | "greatest" | "least" | "nullif", false) = (&parts[..], function.as_str(), ordinality) {
             let args = self.args(args, span)?;
             if let Some(value) = self.in_function_arguments(|b| b.pseudo_function(&function, &args.exprs, span))? {
+                if !defined.is_empty() {
+                    return self.unsupported(span, "a column definition list for this built-in function");
+                }
                 return self.single_value(value, function, alias);
             }
         }

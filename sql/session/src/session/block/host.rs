@@ -21,6 +21,7 @@ use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan};
 use crate::plan::walk;
+use crate::procedural::call_stack::CallStack;
 use crate::procedural::code::{Code, Form, Sql, SqlId};
 use crate::procedural::extra_checks::{CheckLevel, ExtraCheck};
 use crate::procedural::frame::{Frame, Typed};
@@ -141,8 +142,15 @@ impl<'a> BlockHost<'a> {
             let Some(ready) = &piece.ready else { return Err(SqlError::internal("a piece without its plan")) };
             let params = ready.used.iter().map(|used| frame.used(*used)).collect();
             self.last = Some(ready.planned.prepared.asked.clone());
+            let calls = ready.planned.prepared.asked.calls_routines();
+            // PostgreSQL computes an expression without a query itself, so no context names it.
+            let is_value = matches!(piece.sql.form, Form::Expression | Form::Assignment);
+            let is_unnamed = of_loop || (calls && is_value && only_value(&ready.planned.prepared.plan).is_some());
+            if !is_unnamed && (calls || ready.planned.prepared.command != Command::Select) {
+                self.session.env.routines.stack.run(super::place::piece_line(&piece.sql));
+            }
             let outcome = run_planned(self.session, self.client, &ready.planned, params, wanted.clone(), rows_max).await;
-            match outcome.map_err(|error| if of_loop { error } else { in_piece(error, &piece.sql) })? {
+            match outcome.map_err(|error| if is_unnamed { error } else { in_piece(error, &piece.sql) })? {
                 Some(done) => return Ok(done),
                 None => piece.ready = None,
             }
@@ -228,6 +236,7 @@ impl<'a> BlockHost<'a> {
     async fn run_any_text(&mut self, text: &str, values: &[Typed], wanted: &Wanted, rows_max: u64) -> Result<Option<Done>> {
         let statements = front::parse(text).map_err(|error| in_text(error, text))?;
         statements.iter().try_for_each(|parsed| refuse(parsed, false))?;
+        self.session.env.routines.stack.run(Some(format!("SQL statement \"{text}\"")));
         self.run_each(statements, values, wanted, rows_max).await.map_err(|error| in_text(error, text))
     }
 
@@ -352,6 +361,7 @@ impl Host for BlockHost<'_> {
             Some(parsed) => {
                 refuse(&parsed, true)?;
                 self.session.look_anew();
+                self.session.env.routines.stack.run(super::place::piece_line(&self.pieces[sql.0].sql));
                 let sight = self.pieces[sql.0].sql.sight;
                 let done = match self.with_values(parsed, sight, frame).await {
                     Ok(parsed) => self.run_other(&parsed, wanted).await,
@@ -467,6 +477,10 @@ impl Host for BlockHost<'_> {
         self.session.with_io(|io| to_text(&given.value, given.ty, *io))
     }
 
+    fn call_stack(&mut self) -> Option<&mut CallStack> {
+        Some(&mut self.session.env.routines.stack)
+    }
+
     fn extra_check(&self, check: ExtraCheck) -> Option<CheckLevel> {
         check.level(&self.session.env.view.settings)
     }
@@ -561,6 +575,7 @@ impl Host for BlockHost<'_> {
         call.check_writable(is_variable)?;
         let cursors = [&around.cursors[..], &self.outer_cursors].concat();
         let mut control = Control { may_commit: self.whole && !around.guarded && !around.changes, retries: self.again, cursors };
+        self.session.env.routines.stack.run(super::place::piece_line(&self.pieces[sql.0].sql));
         let outputs = self.session.run_procedure(&call, &mut control, &mut *self.client).await;
         self.again = control.retries;
         let outputs = outputs.map_err(|error| in_piece(error, &self.pieces[sql.0].sql))?;
@@ -680,6 +695,11 @@ pub(in crate::session) fn variables_of(names: &Arc<Names>, sight: Sight, conflic
 
 /// The expression that a plan computes, if that is all that it does.
 fn alone(plan: &Plan) -> Option<&Expr> {
+    only_value(plan).filter(|expr| !walk::suspends(expr))
+}
+
+/// The expression of a plan that has one value and reads no rows.
+fn only_value(plan: &Plan) -> Option<&Expr> {
     let expr = match &plan.node {
         Node::Project { input, exprs } if matches!(input.node, Node::OneRow) => exprs.first().filter(|_| exprs.len() == 1)?,
         Node::Values { rows } => match &rows[..] {
@@ -688,7 +708,7 @@ fn alone(plan: &Plan) -> Option<&Expr> {
         },
         _ => return None,
     };
-    (!walk::suspends(expr)).then_some(expr)
+    (!walk::any(expr, &mut |part| matches!(part, Expr::Subquery { .. }))).then_some(expr)
 }
 
 fn is_planned(parsed: &Parsed) -> bool {
