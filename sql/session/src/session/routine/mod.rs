@@ -40,6 +40,7 @@ use crate::exec::routine::{Returned, RoutineCall, TriggerCall};
 use crate::exec::spill::RowStore;
 use crate::front::variables::TransitionNames;
 use crate::plan::routine::Callee;
+use crate::procedural::call_stack::CallStack;
 use crate::procedural::frame::Typed;
 use crate::procedural::signature::Returns;
 use crate::procedural::{self, Results};
@@ -73,6 +74,7 @@ pub struct Routines {
     pub(super) notices: notices::Queue,
     /// The event of the innermost event trigger.
     pub(super) event: CurrentEvent,
+    pub(super) stack: CallStack,
     cache: Cache,
 }
 
@@ -82,6 +84,7 @@ impl Routines {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.undo) = (0, None, false, false, None);
         self.is_restricted = false;
         self.in_use.clear();
+        self.stack.truncate(0);
         self.transition = None;
         self.event.replace(None);
     }
