@@ -54,7 +54,8 @@ create table top (a int);
 create table l () inherits (top);
 create table r (c int) inherits (top);
 create table bottom () inherits (l, r);
-alter table top add column b int check (b > 0), add column c int check (c > 0);
+alter table top add column b int check (b > 0);
+alter table top add column c int check (c > 0);
 alter table top add column s serial primary key, add column u int unique check (u > 0) no inherit;
 alter table top add column i int generated always as identity;
 select attrelid::regclass::text, attname, attislocal, attinhcount, attnotnull from pg_attribute where attrelid in (select inhrelid from pg_inherits) and attnum > 0 and not attisdropped order by 1, 2;
@@ -93,7 +94,10 @@ alter table pt add constraint tiny check (n < 3);
 select conrelid::regclass::text, conname, conislocal, coninhcount, convalidated, connoinherit from pg_constraint where contype = 'c' and conrelid > 0 and connamespace = (select oid from pg_namespace where nspname = current_schema()) order by 1, 2;
 alter table pt drop constraint small;
 select conrelid::regclass::text, conname, conislocal, coninhcount, convalidated, connoinherit from pg_constraint where contype = 'c' and conrelid > 0 and connamespace = (select oid from pg_namespace where nspname = current_schema()) order by 1, 2;
-drop table pt;
+create table plain (n int);
+alter table pt inherit plain;
+alter table pt1 inherit plain;
+drop table pt, plain;
 -- Copying rows keeps those that a NOT VALID check has let stay.
 create table old_rows (id int not null, n int, t text);
 insert into old_rows values (1, -1, '1');
@@ -113,3 +117,15 @@ select attname, format_type(atttypid, atttypmod), attcollation, col_description(
 create table shadowed (a int);
 create type _shadowed as enum ('x');
 select count(*), count(distinct typname) from pg_type where typname like '%shadowed%';
+-- What goes on to a child needs its owner.
+create role owns_the_parent;
+create table mine (a int);
+create table theirs () inherits (mine);
+alter table mine owner to owns_the_parent;
+set role owns_the_parent;
+alter table mine add column b int;
+alter table mine alter a set default 1;
+alter table only mine alter a set default 1;
+reset role;
+drop table theirs, mine;
+drop role owns_the_parent;

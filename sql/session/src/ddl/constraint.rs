@@ -439,7 +439,7 @@ fn set_on_delete(table: &TableDescriptor, key: &[u32], names: &[String]) -> Resu
         let message = format!("column \"{name}\" referenced in ON DELETE SET action must be part of foreign key");
         Err(SqlError::new(SqlState::INVALID_COLUMN_REFERENCE, message))
     };
-    names.iter().map(id).collect()
+    names.iter().enumerate().filter(|(at, name)| !names[..*at].contains(name)).map(|(_, name)| id(name)).collect()
 }
 
 /// Column ids by name; `42703` for one that is not there.

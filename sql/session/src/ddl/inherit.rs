@@ -227,6 +227,10 @@ impl DdlRun<'_> {
     /// `INHERIT`: the table must have what it would inherit.
     pub(super) fn start_inheriting(&mut self, id: Oid, from: &ast::ObjectName) -> Result<()> {
         let (mut heir, parent) = (self.current(id)?, self.relation(from)?);
+        if heir.partitioned.is_some() || heir.partition.is_some() {
+            let what = if heir.partition.is_some() { "a partition" } else { "partitioned table" };
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot change inheritance of {what}")));
+        }
         self.refuse_parent(&parent, self.is_temporary(&heir))?;
         if heir.parents.contains(&parent.id) {
             return Err(inherited_twice(&parent));
@@ -376,6 +380,28 @@ impl DdlRun<'_> {
             _ => return Ok(()),
         };
         Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message))
+    }
+
+    /// `42501` if an action goes on to an heir that the role does not own.
+    pub(super) fn must_own_heirs(&self, id: Oid, action: &AlterAction) -> Result<()> {
+        if self.only || self.heirs_of(id).is_empty() {
+            return Ok(());
+        }
+        let relation = self.current(id)?;
+        let reaches_heirs = match action {
+            AlterAction::AddColumn { .. } => true,
+            AlterAction::AddConstraint(constraint) => {
+                !constraint.no_inherit && matches!(constraint.rule, Rule::Check(_) | Rule::UnenforcedCheck(_) | Rule::NotNull { .. })
+            }
+            AlterAction::DropConstraint { name, .. }
+                if self.not_null_named(&relation, name).is_some_and(|own| own.column.passes_on_not_null()) =>
+            {
+                true
+            }
+            _ => !self.for_heirs(&relation, action)?.is_empty(),
+        };
+        let heirs = if reaches_heirs { self.heirs_below(id) } else { Vec::new() };
+        heirs.iter().filter_map(|heir| self.catalog().relations.get(heir)).try_for_each(|heir| self.rights().own(heir))
     }
 
     /// What an action on a parent is for its heirs. `before`: the parent as it was.

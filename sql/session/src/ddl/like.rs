@@ -4,6 +4,7 @@ use super::DdlRun;
 use super::column::{expression_column, plain_column, push_column};
 use super::inherited_checks::{CheckFacts, copy_check};
 use crate::catalog::descriptor::*;
+use crate::catalog::not_null::{NotNull, not_nulls};
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::TypeKind;
 use crate::error::{Result, SqlError, SqlState};
@@ -28,27 +29,38 @@ impl DdlRun<'_> {
         Ok(RelationDescriptor { kind: RelationKind::View(view), ..RelationDescriptor::default() })
     }
 
-    async fn like_check(
-        &mut self,
-        relation: &mut RelationDescriptor,
-        source: &RelationDescriptor,
-        check: &CheckDescriptor,
-    ) -> Result<Option<Oid>> {
+    async fn like_check(&mut self, relation: &mut RelationDescriptor, source: &RelationDescriptor, check: &CheckDescriptor) -> Result<()> {
         if self.declare_inherited_check(relation, CheckFacts::of(source, check).without_rows())? {
-            return Ok(None);
+            return Ok(());
         }
         let oid = self.store.allocate_oid().await?;
         if source.private_checks.contains(&check.oid) {
             relation.private_checks.push(oid);
         }
         copy_check(relation, oid, source, check);
-        Ok(Some(oid))
+        Ok(())
+    }
+
+    /// Copies the comments on the NOT NULL constraints and on the checks that the clause has copied.
+    fn like_constraint_comments(&mut self, relation: &RelationDescriptor, source: &RelationDescriptor, like: &LikeClause) {
+        let (own, theirs) = (not_nulls(self.catalog(), relation), not_nulls(self.catalog(), source));
+        let copy_of = |from: &NotNull<'_>| Some((from.oid, own.iter().find(|to| to.column.name == from.column.name)?.oid));
+        let mut copies: Vec<(Oid, Oid)> = theirs.iter().filter_map(copy_of).collect();
+        if let Some((to, from)) = relation.table().zip(source.table()).filter(|_| like.includes("constraints")) {
+            copies
+                .extend(from.checks.iter().filter_map(|check| Some((check.oid, to.checks.iter().find(|own| own.name == check.name)?.oid))));
+        }
+        for (original, object) in copies {
+            if let Some(text) = self.catalog().comments.get(&original).map(|comment| comment.text.clone()) {
+                self.changes.put(Descriptor::Comment(CommentDescriptor { object, on: Commented::Constraint(relation.id), text }));
+            }
+        }
     }
 
     /// Copies the columns. NOT NULL always comes along; an identity gets a sequence of its own.
     pub(super) async fn like_columns(&mut self, relation: &mut RelationDescriptor, like: &LikeClause) -> Result<()> {
         let source = self.like_source(like)?;
-        let named = if self.tracks_not_nulls() { crate::catalog::not_null::not_nulls(self.catalog(), &source) } else { vec![] };
+        let named = if self.tracks_not_nulls() { not_nulls(self.catalog(), &source) } else { vec![] };
         let named: Vec<(u32, String)> = named.into_iter().map(|own| (own.column.id, own.name)).collect();
         let columns = match source.kind {
             RelationKind::Table(table) => table.columns,
@@ -94,11 +106,10 @@ impl DdlRun<'_> {
         }
         let Some(from) = source.table() else { return Ok(()) };
         for check in from.checks.iter().filter(|_| like.includes("constraints")) {
-            let copied = self.like_check(relation, &source, check).await?;
-            let comment = self.catalog().comments.get(&check.oid).map(|c| c.text.clone());
-            if let Some((object, text)) = copied.zip(comment).filter(|_| like.includes("comments")) {
-                self.changes.put(Descriptor::Comment(CommentDescriptor { object, on: Commented::Constraint(relation.id), text }));
-            }
+            self.like_check(relation, &source, check).await?;
+        }
+        if like.includes("comments") {
+            self.like_constraint_comments(relation, &source, like);
         }
         if !like.includes("indexes") {
             return Ok(());

@@ -100,7 +100,7 @@ impl DdlRun<'_> {
             let message = format!("conflicting not-null constraint names \"{first}\" and \"{second}\"");
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, message));
         }
-        let is_second = *is_table_constraint && column.not_null || before != NotNullOptions::default();
+        let is_second = *is_table_constraint && column.not_null || before.name.is_some() || before.no_inherit || before.is_table_constraint;
         if is_second && before.no_inherit != constraint.no_inherit || constraint.no_inherit && column.owned_sequence.is_some() {
             return Err(conflicting_no_inherit(name, *is_table_constraint));
         }
@@ -181,7 +181,9 @@ impl DdlRun<'_> {
         let named = |name: &str| self.not_null_named(&relation, name);
         match action {
             AlterAction::AddConstraint(constraint) => {
-                let Rule::NotNull { column, is_table_constraint } = &constraint.rule else { return Ok(false) };
+                let Rule::NotNull { column, is_table_constraint } = &constraint.rule else {
+                    return self.add_not_nulls_of_key(&relation, &constraint.rule).map(|()| false);
+                };
                 if *is_table_constraint || self.tracks_not_nulls() {
                     self.refuse_only(id, &change_of(column, true))?;
                     self.add_not_null(id, column, &options_of(constraint, *is_table_constraint))?;
@@ -211,6 +213,16 @@ impl DdlRun<'_> {
             _ => return self.before_names_change(id, action),
         }
         Ok(true)
+    }
+
+    /// Gives the columns of a parent's new primary key their constraints, which are merged with those that its children have.
+    fn add_not_nulls_of_key(&mut self, relation: &RelationDescriptor, rule: &Rule) -> Result<()> {
+        let (Rule::Key(key) | Rule::TemporalKey(key)) = rule else { return Ok(()) };
+        if !key.primary || self.only || relation.heirs.is_empty() || !self.tracks_not_nulls() {
+            return Ok(());
+        }
+        let mut lacking = columns(relation).iter().filter(|c| key.columns.contains(&c.name) && !c.hidden && !c.refuses_null());
+        lacking.try_for_each(|column| self.add_not_null(relation.id, &column.name, &NotNullOptions::default()))
     }
 
     /// Keeps the names that an action of another kind would change. The action is still to be carried out.
@@ -381,6 +393,7 @@ impl DdlRun<'_> {
         }
         for heir in self.heirs_of(relation.id).into_iter().filter(|_| !inherit) {
             self.keep_not_null_names(heir, false)?;
+            self.change_not_null(heir, &own.column.name, |column| column.not_null_options.is_local = true)?;
         }
         self.change_not_null(relation.id, &own.column.name, |column| column.not_null_options.no_inherit = !inherit)?;
         if inherit { self.pass_on_not_null(relation.id, &own.column.name, !own.column.not_null) } else { Ok(()) }

@@ -88,8 +88,6 @@ impl Parser<'_> {
             p.expect(&["as"])?;
             Ok((row, p.name()?))
         })?;
-        // Stored text has a comma here.
-        self.at += usize::from(self.is(&Token::Comma));
         Ok(Some(std::iter::once(ReturningAliases { aliases }.into_item(span)).chain(self.select_list()?).collect()))
     }
 

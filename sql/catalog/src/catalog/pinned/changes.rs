@@ -15,7 +15,7 @@ use super::{identifier, relation_oid};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::{field_name, field_reference};
-use crate::grammar::ast_extensions::{Arbiter, ArbiterKey, AssignmentPath, Step};
+use crate::grammar::ast_extensions::{Arbiter, ArbiterKey, AssignmentPath, ReturningAliases, Step};
 use crate::types::DataType;
 use crate::types::own::attributes;
 
@@ -191,6 +191,7 @@ pub fn prepare_for_printing(tree: &mut impl VisitMut) {
     each_statement(tree, |statement| {
         assigned(statement).into_iter().for_each(spell_path);
         conflict_target(statement).into_iter().for_each(spell_arbiter);
+        returning(statement).into_iter().for_each(spell_returning_aliases);
         for insert in merge_inserts(statement) {
             if let ast::MergeInsertKind::Values(values) = &mut insert.kind
                 && values.rows.is_empty()
@@ -200,6 +201,20 @@ pub fn prepare_for_printing(tree: &mut impl VisitMut) {
             }
         }
     });
+}
+
+/// `WITH (OLD AS …)` is an item of the RETURNING list in the tree. It becomes a prefix of the next item, so that no comma follows it.
+fn spell_returning_aliases(items: &mut Vec<SelectItem>) {
+    if items.len() < 2 || ReturningAliases::of(&items[0]).is_none() {
+        return;
+    }
+    let prefix = Ident::new(items.remove(0).to_string());
+    match &mut items[0] {
+        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => {
+            *expr = Expr::Prefixed { prefix, value: Box::new(expr.clone()) };
+        }
+        star => *star = SelectItem::UnnamedExpr(Expr::Identifier(Ident::new(format!("{prefix} {star}")))),
+    }
 }
 
 fn spell_path(target: &mut ObjectName) {

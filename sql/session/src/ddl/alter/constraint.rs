@@ -204,7 +204,7 @@ impl DdlRun<'_> {
     }
 
     /// `ALTER CONSTRAINT … [NOT] ENFORCED`. A foreign key that is enforced again is validated.
-    pub(super) fn set_enforced(&mut self, id: Oid, name: &str, enforced: Option<bool>) -> Result<()> {
+    pub(in crate::ddl) fn set_enforced(&mut self, id: Oid, name: &str, enforced: Option<bool>) -> Result<()> {
         let mut relation = self.current(id)?;
         let (table_name, others) = (relation.name.clone(), super::super::constraint::constraint_names(&relation));
         let RelationKind::Table(table) = &mut relation.kind else { return Err(not_a_table(&table_name)) };

@@ -94,6 +94,7 @@ impl DdlRun<'_> {
             let article = if wanted == "index" { "an" } else { "a" };
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{last}\" is not {article} {wanted}")));
         }
+        actions.iter().try_for_each(|action| self.must_own_heirs(id, action))?;
         match actions {
             [action] => self.alter(id, action).await?,
             together => self.alter_types(id, together).await?,

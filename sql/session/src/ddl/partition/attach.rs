@@ -13,7 +13,7 @@ use super::referenced::Relocation;
 use super::settle::{is_declared, is_own};
 use super::{must_be_empty, must_have_partition_key, next_number, window_on};
 use crate::catalog::descriptor::*;
-use crate::catalog::options::SQL_OF_18;
+use crate::catalog::options::{ForeignKeyOptions, SQL_OF_18};
 use crate::catalog::partition::{
     COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, is_covered_by, lineage, parts, reference_name,
     renumber_references, renumbered,
@@ -123,6 +123,17 @@ impl DdlRun<'_> {
             let is_same = |other: &ForeignKeyDescriptor| {
                 same_key((own, key), (shown, other)) && child.options_of_key(key.oid) == whole.options_of_key(other.oid)
             };
+            let conflicts = |other: &&ForeignKeyDescriptor| {
+                let options = whole.options_of_key(other.oid);
+                let opposite = ForeignKeyOptions { not_enforced: !options.not_enforced, ..options };
+                same_key((own, key), (shown, other)) && child.options_of_key(key.oid) == opposite
+            };
+            if let Some(other) = shown.foreign_keys.iter().find(conflicts).filter(|_| !shown.foreign_keys.iter().any(is_same)) {
+                let (theirs, name, table) = (other.shown_name(), key.shown_name(), &child.name);
+                let message =
+                    format!("constraint \"{theirs}\" enforceability conflicts with constraint \"{name}\" on relation \"{table}\"");
+                return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
+            }
             if key.partition().is_some() || !shown.foreign_keys.iter().any(is_same) {
                 self.must_allow_own_foreign_keys()?;
                 keep_foreign_key(table, child, own, key)?;

@@ -23,6 +23,7 @@ impl DdlRun<'_> {
         let (AlterAction::DropConstraint { name, .. }
         | AlterAction::ValidateConstraint(name)
         | AlterAction::AlterConstraint { name, .. }
+        | AlterAction::AlterConstraintOptions { name, inherit: None, .. }
         | AlterAction::RenameConstraint { from: name, .. }) = action
         else {
             return Ok(false);
@@ -44,6 +45,10 @@ impl DdlRun<'_> {
             }
             AlterAction::AlterConstraint { deferrable, initially_deferred, .. } => {
                 self.alter_constraint(of.table, &key.name, *deferrable, *initially_deferred)?
+            }
+            AlterAction::AlterConstraintOptions { timing, enforced, .. } => {
+                self.set_enforced(of.table, &key.name, *enforced)?;
+                timing.map_or(Ok(()), |(deferrable, deferred)| self.alter_constraint(of.table, &key.name, deferrable, deferred))?;
             }
             AlterAction::ValidateConstraint(_) => self.validate_constraint(of.table, &key.name)?,
             _ => self.drop_constraint(of.table, &key.name, false, false).await?,

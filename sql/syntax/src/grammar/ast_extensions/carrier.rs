@@ -18,7 +18,7 @@
 //! | `ArbiterKey` | the element; with a class, under COLLATE with the tag before the name of the class |
 //! | `Sample` | the quantity is the call; a seed that is not a constant is the call's FILTER * |
 //! | `MergeOverriding` | the insert's predicate |
-//! | `ReturningAliases` | the first item of the list, so a comma follows it * |
+//! | `ReturningAliases` | the first item of the list; `catalog::pinned::changes` prints it without a comma |
 
 use std::borrow::Cow;
 
