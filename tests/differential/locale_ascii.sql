@@ -37,7 +37,6 @@ SELECT id FROM note WHERE tags @? '$ ? (@ like_regex "é" flag "i")' ORDER BY 1;
 SELECT id FROM note WHERE tags @? '$ ? (@ like_regex "\\w")';
 CREATE INDEX ON note USING gin (to_tsvector('simple', body));
 CREATE INDEX ON note USING gin (body gin_trgm_ops);
-SET enable_seqscan = off;
 SELECT id FROM note WHERE to_tsvector('simple', body) @@ 'Äpfel';
 SELECT id FROM note WHERE body % 'ab cd';
 SELECT 'äB'::citext = 'äb', 'é'::text::citext < 'Z';

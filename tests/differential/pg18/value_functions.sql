@@ -55,3 +55,12 @@ select regexp_count(pattern => 'a', string => 'aaa', start => '2'), regexp_like(
 select * from regexp_split_to_table(pattern => ',', string => 'a,b');
 select regexp_count(string => 'a', pattern => 'a', flags => 'i');
 select hashbool(true), hashbytea('\x01'), hashdate('2020-01-01'), hashdateextended('2020-01-01', 1), timestamptz_hash('2020-01-01 00:00+00'), bytea_larger('a', 'b'), bytea_smaller('a', 'b');
+-- Centuries beyond the calendar.
+select to_date('100000000', 'CC');
+select to_date('-2147483648 01 BC', 'CC YY BC');
+-- The abbreviations of the session's zone come first.
+set timezone = 'Asia/Kolkata';
+select timestamptz '2024-01-01 10:00 IST', timestamptz '2024-01-01 10:00 LMT', timestamptz '2024-01-01 10:00 EST';
+select to_timestamp('20240229123456789', 'YYYYMMDDHH24MISSFF3');
+select width_bucket(1::float8, -1.7e308, 1.7e308, 2), width_bucket(1::float8, 1.7e308, -1.7e308, 3);
+select '[2147483647:2147483647]={1}'::int[];

@@ -111,7 +111,9 @@ pub(super) const OTHER: &[Entry] = &[
         if lo == hi {
             return err(bad, "lower bound cannot equal upper bound");
         }
-        let (below, above, part) = if lo < hi { (v < lo, v >= hi, (v - lo) / (hi - lo)) } else { (v > lo, v <= hi, (lo - v) / (lo - hi)) };
+        let (below, above) = if lo < hi { (v < lo, v >= hi) } else { (v > lo, v <= hi) };
+        // The distance of the bounds can overflow, but half of it cannot.
+        let part = if (hi - lo).is_finite() { (v - lo) / (hi - lo) } else { (v / 2.0 - lo / 2.0) / (hi / 2.0 - lo / 2.0) };
         let bucket = if below {
             0
         } else if above {

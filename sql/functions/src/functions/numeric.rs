@@ -68,7 +68,11 @@ pub(super) const OTHER: &[Entry] = &[
     s("numeric_log", |_, x| Numeric::log(numeric(&x[0])?, numeric(&x[1])?).map(num)),
     s("log(numeric)", |_, x| numeric(&x[0])?.log10().map(num)),
     s("log10(numeric)", |_, x| numeric(&x[0])?.log10().map(num)),
-    s("numeric_round", |_, x| Ok(num(numeric(&x[0])?.round(i64::from(i4(&x[1])?))))),
+    s("numeric_round", |_, x| match numeric(&x[0])?.round(i64::from(i4(&x[1])?)) {
+        // Rounding up can add a digit.
+        Numeric::Finite(coefficient, scale) => Numeric::new(coefficient, scale).map(num),
+        special => Ok(num(special)),
+    }),
     s("round(numeric)", |_, x| Ok(num(numeric(&x[0])?.round(0)))),
     s("numeric_trunc", |_, x| Ok(num(numeric(&x[0])?.trunc(i64::from(i4(&x[1])?))))),
     s("trunc(numeric)", |_, x| Ok(num(numeric(&x[0])?.trunc(0)))),

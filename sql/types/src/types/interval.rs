@@ -1,7 +1,7 @@
 //! `interval`: months, days and microseconds, never normalised among each other.
 //!
 //! As in PostgreSQL 17, the largest value of all three fields means `infinity`, and the smallest `-infinity`. So comparisons, keys and hashes need no
-//! special case. Input and arithmetic refuse a finite result that has those fields.
+//! special case. Arithmetic refuses a finite result that has those fields.
 
 mod format;
 mod iso;

@@ -1,7 +1,7 @@
 //! The release of PostgreSQL that a session is told it talks to (`postgresql_version`).
 //!
 //! The SQL of all releases is accepted at every one. The release decides only where they contradict each other: the shape of the catalogs, messages, a few
-//! defaults of schema changes, and whether input such as `'0x1F'::int` is refused. It never decides between two values.
+//! defaults of schema changes, and whether input such as `'0x1F'::int` is refused. The result of an immutable function never depends on it.
 
 use super::context::SessionView;
 use super::own;

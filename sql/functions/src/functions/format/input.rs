@@ -84,7 +84,7 @@ fn width(word: &str) -> usize {
 fn is_number(word: &str) -> bool {
     const NAMES: [&str; 16] =
         ["AM", "PM", "A.M.", "P.M.", "AD", "BC", "A.D.", "B.C.", "MONTH", "MON", "DAY", "DY", "RM", "TZ", "TZH", "OF"];
-    !NAMES.contains(&word) && word != "FX" && !word.starts_with("FF")
+    !NAMES.contains(&word) && word != "FX"
 }
 
 /// The calendar that a word belongs to: `Some(true)` that of weeks.
@@ -441,11 +441,12 @@ fn read(input: &str, template: &str, strict: bool, session_zone: Option<&str>) -
 }
 
 /// The year, counted so that 0 is 1 BC; none if nothing named one.
-fn year(to: &Read) -> Option<i32> {
-    let century = if to.bc != 0 { -to.century } else { to.century };
+fn year(to: &Read) -> Option<i64> {
+    let sign = if to.bc != 0 { -1 } else { 1 };
+    let century = sign * i64::from(to.century);
     if to.year != 0 {
         if to.century != 0 && to.year_width <= 2 {
-            let short = to.year % 100;
+            let short = i64::from(to.year % 100);
             return Some(match (short, century) {
                 (0, c) if c >= 0 => c * 100,
                 (0, c) => c * 100 + 1,
@@ -453,7 +454,7 @@ fn year(to: &Read) -> Option<i32> {
                 (y, c) => (c + 1) * 100 - y + 1,
             });
         }
-        let year = if to.bc != 0 { -to.year } else { to.year };
+        let year = sign * i64::from(to.year);
         return Some(if year < 0 { year + 1 } else { year });
     }
     (century != 0).then(|| if century >= 0 { (century - 1) * 100 + 1 } else { century * 100 + 1 })
@@ -466,7 +467,7 @@ fn day(to: &Read, input: &str) -> Result<i64> {
         return Err(overflow(input));
     }
     let iso = to.iso == Some(true);
-    let (mut year, mut month, mut of_month) = (known_year.unwrap_or(0), 1, 1);
+    let (mut year, mut month, mut of_month) = (known_year.unwrap_or(0) as i32, 1, 1);
     let mut named = (known_year.is_some(), false, false);
     let mut set = |days: i64, year: &mut i32, month: &mut i32, of_month: &mut i32| {
         let (y, m, d) = dt::civil_from_days(days);

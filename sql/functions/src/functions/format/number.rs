@@ -419,7 +419,7 @@ fn scientific(n: &Numeric, t: &Template) -> Result<String> {
     let point = (whole.len() as i64 - exponent).max(0) as usize;
     let moved = match point.checked_sub(all.len()) {
         Some(zeros) => format!("{all}{}", "0".repeat(zeros)),
-        None => format!("{}.{}", &all[..point], &all[point..]),
+        None => format!("{}.{}", &all[..point], &all[point..all.len().min(point + t.post + 1)]),
     };
     let mantissa = Numeric::parse(&moved)?.round(t.post as i64).to_string();
     Ok(with_exponent(shown.starts_with('-'), &mantissa, exponent))
@@ -678,7 +678,9 @@ fn read(input: &str, template: &str, release: Release) -> Result<Datum> {
     }
     let mut n = Numeric::parse(shown.trim_start())?;
     if let Some(multi) = t.multi {
-        n = n.div(&Numeric::Finite(num_bigint::BigInt::from(10).pow(multi as u32), 0))?;
+        // PostgreSQL multiplies by a power of ten that has 16 decimal places.
+        let factor = Numeric::Finite(1.into(), multi as u32).round(multi.max(16) as i64);
+        n = n.mul(&factor)?;
     }
     Ok(num(n))
 }

@@ -163,6 +163,10 @@ impl Reader<'_> {
             if upper < lower {
                 return Err(SqlError::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "upper bound cannot be less than lower bound"));
             }
+            if upper == i32::MAX {
+                let (which, bound) = if super::release::Release::is_18() { ("upper", upper) } else { ("lower", lower) };
+                return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("array {which} bound is too large: {bound}")));
+            }
             let length = i64::from(upper) - i64::from(lower) + 1;
             dims.push((i32::try_from(length).map_err(|_| too_large())?, lower));
             self.at = close + 1;

@@ -34,7 +34,10 @@ impl Fail {
         match self {
             Fail::Syntax => SqlError::new(SqlState::INVALID_DATETIME_FORMAT, format!("invalid input syntax for type {ty}: \"{text}\"")),
             Fail::Overflow => SqlError::new(SqlState::DATETIME_FIELD_OVERFLOW, format!("date/time field value out of range: \"{text}\"")),
-            Fail::MonthDay => Fail::Overflow.into_error(ty, text).hint("Perhaps you need a different \"datestyle\" setting."),
+            Fail::MonthDay => {
+                let setting = if Release::is_18() { "DateStyle" } else { "datestyle" };
+                Fail::Overflow.into_error(ty, text).hint(format!("Perhaps you need a different \"{setting}\" setting."))
+            }
             Fail::Displacement => SqlError::new(SqlState::of("22009"), format!("time zone displacement out of range: \"{text}\"")),
             Fail::Sql(e) => e,
         }
@@ -344,9 +347,9 @@ fn session_zone(io: &Io<'_>) -> Decode<Zone> {
     Ok(zone_or_error(&io.session.timezone)?)
 }
 
-/// Release 18 also knows the abbreviations of the session's zone, such as `LMT`.
-fn own_abbreviation(word: &str, io: &Io<'_>) -> Option<Zone> {
-    abbreviation_in(&io.session.timezone, word).filter(|_| io.session.release() >= Release::Pg18)
+/// At release 18 the abbreviations of the session's zone come first: `IST` is India's time in `Asia/Kolkata`, and Israel's elsewhere.
+fn session_abbreviation(word: &str, io: &Io<'_>) -> Option<Zone> {
+    if io.session.release() >= Release::Pg18 { abbreviation_in(&io.session.timezone, word) } else { abbreviation(word) }
 }
 
 fn decode(text: &str, io: &Io<'_>, time_only: bool) -> Decode<Decoded> {
@@ -444,7 +447,7 @@ fn decode(text: &str, io: &Io<'_>, time_only: bool) -> Decode<Decoded> {
                 Some(Special::Julian) => julian_next = true,
                 Some(Special::Weekday | Special::Ad | Special::Ignore) => {}
                 Some(_) => return Err(Fail::Syntax),
-                None => match abbreviation(&w).or_else(|| find_zone(&w)).or_else(|| own_abbreviation(&w, io)) {
+                None => match session_abbreviation(&w, io).or_else(|| find_zone(&w)) {
                     Some(zone) if !w.starts_with(['+', '-']) => f.set_zone(zone)?,
                     _ => return Err(Fail::Syntax),
                 },

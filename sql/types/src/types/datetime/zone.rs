@@ -82,10 +82,15 @@ pub(super) fn abbreviation(word: &str) -> Option<Zone> {
 pub fn abbreviation_in(session_zone: &str, word: &str) -> Option<Zone> {
     let name = word.to_ascii_uppercase();
     let Some(Zone::Named(zone)) = find_zone(session_zone) else { return abbreviation(word) };
-    // Later transitions follow a yearly rule, and the local mean time precedes all of them.
-    let (last, first) = (to_jiff(i64::from(i32::MAX)), to_jiff(i64::from(i32::MIN) * 4));
-    let is_own = zone.to_offset_info(first).abbreviation() == name || zone.preceding(last).any(|t| t.abbreviation() == name);
+    // Later transitions follow a yearly rule.
+    let last = to_jiff(i64::from(i32::MAX));
+    let is_own = zone.to_offset_info(before_transitions()).abbreviation() == name || zone.preceding(last).any(|t| t.abbreviation() == name);
     if is_own { Some(Zone::Abbreviated(zone, name)) } else { abbreviation(word) }
+}
+
+/// A moment in the year 1697, when every zone still had its local mean time.
+fn before_transitions() -> jiff::Timestamp {
+    to_jiff(i64::from(i32::MIN) * 4)
 }
 
 /// The offset that an abbreviation stood for in a zone when it was last used there, or the zone's own if it never was.
@@ -97,6 +102,9 @@ fn abbreviated_offset(zone: &TimeZone, name: &str, unix_seconds: i64) -> i32 {
     }
     let before = zone.preceding(at).find(|t| t.abbreviation() == name).map(|t| t.offset());
     before
+        .or_else(|| {
+            Some(zone.to_offset_info(before_transitions())).filter(|first| first.abbreviation() == name).map(|first| first.offset())
+        })
         .or_else(|| zone.following(at).take(TRANSITIONS_MAX).find(|t| t.abbreviation() == name).map(|t| t.offset()))
         .unwrap_or(now.offset())
         .seconds()

@@ -7,6 +7,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::SessionView;
 use crate::types::datetime::{MICROS_PER_HOUR, MICROS_PER_MINUTE};
 use crate::types::own;
+use crate::types::release::Release;
 
 pub(super) fn bad(text: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_DATETIME_FORMAT, format!("invalid input syntax for type interval: \"{text}\""))
@@ -89,6 +90,8 @@ pub fn parse_interval(text: &str, typmod: i32, session: &SessionView) -> Result<
         Some(rest) if !rest.is_empty() => iso::parse(rest, text)?,
         _ => parse_words(&lower, text, range, session.intervalstyle == "sql_standard")?,
     };
+    // Release 15 takes the extreme fields for a finite interval, which has no representation here.
+    let parsed = if parsed.is_finite() || session.release() >= Release::Pg18 { parsed } else { parsed.finite()? };
     if typmod < 0 || (range == FULL_RANGE && typmod & FULL_PRECISION == FULL_PRECISION) { Ok(parsed) } else { apply_typmod(parsed, typmod) }
 }
 

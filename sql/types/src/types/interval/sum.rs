@@ -79,6 +79,6 @@ impl Sum {
 
     pub fn finish(self) -> Result<Interval> {
         let months = i32::try_from(i64::from(self.years) * 12 + i64::from(self.months)).map_err(|_| out_of_range())?;
-        Interval { months, days: self.days, micros: self.micros }.finite()
+        Ok(Interval { months, days: self.days, micros: self.micros })
     }
 }
