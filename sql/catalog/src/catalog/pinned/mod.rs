@@ -203,7 +203,9 @@ pub fn rewritten(definition: Definition, text: &str, change: impl FnOnce(&mut Tr
         return Ok(finish(Tree::Expression(Box::new(parse_expression(text)?.1))));
     }
     let parsed = parse_one(text)?.ok_or_else(|| SqlError::internal("an empty stored query"))?;
-    let (Statement::Query { ast: query, .. } | Statement::Dml(query)) = &parsed.statement else { return Err(SqlError::internal("a stored query that is none")) };
+    let (Statement::Query { ast: query, .. } | Statement::Dml(query)) = &parsed.statement else {
+        return Err(SqlError::internal("a stored query that is none"));
+    };
     Ok(with_stack(parsed.depth, || finish(Tree::Query(Box::new((**query).clone())))))
 }
 
