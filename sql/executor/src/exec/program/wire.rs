@@ -206,9 +206,6 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
             if is_catalog_type(*from) || is_catalog_type(*to) {
                 return Ok(None);
             }
-            if to.element().unwrap_or(*to) == DataType::CITEXT && has_ascii_letters() {
-                return Ok(None);
-            }
             let session = std::mem::replace(&mut needs.session, true);
             let input = one!(input);
             if let Some(value) = computed(expr, std::slice::from_ref(&input), cx) {

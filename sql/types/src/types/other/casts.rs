@@ -60,7 +60,7 @@ pub fn convert(value: &Datum, from: DataType, to: DataType, _io: &Io<'_>) -> Opt
     }
     if let (DataType::CITEXT, Datum::Text(text)) = (to, value) {
         let text = if from == DataType::BPCHAR { Arc::from(text.trim_end_matches(' ')) } else { text.clone() };
-        return Some(super::citext(text).map(Datum::from));
+        return Some(Ok(Other::CiText(text).into()));
     }
     from_integer(value, to, -1).map(Ok)
 }

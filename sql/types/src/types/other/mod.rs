@@ -393,18 +393,6 @@ fn parse_row_key(hex: &str) -> Option<Other> {
     hex.as_bytes().chunks(2).map(byte).collect::<Option<Box<[u8]>>>().filter(|key| !key.is_empty()).map(Other::RowKey)
 }
 
-/// A new `citext`. Its keys fold the cases of Unicode on every node, so a database without those cases refuses the letters that would compare wrongly.
-fn citext(text: Arc<str>) -> Result<Other> {
-    let capital = text.chars().find(|c| !c.is_ascii() && super::case::lower(*c) != *c);
-    match capital {
-        Some(capital) if super::case::has_ascii_letters() => {
-            Err(SqlError::unsupported(format!("the capital letter \"{capital}\" in a citext value under LC_CTYPE \"C\""))
-                .hint("Create the database with LC_CTYPE \"C.UTF-8\"."))
-        }
-        _ => Ok(Other::CiText(text)),
-    }
-}
-
 fn parse_tid(text: &str) -> Result<Other> {
     let read = || {
         if let Some(hex) = text.trim().strip_prefix("(0x") {
@@ -442,7 +430,7 @@ pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option
         DataType::JSONPATH => JsonPath::parse(text).map(Other::JsonPath),
         DataType::TSVECTOR => TsVector::parse(text).map(Other::TsVector),
         DataType::TSQUERY => TsQuery::parse(text).map(Other::TsQuery),
-        DataType::CITEXT => citext(Arc::from(text)),
+        DataType::CITEXT => Ok(Other::CiText(Arc::from(text))),
         DataType::HSTORE => Hstore::parse(text).map(Other::Hstore),
         DataType::LTREE => Ltree::parse(text).map(Other::Ltree),
         DataType::LQUERY => Lquery::parse(text).map(Other::Lquery),
@@ -481,7 +469,7 @@ fn read_binary(ty: DataType, c: &mut Cursor<'_>) -> Option<Result<Other>> {
         DataType::LTXTQUERY => versioned_text(ty, c).and_then(LtxtQuery::parse_words).map(Other::LtxtQuery),
         DataType::QUERY_INT => versioned_text(ty, c).and_then(IntQuery::parse_numbers).map(Other::IntQuery),
         DataType::CUBE => Cube::read_binary(c).map(Other::Cube),
-        DataType::CITEXT => all_text(c).and_then(|s| citext(Arc::from(s))),
+        DataType::CITEXT => all_text(c).map(|s| Other::CiText(Arc::from(s))),
         DataType::HSTORE => Hstore::read_binary(c).map(Other::Hstore),
         DataType::TSVECTOR => TsVector::read_binary(c).map(Other::TsVector),
         DataType::TSQUERY => TsQuery::read_binary(c).map(Other::TsQuery),
