@@ -25,7 +25,7 @@ create cast (boolean as tf) with inout;
 select true::tf, null::boolean::tf, (1 > 2)::tf;
 create function spelled(c colour, modifier int, explicit boolean) returns numeric language plpgsql as $$ begin return length(c::text) + case when explicit then 0.5 else 0.25 end; end $$;
 create cast (colour as numeric) with function spelled as assignment;
-create table amounts (a numeric(5, 2));
+create table amounts (a numeric(4, 1));
 insert into amounts select c from t;
 select a, 'red'::colour::numeric from amounts order by a;
 create cast (text as json) without function as implicit;

@@ -46,7 +46,7 @@ impl Binder<'_> {
         context: CastContext,
         span: Span,
     ) -> Result<Option<Expr>> {
-        let (to, typmod) = to;
+        let (to, mut typmod) = to;
         if !cast.applies_in(context) {
             return Ok(None);
         }
@@ -63,6 +63,8 @@ impl Binder<'_> {
             let extra = [Expr::Const { value: modifier, ty: DataType::INT4 }, Expr::Const { value: explicit, ty: DataType::BOOL }];
             let of_routine = self.cx.catalog.routine(cast.function).map(|routine| routine.inputs().count());
             let count = of_routine.or_else(|| function_by_oid(cast.function).map(|def| def.args.len())).unwrap_or(1);
+            // A function that takes the modifier has applied it.
+            typmod = if count > 1 { NO_TYPMOD } else { typmod };
             self.call_by_oid(cast.function, std::iter::once(value).chain(extra).take(count).collect(), span)?
         };
         let result = self.built_in_only(|binder| binder.try_coerce(converted, to, typmod, context, span))?;

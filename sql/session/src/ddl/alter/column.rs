@@ -407,7 +407,10 @@ impl DdlRun<'_> {
                 .detail(format!("Column \"{name}\" is used by generated column \"{}\".", user.name)));
         }
         let by_assignment = |to| column.ty == to || find_cast(column.ty, to, CastContext::Assignment).is_some();
-        if using.is_none() && !by_assignment(ty) {
+        // The rewrite knows only the built-in casts, which could store other values than a user's.
+        let mut user_casts = self.catalog().user_objects_of(self.database).iter().filter_map(|object| object.cast());
+        let has_user_cast = user_casts.any(|cast| (cast.from, cast.to) == (column.ty.base(), ty.base()) && cast.function != 0);
+        if using.is_none() && (has_user_cast || !by_assignment(ty)) {
             let target = crate::types::format_type(ty, typmod);
             let message = format!("column \"{name}\" cannot be cast automatically to type {}", crate::types::format_type(ty, -1));
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message)
