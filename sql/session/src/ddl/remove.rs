@@ -7,7 +7,7 @@ use super::names::display;
 use super::rename::{StoredName, sequence_text, stored_query, without_place};
 use super::{DdlRun, Job};
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::{division, is_covered_by, referring_relations};
+use crate::catalog::partition::{division, is_covered_by, referenced_index, referring_relations};
 use crate::catalog::pinned::{self, Definition};
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::references;
@@ -381,6 +381,8 @@ impl DdlRun<'_> {
         let viewers = self.viewers(table.id);
         let mut views: Vec<RelationDescriptor> =
             viewers.iter().filter_map(|view| self.catalog().relations.get(view)).map(|view| view.as_ref().clone()).collect();
+        // Partitions are stored as views, and need no key.
+        views.retain(|view| view.partition.is_none());
         self.unbound_with(without, &mut views, str::to_owned);
         self.drop_views(&views, cascade, what)
     }
@@ -416,7 +418,15 @@ impl DdlRun<'_> {
         let same = |f: &ForeignKeyDescriptor| {
             f.referenced_columns.len() == columns.len() && f.referenced_columns.iter().all(|c| columns.contains(c))
         };
-        self.drop_keys(other, target, cascade, what, &same)
+        let (Ok(child), Ok(mut parent)) = (self.current(other), self.current(target)) else {
+            return self.drop_keys(other, target, cascade, what, &same);
+        };
+        if let RelationKind::Table(table) = &mut parent.kind {
+            table.indexes.retain(|index| index.only.is_some());
+        }
+        // A key to a partition stays if an index of that partition serves it.
+        let is_served = |key: &ForeignKeyDescriptor| referenced_index(&child, key, &parent).is_some_and(|index| index.only.is_some());
+        self.drop_keys(other, target, cascade, what, &|key| same(key) && !is_served(key))
     }
 
     pub(super) fn drop_keys(

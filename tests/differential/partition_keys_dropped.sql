@@ -1,0 +1,21 @@
+-- Dropping a key of a partitioned table keeps its partitions, their rows and the keys that do not need it.
+create table pt (k int, id int, primary key (k, id)) partition by list (k);
+create table pt1 partition of pt for values in (1);
+create table pt2 partition of pt for values in (2);
+insert into pt values (1, 1), (2, 2);
+begin;
+alter table pt drop constraint pt_pkey cascade;
+select tableoid::regclass, * from pt order by k;
+rollback;
+alter table pt drop constraint pt_pkey;
+insert into pt1 values (1, 1);
+select tableoid::regclass, * from pt order by k;
+select count(*) from pt2;
+alter table pt add primary key (k, id);
+create table z (k int, u int) partition by list (k);
+create table z1 partition of z for values in (1);
+create unique index on z1 (k, u);
+create table child (k int, u int, foreign key (k, u) references z1 (k, u));
+alter table z add constraint zu unique (u, k);
+alter table z drop constraint zu cascade;
+insert into child values (1, 2);
