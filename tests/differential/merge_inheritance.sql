@@ -19,3 +19,9 @@ create sequence counter;
 merge into stock using (select nextval('counter') k from generate_series(1, 3)) v on id = k when matched then update set n = -k when not matched then insert values (k, 0);
 select tableoid::regclass::text, * from stock order by 1, 2;
 select currval('counter');
+-- A CTE does not hide the target.
+create table shadowed (id int, v int);
+create table shadowed_child () inherits (shadowed);
+insert into shadowed_child values (2, 2);
+with shadowed as (select 9 id) merge into shadowed using (values (2), (9)) s (x) on id = x when not matched then insert values (x, 0);
+select * from shadowed order by id;

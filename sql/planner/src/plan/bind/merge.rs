@@ -81,7 +81,7 @@ impl Binder<'_> {
         let (written, target_rel, target, entry) = self.merge_target(merge)?;
         let parent = self.changed.clone().filter(|table| !table.heirs.is_empty());
         let source = self.shared_with_heirs(source, parent.as_deref());
-        let of_parent = parent.map(|_| unmatched_in_heirs(merge)).transpose()?;
+        let of_parent = parent.map(|_| unmatched_in_heirs(merge, self.target_in_from(&merge.table, &written))).transpose()?;
         let merge = of_parent.as_ref().unwrap_or(merge);
         let relation = written.relation.clone();
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
@@ -351,8 +351,23 @@ fn without_insertion(merge: &ast::Merge) -> ast::Merge {
     merge
 }
 
+impl Binder<'_> {
+    /// The target as an item of FROM, where a CTE of its name would hide it.
+    fn target_in_from(&self, table: &ast::TableFactor, written: &Target) -> ast::TableFactor {
+        let mut table = table.clone();
+        if let ast::TableFactor::Table { name, .. } = &mut table
+            && let [ast::ObjectNamePart::Identifier(ident)] = &name.0[..]
+            && self.ctes.iter().any(|cte| cte.name == ident.value)
+            && let Some(schema) = self.cx.catalog.schemas.get(&written.named().schema)
+        {
+            *name = ast::ObjectName::from(vec![crate::catalog::pinned::identifier(&schema.name), ident.clone()]);
+        }
+        table
+    }
+}
+
 /// The statement for an inheritance parent: a NOT MATCHED clause applies only if none of the tables has a match.
-fn unmatched_in_heirs(merge: &ast::Merge) -> Result<ast::Merge> {
+fn unmatched_in_heirs(merge: &ast::Merge, target: ast::TableFactor) -> Result<ast::Merge> {
     let mut unmatched = crate::front::parse_expression("NOT EXISTS (SELECT)")?.1;
     let mut inner = &mut unmatched;
     while let ast::Expr::UnaryOp { expr, .. } | ast::Expr::Nested(expr) = inner {
@@ -360,7 +375,7 @@ fn unmatched_in_heirs(merge: &ast::Merge) -> Result<ast::Merge> {
     }
     let ast::Expr::Exists { subquery, .. } = inner else { return Err(SqlError::internal("EXISTS without a subquery")) };
     let ast::SetExpr::Select(select) = &mut *subquery.body else { return Err(SqlError::internal("EXISTS without SELECT")) };
-    select.from = vec![TableWithJoins { relation: merge.table.clone(), joins: Vec::new() }];
+    select.from = vec![TableWithJoins { relation: target, joins: Vec::new() }];
     select.selection = Some(ast::Expr::clone(&merge.on));
     let mut merge = merge.clone();
     for clause in merge.clauses.iter_mut().filter(|clause| clause.clause_kind == MergeClauseKind::NotMatched) {
