@@ -124,7 +124,7 @@ impl Session {
 
     /// The statement with parameters for literals, if it is one for all texts of the template.
     async fn plan_of_template(&mut self, template: &Template, parsed: &Parsed) -> Result<Found> {
-        let Some(statement) = front::parse_one(&template.text)? else { return Ok(Found::Never) };
+        let Some(statement) = front::parse_one_for(self.env.view.release(), &template.text)? else { return Ok(Found::Never) };
         let types: Vec<Option<DataType>> = template.literals.iter().map(Literal::ty).collect();
         let planned = self.plan(&statement, &types, true).await?;
         if !planned.prepared.cacheable || !planned.prepared.notices.is_empty() {

@@ -148,7 +148,12 @@ pub const SETTINGS: &[Setting] = &[
     s("block_size", "8192", Kind::ReadOnly, "Page size reported to tools. Storage does not use pages of this size."),
     s("bytea_output", "hex", Kind::Enum(&["hex", "escape"]), "Text form of bytea results."),
     // There are no bodies to check: either value is true of none.
-    s("check_function_bodies", "on", Kind::Bool, "If off, CREATE FUNCTION does not check a body that is a string."),
+    s(
+        "check_function_bodies",
+        "on",
+        Kind::Bool,
+        "If off, CREATE FUNCTION checks neither a body that is a string nor the type of a result.",
+    ),
     s(
         "client_connection_check_interval",
         "100",

@@ -27,7 +27,7 @@ pub mod variables;
 pub use settings::quote_identifier;
 pub use statement::*;
 
-use sqlparser::tokenizer::TokenWithSpan;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
@@ -42,23 +42,55 @@ const LONG_BYTES: usize = 64 << 10;
 
 /// Parses everything in a query string. An empty string, or one of comments only, gives no statement.
 pub fn parse(text: &str) -> Result<Vec<Parsed>> {
+    parse_as(Release::Pg18, Author::Server, text)
+}
+
+/// [`parse`] for a text that a user has written for a routine: its body, or a statement for `EXECUTE`.
+pub fn parse_in_routine(text: &str) -> Result<Vec<Parsed>> {
     parse_for(Release::Pg18, text)
+}
+
+/// Who has written a text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Author {
+    Server,
+    User,
+}
+
+/// Stored definitions call functions and operators by OID, which needs no right to their schema. A user's text must name them.
+fn refuse_calls_by_oid(source: &Source, tokens: &[TokenWithSpan]) -> Result<()> {
+    for pair in tokens.windows(2) {
+        if let (Token::Word(word), Token::LParen) = (&pair[0].token, &pair[1].token)
+            && (word.value == "@using" || word.value.strip_prefix("@f").is_some_and(|oid| oid.parse::<u32>().is_ok()))
+        {
+            let error = SqlError::new(SqlState::RESERVED_NAME, format!("function name \"{}\" is reserved", word.value));
+            return Err(source.at(error, pair[0].span));
+        }
+    }
+    Ok(())
 }
 
 /// [`parse`] for a client's text. Release 15 refuses numbers such as `0x1F` there, but not in the bodies of routines, which sessions of both releases run.
 pub fn parse_for(release: Release, text: &str) -> Result<Vec<Parsed>> {
-    if text.len() <= LONG_BYTES {
-        return parse_here(release, text);
-    }
-    let text = text.to_owned();
-    cancel::apart(own::carried(move || parse_here(release, &text)))?
+    parse_as(release, Author::User, text)
 }
 
-fn parse_here(release: Release, text: &str) -> Result<Vec<Parsed>> {
+fn parse_as(release: Release, author: Author, text: &str) -> Result<Vec<Parsed>> {
+    if text.len() <= LONG_BYTES {
+        return parse_here(release, author, text);
+    }
+    let text = text.to_owned();
+    cancel::apart(own::carried(move || parse_here(release, author, &text)))?
+}
+
+fn parse_here(release: Release, author: Author, text: &str) -> Result<Vec<Parsed>> {
     let source = Source::new(text);
     let mut out = Vec::new();
     let mut notices = Vec::new();
     for tokens in lexer::statements_of(release, &source, &mut notices)? {
+        if author == Author::User {
+            refuse_calls_by_oid(&source, &tokens)?;
+        }
         let weight = lex::weight(&tokens);
         let statement = with_stack_for(&tokens, || leading::statement(&source, &tokens))?;
         out.push(Parsed {
@@ -76,12 +108,15 @@ fn parse_here(release: Release, text: &str) -> Result<Vec<Parsed>> {
 
 /// Parses exactly one statement, as the extended protocol's Parse message carries. `None`: the empty query.
 pub fn parse_one(text: &str) -> Result<Option<Parsed>> {
-    parse_one_for(Release::Pg18, text)
+    only_statement(parse(text)?)
 }
 
 /// [`parse_one`] for a client's text: see [`parse_for`].
 pub fn parse_one_for(release: Release, text: &str) -> Result<Option<Parsed>> {
-    let mut all = parse_for(release, text)?;
+    only_statement(parse_for(release, text)?)
+}
+
+fn only_statement(mut all: Vec<Parsed>) -> Result<Option<Parsed>> {
     if all.len() > 1 {
         return Err(SqlError::new(SqlState::SYNTAX_ERROR, "cannot insert multiple commands into a prepared statement"));
     }
@@ -90,6 +125,7 @@ pub fn parse_one_for(release: Release, text: &str) -> Result<Option<Parsed>> {
 
 /// Parses the tokens of one statement within `source`: those that a procedural block has cut out.
 pub fn parse_tokens(source: &Source, tokens: &[TokenWithSpan]) -> Result<Parsed> {
+    refuse_calls_by_oid(source, tokens)?;
     with_stack_for(tokens, || leading::statement(source, tokens)).map(|statement| *Parsed::inner(source, tokens, statement))
 }
 

@@ -119,3 +119,13 @@ fn depth_is_refused_not_overflown() {
     parse(&format!("select {} 1", "1 + ".repeat(20_000))).unwrap();
     parse(&format!("select 1 where {} true", "a = 1 or ".repeat(20_000))).unwrap();
 }
+
+#[test]
+fn only_stored_text_calls_by_oid() {
+    for text in ["select \"@f16400\"(1)", "select U&\"\\0040f16400\" /* */ (1)", "select \"@using\"(1, \"@o16400\"())"] {
+        parse(text).expect(text);
+        assert_eq!(parse_for(Release::Pg15, text).expect_err(text).code, SqlState::RESERVED_NAME);
+        assert_eq!(parse_in_routine(text).expect_err(text).code, SqlState::RESERVED_NAME);
+    }
+    parse_for(Release::Pg15, "select \"@f1\", '\"@f1\"(1)' from t").unwrap();
+}

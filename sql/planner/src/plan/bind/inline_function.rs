@@ -13,7 +13,7 @@ use super::routine::Call;
 use super::scope::Scope;
 use crate::catalog::routine::{Body, Language};
 use crate::front::variables::Variables;
-use crate::front::{Parsed, Statement, parse, with_stack};
+use crate::front::{Parsed, Statement, parse, parse_in_routine, with_stack};
 use crate::functions::Volatility;
 use crate::plan::expr::Expr;
 use crate::plan::logical::{any, children, children_mut, has_subquery, volatile};
@@ -128,7 +128,8 @@ impl Binder<'_> {
         }
         self.inlinings_left = self.inlinings_left.checked_sub(1).filter(|_| text.len() <= BODY_BYTES_MAX)?;
         // An error in the body is reported by the call, when it runs.
-        let [parsed] = <[Parsed; 1]>::try_from(parse(text).ok()?).ok()?;
+        let statements = if matches!(routine.body, Body::Source(_)) { parse_in_routine(text) } else { parse(text) };
+        let [parsed] = <[Parsed; 1]>::try_from(statements.ok()?).ok()?;
         let body = with_stack(parsed.depth, || self.bind_body(call, &parsed))?;
         let is_as_declared = routine.volatility() == Volatility::Volatile || !volatile(&body);
         let is_small = size::of_expr(&body) <= BODY_NODES_MAX;

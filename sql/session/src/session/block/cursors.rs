@@ -31,7 +31,7 @@ impl BlockHost<'_> {
 
     /// Opens one for a text that the block has made.
     pub(super) async fn open_made(&mut self, name: Option<&str>, text: &str, values: &[Typed], scroll: Option<bool>) -> Result<String> {
-        let mut queries = front::parse(text)?;
+        let mut queries = front::parse_in_routine(text)?;
         let (Some(mut query), true) = (queries.pop(), queries.is_empty()) else {
             return Err(SqlError::new(SqlState::INVALID_CURSOR_DEFINITION, "cannot open multi-query plan as cursor"));
         };

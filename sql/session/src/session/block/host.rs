@@ -234,7 +234,7 @@ impl<'a> BlockHost<'a> {
 
     /// Runs a text; answers with how its last statement ended.
     async fn run_any_text(&mut self, text: &str, values: &[Typed], wanted: &Wanted, rows_max: u64) -> Result<Option<Done>> {
-        let statements = front::parse(text).map_err(|error| in_text(error, text))?;
+        let statements = front::parse_in_routine(text).map_err(|error| in_text(error, text))?;
         statements.iter().try_for_each(|parsed| refuse(parsed, false))?;
         self.session.env.routines.stack.run(Some(format!("SQL statement \"{text}\"")));
         self.run_each(statements, values, wanted, rows_max).await.map_err(|error| in_text(error, text))

@@ -156,11 +156,12 @@ fn event_trigger_header(routine: &Routine) -> Header {
 
 fn statements_of(routine: &Routine) -> Result<Vec<Parsed>> {
     let texts = match &routine.body {
-        Body::Source(text) | Body::Return(text) => std::slice::from_ref(text),
+        Body::Source(text) => return front::parse_in_routine(text),
+        Body::Return(text) => std::slice::from_ref(text),
         Body::Atomic(queries) => queries,
         Body::Aggregate(_) => &[],
     };
-    let mark = if matches!(routine.body, Body::Source(_)) { "" } else { crate::catalog::pinned::user_objects::PINNED_BODY };
+    let mark = crate::catalog::pinned::user_objects::PINNED_BODY;
     let statements = texts.iter().map(|text| front::parse(&format!("{mark}{text}"))).collect::<Result<Vec<_>>>()?;
     Ok(statements.into_iter().flatten().collect())
 }
@@ -222,7 +223,7 @@ impl Session {
     pub(in crate::session) async fn check_routine(&mut self, oid: Oid, before: Option<u32>) -> Result<()> {
         let catalog = self.catalog().await?;
         let routine = routine_of(&catalog, oid)?;
-        if matches!(routine.body, Body::Source(_)) && self.env.settings.get("check_function_bodies")? == "off" {
+        if self.env.settings.get("check_function_bodies")? == "off" {
             return Ok(());
         }
         let context = self.enter_routine(&routine).await?;
