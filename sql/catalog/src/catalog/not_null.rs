@@ -91,7 +91,8 @@ pub fn not_nulls<'r>(catalog: &CatalogSnapshot, relation: &'r RelationDescriptor
     let mut all = Vec::new();
     for column in constrained(relation) {
         let above = || inherited.iter().filter(|above| above.column.name == column.name && above.column.passes_on_not_null());
-        let given = column.not_null_options.name.clone().into_iter().chain(above().map(|above| above.name.clone()));
+        let of_parents = above().filter(|_| !column.not_null_options.no_inherit).map(|above| above.name.clone());
+        let given = column.not_null_options.name.clone().into_iter().chain(of_parents);
         let numbered =
             |n: u32| object_name(&relation.name, &column.name, &if n == 0 { "not_null".to_owned() } else { format!("not_null{n}") });
         let name = given.chain((0..).map(numbered)).find(|name| !taken.contains(name)).unwrap_or_default();

@@ -475,7 +475,9 @@ impl Printer<'_> {
     /// A prefix operator that cannot be a built-in one.
     fn user_prefix_operator(&self, expr: &Expr) -> Option<Printed> {
         let ExprNode::PrefixOperator { name, operand } = ExprNode::of(expr)? else { return None };
-        if name.starts_with("pg_catalog.") || crate::functions::operators_named(name).iter().any(|operator| operator.left.is_none()) {
+        let has_built_in = crate::functions::operators_named(name).iter().any(|operator| operator.left.is_none());
+        let may_fit = || self.type_of(operand).is_none_or(|ty| crate::functions::resolve_operator(name, None, ty).is_ok());
+        if name.starts_with("pg_catalog.") || has_built_in && may_fit() {
             return None;
         }
         let operator = if name.contains('.') { format!("OPERATOR({name})") } else { name.to_owned() };

@@ -130,7 +130,7 @@ impl DdlRun<'_> {
         }
         let (columns, label) = match index.constraint {
             Some(ConstraintKind::Primary(_)) => (String::new(), "pkey"),
-            Some(ConstraintKind::Unique(_)) if index.exclusion.is_some() && !index.without_overlaps => (names.join("_"), "excl"),
+            Some(ConstraintKind::Unique(_)) if index.exclusion.is_some() => (names.join("_"), "excl"),
             Some(ConstraintKind::Unique(_)) => (names.join("_"), "key"),
             None => (names.join("_"), "idx"),
         };
