@@ -206,8 +206,11 @@ mod tests {
         for name in ["repeat", "lpad", "replace", "regexp_replace", "power", "pg_get_viewdef", "format"] {
             assert!(functions_named(name).iter().any(|f| !is_light_function(f)), "{name}");
         }
-        for name in ["int4eq", "now", "float8mul", "random"] {
+        for name in ["int4eq", "now", "float8mul"] {
             assert!(functions_named(name).iter().all(is_light_function), "{name}");
+        }
+        for random in functions_named("random") {
+            assert_eq!(is_light_function(random), random.returns != crate::types::DataType::NUMERIC, "{:?}", random.args);
         }
     }
 }
