@@ -85,7 +85,7 @@ pub(super) fn boolean(value: &Value<'_>) -> Outcome<bool> {
             read(parse_integer::<i32>(&text, "integer"), &text, "boolean", "boolean").map(|n| n != 0)
         }
         // Unlike the input of the type, the method allows no white space.
-        Some(Jsonb::String(text)) => read(parse_bool(if text.trim() == &**text { &**text } else { "" }), text, "boolean", "boolean"),
+        Some(Jsonb::String(text)) => read(parse_bool(if text.trim() == &**text { text } else { "" }), text, "boolean", "boolean"),
         _ => soft("22036", "jsonpath item method .boolean() can only be applied to a boolean, string, or numeric value"),
     }
 }
