@@ -179,7 +179,7 @@ fn must_have_class(by: PartitionBy, ty: DataType) -> Result<()> {
     Ok(())
 }
 
-/// The unique indexes and exclusion constraints that somebody has declared.
+/// The unique indexes and exclusion constraints that a user has declared.
 pub(super) fn unique_indexes(table: &TableDescriptor) -> Vec<u32> {
     let declared = |i: &&IndexDescriptor| {
         let keys = i.declared();
