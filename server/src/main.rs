@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser};
 use meridian::cli::{Cli, Command};
-use meridian::cluster;
 use meridian::serve::ServeOptions;
+use meridian::{cluster, logging};
 use meridian_clock::memory::heap::Metered;
 
 /// A statement is a few dozen small allocations that often end on another thread: what glibc's allocator is slow at (a tenth of a point read).
@@ -25,8 +25,13 @@ const HEAVY_END_LIMIT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    let filter = tracing_subscriber::EnvFilter::try_from_env("MERIDIAN_LOG").unwrap_or_else(|_| "info".into());
-    tracing_subscriber::fmt().json().flatten_event(true).with_env_filter(filter).with_writer(std::io::stderr).init();
+    let is_node = matches!(cli.command, Command::Start { .. } | Command::StartSingleNode(_));
+    if !is_node {
+        logging::start_direct();
+    } else if let Err(error) = logging::start_queued() {
+        eprintln!("meridian: starting the thread that writes the log: {error}");
+        return ExitCode::FAILURE;
+    }
     // Two at least: one may be waiting for a quick disk (`LogWriter::sync_pending`). More than cores would make every read dearer.
     let threads = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
     let runtime =
@@ -40,20 +45,21 @@ fn main() -> ExitCode {
     };
     let running = async {
         meridian_clock::heavy::start(WORKER_STACK_BYTES).context("starting a thread for heavy statements")?;
-        if matches!(cli.command, Command::Start { .. } | Command::StartSingleNode(_)) {
+        if is_node {
             allocator::watch().context("starting the thread that watches memory")?;
         }
         run(cli.command).await
     };
     let outcome = runtime.block_on(running);
     meridian_clock::heavy::end(HEAVY_END_LIMIT);
+    logging::flush();
     match outcome {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            eprintln!("meridian: {error:#}");
+            logging::print_and_flush(&format!("meridian: {error:#}"));
             if let Some(step) = meridian::advice::after(&error) {
-                eprintln!("{step}");
+                logging::print_and_flush(step);
             }
             ExitCode::FAILURE
         }

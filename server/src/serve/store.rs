@@ -15,6 +15,7 @@ use meridian_txn::Config as TxnConfig;
 use super::flags;
 use super::memory::MemoryPlan;
 use crate::http::Metric;
+use crate::logging::print_and_flush;
 
 /// Cores that one statement's scan of a large table takes at most.
 const SCAN_TASKS_MAX: usize = 4;
@@ -152,19 +153,22 @@ fn end(trouble: &Trouble, dir: &Path, has_peers: bool) {
         Trouble::Damaged(_) => has_peers,
     };
     if begins_anew && LEAVING.load(Ordering::Relaxed) {
-        eprintln!("meridian: {trouble}; the process was ending");
+        print_and_flush(&format!("meridian: {trouble}; the process was ending"));
     } else if begins_anew {
-        eprintln!("meridian: {trouble}; the process begins anew");
+        print_and_flush(&format!("meridian: {trouble}; the process begins anew"));
         let mut arguments = std::env::args_os();
         let mut again = std::process::Command::new("/proc/self/exe");
         again.arg0(arguments.next().unwrap_or_default()).args(arguments).env(REOPENS, "1");
         // Answers only if it fails.
         let error = again.exec();
-        eprintln!("meridian: could not begin anew: {error}");
+        print_and_flush(&format!("meridian: could not begin anew: {error}"));
     } else if matches!(trouble, Trouble::Damaged(_)) {
-        eprintln!("meridian: {trouble}; nothing is served. `meridian store check --data-dir {}` lists what is lost", dir.display());
+        print_and_flush(&format!(
+            "meridian: {trouble}; nothing is served. `meridian store check --data-dir {}` lists what is lost",
+            dir.display()
+        ));
     } else {
-        eprintln!("meridian: {trouble}; the process ends, and the next one reads what is on the disk");
+        print_and_flush(&format!("meridian: {trouble}; the process ends, and the next one reads what is on the disk"));
     }
     // SAFETY: the call does not return. Destructors would wait for threads that wait for this one.
     unsafe { libc::_exit(1) }
