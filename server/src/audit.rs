@@ -1,15 +1,15 @@
 //! The audit log: logins and their failures, changes of roles and rights, changes of schemas. One line of JSON each.
 //!
-//! Nothing is lost: a line is in the file before the client that it is about hears how it went. The price is that both wait together. While the file cannot be written, a full disk being
+//! Nothing is lost: a line is synced to the disk before the client that it is about hears how it went. The price is that both wait together. While the file cannot be written, a full disk being
 //! the usual reason, nobody logs in and no schema changes on this node; sessions that are there go on with everything else. `meridian_audit_waiting` shows it.
 //!
 //! | field | |
 //! |---|---|
-//! | `time`, `event` | `login`, `role`, `schema`, `commit` |
+//! | `time`, `event` | `login`, `role`, `schema`, `commit`, `rollback` |
 //! | `user`, `role`, `address`, `database`, `session` | `role`: what `SET ROLE` has made of the user |
 //! | `method`, `application` | of a login |
 //! | `command`, `statement` | without passwords |
-//! | `open` | the change counts once a `commit` of the same session follows |
+//! | `open` | the change counts once a `commit` of the same session follows, unless a `rollback` names it first |
 //! | `result` | `ok`, or `refused` with `sqlstate` and `message` |
 
 use std::fs::File;
@@ -30,6 +30,9 @@ use crate::http::Metric;
 
 /// Lines that wait to be written. If there are this many, senders wait until there is room.
 const QUEUE: usize = 1024;
+/// Bytes that are kept of a name that a client sends before it has logged in, and of an error's message.
+const NAME_BYTES_MAX: usize = 256;
+const MESSAGE_BYTES_MAX: usize = 1024;
 /// Between two tries to write.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -90,7 +93,8 @@ impl AuditLog {
     /// Notes how an attempt to log in has ended: with the method and the session, or the error.
     pub async fn login(&self, who: &Attempt, outcome: Result<(&'static str, i32), &SqlError>) {
         let mut event = json!({
-            "event": "login", "user": who.user, "database": who.database, "address": who.address, "application": who.application,
+            "event": "login", "user": clipped(&who.user, NAME_BYTES_MAX), "database": clipped(&who.database, NAME_BYTES_MAX),
+            "address": who.address, "application": clipped(&who.application, NAME_BYTES_MAX),
         });
         match outcome {
             Ok((method, session)) => {
@@ -132,11 +136,24 @@ impl Drop for Leaves<'_> {
     }
 }
 
+/// An error's message as logs keep it: it may quote a name of any length.
+pub(crate) fn clipped_message(error: &SqlError) -> String {
+    clipped(&error.message, MESSAGE_BYTES_MAX)
+}
+
+fn clipped(text: &str, bytes: usize) -> String {
+    if text.len() <= bytes {
+        return text.to_owned();
+    }
+    let end = (0..=bytes).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    format!("{} [truncated]", &text[..end])
+}
+
 fn add_outcome(event: &mut Value, error: Option<&SqlError>) {
     event["result"] = if error.is_some() { "refused" } else { "ok" }.into();
     if let Some(error) = error {
         event["sqlstate"] = error.code.as_str().into();
-        event["message"] = error.message.as_str().into();
+        event["message"] = clipped_message(error).into();
     }
 }
 
@@ -172,8 +189,14 @@ impl Out {
             Target::Stderr => Out::Stderr,
             Target::File(path) => {
                 crate::permissions::restrict_file(path);
+                let is_new = !path.exists();
                 let file = File::options().append(true).create(true).open(path);
-                Out::File(file.with_context(|| format!("opening the audit log {}", path.display()))?)
+                let file = file.with_context(|| format!("opening the audit log {}", path.display()))?;
+                if is_new && let Some(directory) = std::path::absolute(path)?.parent() {
+                    // A directory that the node may write but not read cannot be synced, and is no reason to have no log.
+                    let _ = File::open(directory).and_then(|directory| directory.sync_all());
+                }
+                Out::File(file)
             }
         })
     }
@@ -182,6 +205,14 @@ impl Out {
         match self {
             Out::Stderr => io::stderr().write(bytes),
             Out::File(file) => file.write(bytes),
+        }
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        match self {
+            Out::File(file) if file.metadata()?.is_file() => file.sync_data(),
+            // A pipe or a terminal has nothing to sync.
+            _ => Ok(()),
         }
     }
 }
@@ -195,15 +226,34 @@ struct Writer {
 
 impl Writer {
     fn run(mut self) {
-        while let Some(entry) = self.queue.blocking_recv() {
-            match entry {
-                Entry::Line(line, done) => {
-                    self.write(line.as_bytes());
-                    // The client may have left.
-                    let _ = done.send(());
+        let (mut entries, mut lines) = (Vec::new(), Vec::new());
+        while self.queue.blocking_recv_many(&mut entries, QUEUE) > 0 {
+            for entry in entries.drain(..) {
+                match entry {
+                    Entry::Line(line, done) => lines.push((line, done)),
+                    Entry::Reopen => {
+                        self.commit(std::mem::take(&mut lines));
+                        self.reopen();
+                    }
                 }
-                Entry::Reopen => self.reopen(),
             }
+            self.commit(std::mem::take(&mut lines));
+        }
+    }
+
+    /// Writes the lines with one sync, and lets their clients continue.
+    fn commit(&mut self, lines: Vec<(String, oneshot::Sender<()>)>) {
+        while !lines.is_empty() {
+            lines.iter().for_each(|(line, _)| self.write(line.as_bytes()));
+            let Err(error) = self.out.sync() else { break };
+            // After a failed sync the kernel may have dropped the pages, so a second sync alone would prove nothing.
+            tracing::error!(%error, "the audit log could not be synced: its last lines are written again");
+            std::thread::sleep(RETRY);
+            self.reopen();
+        }
+        for (_, done) in lines {
+            // The client may have left.
+            let _ = done.send(());
         }
     }
 

@@ -234,6 +234,7 @@ impl SqlListener {
             Err(error) => {
                 if matches!(error.code, SqlState::INVALID_PASSWORD | SqlState::INVALID_AUTHORIZATION) {
                     self.counters.authentication_failures.fetch_add(1, Ordering::Relaxed);
+                    let error = crate::audit::clipped_message(&error);
                     tracing::warn!(%peer, %error, "authentication failed");
                 }
                 if error.code == SqlState::TOO_MANY_CONNECTIONS {
@@ -302,7 +303,7 @@ impl SqlListener {
         let attempt = LoginAttempt { user, database: &start.database, from, to: ends.to.ip(), encrypted: io.is_tls(), roles };
         let certificate = self.config.keys.as_ref().and_then(|keys| keys.now().client(io.client_certificates()));
         let required = door.required_auth(&attempt, certificate.as_ref())?;
-        if matches!(required, RequiredAuth::Password | RequiredAuth::Md5) {
+        if matches!(required, RequiredAuth::Password | RequiredAuth::Md5 | RequiredAuth::Token) {
             let wait = door.patience.wait(user, from);
             if !wait.is_zero() {
                 self.counters.delayed.fetch_add(1, Ordering::Relaxed);
@@ -313,6 +314,7 @@ impl SqlListener {
             let hash = verifier.filter(|hash| required == RequiredAuth::Md5 && hash.starts_with("md5"));
             let salt = rand::rng().random();
             let outcome = match hash {
+                _ if required == RequiredAuth::Token => authentication::by_token(io, place, door, user, roles).await,
                 Some(hash) => authentication::by_md5(io, place, user, hash, salt).await,
                 None => authentication::authenticate(io, place, user, verifier, &secret).await,
             };

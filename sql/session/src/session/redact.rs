@@ -7,15 +7,19 @@
 //!   CREATE/ALTER ROLE … PASSWORD oops!    there, anything up to the next blank but NULL
 //!   '… PASSWORD ''a'' …'  $$ … $$         the same inside of literals: statements for EXECUTE, bodies of functions
 //!   'host=h password=a'                   and connection strings
+//!   postgres://user:a@host                the password of a URL, wherever it stands
 //!   'ALTER ROLE r PASSWORD ' || 'a'       where the password is somewhere else, all literals of the statement
 //! ```
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use crate::error::{SqlError, SqlState};
 
 /// What stands in the place of a password.
 const HIDDEN: &str = "'********'";
+/// What ends a statement that was cut.
+const CUT_MARK: &str = " [truncated]";
 /// Bytes of a text in which an error looks for passwords.
 const ERROR_TEXT_MAX: usize = 1 << 20;
 /// Literals within literals that are looked into.
@@ -32,8 +36,55 @@ pub fn shown(text: &str, bytes: usize) -> String {
     cut(&redacted(part), bytes).to_owned()
 }
 
+/// As [`shown`], but comments and blanks give way first in a statement that is too long. What is cut even then ends in [`CUT_MARK`].
+pub(super) fn condensed(text: &str, bytes: usize) -> String {
+    if text.len() <= bytes {
+        return redacted(text).into_owned();
+    }
+    let (mut tokens, mut rest) = (String::new(), text);
+    while !rest.is_empty() && tokens.len() <= 2 * bytes {
+        let (kind, length) = next(rest);
+        match kind {
+            Kind::Blank if tokens.is_empty() || tokens.ends_with(' ') => {}
+            Kind::Blank => tokens.push(' '),
+            _ => tokens.push_str(cut(&rest[..length], 2 * bytes + 4)),
+        }
+        rest = &rest[length..];
+    }
+    if tokens.len() <= bytes { redacted(&tokens).into_owned() } else { shown(&tokens, bytes) + CUT_MARK }
+}
+
 /// A statement without its passwords.
 pub fn redacted(text: &str) -> Cow<'_, str> {
+    let text = without_named_passwords(text);
+    let passwords = url_passwords(&text);
+    if passwords.is_empty() {
+        return text;
+    }
+    let (mut hidden, mut from) = (String::with_capacity(text.len()), 0);
+    for password in passwords {
+        hidden.extend([&text[from..password.start], "********"]);
+        from = password.end;
+    }
+    Cow::Owned(hidden + &text[from..])
+}
+
+/// Where the passwords of URLs stand.
+fn url_passwords(text: &str) -> Vec<Range<usize>> {
+    let password_after = |(at, mark): (usize, &str)| {
+        let start = at + mark.len();
+        let authority = text[start..].split(|c: char| c.is_whitespace() || matches!(c, '/' | '"')).next()?;
+        let user_info = &authority[..authority.rfind('@')?];
+        // In `'http://host:80','a@b'` the at sign belongs to another literal.
+        let is_one_literal = !user_info.replace("''", "").contains('\'');
+        let password = start + user_info.find(':')? + 1..start + user_info.len();
+        (is_one_literal && !password.is_empty()).then_some(password)
+    };
+    text.match_indices("://").filter_map(password_after).collect()
+}
+
+/// A statement without what follows the word PASSWORD.
+fn without_named_passwords(text: &str) -> Cow<'_, str> {
     if !has_word_password(text) {
         return Cow::Borrowed(text);
     }
@@ -46,15 +97,19 @@ pub fn redacted(text: &str) -> Cow<'_, str> {
 /// An error about `text` without the passwords that it quotes.
 pub fn error(mut error: SqlError, text: &str) -> SqlError {
     let text = cut(text, ERROR_TEXT_MAX);
-    if !has_word_password(text) {
-        return error;
-    }
-    let secrets = read(text, 0, false).secrets;
+    let mut secrets = if has_word_password(text) { read(text, 0, false).secrets } else { Vec::new() };
+    // With its delimiters, so that a short one is found too.
+    let in_urls = url_passwords(text).into_iter().take(SECRETS_MAX).map(|password| &text[password.start - 1..=password.end]);
+    let in_urls: Vec<&str> = in_urls.collect();
+    secrets.extend(in_urls.iter().map(|delimited| delimited[1..delimited.len() - 1].to_owned()));
     if secrets.is_empty() {
         return error;
     }
     let is_about_syntax = error.code == SqlState::SYNTAX_ERROR;
     let hide = |message: &mut String| {
+        for delimited in &in_urls {
+            *message = message.replace(delimited, ":********@");
+        }
         for secret in &secrets {
             let inner = secret.trim_matches(|c: char| c == '\'' || c == '"' || c == '$');
             for part in [secret.as_str(), inner] {
@@ -355,6 +410,8 @@ mod tests {
         "CREATE SUBSCRIPTION s CONNECTION 'host=h password=geheim user=a' PUBLICATION p",
         "SELECT dblink_connect('host=h password = ''geheim'' user=a')",
         "SELECT 1; ALTER USER a PASSWORD 'geheim'",
+        "COMMENT ON TABLE t IS 'from postgres://app:geheim@db:5432/shop'",
+        "SELECT 'amqp://:ge@heim@host', 'b@c' -- https://u:geheim@host",
     ];
 
     #[test]
@@ -378,6 +435,7 @@ mod tests {
             "INSERT INTO t VALUES ('the password is lost', $1, $$a$$)",
             "CREATE TABLE t (password text DEFAULT 'x')",
             "SELECT 'a' /* password 'x' */",
+            "INSERT INTO t VALUES ('http://host:80','a@b', 'ssh://git@host:22/a:b@c')",
         ] {
             assert_eq!(redacted(text).as_ref(), text);
         }
@@ -395,9 +453,24 @@ mod tests {
         assert_eq!(error(other, "CREATE ROLE a PASSWORD 'x' LOGINN").message, "syntax error at or near \"LOGINN\"");
     }
 
+    #[test]
+    fn errors_do_not_quote_the_password_of_a_url() {
+        let raised = SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type integer: \"db://u:pw@host\"");
+        assert!(error(raised, "SELECT 'db://u:pw@host'::int").message.ends_with("db://u:********@host\""));
+    }
+
+    #[test]
+    fn comments_give_way_in_a_long_statement() {
+        let long = format!("CREATE /* {} */ ROLE -- x\n{}eve PASSWORD 'geheim'", "x".repeat(500), " ".repeat(500));
+        assert_eq!(condensed(&long, 100), "CREATE ROLE eve PASSWORD '********'");
+        assert_eq!(condensed("DROP /* why */ ROLE eve", 100), "DROP /* why */ ROLE eve");
+        assert_eq!(condensed(&format!("GRANT a TO {}", "b, ".repeat(100)), 12), "GRANT a TO b [truncated]");
+    }
+
     proptest! {
         #[test]
-        fn no_text_panics(text in "(password|PASSWORD|alter role|'|\\$|\"|=|\\\\|[ä /*-]|x){0,40}") {
+        fn no_text_panics(text in "(password|PASSWORD|alter role|'|\\$|\"|=|\\\\|[ä /*-]|x|://|:|@){0,40}") {
+            let _ = condensed(&text, 7);
             let _ = redacted(&text);
             let _ = shown(&text, 7);
         }

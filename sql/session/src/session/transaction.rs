@@ -108,6 +108,8 @@ struct NamedSavepoint {
     key_changes: usize,
     /// How many LISTEN, UNLISTEN and NOTIFY it had run.
     notifications: usize,
+    /// How many of its changes were in the audit log.
+    audited: usize,
 }
 
 /// What BEGIN may say, resolved.
@@ -419,6 +421,17 @@ impl Session {
 
     /// The commit proper; on an error the transaction is left for the caller to run again or abandon.
     pub(super) async fn commit_kv(&mut self) -> Result<()> {
+        let outcome = self.check_and_commit().await;
+        if let Err(error) = &outcome
+            && error.code == SqlState::STATEMENT_COMPLETION_UNKNOWN
+            && self.txn.as_ref().is_some_and(|txn| txn.changes.is_some())
+        {
+            Box::pin(self.tell_of_unknown_commit(error)).await;
+        }
+        outcome
+    }
+
+    async fn check_and_commit(&mut self) -> Result<()> {
         self.run_deferred_checks(false).await?;
         while let Some(cursor) = self.unread_held_cursor() {
             self.read_held_cursor(cursor).await?;
@@ -488,6 +501,7 @@ impl Session {
         if let Some(txn) = self.txn.take()
             && committed
         {
+            self.open_changes.clear();
             txn.written.take().into_iter().for_each(|(table, rows)| self.db.changes.add(table, rows));
         }
         self.env.functions.notifications.end_transaction();
@@ -520,6 +534,7 @@ impl Session {
             SqlCounters::add(&self.db.counters.rollbacks);
             self.env.functions.advisory.rollback_to(0).await;
             self.finish_transaction(false);
+            self.tell_of_rollback(0).await;
         }
     }
 
@@ -529,6 +544,7 @@ impl Session {
         let portals = self.portals.keys().cloned().collect();
         let locks = self.env.functions.advisory.in_transaction();
         let notifications = self.env.functions.notifications.mark();
+        let audited = self.open_changes.len();
         let txn = self.block("SAVEPOINT", name)?;
         let kv = txn.kv.savepoint();
         txn.savepoints.push(NamedSavepoint {
@@ -544,6 +560,7 @@ impl Session {
             object_locks: txn.locks.count(),
             key_changes: txn.key_changes.mark(),
             notifications,
+            audited,
         });
         Ok(())
     }
@@ -573,7 +590,7 @@ impl Session {
         txn.key_changes.rollback_to(savepoint.key_changes);
         txn.read_only = savepoint.read_only;
         let ((settings, local), portals) = (savepoint.settings.clone(), savepoint.portals.clone());
-        let (locks, notifications) = (savepoint.locks, savepoint.notifications);
+        let (locks, notifications, audited) = (savepoint.locks, savepoint.notifications, savepoint.audited);
         txn.savepoints.truncate(at + 1);
         txn.failed = false;
         if settings != self.env.settings {
@@ -585,6 +602,7 @@ impl Session {
         self.list_cursors();
         self.env.functions.notifications.rollback_to(notifications);
         self.env.functions.advisory.rollback_to(locks).await;
+        self.tell_of_rollback(audited).await;
         Ok(())
     }
 
@@ -629,6 +647,7 @@ impl Session {
             txn.restart();
             (txn.changes, txn.deferred) = (None, DeferredChecks::default());
         }
+        self.tell_of_rollback(0).await;
         self.see_temporary();
     }
 
