@@ -1,6 +1,8 @@
 //! Privileges and row security in several sessions on several gateways, in simulated time.
 
 mod client;
+#[path = "rights/limits.rs"]
+mod limits;
 
 use client::{Client, Gateways, simulated};
 

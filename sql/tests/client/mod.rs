@@ -78,9 +78,13 @@ impl Gateways {
     }
 
     pub async fn client_of(&self, gateway: usize, database: &str) -> Client {
-        let start = SessionStart { user: "root".into(), database: database.into(), ..SessionStart::default() };
+        self.client_as(gateway, "root", database).await
+    }
+
+    pub async fn client_as(&self, gateway: usize, user: &str, database: &str) -> Client {
+        let start = SessionStart { user: user.into(), database: database.into(), ..SessionStart::default() };
         let pid = self.next_pid.fetch_add(1, Ordering::SeqCst);
-        Client(Session::open(self.databases[gateway].clone(), start, pid).await.expect("root may log in"))
+        Client(Session::open(self.databases[gateway].clone(), start, pid).await.expect("the user may log in"))
     }
 }
 

@@ -5,6 +5,16 @@ use crate::catalog::predefined;
 use crate::catalog::snapshot::CatalogSnapshot;
 pub use crate::privileges::StoredSetting;
 
+/// The setting that limits how many statements of a role run at once on a node.
+pub const CONCURRENCY_LIMIT: &str = "max_concurrent_statements";
+/// The setting that limits how many of them start in a second.
+pub const RATE_LIMIT: &str = "max_statements_per_second";
+
+/// Whether this is one of the limits, which only a superuser stores or removes.
+pub fn is_limit(name: &str) -> bool {
+    [CONCURRENCY_LIMIT, RATE_LIMIT].iter().any(|limit| name.eq_ignore_ascii_case(limit))
+}
+
 /// Sets a value, or (`None`) forgets it.
 pub fn change(settings: &mut Vec<StoredSetting>, database: Option<Oid>, name: &str, value: Option<String>) {
     let known = settings.iter().position(|s| s.database == database && s.name.eq_ignore_ascii_case(name));

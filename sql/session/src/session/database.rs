@@ -177,6 +177,8 @@ pub struct Database {
     door: Arc<OnceLock<Arc<dyn LoginRuleSource>>>,
     /// Where changes of schemas, roles and rights are written down.
     pub(super) witness: OnceLock<Arc<dyn Witness>>,
+    /// Statements that wait for a limit of their role.
+    pub role_queues: super::role_limits::RoleQueues,
     /// Below it lie the files that COPY may use.
     pub(super) copy_dir: OnceLock<PathBuf>,
     /// Objects that failed in the last pass of the upgrade's migrations.
@@ -207,6 +209,7 @@ impl Database {
             roster,
             door,
             witness: OnceLock::new(),
+            role_queues: Default::default(),
             copy_dir: OnceLock::new(),
             migration_failures: AtomicUsize::new(0),
         })

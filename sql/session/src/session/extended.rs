@@ -433,6 +433,7 @@ impl Session {
         last: bool,
         sink: &mut dyn ResultSink,
     ) -> Result<Executed> {
+        let _permit = self.enter_role_limits(parsed.text()).await?;
         if !plannable(parsed) {
             Box::pin(self.execute_utility(name, statement, parsed, last, sink)).await?;
             return Ok(Executed::Complete);

@@ -26,6 +26,7 @@
 //!   peers          sessions of all nodes: seen, cancelled, ended
 //!   admission    who may have a session, and what it begins with
 //!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
+//!   role_limits    limits by role on concurrent statements and their rate
 //!   advisory       advisory locks
 //!   notifications  LISTEN, UNLISTEN and NOTIFY
 //!   upkeep         what every node does for the catalog and its tables while nobody asks it to
@@ -76,6 +77,7 @@ mod portal_snapshot;
 mod prepared_literals;
 pub mod redact;
 mod regions;
+pub mod role_limits;
 mod routine;
 mod run;
 pub mod settings;
@@ -146,6 +148,8 @@ pub struct Session {
     portals: BTreeMap<String, Portal>,
     cancel: CancelToken,
     deadlines: timeouts::Deadlines,
+    limits: role_limits::SessionLimits,
+    open_changes: Vec<audit::OpenChange>,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
     /// `deadlock_timeout` as the key-value layer knows it.
@@ -236,6 +240,8 @@ impl Session {
             temporary: Temporary::default(),
             with_temporary: None,
             deadlines: Default::default(),
+            limits: role_limits::SessionLimits::new(role.id),
+            open_changes: Vec::new(),
             settings_at_begin: None,
             local_settings: BTreeMap::new(),
             statements: BTreeMap::new(),

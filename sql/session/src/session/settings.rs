@@ -240,9 +240,11 @@ pub const SETTINGS: &[Setting] = &[
     s("lo_compat_privileges", "off", Kind::Bool, "Leaves out the checks of privileges on large objects, of which there are none."),
     s("locality", "", Kind::ReadOnly, "Shows where the node stands that serves this session."),
     s("lock_timeout", "0", Kind::Millis, "Cancels a statement that has waited this long for one lock."),
+    s("max_concurrent_statements", "0", Kind::Int(0, 1_000_000), "Statements of the role that run at once on a node; 0: no limit."),
     s("max_connections", "100", Kind::ReadOnly, "How many clients this node admits at a time."),
     s("max_identifier_length", "63", Kind::ReadOnly, "Longer names are truncated to this many bytes."),
     s("max_index_keys", "32", Kind::ReadOnly, "Limit on the columns of one index, as reported to tools."),
+    s("max_statements_per_second", "0", Kind::Int(0, 1_000_000), "Statements of the role that start in a second on a node; 0: no limit."),
     s("node_id", "0", Kind::ReadOnly, "Shows the id of the node that serves this session."),
     s(
         "password_encryption",

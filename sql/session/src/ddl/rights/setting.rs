@@ -17,9 +17,12 @@ impl DdlRun<'_> {
             None => None,
         };
         let superuser = self.rights().is_superuser();
+        if let Some(name) = name.filter(|name| !superuser && settings::is_limit(name)) {
+            return Err(refused(format!("permission denied to set parameter \"{name}\"")));
+        }
         let change = |all: &mut Vec<StoredSetting>, database: Option<Oid>| match name {
             Some(name) => settings::change(all, database, name, value.clone()),
-            None => all.retain(|setting| setting.database != database),
+            None => all.retain(|setting| setting.database != database || (!superuser && settings::is_limit(&setting.name))),
         };
         match of {
             SettingOf::System | SettingOf::Role(None, None) => {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Settings, definition, millis};
 use crate::error::{Result, SqlError, SqlState};
+use crate::rights::settings::is_limit;
 use crate::statistics::DEFAULT_TARGET;
 
 /// The settings, by name.
@@ -11,7 +12,7 @@ const OF_SERVER: [&str; 4] = ["autovacuum", "autovacuum_analyze_scale_factor", "
 
 /// `55P02` for a setting that is not a session's.
 pub fn refuse_of_server(name: &str) -> Result<()> {
-    match definition(name).filter(|def| OF_SERVER.contains(&def.name)) {
+    match definition(name).filter(|def| OF_SERVER.contains(&def.name) || is_limit(def.name)) {
         Some(def) => Err(SqlError::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, format!("parameter \"{}\" cannot be changed now", def.name))),
         None => Ok(()),
     }
