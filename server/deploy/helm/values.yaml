@@ -1,0 +1,60 @@
+image:
+  # Required: an image built from the package's Containerfile.
+  repository: ""
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullSecrets: []
+
+# Three nodes survive the loss of one. Decommission a node before you lower this.
+replicas: 3
+
+locality:
+  # For instance region=eu-west.
+  tiers: ""
+  # Adds the tier `zone` from the pod's label topology.kubernetes.io/zone. The label must be there.
+  zoneFromPodLabel: false
+
+# DoNotSchedule keeps a pod waiting rather than let zones become uneven. ScheduleAnyway also works on hosts without a zone.
+zoneSpread: DoNotSchedule
+
+tls:
+  # false runs the nodes with --insecure.
+  enabled: true
+  # A Secret with ca.crt, node.crt and node.key. Set this or issuerRef.
+  secretName: ""
+  # An issuer of cert-manager that fills in ca.crt, such as {kind: Issuer, name: meridian-ca}.
+  issuerRef: {}
+
+# A Secret whose key `password` becomes root's password if root has none.
+rootPasswordSecret: ""
+
+# Founds the cluster when the chart is installed. Set it to false for nodes that join another cluster.
+init: true
+# Node-to-node addresses of nodes outside this release.
+join: []
+
+storage:
+  size: 100Gi
+  # Empty: the default class.
+  className: ""
+
+# A node takes its memory budget and its number of threads from these limits.
+resources:
+  requests: {cpu: "2", memory: 8Gi}
+  limits: {memory: 8Gi}
+
+shutdown:
+  # A stopping node reports that it is not ready for this long before it closes its port.
+  delaySeconds: 10
+  # Then open transactions get this long.
+  drainSeconds: 10
+
+service:
+  type: ClusterIP
+
+# More flags of `meridian start`.
+extraArgs: []
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+clusterDomain: cluster.local
