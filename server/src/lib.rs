@@ -11,7 +11,9 @@
 //!   wire       PostgreSQL's protocol
 //!   http       health, metrics, pages for administrators
 //!   auth       client authentication: rules, passwords, throttling
-//!   audit      who did
+//!   audit      the audit log
+//!   logging    the log, which never blocks the node
+//!   http_client   requests to services that the operator has named
 //!   tls        certificates of the ports for clients
 //!   cert       making certificates
 //!   init       founding a cluster
@@ -36,9 +38,11 @@ pub mod cluster;
 #[cfg(debug_assertions)]
 pub mod faults;
 pub mod http;
+mod http_client;
 pub mod import;
 pub mod init;
 pub mod limits;
+pub mod logging;
 pub mod node;
 pub mod node_command;
 mod permissions;

@@ -2,6 +2,11 @@
 //!
 //! `scripts/verify rotation` runs the last one longer: `MERIDIAN_ROTATIONS` rounds.
 
+#[path = "security/logs.rs"]
+mod logs;
+#[path = "security/tokens.rs"]
+mod tokens;
+
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -3,6 +3,7 @@
 //! ```text
 //!   fields     files of rules, cut into lines and fields
 //!   rules      pg_hba.conf: which method is asked of whom
+//!   jwt        signed tokens in place of passwords
 //!   maps       pg_ident.conf: which users a certificate's name may be
 //!   throttle   delays logins after failures
 //!   verifier   passwords against what is stored of them
@@ -11,11 +12,13 @@
 //! `--insecure` takes everybody. With one, the first rule that concerns a client decides, as in PostgreSQL.
 
 mod fields;
+pub mod jwt;
 mod maps;
 pub mod rules;
 mod throttle;
 pub mod verifier;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -25,6 +28,7 @@ use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::system_catalog::login_rules::{LoginRule, LoginRuleSource, UserMapping};
 use parking_lot::RwLock;
 
+use jwt::TokenVerifier;
 use maps::Mapping;
 use rules::{LoginAttempt, Method, Rule, Wanted};
 pub use throttle::LoginThrottle;
@@ -40,6 +44,8 @@ pub enum RequiredAuth {
     Password,
     /// The same, and a password of which only the MD5 hash is stored counts.
     Md5,
+    /// The client sends a JSON Web Token as its password.
+    Token,
 }
 
 impl RequiredAuth {
@@ -50,6 +56,7 @@ impl RequiredAuth {
             RequiredAuth::Certificate => "cert",
             RequiredAuth::Password => "scram-sha-256",
             RequiredAuth::Md5 => "md5",
+            RequiredAuth::Token => "jwt",
         }
     }
 }
@@ -75,6 +82,7 @@ pub struct LoginPolicy {
     files: RuleFiles,
     insecure: bool,
     now: RwLock<Arc<Known>>,
+    tokens: Option<TokenVerifier>,
     /// Recent failures.
     pub patience: LoginThrottle,
 }
@@ -82,7 +90,12 @@ pub struct LoginPolicy {
 impl LoginPolicy {
     /// With the rules of these files. A wrong line is an error: a partial set of rules could admit the wrong clients.
     pub fn open(files: RuleFiles, insecure: bool) -> Result<Arc<Self>> {
-        let door = LoginPolicy { files, insecure, now: RwLock::default(), patience: LoginThrottle::default() };
+        Self::with_tokens(files, insecure, None)
+    }
+
+    /// The same on a node that may accept tokens.
+    pub fn with_tokens(files: RuleFiles, insecure: bool, tokens: Option<TokenVerifier>) -> Result<Arc<Self>> {
+        let door = LoginPolicy { files, insecure, tokens, now: RwLock::default(), patience: LoginThrottle::default() };
         door.renew()?;
         Ok(Arc::new(door))
     }
@@ -92,6 +105,11 @@ impl LoginPolicy {
         let rules = good_lines(self.files.rules.as_deref(), |text, dir| rules::read(text, dir, self.insecure))?;
         if self.has_rules() && rules.is_empty() {
             bail!("the file of rules contains no entries: nobody could log in");
+        }
+        match (&self.tokens, rules.iter().find(|rule| rule.method.0 == Method::Token)) {
+            (Some(tokens), _) => tokens.forget_keys(),
+            (None, Some(rule)) => bail!("the method \"jwt\" in line {} needs --jwt-issuer, --jwt-audience and --jwt-keys", rule.line),
+            (None, None) => {}
         }
         let maps = good_lines(self.files.maps.as_deref(), maps::read)?;
         *self.now.write() = Arc::new(Known { rules, maps });
@@ -155,6 +173,33 @@ impl LoginPolicy {
             Method::Certificate => RequiredAuth::Certificate,
             Method::Password => RequiredAuth::Password,
             Method::Md5 => RequiredAuth::Md5,
+            Method::Token => RequiredAuth::Token,
+        })
+    }
+
+    /// Whether this node accepts tokens.
+    pub fn has_tokens(&self) -> bool {
+        self.tokens.is_some()
+    }
+
+    /// Whether the holder of `token` may log in as `user`, who is a member of `roles`. The log says why not.
+    pub async fn accepts_token(&self, token: &str, user: &str, roles: &BTreeSet<String>) -> bool {
+        let identities = self.identities(token).await;
+        let (known, map) = (self.now.read().clone(), self.tokens.as_ref().and_then(|tokens| tokens.map.as_deref()));
+        let is_user = |identity: &String| map.map_or(identity == user, |map| maps::allow(&known.maps, map, identity, user, roles));
+        let accepted = identities.iter().any(is_user);
+        if !accepted && !identities.is_empty() {
+            tracing::info!(?identities, "a token is refused: it is for another role");
+        }
+        accepted
+    }
+
+    /// The values of a token's claim; none if the token is not valid.
+    pub async fn identities(&self, token: &str) -> Vec<String> {
+        let Some(tokens) = &self.tokens else { return Vec::new() };
+        tokens.identities(token).await.unwrap_or_else(|error| {
+            tracing::info!("a token is refused: {error:#}");
+            Vec::new()
         })
     }
 
@@ -236,8 +281,6 @@ pub type Patience = LoginThrottle;
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     fn attempt<'a>(user: &'a str, roles: &'a BTreeSet<String>, encrypted: bool) -> LoginAttempt<'a> {

@@ -27,6 +27,7 @@ pub enum Method {
     Password,
     Md5,
     Certificate,
+    Token,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,6 +118,9 @@ fn rule(line: Line, insecure: bool) -> Result<Rule, String> {
     if method.0 == Method::Certificate && connections.0 != Connections::HostSsl {
         return Err("cert authentication is only supported on hostssl connections".into());
     }
+    if method.0 == Method::Token && connections.0 != Connections::HostSsl && !insecure {
+        return Err("jwt authentication is only supported on hostssl connections".into());
+    }
     let mut rule = Rule { line: line.number, connections, databases, users, address, method, map: None, certificate: Wanted::Nothing };
     if method.0 == Method::Certificate {
         rule.certificate = Wanted::OfUser;
@@ -162,6 +166,7 @@ fn method(name: &str) -> Result<(Method, &'static str), String> {
         // As PostgreSQL: users whose password is stored for SCRAM prove it by SCRAM all the same.
         "md5" => (Method::Md5, "md5"),
         "cert" => (Method::Certificate, "cert"),
+        "jwt" => (Method::Token, "jwt"),
         "password" | "ident" | "peer" | "gss" | "sspi" | "pam" | "bsd" | "ldap" | "radius" => {
             return Err(format!("invalid authentication method \"{name}\": not supported by this build"));
         }
@@ -413,6 +418,7 @@ mod tests {
             ("host all all all ldap", "invalid authentication method \"ldap\": not supported by this build"),
             ("host all all all magic", "invalid authentication method \"magic\""),
             ("host all all all cert", "cert authentication is only supported on hostssl connections"),
+            ("host all all all jwt", "jwt authentication is only supported on hostssl connections"),
             ("hostssl all all all cert map", "authentication option not in name=value format: map"),
             ("hostssl all all all cert colour=red", "unrecognized authentication option name: \"colour\""),
             ("host all /( all reject", "invalid regular expression \"(\": parentheses () not balanced"),

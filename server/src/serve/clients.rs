@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use meridian_sql::session::Database;
+
 use super::flags;
 use super::security::Security;
 use crate::http::Metric;
@@ -30,6 +32,15 @@ pub struct ClientFlags {
     /// How long transactions may go on when the node is told to stop. Then they are cancelled.
     #[arg(long, value_parser = flags::duration, default_value = "10s")]
     pub drain_time: Duration,
+}
+
+/// Metrics of the limits by role.
+pub(super) fn limit_metrics(database: &Database) -> Vec<Metric> {
+    let queues = &database.role_queues;
+    vec![
+        Metric::counter("sql_role_limit_waits_total", "Statements that waited for a limit of their role.", queues.waits()),
+        Metric::counter("sql_role_limit_refusals_total", "Statements that failed after such a wait (53400).", queues.refusals()),
+    ]
 }
 
 /// Lets clients finish what they have begun, and ends them when that takes too long.

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::PROBE_INTERVAL;
 use crate::audit::{AuditLog, Target};
+use crate::auth::jwt::{JwtFlags, TokenVerifier};
 use crate::auth::{LoginPolicy, RuleFiles};
 use crate::http::Metric;
 use crate::node::Node;
@@ -37,7 +38,7 @@ pub struct SecurityFlags {
     /// create-client`. Read again on SIGHUP.
     #[arg(long)]
     pub hba_file: Option<PathBuf>,
-    /// Maps of names in certificates to users, in the form of pg_ident.conf. Read again on SIGHUP.
+    /// Maps of names in certificates and tokens to users, in the form of pg_ident.conf. Read again on SIGHUP.
     #[arg(long, requires = "hba_file")]
     pub ident_file: Option<PathBuf>,
     /// File for a line of JSON about each login and each change of roles, rights and schemas; `stderr`: among the node's own lines. Begun anew on SIGHUP. What cannot be
@@ -47,6 +48,8 @@ pub struct SecurityFlags {
     /// Asks for a login for health and metrics too, not only for pages that show data.
     #[arg(long)]
     pub http_login: bool,
+    #[command(flatten)]
+    pub jwt: JwtFlags,
 }
 
 /// What keeps the doors of a node.
@@ -67,7 +70,8 @@ impl Security {
         }
         Ok(Security {
             keys: flags.certs_dir.as_deref().filter(|_| !flags.insecure).map(Keys::read).transpose()?,
-            door: LoginPolicy::open(files, flags.insecure).context("reading the rules for logins")?,
+            door: LoginPolicy::with_tokens(files, flags.insecure, TokenVerifier::open(&flags.jwt)?)
+                .context("reading the rules for logins")?,
             audit: flags.audit_log.clone().map(AuditLog::open).transpose()?,
         })
     }

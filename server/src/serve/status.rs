@@ -89,11 +89,13 @@ impl NodeStatus for Status {
         let mut metrics = store::metrics(&*self.engine);
         metrics.extend(self.memory.metrics());
         metrics.extend(self.security.metrics());
+        metrics.extend(crate::logging::metrics());
         let Some((node, listener)) = self.node.lock().clone() else { return metrics };
         metrics.extend(time::metrics(&node));
         metrics.extend(cluster::metrics(&node));
         metrics.extend(transactions(&node));
         metrics.extend(clients::metrics(&listener));
+        metrics.extend(clients::limit_metrics(&node.database));
         metrics.extend(statements(&node));
         metrics
     }
