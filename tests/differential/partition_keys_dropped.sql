@@ -19,3 +19,13 @@ create table child (k int, u int, foreign key (k, u) references z1 (k, u));
 alter table z add constraint zu unique (u, k);
 alter table z drop constraint zu cascade;
 insert into child values (1, 2);
+-- A foreign key to a partition depends on the oldest index that serves it.
+alter table z add primary key (k, u);
+alter table z drop constraint z_pkey cascade;
+insert into child values (1, 3);
+create table y (k int, u int, primary key (k, u)) partition by list (k);
+create table y1 partition of y for values in (1);
+create unique index on y1 (k, u);
+create table later (k int, u int, foreign key (k, u) references y1 (k, u));
+alter table y drop constraint y_pkey cascade;
+insert into later values (1, 3);

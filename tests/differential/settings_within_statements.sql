@@ -46,3 +46,23 @@ SELECT tenant FROM item WHERE same(id) = 1;
 CREATE ROLE within_statement;
 SELECT set_config('role', 'within_statement', true), current_user, current_setting('role');
 DROP ROLE within_statement;
+
+-- A SET between two fetches reaches locking scans and filters that depend on the time zone.
+reset all;
+create table moments (id int primary key, at timestamptz);
+insert into moments select n, '2024-01-01 00:00+00'::timestamptz + n * interval '1 hour' from generate_series(1, 20) n;
+begin;
+set local timezone = 'UTC';
+set local app.parity = '0';
+declare by_hour cursor for select id from moments where extract(hour from at) < 6;
+declare by_day cursor for select id from moments where at::date = '2024-01-01';
+declare locking cursor for select id from moments where id % 2 = current_setting('app.parity')::int for update;
+fetch 1 from by_hour;
+fetch 1 from by_day;
+fetch 1 from locking;
+set local timezone = 'America/New_York';
+set local app.parity = '1';
+fetch 2 from by_hour;
+fetch 2 from by_day;
+fetch 2 from locking;
+commit;

@@ -20,3 +20,12 @@ select sum(a) filter (where logged(a) > 1) over (), sum(a) filter (where logged(
 select calls();
 select count(*) from (select count(*) filter (where logged(a) > 0), array_agg(a order by logged(-a)) from t) z;
 select calls();
+select a from t where logged(a) in (b, a + 0, b + 1) order by 1;
+select calls();
+create function logged_set(x int) returns setof int language plpgsql as $$ begin insert into log values (x); return next x; end $$;
+select logged_set(1), logged_set(1) order by logged_set(1);
+select calls();
+select a from (select a, (select logged(7)) from t) s order by 1;
+select calls();
+select logged(a) from t order by a offset 2 limit 1 for update;
+select calls();

@@ -54,6 +54,9 @@ const OPTIONS_FIELD: u32 = 9;
 /// The number of the field with a database's locale, since [`super::locale::SINCE`].
 const LOCALE_FIELD: u32 = 20;
 
+/// The number of the field with a database's rule for `citext`, since [`Version::GATEWAY_LEASES`].
+const CITEXT_FOLDING_FIELD: u32 = 33;
+
 /// The event triggers of a database.
 const EVENT_TRIGGERS_FIELD: u32 = 60;
 
@@ -136,7 +139,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options, locale, event_triggers }
+    transient { type_options, locale, has_simple_citext_folding, event_triggers }
 }
 
 stored_form! {
@@ -396,6 +399,7 @@ impl Descriptor {
                 writer.field(since, TAIL_FIELD, &DatabaseTail::of(database))?;
                 writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)?;
                 writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)?;
+                writer.field(Version::GATEWAY_LEASES, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
                 writer.field(super::event_trigger::SINCE, EVENT_TRIGGERS_FIELD, &database.event_triggers)
             }
             Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
@@ -424,6 +428,7 @@ impl Descriptor {
                 fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database);
                 database.type_options = fields.take(OPTIONS_FIELD)?;
                 database.locale = fields.take(LOCALE_FIELD)?;
+                database.has_simple_citext_folding = fields.take(CITEXT_FOLDING_FIELD)?;
                 database.event_triggers = fields.take(EVENT_TRIGGERS_FIELD)?;
             }
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),

@@ -79,6 +79,8 @@ pub struct DatabaseDescriptor {
     pub type_options: BTreeMap<Oid, super::types::TypeOptions>,
     /// Its locale, unless that is the default one.
     pub locale: Option<super::locale::DatabaseLocale>,
+    /// `citext` folds cases character by character. False in a database created before cluster version 8, whose keys rely on the full mapping.
+    pub has_simple_citext_folding: bool,
     /// `CREATE EVENT TRIGGER`
     pub event_triggers: Vec<super::event_trigger::EventTrigger>,
 }

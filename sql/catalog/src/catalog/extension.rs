@@ -80,6 +80,18 @@ pub fn has_operator(schema: &str, symbol: &str) -> bool {
     operators_named(symbol).iter().filter_map(|operator| extension_of(operator.function.oid)).any(|extension| is_in(extension, schema))
 }
 
+/// Whether `citext` has an operator of its own with this symbol.
+fn is_citext_operator(symbol: &str) -> bool {
+    ["~<~", "~<=~", "~>~", "~>=~"].contains(&symbol)
+        || operators_named(symbol).iter().any(|operator| extension_of(operator.function.oid) == Some("citext"))
+}
+
+/// Whether an operator is written so that it cannot be one of `citext`: with the schema `pg_catalog`, unless the extension is there.
+pub fn excludes_citext(operator: &BinaryOperator) -> bool {
+    let BinaryOperator::PGCustomBinaryOperator(parts) = operator else { return false };
+    matches!(&parts[..], [.., schema, _] if schema == "pg_catalog" && !is_in("citext", schema))
+}
+
 /// What is printed before the name of an extension's object: `schema.`, or nothing if the search path has the schema.
 pub fn prefix(extension: Option<&str>) -> String {
     match extension.and_then(|extension| own::seen()?.extension_schema(extension)) {
@@ -106,12 +118,18 @@ pub fn unqualify(expr: &mut Expr) {
                 function.name.0.remove(0);
             }
         }
-        // `OPERATOR(…)` has a precedence of its own, so the form stays.
-        Expr::BinaryOp { op: BinaryOperator::PGCustomBinaryOperator(parts), .. } => {
+        // `OPERATOR(…)` has a precedence of its own, and `OPERATOR(pg_catalog.=)` would compare `citext` as `text`.
+        Expr::BinaryOp { left, op: BinaryOperator::PGCustomBinaryOperator(parts), right } => {
             if let [schema, symbol] = &mut parts[..]
                 && has_operator(schema, symbol)
             {
-                "pg_catalog".clone_into(schema);
+                if is_in("citext", schema) && is_citext_operator(symbol) {
+                    let nested = |operand: &Expr| Box::new(Expr::Nested(Box::new(operand.clone())));
+                    let plain = Expr::BinaryOp { left: nested(left), op: BinaryOperator::Custom(symbol.clone()), right: nested(right) };
+                    *expr = Expr::Nested(Box::new(plain));
+                } else {
+                    "pg_catalog".clone_into(schema);
+                }
             }
         }
         Expr::Cast { data_type, .. } | Expr::TypedString(ast::TypedString { data_type, .. }) => unqualify_type(data_type),

@@ -234,6 +234,11 @@ impl CatalogStore {
                 }
                 txn.put(catalog_key(b"o"), encode(&FIRST_USER_OID)?, Expect::AsRead)?;
                 txn.put(VERSION_KEY.clone(), encode(&1_u64)?, Expect::AsRead)?;
+                for mut descriptor in initial_descriptors(names_kept) {
+                    let Descriptor::Database(database) = &mut descriptor else { continue };
+                    database.has_simple_citext_folding = version >= Version::GATEWAY_LEASES;
+                    txn.put(descriptor.key(), descriptor.to_stored(version)?, Expect::AsRead)?;
+                }
                 txn.put(LOG_KEY.clone(), encode(&ChangeLog::empty(names_kept))?, Expect::AsRead)?;
                 Ok(())
             })

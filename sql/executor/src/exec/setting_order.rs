@@ -24,7 +24,7 @@ use crate::functions::Volatility;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::node::{Node, Plan};
 use crate::plan::routine::is_volatile_call;
-use crate::types::Datum;
+use crate::types::{DataType, Datum};
 
 /// When the settings of one execution can change.
 #[derive(Default)]
@@ -96,9 +96,23 @@ fn is_setter(expr: &Expr) -> bool {
 }
 
 /// Whether this node itself reads a setting by its name.
-pub(super) fn names_setting(expr: &Expr) -> bool {
+fn names_setting(expr: &Expr) -> bool {
     let reads = |function: &FunctionRef| matches!(function.0.name, "current_setting" | "current_user" | "current_role" | "user");
     matches!(expr, Expr::Call { function, .. } if reads(function))
+}
+
+/// Whether this node itself reads a setting by its name, or computes with the session's time zone.
+pub(super) fn reads_setting(expr: &Expr) -> bool {
+    let is_zoned = |ty: &DataType| *ty == DataType::TIMESTAMPTZ;
+    match expr {
+        _ if names_setting(expr) => true,
+        Expr::Call { function, args, .. } => {
+            let has_zoned = function.0.args.iter().any(is_zoned) || (is_zoned(&function.0.returns) && !args.is_empty());
+            function.0.volatility == Volatility::Stable && has_zoned
+        }
+        Expr::Cast { from, to, .. } => is_zoned(from) != is_zoned(to),
+        _ => false,
+    }
 }
 
 /// Whether this node itself may read or change a setting.

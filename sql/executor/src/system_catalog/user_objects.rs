@@ -85,12 +85,14 @@ impl View {
     }
 
     fn is_user_object_visible(&self, object: &UserObject) -> bool {
+        let is_hidden =
+            |ty| language::built_in_oid(ty, &object.name).is_some() && self.search_object_before_built_ins(ty, &object.name).is_none();
         let is_built_in = match &object.body {
             ObjectBody::Operator(own) => {
                 operators_named(&object.name).iter().any(|other| (other.left, other.right) == (own.left, own.right))
             }
-            ObjectBody::Configuration(_) => language::built_in_oid(DataType::REGCONFIG, &object.name).is_some(),
-            _ => language::built_in_oid(DataType::REGDICTIONARY, &object.name).is_some(),
+            ObjectBody::Configuration(_) => is_hidden(DataType::REGCONFIG),
+            _ => is_hidden(DataType::REGDICTIONARY),
         };
         let first =
             self.user_objects_named(object.class(), None, &object.name).into_iter().find(|other| operands(other) == operands(object));
@@ -166,6 +168,12 @@ impl View {
             schema.map_or(self.is_in_path(own), |schema| self.schema_name(own) == Some(schema)).then_some(UNACCENT_DICTIONARY)
         };
         self.user_objects_named(class_of(ty), schema, name).first().map(|object| object.id).or_else(unaccent)
+    }
+
+    /// The same for an unqualified name, among the schemas that the search path has before `pg_catalog`.
+    pub fn search_object_before_built_ins(&self, ty: DataType, name: &str) -> Option<Oid> {
+        let mut schemas = self.search_path.iter().take_while(|schema| *schema != "pg_catalog");
+        schemas.find_map(|schema| self.search_object_oid(ty, Some(schema), name))
     }
 
     /// The inverse of [`Self::search_object_oid`]. With `qualified`, the name has its schema in any case.

@@ -21,6 +21,7 @@ use crate::plan::bind::stored::bind_domain;
 use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
 use crate::rights::ObjectKind;
+use crate::types::other::citext::CaseFolding;
 use crate::types::other::language::{Dictionary, Mappings};
 use crate::types::own::{self, KnowsTypes, OwnKind, Shape};
 use crate::types::{DataType, Datum, NO_TYPMOD};
@@ -180,6 +181,14 @@ impl KnowsTypes for Lookup {
         crate::catalog::locale::of(&self.view.catalog, self.view.database).is_some_and(|locale| locale.has_ascii_letters())
     }
 
+    fn citext_folding(&self) -> CaseFolding {
+        match self.view.catalog.databases.get(&self.view.database) {
+            _ if self.has_ascii_letters() => CaseFolding::Ascii,
+            Some(database) if database.has_simple_citext_folding => CaseFolding::Simple,
+            _ => CaseFolding::Full,
+        }
+    }
+
     fn has_values_of_18(&self) -> bool {
         self.view.catalog.forms.allows(crate::catalog::options::SQL_OF_18)
     }
@@ -194,6 +203,10 @@ impl KnowsTypes for Lookup {
 
     fn search_object_oid(&self, ty: DataType, schema: Option<&str>, name: &str) -> Option<Oid> {
         self.view.search_object_oid(ty, schema, name)
+    }
+
+    fn search_object_before_built_ins(&self, ty: DataType, name: &str) -> Option<Oid> {
+        self.view.search_object_before_built_ins(ty, name)
     }
 
     fn search_object_name(&self, ty: DataType, oid: Oid, qualified: bool) -> Option<String> {

@@ -198,7 +198,8 @@ pub fn solve_polymorphic(inputs: &[DataType], targets: &[DataType], result: Data
                 if t == ANYCOMPATIBLENONARRAY && element_of(i).is_some() {
                     return Err(mismatch("type matched to anycompatiblenonarray is an array type".to_owned() + ": " + &type_name(i)));
                 }
-                compatible.push(i);
+                // An untyped argument takes the type of the others, a domain too.
+                compatible.extend(Some(i).filter(|i| *i != DataType::UNKNOWN));
             }
             DataType::ANYCOMPATIBLERANGE | DataType::ANYCOMPATIBLEMULTIRANGE => {
                 saw_compatible = true;

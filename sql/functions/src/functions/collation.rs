@@ -113,7 +113,7 @@ fn marked(value: &Datum, locale: &str) -> Datum {
 
 fn citext(value: &Datum) -> Option<&str> {
     let Datum::Other(other) = value else { return None };
-    if let Other::CiText(text) = &**other { Some(text) } else { None }
+    if let Other::CiText(text) | Other::FoldedCiText(text, _) = &**other { Some(text) } else { None }
 }
 
 /// A text in lower case, for a comparison with a pattern of this locale.

@@ -38,6 +38,7 @@ pub mod records;
 mod regexp;
 pub mod registry;
 pub mod resolve;
+pub mod results_of_18;
 pub mod sample;
 mod search;
 mod sets;

@@ -33,6 +33,15 @@ fn without_dropped(ty: DataType, value: &Datum) -> Result<Datum> {
     Ok(Datum::Record(Record::anonymous(values, fields.iter().map(|field| field.1), Some(array(&names)?.clone()))))
 }
 
+/// `(array, elements)`: the elements in the dimensions of an array that has as many.
+pub static RESHAPED_ARRAY: FunctionDef = typed("reshaped_array", DataType::ANYARRAY, |_, _, x| {
+    let (Datum::Array(shape), Datum::Array(flat)) = (&x[0], &x[1]) else { return Ok(Datum::Null) };
+    if shape.elements.len() != flat.elements.len() {
+        return Err(SqlError::internal("an array has lost or gained elements in a conversion"));
+    }
+    Ok(Datum::Array(Array { element: flat.element, dims: shape.dims.clone(), elements: flat.elements.clone() }.into()))
+});
+
 /// `row IS NULL`: the row is NULL, or all of its fields are.
 pub static ROW_IS_NULL: FunctionDef = typed("row_is_null", DataType::BOOL, |_, types, x| {
     let Datum::Record(row) = &x[0] else { return Ok(Datum::Bool(true)) };

@@ -420,6 +420,11 @@ pub fn volatile(expr: &Expr) -> bool {
     any(expr, &|e| is_volatile_call(e) || matches!(e, Expr::Subquery { correlated: true, volatile: true, .. }))
 }
 
+/// Whether it calls a volatile function, also in an uncorrelated subquery. It is then computed even if its value is not used.
+pub fn has_effects(expr: &Expr) -> bool {
+    any(expr, &|e| is_volatile_call(e) || matches!(e, Expr::Subquery { volatile: true, .. }))
+}
+
 /// Whether it has a subquery.
 pub fn has_subquery(expr: &Expr) -> bool {
     any(expr, &|e| matches!(e, Expr::Subquery { .. }))
@@ -654,7 +659,7 @@ impl Rel {
     /// Whether the tree calls a volatile function, in its subqueries and CTEs too.
     pub fn calls_volatile(&self) -> bool {
         let mut found = self.has_volatile_set();
-        self.exprs(&mut |e| found = found || any(e, &|e| is_volatile_call(e) || matches!(e, Expr::Subquery { volatile: true, .. })));
+        self.exprs(&mut |e| found = found || has_effects(e));
         self.inputs(&mut |input| found = found || input.calls_volatile());
         found
     }

@@ -135,6 +135,7 @@ impl DdlRun<'_> {
             owner,
             comment: None,
             grants,
+            has_simple_citext_folding: self.catalog().forms.allows(Version::GATEWAY_LEASES),
             connection_limit,
             locale,
             ..DatabaseDescriptor::default()

@@ -7,7 +7,7 @@ use super::names::display;
 use super::rename::{StoredName, sequence_text, stored_query, without_place};
 use super::{DdlRun, Job};
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::{division, is_covered_by, referenced_index, referring_relations};
+use crate::catalog::partition::{division, is_covered_by, referring_relations, usable_indexes};
 use crate::catalog::pinned::{self, Definition};
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::references;
@@ -413,20 +413,31 @@ impl DdlRun<'_> {
         self.drop_keys(other, target, cascade, what, &|f| column.is_none_or(|c| f.referenced_columns.contains(&c)))
     }
 
-    /// Drops the foreign keys of `other` that need the unique key over `columns` of `target`.
-    pub(super) fn drop_key_references(&mut self, other: Oid, target: Oid, columns: &[u32], cascade: bool, what: &str) -> Result<()> {
+    /// Drops the foreign keys of `other` that need the unique index with the OID `dropped`, which is over `columns` of `target`.
+    pub(super) fn drop_key_references(
+        &mut self,
+        other: Oid,
+        target: Oid,
+        dropped: Oid,
+        columns: &[u32],
+        cascade: bool,
+        what: &str,
+    ) -> Result<()> {
         let same = |f: &ForeignKeyDescriptor| {
             f.referenced_columns.len() == columns.len() && f.referenced_columns.iter().all(|c| columns.contains(c))
         };
-        let (Ok(child), Ok(mut parent)) = (self.current(other), self.current(target)) else {
+        let (Ok(child), Ok(parent)) = (self.current(other), self.current(target)) else {
             return self.drop_keys(other, target, cascade, what, &same);
         };
-        if let RelationKind::Table(table) = &mut parent.kind {
-            table.indexes.retain(|index| index.only.is_some());
-        }
-        // A key to a partition stays if an index of that partition serves it.
-        let is_served = |key: &ForeignKeyDescriptor| referenced_index(&child, key, &parent).is_some_and(|index| index.only.is_some());
-        self.drop_keys(other, target, cascade, what, &|key| same(key) && !is_served(key))
+        // As in PostgreSQL, a key to a partition depends on the oldest index of that partition that serves it.
+        let is_served = |key: &&ForeignKeyDescriptor| {
+            let partition = self.catalog().relations.get(&child.referenced_by_key(key)).and_then(|relation| relation.partition.as_ref());
+            let dropped = partition.and_then(|of| of.indexes.get(&dropped)).map_or(Oid::MAX, |own| own.oid);
+            usable_indexes(&child, key, &parent).iter().any(|index| index.only.is_some() && index.oid < dropped)
+        };
+        let served: Vec<Oid> =
+            child.table().into_iter().flat_map(|table| &table.foreign_keys).filter(is_served).map(|key| key.oid).collect();
+        self.drop_keys(other, target, cascade, what, &|key| same(key) && !served.contains(&key.oid))
     }
 
     pub(super) fn drop_keys(
@@ -506,7 +517,7 @@ impl DdlRun<'_> {
         let referenced_by = table.referenced_by.clone();
         self.changes.put_relation(relation);
         for other in referenced_by.into_iter().filter(|_| !columns.is_empty()) {
-            self.drop_key_references(other, id, &columns, cascade, &format!("index {last}"))?;
+            self.drop_key_references(other, id, oid, &columns, cascade, &format!("index {last}"))?;
         }
         self.forget_indexes_of_partitions(id);
         let what = format!("index {last}");

@@ -104,7 +104,7 @@ impl Analyzer for SessionAnalyzer {
     }
 
     fn data_type(&self, _catalog: &CatalogSnapshot, ty: &ast::DataType) -> Result<(DataType, i32)> {
-        types::resolve(ty)
+        types::resolve_written(ty)
     }
 
     fn expression(
@@ -363,7 +363,7 @@ impl Session {
 
     /// A type by its syntax.
     pub(super) fn type_of(&self, ty: &ast::DataType) -> Result<(DataType, i32)> {
-        types::resolve(ty)
+        types::resolve_written(ty)
     }
 
     /// The float that a constant query gives.

@@ -100,25 +100,20 @@ impl Session {
         }
         sink.mark();
         let mut tries = Tries::default();
-        let outcome = self.ddl_until_done(ddl, text, whole, &mut tries).await;
+        let mut notices = Vec::new();
+        let outcome = self.ddl_until_done(ddl, text, whole, &mut tries, &mut notices).await;
         self.let_writers_in(tries).await;
         self.send_queued_notices(sink).await?;
-        let (tag, notices) = outcome?;
         self.send_notices(notices, sink).await?;
-        sink.complete(&tag).await
+        sink.complete(&outcome?).await
     }
 
-    /// A schema change that is a `whole` transaction runs again after a conflict.
-    async fn ddl_until_done(
-        &mut self,
-        ddl: &Ddl,
-        text: &str,
-        whole: bool,
-        tries: &mut Tries,
-    ) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+    /// A schema change that is a `whole` transaction runs again after a conflict. `notices` gets those of the last try, also if that fails.
+    async fn ddl_until_done(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries, notices: &mut Notices) -> Result<String> {
         loop {
+            notices.clear();
             let advisory_locks = self.env.functions.advisory.mark();
-            let error = match self.ddl_once(ddl, text, whole, tries).await {
+            let error = match self.ddl_once(ddl, text, whole, tries, notices).await {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
@@ -162,7 +157,7 @@ impl Session {
         if current || !owned { Ok(()) } else { self.clear_database(name, force).await }
     }
 
-    async fn ddl_once(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {
+    async fn ddl_once(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries, notices: &mut Notices) -> Result<String> {
         // Without table locks, the statement locks the rows that it indexes after two failed tries.
         let locks = !self.transaction().leased && (!whole || tries.failed > 1);
         self.transaction().ddl = DdlLocking::of(ddl, whole, tries.failed);
@@ -172,11 +167,11 @@ impl Session {
             let named = self.relation(name).await.ok().map(|table| table.id);
             self.transaction().ddl.named = named;
         }
-        let (mut tag, mut notices, mut rows) = (String::new(), vec![], 0);
+        let (mut tag, mut rows) = (String::new(), 0);
         let steps = in_steps(ddl);
         let steps: Vec<&Ddl> = steps.iter().flatten().chain(steps.is_none().then_some(ddl)).collect();
         for (n, step) in steps.iter().enumerate() {
-            let mut changed = self.change_catalog(Change::Statement(step)).await?;
+            let mut changed = self.change_catalog_with_notices(Change::Statement(step), notices).await?;
             if let Some(command) = &mut watched {
                 Box::pin(self.watch_step(command, step, &mut changed)).await?;
             }
@@ -188,7 +183,7 @@ impl Session {
                     self.run_deferred_checks(false).await?;
                 }
                 self.build_online(changed.jobs, watched.map(Arc::new)).await?;
-                return Ok((tag, notices));
+                return Ok(tag);
             }
             if !self.transaction().leased {
                 self.note_tables(&changed.jobs, tries).await?;
@@ -216,8 +211,7 @@ impl Session {
             SqlCounters::add(&self.db.counters.commits);
             self.finish_transaction(true);
         }
-        let tag = if tag == "SELECT" { format!("SELECT {rows}") } else { tag };
-        Ok((tag, notices))
+        Ok(if tag == "SELECT" { format!("SELECT {rows}") } else { tag })
     }
 
     /// Notes a step for event triggers, and queues its notices behind theirs.
@@ -282,16 +276,23 @@ impl Session {
 
     /// Changes the catalog under its locks, and writes what was changed into the open transaction.
     pub(super) async fn change_catalog(&mut self, change: Change<'_>) -> Result<Changed> {
+        self.change_catalog_with_notices(change, &mut Vec::new()).await
+    }
+
+    /// The same. If the change is refused, the notices that came before its error are added to `before_error`.
+    async fn change_catalog_with_notices(&mut self, change: Change<'_>, before_error: &mut Notices) -> Result<Changed> {
         let mut has_fired = false;
         let (changed, mut changes, uses) = loop {
             let catalog = self.catalog().await?;
             let looked = Recorder::default();
-            let outcome = looked.during(self.change_copy(&catalog, change.clone())).await;
+            let mut notices = Vec::new();
+            let outcome = looked.during(self.change_copy(&catalog, change.clone(), &mut notices)).await;
             let uses = looked.take();
             if self.newer_catalog().is_some_and(|present| catalog.differs_in(&present, &uses)) {
                 self.advance_or_fail().await?;
                 continue;
             }
+            before_error.append(&mut notices);
             let (changed, changes) = outcome?;
             if self.transaction().leased && self.lock_change(&catalog, &changes, &uses, &changed.jobs).await? {
                 continue;
@@ -343,7 +344,12 @@ impl Session {
     }
 
     /// Carries a change out on a copy of the transaction's catalog.
-    async fn change_copy(&mut self, catalog: &Arc<CatalogSnapshot>, change: Change<'_>) -> Result<(Changed, CatalogChanges)> {
+    async fn change_copy(
+        &mut self,
+        catalog: &Arc<CatalogSnapshot>,
+        change: Change<'_>,
+        before_error: &mut Notices,
+    ) -> Result<(Changed, CatalogChanges)> {
         // Types of users are found by what the session sees.
         uses::unnoted(|| self.lookup(catalog));
         let now = self.transaction().start_micros;
@@ -376,7 +382,8 @@ impl Session {
             _ => NamedObjects::default(),
         });
         let work: BoxFuture<'_, Result<String>> = Box::pin(run.carry_out(change));
-        let tag = work.await?;
+        let outcome = work.await;
+        let tag = outcome.inspect_err(|_| before_error.append(&mut run.notices))?;
         let changed = Changed { tag, notices: run.notices, jobs: run.jobs, skipped: run.skipped, before: catalog.clone(), named };
         Ok((changed, changes))
     }
@@ -678,10 +685,13 @@ impl Session {
     }
 }
 
+/// Notices with their severities.
+type Notices = Vec<(&'static str, SqlError)>;
+
 /// What a change of the catalog leaves to be done and said.
 pub(super) struct Changed {
     tag: String,
-    notices: Vec<(&'static str, SqlError)>,
+    notices: Notices,
     jobs: Vec<Job>,
     /// IF EXISTS found nothing.
     skipped: bool,

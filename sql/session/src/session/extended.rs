@@ -242,7 +242,7 @@ impl Session {
             // One that does not exist (yet) has no columns to tell of: the error is EXECUTE's own.
             let fields = match self.statement_named(name) {
                 Ok(target) => match &target.parsed {
-                    Some(_) if target.literals.has_composites() => self.planned(&target).await?.fields.clone(),
+                    Some(_) if target.literals.has_catalog_values() => self.planned(&target).await?.fields.clone(),
                     Some(inner) if plannable(inner) => self.plan(inner, &target.declared, true).await?.fields.clone(),
                     _ => None,
                 },

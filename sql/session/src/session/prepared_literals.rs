@@ -1,7 +1,7 @@
 //! Literals of prepared statements keep the values that they had when the statement was prepared.
 //!
 //! A statement is bound again after a schema change or a `SET`. A composite literal lists its fields by position, so its type may have gained or
-//! lost attributes since. A date or a time may be read under another time zone or style. Such literals get a text that means their first value.
+//! lost attributes since, and the label of an enum may have been renamed. A date or a time may be read under another time zone or style. Such literals get a text that means their first value.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -11,7 +11,9 @@ use sqlparser::ast::{self, Expr, Value};
 use sqlparser::tokenizer::Location;
 
 use super::Session;
+use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::types::TypeKind;
 use crate::catalog::types::references::{TypedLiteral, is_read_by_settings};
 use crate::error::Result;
 use crate::front::{Ast, Parsed, Statement};
@@ -24,20 +26,28 @@ use crate::value::neutral_session;
 /// What a statement remembers of its first binding.
 #[derive(Default)]
 pub(super) struct PreparedLiterals {
-    /// Each composite literal, with the text that its value had when it was read.
-    composites: Vec<(TypedLiteral, String)>,
+    /// Each composite or enum literal, with the text that its value had when it was read.
+    catalog_values: Vec<(TypedLiteral, String)>,
     /// `TimeZone`, `DateStyle` and `IntervalStyle`. `None`: the statement has no string literal.
     settings: Option<[String; 3]>,
 }
 
 impl PreparedLiterals {
-    pub(super) fn has_composites(&self) -> bool {
-        !self.composites.is_empty()
+    pub(super) fn has_catalog_values(&self) -> bool {
+        !self.catalog_values.is_empty()
     }
 }
 
 fn present_text(literal: &TypedLiteral) -> String {
     to_text(&literal.value, literal.ty, neutral_session())
+}
+
+/// Whether a statement's text may have a label of an enum. Most have none, and need not be bound a second time.
+fn may_have_label(text: &str, catalog: &CatalogSnapshot, database: Oid) -> bool {
+    catalog.types.values().filter(|ty| ty.database == database).any(|ty| match &ty.kind {
+        TypeKind::Enum(labels) => labels.iter().any(|label| text.contains(&*label.name) || label.name.contains(['\'', '"', '\\'])),
+        _ => false,
+    })
 }
 
 fn input_settings(view: &SessionView) -> [&String; 3] {
@@ -70,17 +80,24 @@ impl Session {
     pub(super) async fn prepared_literals(&mut self, parsed: &Parsed, parameters: &[DataType]) -> Result<PreparedLiterals> {
         let text = parsed.text();
         let settings = (text.contains('\'') || text.contains("$$")).then(|| input_settings(&self.env.view).map(String::clone));
-        if !["'(", "\"(", "{("].iter().any(|start| text.contains(start)) {
-            return Ok(PreparedLiterals { composites: Vec::new(), settings });
+        if settings.is_none() {
+            return Ok(PreparedLiterals::default());
         }
         let (catalog, view) = (self.catalog().await?, self.env.view.clone());
-        let is_composite = |literal: &TypedLiteral| literal.ty.element().unwrap_or(literal.ty).base().is_composite();
+        if !["'(", "\"(", "{("].iter().any(|start| text.contains(start)) && !may_have_label(text, &catalog, self.database) {
+            return Ok(PreparedLiterals { catalog_values: Vec::new(), settings });
+        }
+        let is_of_catalog = |literal: &TypedLiteral| {
+            let ty = literal.ty.element().unwrap_or(literal.ty).base();
+            ty.is_composite() || ty.is_enum()
+        };
         let with_text = |literal: TypedLiteral| {
             let text = present_text(&literal);
             (literal, text)
         };
-        let composites = self.read_literals(parsed, parameters, &catalog, &view).into_iter().filter(is_composite).map(with_text).collect();
-        Ok(PreparedLiterals { composites, settings })
+        let catalog_values =
+            self.read_literals(parsed, parameters, &catalog, &view).into_iter().filter(is_of_catalog).map(with_text).collect();
+        Ok(PreparedLiterals { catalog_values, settings })
     }
 
     /// The statement with literals that mean their first values under `catalog` and the present settings. `None`: they do as they are.
@@ -91,7 +108,7 @@ impl Session {
         parameters: &[DataType],
         catalog: &Arc<CatalogSnapshot>,
     ) -> Option<Parsed> {
-        let mut texts = self.changed_composites(literals, catalog);
+        let mut texts = self.changed_catalog_values(literals, catalog);
         if let Some(settings) = literals.settings.as_ref().filter(|first| first.each_ref() != input_settings(&self.env.view)) {
             let reshaped = with_texts(parsed, &texts);
             texts.extend(self.changed_times(reshaped.as_ref().unwrap_or(parsed), settings, parameters, catalog));
@@ -99,12 +116,12 @@ impl Session {
         with_texts(parsed, &texts)
     }
 
-    fn changed_composites(&mut self, literals: &PreparedLiterals, catalog: &Arc<CatalogSnapshot>) -> Vec<(Location, String)> {
-        if literals.has_composites() {
+    fn changed_catalog_values(&mut self, literals: &PreparedLiterals, catalog: &Arc<CatalogSnapshot>) -> Vec<(Location, String)> {
+        if literals.has_catalog_values() {
             // This makes the catalog's types those that values are printed with.
             self.lookup(catalog);
         }
-        let existing = literals.composites.iter().filter(|(literal, _)| crate::types::own::type_name(literal.ty).is_some());
+        let existing = literals.catalog_values.iter().filter(|(literal, _)| crate::types::own::type_name(literal.ty).is_some());
         existing.filter_map(|(literal, before)| Some((literal.at, present_text(literal))).filter(|(_, text)| text != before)).collect()
     }
 

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::enums::Position;
+use super::other::citext::CaseFolding;
 use super::other::language::{Dictionary, Mappings};
 use super::release::Release;
 use super::{DataType, Datum};
@@ -222,6 +223,10 @@ pub trait KnowsTypes: Send + Sync {
     fn has_ascii_letters(&self) -> bool {
         false
     }
+    /// How `citext` computes the lower case in the database.
+    fn citext_folding(&self) -> CaseFolding {
+        CaseFolding::Full
+    }
     /// Whether every node knows infinite intervals and the casts between `bytea` and integers.
     fn has_values_of_18(&self) -> bool {
         true
@@ -248,6 +253,10 @@ pub trait KnowsTypes: Send + Sync {
     }
     /// The OID of a text search configuration or dictionary that is not built in. `ty` is `regconfig` or `regdictionary`.
     fn search_object_oid(&self, _ty: DataType, _schema: Option<&str>, _name: &str) -> Option<u32> {
+        None
+    }
+    /// The same for an unqualified name, if the search path finds the object before `pg_catalog`.
+    fn search_object_before_built_ins(&self, _ty: DataType, _name: &str) -> Option<u32> {
         None
     }
     /// The name of one as SQL, with its schema if it is not visible or if `qualified`.

@@ -312,7 +312,18 @@ pub fn type_by_name(text: &str) -> Option<DataType> {
         (Some(open), Some(close)) if open < close => format!("{}{}", lower[..open].trim_end(), &lower[close + 1..]),
         _ => lower,
     };
-    DataType::from_name(&bare).or_else(|| own_by_name(&bare))
+    hiding_type(&bare).or_else(|| DataType::from_name(&bare)).or_else(|| own_by_name(&bare))
+}
+
+/// The user's type that an unqualified name finds before a built-in one. Keywords always mean built-in types.
+fn hiding_type(text: &str) -> Option<DataType> {
+    const KEYWORDS: &str =
+        "bigint bit boolean char character dec decimal float int integer interval nchar numeric real smallint time timestamp varchar";
+    if let Some(element) = text.strip_suffix("[]") {
+        return hiding_type(element.trim_end())?.array_type();
+    }
+    let [name] = &super::split_name(text)?[..] else { return None };
+    own::find_type(None, name).filter(|ty| ty.is_own() && !KEYWORDS.split(' ').any(|keyword| keyword == text))
 }
 
 fn parse_reg(ty: DataType, text: &str, io: &Io<'_>) -> Result<u32> {

@@ -68,7 +68,16 @@ pub fn referenced_index<'p>(
     key: &ForeignKeyDescriptor,
     parent: &'p RelationDescriptor,
 ) -> Option<&'p IndexDescriptor> {
-    let table = parent.table()?;
+    usable_indexes(child, key, parent).into_iter().next()
+}
+
+/// All indexes of `parent` that can serve a foreign key of `child`.
+pub fn usable_indexes<'p>(
+    child: &RelationDescriptor,
+    key: &ForeignKeyDescriptor,
+    parent: &'p RelationDescriptor,
+) -> Vec<&'p IndexDescriptor> {
+    let Some(table) = parent.table() else { return Vec::new() };
     let partitions = child.options_of_key(key.oid).referenced_partition.map(|partition| lineage(parent, partition)).unwrap_or_default();
     let has_all_rows = |index: &IndexDescriptor| match &index.only {
         Some(only) => only.predicate.is_none() && partitions.contains(&only.relation),
@@ -78,7 +87,10 @@ pub fn referenced_index<'p>(
         let keys = index.declared();
         keys.len() == key.referenced_columns.len() && keys.iter().all(|part| key.referenced_columns.contains(&part.column))
     };
-    table.all_indexes().find(|index| (index.id == table.primary.id || index.unique && has_all_rows(index)) && has_columns(index))
+    table
+        .all_indexes()
+        .filter(|index| (index.id == table.primary.id || index.unique && has_all_rows(index)) && has_columns(index))
+        .collect()
 }
 
 /// A relation as the system catalog shows it: its foreign keys name the partitions that they refer to, and those partitions' `attnum`s.

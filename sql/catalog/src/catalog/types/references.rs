@@ -132,7 +132,7 @@ fn is_in_schema(ty: DataType) -> bool {
 }
 
 fn own_type(ty: &ast::DataType) -> Option<DataType> {
-    syntax::resolve(ty).ok().map(|(ty, _)| ty).filter(|ty| is_in_schema(*ty))
+    syntax::resolve_written(ty).ok().map(|(ty, _)| ty).filter(|ty| is_in_schema(*ty))
 }
 
 /// Replaces the name of a user's type by a reference.
@@ -275,7 +275,7 @@ fn call_as_cast(call: &ast::Function) -> Option<Expr> {
 
 /// The replacement of `inner::data_type`, if it needs one.
 fn explicit_cast(inner: &Expr, data_type: &ast::DataType) -> Option<Expr> {
-    let (to, typmod) = syntax::resolve(data_type).ok()?;
+    let (to, typmod) = syntax::resolve_written(data_type).ok()?;
     match typed_literal(inner) {
         Some((_, ty)) if (ty == to && typmod == NO_TYPMOD) || to == DataType::UNKNOWN => Some(inner.clone()),
         Some((literal, ty)) if ty == to => Some(cast(literal.clone(), data_type.clone())),

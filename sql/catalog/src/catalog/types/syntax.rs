@@ -14,6 +14,33 @@ fn invalid(message: String) -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }
 
+/// As [`resolve`], for a name that a client has written: a user's type hides a built-in one if the search path finds it first.
+///
+/// # Errors
+/// As for [`resolve`].
+pub fn resolve_written(ty: &ast::DataType) -> Result<(DataType, i32)> {
+    hiding_type(ty).map_or_else(|| resolve(ty), |own| Ok((own, NO_TYPMOD)))
+}
+
+/// The user's type that an unqualified name finds. Keywords such as `integer` always mean built-in types.
+fn hiding_type(ty: &ast::DataType) -> Option<DataType> {
+    use ast::DataType as A;
+    let name = match ty {
+        A::Array(ArrayElemTypeDef::SquareBracket(inner, _) | ArrayElemTypeDef::Qualified(inner, _)) => {
+            return hiding_type(inner).map(|element| element.array_type().unwrap_or(element));
+        }
+        A::Custom(name, modifiers) if modifiers.is_empty() && name.0.len() == 1 => name.0.first()?.as_ident()?.value.clone(),
+        A::Int2(None) | A::Int4(None) | A::Int8(None) | A::Float4 | A::Float8 | A::Bool | A::Text | A::String(None) => {
+            ty.to_string().to_lowercase()
+        }
+        A::Bytea | A::Date | A::Uuid | A::JSON | A::JSONB | A::Regclass | A::TsVector | A::TsQuery | A::GeometricType(_) => {
+            ty.to_string().to_lowercase()
+        }
+        _ => return None,
+    };
+    find_type(None, &name).filter(|found| found.is_own())
+}
+
 /// A type and its modifier. `serial` types are not types: DDL looks for them first.
 ///
 /// # Errors

@@ -21,6 +21,7 @@ use crate::functions::{FunctionDef, Volatility, extension_of};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::weight::is_heavy;
 use crate::types::case::has_ascii_letters;
+use crate::types::other::citext::CaseFolding;
 use crate::types::release::Release;
 use crate::types::{DataType, Datum};
 
@@ -211,6 +212,10 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
             if let Some(value) = computed(expr, std::slice::from_ref(&input), cx) {
                 needs.session = session;
                 return Ok(Some(WireExpr::Const(value, *to)));
+            }
+            // A leaseholder does not know how the database folds cases.
+            if to.element().unwrap_or(*to) == DataType::CITEXT && CaseFolding::current() != CaseFolding::Full {
+                return Ok(None);
             }
             WireExpr::Cast(Box::new(input), *from, *to, *typmod, *explicit)
         }

@@ -304,8 +304,8 @@ impl ScanOperator {
 /// Whether a scan tests each row only when it is wanted, because its filter reads a setting that can change until then.
 fn filters_lazily(scan: &Scan, cx: &ExecContext<'_>) -> bool {
     let is_paced = cx.state.setting_order.is_interleaved || cx.state.setting_order.is_cursor && cx.pace.wanted < u64::MAX;
-    let names_setting = |filter: &Expr| walk::any(filter, &mut setting_order::names_setting);
-    is_paced && scan.lock.is_none() && scan.aggregate.is_none() && scan.filter.as_ref().is_some_and(names_setting)
+    let names_setting = |filter: &Expr| walk::any(filter, &mut setting_order::reads_setting);
+    is_paced && (scan.lock.is_none() || cx.pace.locked_above) && scan.aggregate.is_none() && scan.filter.as_ref().is_some_and(names_setting)
 }
 
 /// Whether a scan reads rows of several regions, through which no order goes.
@@ -644,6 +644,12 @@ impl Columnar for ScanOperator {
             cx.cancel.go_on().await?;
             if state.lock.is_some() {
                 state.lock_rows = cx.pace.wanted.min(state.left.unwrap_or(u64::MAX)).max(1);
+                let reads_setting = |filter: &Expr| walk::any(filter, &mut setting_order::reads_setting);
+                if state.program.is_some() && cx.state.setting_order.can_change() && scan.filter.as_ref().is_some_and(reads_setting) {
+                    // A program carries the values that the settings had when it was compiled.
+                    state.program = self.program(scan, &state.access, 0.0, cx)?;
+                    state.filter_here = state.program.is_none();
+                }
             } else if cx.pace.locked_above && cx.pace.wanted < u64::MAX {
                 // Whoever locks them may find some taken: each page is larger than the one before.
                 let more = if state.lock_rows == u64::MAX { cx.pace.wanted.saturating_mul(2) } else { state.lock_rows.saturating_mul(4) };

@@ -12,7 +12,7 @@ use crate::types::{DataType, Datum, Other, case};
 fn text(d: &Datum) -> Result<&str> {
     match d {
         Datum::Text(s) => Ok(s),
-        Datum::Other(o) if let Other::CiText(s) = &**o => Ok(s),
+        Datum::Other(o) if let Other::CiText(s) | Other::FoldedCiText(s, _) = &**o => Ok(s),
         _ => Err(mismatch("citext", d)),
     }
 }

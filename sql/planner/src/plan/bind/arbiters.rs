@@ -173,7 +173,7 @@ impl Binder<'_> {
 
     fn over_proposed(&mut self, e: &ast::Expr, proposed: &RelEntry, place: &'static str) -> Result<Expr> {
         self.scopes.push(Scope { entries: vec![proposed.clone()], star: proposed.cols.clone(), ..Scope::default() });
-        let bound = self.limited(place, |b| b.expr(e));
+        let bound = self.limited(place, |b| b.at_any_release(|b| b.expr(e)));
         self.scopes.pop();
         if bound.as_ref().is_ok_and(has_subquery) {
             return self.fail(e.span(), SqlState::FEATURE_NOT_SUPPORTED, format!("cannot use subquery in {}", place.trim_end_matches('s')));

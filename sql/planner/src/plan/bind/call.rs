@@ -283,6 +283,7 @@ impl Binder<'_> {
             Ok(value) => return Ok(value),
             Err(args) => args,
         };
+        let args = if super::json_casts::writes_json(name) { self.with_json_casts(args, span)? } else { args };
         let types: Vec<DataType> = args.iter().map(Expr::ty).collect();
         if name == "pg_collation_for" && types == [DataType::UNKNOWN] {
             // An untyped literal has a collation only under COLLATE, which the binder keeps as a call once it knows that it matters.
@@ -335,7 +336,7 @@ impl Binder<'_> {
         match kind_of(call.def) {
             Kind::Set => self.set_call(&call, args, span),
             Kind::Aggregate | Kind::Window => self.fail(span, SqlState::WRONG_OBJECT_TYPE, format!("{name} cannot be called here")),
-            Kind::Scalar => Ok(call_expr(call.def, args, call.returns)),
+            Kind::Scalar => Ok(call_expr(self.of_release(call.def, &args), args, call.returns)),
         }
     }
 
@@ -343,7 +344,7 @@ impl Binder<'_> {
     pub(super) fn call_args(&mut self, call: &ResolvedCall, args: Vec<Expr>, span: Span) -> Result<Vec<Expr>> {
         let mut out = Vec::with_capacity(args.len());
         for (arg, ty) in args.into_iter().zip(&call.arg_types) {
-            out.push(self.coerce(self.with_field_modifiers(call.def, arg), *ty, span)?);
+            out.push(self.argument_of(call.def, arg, *ty, span)?);
         }
         if let Some(from) = call.pack_from
             && from <= out.len()
@@ -353,6 +354,17 @@ impl Binder<'_> {
             out.push(Expr::Array { elements, element, nested: false });
         }
         Ok(out)
+    }
+
+    /// Coerces one argument of a built-in function or operator.
+    pub(super) fn argument_of(&mut self, function: &FunctionDef, arg: Expr, ty: DataType, span: Span) -> Result<Expr> {
+        // PostgreSQL defines these by a cast to `text`.
+        let casts_to_text = matches!(function.name, "textanycat" | "anytextcat" | "quote_literal" | "quote_nullable");
+        if casts_to_text && ty != DataType::TEXT && self.user_cast(arg.ty(), DataType::TEXT).is_some() {
+            return self.cast(arg, DataType::TEXT, -1, span);
+        }
+        let arg = self.with_field_modifiers(function, arg);
+        self.coerce(arg, ty, span)
     }
 
     fn set_call(&mut self, call: &ResolvedCall, args: Vec<Expr>, span: Span) -> Result<Expr> {
@@ -532,6 +544,7 @@ impl Binder<'_> {
             out.push(match json_aggregate_wrapper(def, ty) {
                 // The accumulator refuses a structured key.
                 Some(_) if is_key && is_structured => arg,
+                Some(wrapper) if is_key && self.json_cast(ty).is_some() => self.call_bound(wrapper, vec![arg], span)?,
                 Some(_) if is_key => {
                     let json = self.call_bound("to_json", vec![arg], span)?;
                     let root = self.literal("{}", DataType::TEXT_ARRAY, -1, span)?;

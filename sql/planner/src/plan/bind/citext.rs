@@ -1,10 +1,12 @@
 //! The operators over `citext` that are bound as operators of `text`.
 
+use sqlparser::ast::BinaryOperator;
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::expr::call_expr;
 use crate::catalog::descriptor::Oid;
+use crate::catalog::extension::excludes_citext;
 use crate::error::{Result, SqlError};
 use crate::functions::function_by_oid;
 use crate::plan::expr::Expr;
@@ -14,6 +16,22 @@ use crate::types::DataType;
 const LOWER: Oid = 870;
 
 impl Binder<'_> {
+    /// An operand of `operator`. Those of `pg_catalog` take a `citext` as `text`.
+    pub(super) fn operand_of(&mut self, operator: &BinaryOperator, value: Expr) -> Result<Expr> {
+        if value.ty().base() != DataType::CITEXT || !excludes_citext(operator) {
+            return Ok(value);
+        }
+        self.coerce(value, DataType::TEXT, Span::empty())
+    }
+
+    /// The same for the array of `ANY` or `ALL`.
+    pub(super) fn array_operand_of(&mut self, operator: &BinaryOperator, array: Expr) -> Result<Expr> {
+        if array.ty().stored().element() != Some(DataType::CITEXT) || !excludes_citext(operator) {
+            return Ok(array);
+        }
+        self.coerce(array, DataType::TEXT_ARRAY, Span::empty())
+    }
+
     /// The operands of an operator. The pattern operators compare the bytes of the lower case.
     pub(super) fn citext_operands(&mut self, name: &str, left: Expr, right: Expr) -> Result<(Expr, Expr)> {
         if !matches!(name, "~<~" | "~<=~" | "~>~" | "~>=~") {

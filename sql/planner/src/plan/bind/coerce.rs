@@ -10,6 +10,7 @@ use crate::functions::collation::COLLATED;
 use crate::functions::records::WITHOUT_DROPPED;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::types::casts::{CastContext, CastMethod, find_cast};
+use crate::types::other::language::built_in_oid;
 use crate::types::own::attributes;
 use crate::types::text_io::{Io, parse_text};
 use crate::types::{DataType, Datum, NO_TYPMOD, limits};
@@ -36,7 +37,10 @@ impl Binder<'_> {
             // 'now', 'today': a constant of this statement only.
             self.cacheable = false;
         }
-        match parse_text(ty, typmod, text, self.io()) {
+        // Stored text has users' configurations and dictionaries by OID, so a name there is that of a built-in one.
+        let is_stored_name = matches!(ty, DataType::REGCONFIG | DataType::REGDICTIONARY) && !self.is_client_text();
+        let built_in = if is_stored_name { built_in_oid(ty, text) } else { None };
+        match built_in.map_or_else(|| parse_text(ty, typmod, text, self.io()), |oid| Ok(Datum::Oid(oid))) {
             Ok(value) => {
                 self.record_literal(text, ty, &value, span);
                 Ok(Expr::Const { value, ty })

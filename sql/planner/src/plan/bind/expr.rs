@@ -42,9 +42,11 @@ impl Binder<'_> {
             }
             _ if super::target::is_default(e) => self.fail(e.span(), SqlState::SYNTAX_ERROR, "DEFAULT is not allowed in this context"),
             E::Identifier(ident) => self.unqualified(ident),
-            E::CompoundIdentifier(parts) => match self.qualified(parts)? {
-                Some(expr) => Ok(expr),
-                None => Err(self.missing_from(&parts[parts.len().saturating_sub(2)])),
+            E::CompoundIdentifier(parts) => match self.qualified(parts) {
+                Ok(Some(expr)) => Ok(expr),
+                Ok(None) => Err(self.missing_from(&parts[parts.len().saturating_sub(2)])),
+                Err(error) if error.code == SqlState::UNDEFINED_COLUMN => self.call_in_place_of_column(parts, error),
+                Err(error) => Err(error),
             },
             E::Nested(inner) => self.expr(inner),
             E::Value(value) => self.value(&value.value, value.span),
@@ -74,7 +76,7 @@ impl Binder<'_> {
             E::AnyOp { left, compare_op, right, .. } => self.any_all(left, compare_op, right, false),
             E::AllOp { left, compare_op, right } => self.any_all(left, compare_op, right, true),
             E::Cast { kind: ast::CastKind::Cast | ast::CastKind::DoubleColon, expr, data_type, format: None, .. } => {
-                let (to, typmod) = super::types::resolve(data_type).map_err(|x| self.at(e.span(), x))?;
+                let (to, typmod) = self.named_type(data_type).map_err(|x| self.at(e.span(), x))?;
                 let span = expr.span();
                 // `ARRAY[]::int[]`: the elements take the type from outside.
                 let (base, base_typmod) = to.base_with(typmod);
@@ -87,7 +89,7 @@ impl Binder<'_> {
                 self.written_cast(input, to, typmod, span)
             }
             E::TypedString(typed) => {
-                let (to, typmod) = super::types::resolve(&typed.data_type).map_err(|x| self.at(e.span(), x))?;
+                let (to, typmod) = self.named_type(&typed.data_type).map_err(|x| self.at(e.span(), x))?;
                 // `char 'abc'` has no length, unlike `'abc'::char`.
                 let typmod =
                     if matches!(typed.data_type, ast::DataType::Char(None) | ast::DataType::Character(None) | ast::DataType::Bit(None)) {
@@ -243,6 +245,7 @@ impl Binder<'_> {
         // Left-deep chains (`a + b + c …`) are walked in a loop by recursion on the left only: depth is counted there.
         let l = self.expr(left)?;
         let r = self.expr(right)?;
+        let (l, r) = (self.operand_of(op, l)?, self.operand_of(op, r)?);
         let (l, r) = self.citext_operands(&name, l, r)?;
         self.operator(&name, l, r, left.span(), right.span())
     }
@@ -271,9 +274,9 @@ impl Binder<'_> {
             }
         };
         self.has_case |= crate::plan::collation::classifies_letters(resolved.call.def.name);
-        let l = self.coerce(self.with_field_modifiers(resolved.call.def, l), resolved.call.arg_types[0], left)?;
-        let r = self.coerce(r, resolved.call.arg_types[1], right)?;
-        Ok(call_expr(resolved.call.def, vec![l, r], resolved.call.returns))
+        let l = self.argument_of(resolved.call.def, l, resolved.call.arg_types[0], left)?;
+        let args = vec![l, self.argument_of(resolved.call.def, r, resolved.call.arg_types[1], right)?];
+        Ok(call_expr(self.of_release(resolved.call.def, &args), args, resolved.call.returns))
     }
 
     fn unary(&mut self, op: &UnaryOperator, expr: &ast::Expr, span: Span) -> Result<Expr> {

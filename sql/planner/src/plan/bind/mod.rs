@@ -15,6 +15,7 @@
 //!   expr       expressions
 //!   access     arrays, rows, subscripts, fields; whole_row: the name of a relation as a value
 //!   call       function calls: scalar, aggregate, window, set-returning; arguments: named and variadic ones; hypothetical: ranks
+//!   function_notation   `t.f` for `f(t)`; json_casts: users' casts in `to_json`; release: results of PostgreSQL 18
 //!   routine    calls of users' functions; overloads: which one is meant; inline_function: simple ones as expressions
 //!   special    constructs with syntax of their own: EXTRACT, TRIM, IN, ANY, LIKE, rows, …
 //!   own        domains, composite values and their fields, constructors of ranges
@@ -45,12 +46,14 @@ mod exists;
 mod expr;
 pub mod extension_calls;
 mod from;
+mod function_notation;
 mod group;
 mod heirs;
 mod hypothetical;
 mod implication;
 mod inline_function;
 mod insert;
+mod json_casts;
 mod locking;
 mod merge;
 mod modify;
@@ -68,6 +71,7 @@ mod recorded_targets;
 mod recording;
 mod records;
 mod recursion;
+mod release;
 mod returning;
 mod rewrite;
 mod rights;
@@ -89,6 +93,7 @@ pub mod trigger;
 pub mod user_casts;
 mod user_objects;
 mod user_operators;
+mod values_order;
 mod variables;
 pub mod view_reads;
 mod view_target;
@@ -171,6 +176,8 @@ pub struct Finished {
 pub struct Options {
     /// Each side of an outer join gets a column that shows whether it has a row, for whole-row references.
     pub row_markers: bool,
+    /// The `ROW(…)` values that queries return carry the type modifiers of their fields, for `populate_record`.
+    pub row_modifiers: bool,
     /// `COLLATE "C"` is kept, because other texts of the statement have another collation.
     pub explicit_collations: bool,
     /// The query is only stored, and may name a materialized view that has no rows yet.
@@ -191,12 +198,14 @@ pub(super) fn statement(
     loop {
         let mut binder = Binder { options, ..Binder::new(cx, &parsed.source, params).with_variables(parsed.variables.clone()) };
         binder.finds_routines = cx.role.is_some() || options.is_stored;
+        binder.follows_release = cx.role.is_some() && parsed.variables.is_none();
         let bound = binder.statement(tree)?;
         let (markers, collations) = (binder.wanted.row_markers, binder.wanted.explicit_collations && binder.is_collated());
-        if !markers && !collations {
+        if !markers && !collations && !binder.wanted.row_modifiers {
             return Ok((bound, binder.finish()?));
         }
         options.row_markers |= markers;
+        options.row_modifiers |= binder.wanted.row_modifiers;
         options.explicit_collations |= collations;
         params.clone_from(&declared);
     }
@@ -280,6 +289,8 @@ pub struct Binder<'a> {
     pub(super) has_type_collations: bool,
     /// The text is a user's, in which names can mean users' routines.
     pub(super) finds_routines: bool,
+    /// Functions give the results of the session's `postgresql_version` (see `release`).
+    pub(super) follows_release: bool,
     /// The functions whose bodies are being inlined, and how many more calls may be.
     pub(super) inlining: Vec<Oid>,
     pub(super) inlinings_left: usize,
@@ -339,6 +350,7 @@ impl<'a> Binder<'a> {
             has_case: false,
             has_type_collations: false,
             finds_routines: true,
+            follows_release: false,
             inlining: Vec::new(),
             user_objects: cx.catalog.user_objects_of(cx.database),
             site: Default::default(),

@@ -183,8 +183,14 @@ impl Binder<'_> {
             }
             SetExpr::Values(values) => {
                 tail.locks.iter().try_for_each(LockingClause::over_values)?;
-                let (rel, output) = self.values(values, resolve || !tail.order.is_empty())?;
-                self.finish_tail(rel, output, tail)
+                let (mut rel, output) = self.values(values, resolve || !tail.order.is_empty())?;
+                let keys = self.values_order(&mut rel, &output, &tail.order)?;
+                let has_extra_columns = rel.outputs().len() > output.len();
+                rel = self.sorted_and_limited(rel, keys, tail)?;
+                if has_extra_columns {
+                    rel = Rel::Project { input: Box::new(rel), exprs: output.iter().map(|(id, _)| (*id, self.column_expr(*id))).collect() };
+                }
+                Ok((rel, output))
             }
             SetExpr::Insert(ast::Statement::Insert(insert)) => self.insert(insert),
             SetExpr::Update(ast::Statement::Update(update)) => self.update(update),
@@ -195,11 +201,7 @@ impl Binder<'_> {
     }
 
     /// ORDER BY and LIMIT over a finished output: only its names and ordinals can be used.
-    fn finish_tail(&mut self, mut rel: Rel, output: Output, mut tail: Tail<'_>) -> Result<(Rel, Output)> {
-        self.scopes.push(Scope::default());
-        let limits = self.bind_limits(&mut tail);
-        self.scopes.pop();
-        limits?;
+    fn finish_tail(&mut self, rel: Rel, output: Output, tail: Tail<'_>) -> Result<(Rel, Output)> {
         let mut keys: Vec<SortKey> = Vec::new();
         for key in &tail.order {
             let column = match self.output_position(&key.expr, &output, "ORDER BY")? {
@@ -219,6 +221,14 @@ impl Binder<'_> {
             let expr = self.column_expr(column);
             keys.push(self.sort_key(expr, &key.options, key.expr.span())?);
         }
+        Ok((self.sorted_and_limited(rel, keys, tail)?, output))
+    }
+
+    fn sorted_and_limited(&mut self, mut rel: Rel, keys: Vec<SortKey>, mut tail: Tail<'_>) -> Result<Rel> {
+        self.scopes.push(Scope::default());
+        let limits = self.bind_limits(&mut tail);
+        self.scopes.pop();
+        limits?;
         if !keys.is_empty() {
             rel = Rel::Sort { input: Box::new(rel), keys: keys.clone() };
         }
@@ -226,7 +236,7 @@ impl Binder<'_> {
             let with_ties = tail.with_ties.then_some(keys);
             rel = Rel::Limit { input: Box::new(rel), limit: tail.limit, offset: tail.offset, with_ties };
         }
-        Ok((rel, output))
+        Ok(rel)
     }
 
     /// An ordinal or an output name. Of two outputs with one name, they must be the same column.
@@ -403,7 +413,7 @@ impl Binder<'_> {
         let mut rows: Vec<Vec<Expr>> = (0..values.rows.len()).map(|_| Vec::with_capacity(width)).collect();
         for column in columns {
             for (row, e) in rows.iter_mut().zip(column) {
-                row.push(e);
+                row.push(self.as_output(e));
             }
         }
         Ok((Rel::Values { cols, rows }, output))

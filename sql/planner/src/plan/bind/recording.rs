@@ -68,6 +68,8 @@ pub(crate) struct Recording {
     expansions: BTreeMap<Location, DataType>,
     /// The type that each call of a range constructor builds.
     constructors: BTreeMap<Location, DataType>,
+    /// The `f` of each `t.f` that is a call.
+    pub(super) calls_as_columns: BTreeSet<Location>,
     /// The user's routine that each call means.
     routines: BTreeMap<Location, Oid>,
 }
@@ -320,6 +322,12 @@ impl ast::VisitorMut for Writer<'_> {
 
     fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<()> {
         self.conversions.push(self.recording.rows.conversion(expr).filter(|_| self.pins));
+        if let ast::Expr::CompoundIdentifier(parts) = expr
+            && parts.last().is_some_and(|name| self.recording.calls_as_columns.contains(&name.span.start))
+            && let Some(call) = super::function_notation::call_of(parts)
+        {
+            *expr = ast::Expr::Function(call);
+        }
         match expr {
             ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) => self.qualify(expr),
             ast::Expr::Tuple(items) => *items = std::mem::take(items).into_iter().flat_map(|item| self.row_items(item)).collect(),

@@ -52,7 +52,7 @@ impl Binder<'_> {
                     format!("column name \"{}\" specified more than once", name.value),
                 );
             }
-            let (ty, typmod) = super::types::resolve(ty).map_err(|e| self.at(name.span, e))?;
+            let (ty, typmod) = self.named_type(ty).map_err(|e| self.at(name.span, e))?;
             cols.push(ScopeCol { name: name.value.clone(), id: self.column(name.value.clone(), ty, typmod) });
         }
         let name = Expr::Const { value: Datum::text(function), ty: DataType::TEXT };

@@ -180,7 +180,7 @@ impl Binder<'_> {
                     format!("column name \"{}\" specified more than once", name.value),
                 );
             }
-            let (ty, typmod) = super::types::resolve(ty).map_err(|error| self.at(name.span, error))?;
+            let (ty, typmod) = self.named_type(ty).map_err(|error| self.at(name.span, error))?;
             call.callee.columns.push((name.value.clone(), ty, typmod));
         }
         Ok(())

@@ -19,6 +19,7 @@ use super::row_subquery::bare;
 use super::scope::{Scope, SetCall};
 use super::{Binder, MAX_COLUMNS};
 use crate::error::{Result, SqlError, SqlState};
+use crate::functions::Volatility;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -281,6 +282,10 @@ impl Binder<'_> {
         if !unchanged.is_empty() {
             rel = Rel::Filter { input: Box::new(rel), preds: unchanged };
         }
+        if tail.offset.is_some() {
+            // A volatile item runs for the rows that OFFSET skips, too.
+            exprs.iter_mut().for_each(|(_, item)| self.compute_if_volatile(&mut rel, item));
+        }
         rel = limit(rel, tail, keys)?;
         Ok((Rel::Project { input: Box::new(rel), exprs }, output))
     }
@@ -421,7 +426,7 @@ impl Binder<'_> {
             return *id;
         }
         let id = self.new_column(e, name);
-        exprs.push((id, e.clone()));
+        exprs.push((id, self.as_output(e.clone())));
         id
     }
 
@@ -435,12 +440,12 @@ impl Binder<'_> {
             match item {
                 _ if is_row_key(item) => {}
                 SelectItem::UnnamedExpr(e) => {
-                    let expr = self.expr(e)?;
+                    let expr = self.item_value(e, &items)?;
                     let name = self.column_name(e);
                     items.push(Item { expr, name });
                 }
                 SelectItem::ExprWithAlias { expr: e, alias } => {
-                    let expr = self.expr(e)?;
+                    let expr = self.item_value(e, &items)?;
                     items.push(Item { expr, name: alias.value.clone() });
                 }
                 SelectItem::Wildcard(options) => {
@@ -486,6 +491,19 @@ impl Binder<'_> {
             }
         }
         Ok(items)
+    }
+
+    /// Binds an item. A volatile set-returning call that is a whole item runs by itself, even if an `earlier` item is the same call.
+    fn item_value(&mut self, e: &ast::Expr, earlier: &[Item]) -> Result<Expr> {
+        let value = self.expr(e)?;
+        let Expr::Column { ordinal, .. } = value else { return Ok(value) };
+        let is_repeated = |set: &&SetCall| {
+            set.0 == ordinal && set.1.0.volatility == Volatility::Volatile && earlier.iter().any(|item| same(&item.expr, &value))
+        };
+        let Some((_, function, args, ty)) = self.scope()?.sets.iter().find(is_repeated).cloned() else { return Ok(value) };
+        let id = self.column_for(self.cols[ordinal].name.clone(), &value);
+        self.scope()?.sets.push((id, function, args, ty));
+        Ok(self.column_expr(id))
     }
 
     /// RETURNING: a select list over the scope on top.

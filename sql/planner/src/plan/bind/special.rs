@@ -373,11 +373,13 @@ impl Binder<'_> {
         let first = items.first()?.0.ty();
         let common = select_common_type(&[&[left.ty()][..], &constants].concat(), "IN").ok();
         let keeps_types = constants.len() < 2 || common == Some(first);
-        let (count, element) = if keeps_types && constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
-            (items.len(), first)
-        } else {
-            (constants.len(), common?)
-        };
+        // A volatile left side runs again for each such item.
+        let (count, element) =
+            if keeps_types && !volatile(left) && constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
+                (items.len(), first)
+            } else {
+                (constants.len(), common?)
+            };
         let left_type = if left.ty() == DataType::UNKNOWN { element } else { left.ty() };
         let compared = resolve_operator("=", Some(left_type), element).ok()?.call.arg_types[1];
         let fits = count > 1 && !matches!(left, Expr::Row { .. }) && element != DataType::RECORD;
@@ -401,6 +403,7 @@ impl Binder<'_> {
         let Some(name) = operator_name(op) else { return self.unsupported(left.span(), format!("operator {op}")) };
         let span = left.span();
         let l = self.expr(left)?;
+        let l = self.operand_of(op, l)?;
         let mut inner = right;
         while let ast::Expr::Nested(e) = inner {
             inner = e;
@@ -413,6 +416,7 @@ impl Binder<'_> {
             return self.quantified(l, &name, query, all, span);
         }
         let r = self.expr(right)?;
+        let r = self.array_operand_of(op, r)?;
         let element = match r.ty() {
             DataType::UNKNOWN => DataType::UNKNOWN,
             ty => match ty.base().element() {

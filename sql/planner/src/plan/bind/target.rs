@@ -139,7 +139,7 @@ impl Binder<'_> {
             ..Scope::default()
         });
         let mark = self.asked.mark();
-        let result = self.expr(&parsed);
+        let result = self.at_any_release(|binder| binder.expr(&parsed));
         self.asked.forget(mark, None);
         self.view_depth -= 1;
         self.scopes = scopes;

@@ -139,8 +139,7 @@ impl<'a> Binder<'a> {
     /// Binds a statement with `bind`, among the objects that its clauses see.
     pub(super) fn at_statement<T>(&mut self, statement: &ast::Statement, bind: fn(&mut Self, &ast::Statement) -> T) -> T {
         let is_pinned = |name: &ast::ObjectName| relation_oid(name).map_or(ControlFlow::Continue(()), ControlFlow::Break);
-        self.site.is_stored = !self.user_objects.is_empty()
-            && (self.source.text().starts_with(PINNED_BODY) || ast::visit_relations(statement, is_pinned).is_break());
+        self.site.is_stored = self.source.text().starts_with(PINNED_BODY) || ast::visit_relations(statement, is_pinned).is_break();
         self.among_casts(|binder| bind(binder, statement))
     }
 
@@ -175,13 +174,19 @@ impl<'a> Binder<'a> {
         out
     }
 
+    /// Whether a client has written the syntax that is being bound, so that the search path decides what its names mean.
+    pub(super) fn is_client_text(&self) -> bool {
+        self.finds_routines && self.view_depth == 0 && !self.site.is_stored
+    }
+
+    /// The type that a name means here. Stored text has users' types by OID, so a name there is that of a built-in type.
+    pub(super) fn named_type(&self, ty: &ast::DataType) -> Result<(DataType, i32)> {
+        if self.is_client_text() { super::types::resolve_written(ty) } else { super::types::resolve(ty) }
+    }
+
     /// The objects that names and types can find here.
     pub(super) fn searched_objects(&self) -> &'a [Arc<UserObject>] {
-        if self.finds_routines && self.view_depth == 0 && self.site.pins.is_empty() && !self.site.is_stored {
-            self.user_objects
-        } else {
-            &[]
-        }
+        if self.is_client_text() && self.site.pins.is_empty() { self.user_objects } else { &[] }
     }
 
     pub(super) fn visible_casts(&self) -> impl Iterator<Item = UserCast> {

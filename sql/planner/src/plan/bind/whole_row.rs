@@ -17,7 +17,7 @@ use crate::functions::FunctionDef;
 use crate::functions::output_columns;
 use crate::functions::records::{NAMED_ROW, ROW_IS_NOT_NULL, ROW_IS_NULL};
 use crate::plan::expr::{Expr, FunctionRef};
-use crate::plan::logical::{ColId, Rel};
+use crate::plan::logical::{ColId, Rel, children_mut};
 use crate::plan::routine::Callee;
 use crate::types::own::attributes;
 use crate::types::{Array, DataType, Datum, Record};
@@ -81,9 +81,28 @@ impl Binder<'_> {
     }
 
     /// An argument of a function. The functions that read texts into the fields of a `ROW(…)` get it with its type modifiers.
-    pub(super) fn with_field_modifiers(&self, function: &FunctionDef, argument: Expr) -> Expr {
-        match argument {
-            Expr::Row { fields } if function.name.contains("populate_record") => {
+    pub(super) fn with_field_modifiers(&mut self, function: &FunctionDef, argument: Expr) -> Expr {
+        if argument.ty() != DataType::RECORD || !function.name.contains("populate_record") {
+            return argument;
+        }
+        // The row may be built by a subquery that is bound already.
+        self.wanted.row_modifiers |= !self.options.row_modifiers && !matches!(argument, Expr::Row { .. });
+        self.with_described_rows(argument)
+    }
+
+    /// An output of a query, whose rows carry their type modifiers if the statement needs them.
+    pub(super) fn as_output(&self, value: Expr) -> Expr {
+        if self.options.row_modifiers { self.with_described_rows(value) } else { value }
+    }
+
+    /// Replaces each `ROW(…)` that the expression can yield by a record that carries the type modifiers of its fields.
+    fn with_described_rows(&self, mut value: Expr) -> Expr {
+        if !matches!(value.ty(), DataType::RECORD | DataType::RECORD_ARRAY) {
+            return value;
+        }
+        children_mut(&mut value, &mut |part| *part = self.with_described_rows(std::mem::replace(part, Self::null(DataType::RECORD))));
+        match value {
+            Expr::Row { fields } => {
                 self.named_row(fields.into_iter().enumerate().map(|(at, field)| (format!("f{}", at + 1), field)).collect())
             }
             other => other,

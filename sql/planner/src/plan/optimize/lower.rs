@@ -547,7 +547,7 @@ impl<'a> Lowerer<'a> {
     }
 
     fn project(&mut self, input: &Rel, exprs: &[(ColId, Expr)], need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
-        let (ids, kept): (Vec<ColId>, Vec<Expr>) = exprs.iter().filter(|e| need.contains(&e.0) || volatile(&e.1)).cloned().unzip();
+        let (ids, kept): (Vec<ColId>, Vec<Expr>) = exprs.iter().filter(|e| need.contains(&e.0) || has_effects(&e.1)).cloned().unzip();
         self.with_scalars(input, &kept, limit, &mut |this, input, kept| {
             let exprs: Vec<(ColId, Expr)> = ids.iter().copied().zip(kept.iter().cloned()).collect();
             this.project_as_is(input, &exprs, want, limit)

@@ -407,22 +407,33 @@ impl DdlRun<'_> {
                 .detail(format!("Column \"{name}\" is used by generated column \"{}\".", user.name)));
         }
         let by_assignment = |to| column.ty == to || find_cast(column.ty, to, CastContext::Assignment).is_some();
-        // The rewrite knows only the built-in casts, which could store other values than a user's.
-        let mut user_casts = self.catalog().user_objects_of(self.database).iter().filter_map(|object| object.cast());
-        let has_user_cast = user_casts.any(|cast| (cast.from, cast.to) == (column.ty.base(), ty.base()) && cast.function != 0);
-        if using.is_none() && (has_user_cast || !by_assignment(ty)) {
+        let own_value = ast::Expr::Identifier(ast::Ident::with_quote('"', name));
+        let user_cast = self.by_user_cast(Some(old), using.unwrap_or(&own_value), ty);
+        if using.is_some() && user_cast.is_err() {
+            let target = crate::types::format_type(ty, -1);
+            let message = format!("result of USING clause for column \"{name}\" cannot be cast automatically to type {target}");
+            return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message).hint("You might need to add an explicit cast."));
+        }
+        // The expression of a generated column keeps its casts.
+        let is_castable = user_cast.as_ref().is_ok_and(|text| if text.is_some() { column.generated.is_none() } else { by_assignment(ty) });
+        if using.is_none() && !is_castable {
             let target = crate::types::format_type(ty, typmod);
             let message = format!("column \"{name}\" cannot be cast automatically to type {}", crate::types::format_type(ty, -1));
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message)
                 .hint(format!("You might need to specify \"USING {}::{target}\".", quote(name))));
         }
-        if column.default.is_some() && column.identity.is_none() && !by_assignment(ty) {
+        let default = column.default.as_deref().map(crate::front::parse_expression).transpose()?;
+        let default = default.map_or(Ok(None), |(_, default)| self.by_user_cast(None, &default, ty));
+        if column.default.is_some() && column.identity.is_none() && !default.as_ref().is_ok_and(|text| text.is_some() || by_assignment(ty))
+        {
             let message =
                 format!("default for column \"{name}\" cannot be cast automatically to type {}", crate::types::format_type(ty, -1));
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
         let changes_expressions = column.collation != collation && is_in_expression(&frozen, column.id);
-        let widened = using.is_none() && !changes_expressions && stored_alike(column.ty, column.typmod, ty, typmod);
+        let user_cast = user_cast?;
+        column.default = default?.or(column.default.take());
+        let widened = using.is_none() && user_cast.is_none() && !changes_expressions && stored_alike(column.ty, column.typmod, ty, typmod);
         (column.ty, column.typmod, column.collation) = (ty, typmod, collation);
         check_virtual(column, &frozen)?;
         if widened {
@@ -431,7 +442,25 @@ impl DdlRun<'_> {
         // The rewrite stores it in every row.
         column.missing_value = None;
         // The INSERT of the rewrite casts by assignment, which finds values that are too long.
-        Ok(Some(using.map_or_else(|| quote(name), |expr| format!("({})", self.conversion(old, expr)))))
+        let value = user_cast.or_else(|| using.map(|expr| self.conversion(old, expr)));
+        Ok(Some(value.map_or_else(|| quote(name), |text| format!("({text})"))))
+    }
+
+    /// The stored text that assigns `value` to type `to`, if a user's cast has a part in that. The rewrite itself knows only built-in casts.
+    ///
+    /// # Errors
+    /// `42804` if users have casts to the type and the value cannot be assigned. The rewrite reports other errors.
+    fn by_user_cast(&self, table: Option<&RelationDescriptor>, value: &ast::Expr, to: DataType) -> Result<Option<String>> {
+        let mut casts = self.catalog().user_objects_of(self.database).iter().filter_map(|object| object.cast());
+        if !casts.any(|cast| cast.to == to.base() || Some(cast.to) == to.base().element()) {
+            return Ok(None);
+        }
+        let bind = |ty| self.analyzer.expression(self.catalog(), table, value, ty, crate::types::NO_TYPMOD, "USING");
+        match bind(to) {
+            Ok(text) => Ok(Some(text).filter(|text| crate::catalog::pinned::user_objects::has_pins(text))),
+            Err(error) if error.code == SqlState::DATATYPE_MISMATCH && bind(DataType::ANY).is_ok() => Err(error),
+            Err(_) => Ok(None),
+        }
     }
 
     /// The text of a USING expression for the rewrite, which finds users' functions only by OID and reports any error in the expression.

@@ -148,7 +148,7 @@ impl DdlRun<'_> {
                 table.indexes.retain(|i| i.id != index.id);
             }
             for other in table.referenced_by.clone() {
-                self.drop_key_references(other, id, &columns, cascade, &what)?;
+                self.drop_key_references(other, id, index.oid, &columns, cascade, &what)?;
             }
             if of_primary {
                 self.drop_primary_viewers(&old, cascade, &what)?;

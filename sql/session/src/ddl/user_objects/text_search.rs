@@ -116,7 +116,8 @@ impl DdlRun<'_> {
     /// The built-in configuration or dictionary that a name means.
     fn built_in_search_object(&self, ty: DataType, name: &ast::ObjectName) -> Result<Option<Oid>> {
         let (schema, last) = self.split_name(name)?;
-        Ok(language::built_in_oid(ty, &last).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog")))
+        let is_meant = schema.map_or_else(|| language::hiding_object(ty, &last).is_none(), |schema| schema == "pg_catalog");
+        Ok(language::built_in_oid(ty, &last).filter(|_| is_meant))
     }
 
     fn mappings_of(&self, name: &ast::ObjectName) -> Result<Mappings> {

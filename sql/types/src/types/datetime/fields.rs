@@ -219,6 +219,9 @@ fn civil_field(f: Field, days: i64, micros: i64) -> Option<Numeric> {
 pub fn interval_part(name: &str, i: &Interval, release: Release) -> Result<Option<Numeric>> {
     match field(name, "interval")? {
         Field::Unit(Unit::Week) if i.is_finite() && release >= Release::Pg18 => Ok(whole(i64::from(i.days / 7))),
+        Field::Unit(Unit::Quarter) if i.is_finite() && i.months < 0 && release >= Release::Pg18 => {
+            Ok(whole(i64::from(i.months % 12 / 3 - 1)))
+        }
         _ if i.is_finite() => extract_interval(name, i).map(Some),
         Field::Unit(Unit::Hour | Unit::Day | Unit::Year | Unit::Decade | Unit::Century | Unit::Millennium) | Field::Epoch => {
             Ok(Some(if i.is_positive() { Numeric::Infinity } else { Numeric::NegInfinity }))

@@ -249,7 +249,7 @@ impl Numeric {
             ));
         }
         if integer && let Some(n) = exponent.to_i64_exact().and_then(|n| i32::try_from(n).ok()) {
-            return self.power_int(n);
+            return self.power_int(n, MIN_SIG_DIGITS.max(self.own_scale()));
         }
         if self.is_zero() {
             return Ok(Numeric::Finite(BigInt::zero(), MIN_SIG_DIGITS as u32));
@@ -257,6 +257,24 @@ impl Numeric {
         let odd = integer && exponent.rem(&Numeric::from(2i64))?.signum() != 0;
         let result = self.abs().power_real(exponent)?;
         Ok(if self.signum() < 0 && odd { result.neg() } else { result })
+    }
+
+    /// [`Self::power`] as in PostgreSQL 18, where an integer power has at least 16 significant digits instead of 16 decimal places.
+    ///
+    /// # Errors
+    /// As for [`Self::power`].
+    pub fn power_of_18(&self, exponent: &Numeric) -> Result<Numeric> {
+        let is_plain = self.is_finite() && exponent.is_finite() && exponent.is_integer() && !(self.is_zero() && exponent.signum() < 0);
+        let whole = if is_plain { exponent.to_i64_exact().and_then(|n| i32::try_from(n).ok()) } else { None };
+        let Some(n) = whole else { return self.power(exponent) };
+        let weight = if self.is_zero() { 0.0 } else { self.weight_of_power(n) };
+        self.power_int(n, (MIN_SIG_DIGITS - weight as i64).max(self.own_scale()).max(exponent.own_scale()))
+    }
+
+    /// The approximate decimal logarithm of the `n`th power of a finite number that is not zero.
+    fn weight_of_power(&self, n: i32) -> f64 {
+        let (_, head, position) = self.nbase_head(4);
+        f64::from(n) * ((head as f64).log10() + position as f64)
     }
 
     /// NaN and infinities, by POSIX `pow`.
@@ -297,8 +315,8 @@ impl Numeric {
         Ok(Some(if self.signum() < 0 && odd { Numeric::NegInfinity } else { Numeric::Infinity }))
     }
 
-    fn power_int(&self, n: i32) -> Result<Numeric> {
-        let scale = MIN_SIG_DIGITS.max(self.own_scale()).min(MAX_DISPLAY_SCALE) as u32;
+    fn power_int(&self, n: i32, scale: i64) -> Result<Numeric> {
+        let scale = scale.clamp(0, MAX_DISPLAY_SCALE) as u32;
         match n {
             0 => return Ok(Numeric::from(1i64).round(i64::from(scale))),
             1 => return Ok(self.round(i64::from(scale))),
@@ -309,8 +327,7 @@ impl Numeric {
         if c.is_zero() {
             return if n < 0 { Err(division_by_zero()) } else { Ok(Numeric::Finite(BigInt::zero(), scale)) };
         }
-        let (_, head, position) = self.nbase_head(4);
-        let weight = f64::from(n) * ((head as f64).log10() + position as f64);
+        let weight = self.weight_of_power(n);
         if weight > 3.0 * 32767.0 * 4.0 {
             return Err(overflow());
         }

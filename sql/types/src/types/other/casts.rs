@@ -33,7 +33,7 @@ fn from_other(value: &Other, from: DataType, to: DataType) -> Option<Result<Datu
             Err(e.hint("Only addresses that have FF and FE as values in the 4th and 5th bytes from the left, for example xx:xx:xx:ff:fe:xx:xx:xx, are eligible to be converted from macaddr8 to macaddr."))
         }
         (Other::Money(cents), DataType::NUMERIC) => Numeric::new(num_bigint::BigInt::from(*cents), 2).map(|n| Datum::Numeric(Arc::new(n))),
-        (Other::CiText(text), _) if to.is_string() => Ok(Datum::Text(text.clone())),
+        (Other::CiText(text) | Other::FoldedCiText(text, _), _) if to.is_string() => Ok(Datum::Text(text.clone())),
         (Other::Xid8(id), DataType::XID) => Ok(Datum::Oid(*id as u32)),
         (Other::Hstore(pairs), DataType::JSONB) => Ok(Datum::Jsonb(Arc::new(pairs.to_json(false)))),
         (Other::Hstore(pairs), DataType::JSON) => Ok(Datum::Json(pairs.to_json(false).to_string().into())),
@@ -60,7 +60,7 @@ pub fn convert(value: &Datum, from: DataType, to: DataType, _io: &Io<'_>) -> Opt
     }
     if let (DataType::CITEXT, Datum::Text(text)) = (to, value) {
         let text = if from == DataType::BPCHAR { Arc::from(text.trim_end_matches(' ')) } else { text.clone() };
-        return Some(Ok(Other::CiText(text).into()));
+        return Some(Ok(super::citext::from_text(text).into()));
     }
     from_integer(value, to, -1).map(Ok)
 }

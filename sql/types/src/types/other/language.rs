@@ -118,16 +118,22 @@ pub fn built_in_oid(ty: DataType, name: &str) -> Option<u32> {
     }
 }
 
-/// The OID of a configuration or dictionary. A built-in one hides a user's of the same name, since stored text names it.
+/// The user's configuration or dictionary that an unqualified name finds before a built-in one.
+pub fn hiding_object(ty: DataType, name: &str) -> Option<u32> {
+    own::seen()?.search_object_before_built_ins(ty, name)
+}
+
+/// The OID of a configuration or dictionary.
 ///
 /// # Errors
 /// `42704`
 pub fn object_oid(ty: DataType, name: &str) -> Result<u32> {
-    let found = built_in_oid(ty, name.trim().trim_start_matches("pg_catalog.").trim_matches('"')).or_else(|| {
+    let found = name.trim().strip_prefix("pg_catalog.").and_then(|last| built_in_oid(ty, last)).or_else(|| {
         let parts = split_name(name.trim())?;
         let (last, schema) = parts.split_last().map(|(last, before)| (last, before.last().map(String::as_str)))?;
         let built_in = built_in_oid(ty, last).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog"));
-        built_in.or_else(|| own::seen()?.search_object_oid(ty, schema, last))
+        let hiding = if schema.is_none() { hiding_object(ty, last) } else { None };
+        hiding.or(built_in).or_else(|| own::seen()?.search_object_oid(ty, schema, last))
     });
     found.ok_or_else(|| {
         let what = if ty == DataType::REGCONFIG { "text search configuration" } else { "text search dictionary" };
@@ -137,7 +143,8 @@ pub fn object_oid(ty: DataType, name: &str) -> Result<u32> {
 
 /// The name of any configuration or dictionary, as SQL.
 pub fn shown_name(ty: DataType, oid: u32) -> Option<String> {
-    object_name(ty, oid).map(str::to_owned).or_else(|| own::seen()?.search_object_name(ty, oid, false))
+    let built_in = |name: &str| if hiding_object(ty, name).is_some() { format!("pg_catalog.{name}") } else { name.to_owned() };
+    object_name(ty, oid).map(built_in).or_else(|| own::seen()?.search_object_name(ty, oid, false))
 }
 
 /// What `default_text_search_config` holds for a user's configuration. A qualified name is checked only when it is used, because the

@@ -8,6 +8,7 @@
 pub mod bits;
 pub mod boolean_query;
 mod casts;
+pub mod citext;
 pub mod cube;
 pub mod geometry;
 pub mod hstore;
@@ -35,6 +36,7 @@ use crate::error::{Result, SqlError, SqlState};
 use bits::Bits;
 use boolean_query::IntQuery;
 pub use casts::{convert, from_integer};
+use citext::CaseFolding;
 use cube::Cube;
 use hstore::Hstore;
 use jsonpath::JsonPath;
@@ -146,6 +148,8 @@ pub enum Other {
     Cube(Cube),
     /// `query_int`
     IntQuery(IntQuery),
+    /// `citext` whose lower case is not that of [`CaseFolding::Full`]
+    FoldedCiText(Arc<str>, CaseFolding),
 }
 
 impl From<Other> for Datum {
@@ -170,7 +174,7 @@ impl Other {
             Other::JsonPath(_) => DataType::JSONPATH,
             Other::TsVector(_) => DataType::TSVECTOR,
             Other::TsQuery(_) => DataType::TSQUERY,
-            Other::CiText(_) => DataType::CITEXT,
+            Other::CiText(_) | Other::FoldedCiText(..) => DataType::CITEXT,
             Other::Hstore(_) => DataType::HSTORE,
             Other::Shape(v) => v.data_type(),
             Other::Ltree(_) => DataType::LTREE,
@@ -196,7 +200,7 @@ impl Other {
             Other::JsonPath(v) => v.write(out),
             Other::TsVector(v) => v.write(out),
             Other::TsQuery(v) => v.write(out),
-            Other::CiText(v) => out.push_str(v),
+            Other::CiText(v) | Other::FoldedCiText(v, _) => out.push_str(v),
             Other::Hstore(v) => v.write(out),
             Other::Shape(v) => v.write(io.session.extra_float_digits, out),
             Other::Ltree(v) => out.push_str(v.as_str()),
@@ -231,7 +235,7 @@ impl Other {
             }
             Other::TsVector(v) => v.write_binary(out),
             Other::TsQuery(v) => v.write_binary(out),
-            Other::CiText(v) => out.extend_from_slice(v.as_bytes()),
+            Other::CiText(v) | Other::FoldedCiText(v, _) => out.extend_from_slice(v.as_bytes()),
             Other::Hstore(v) => v.write_binary(out),
             Other::Shape(v) => v.write_binary(out),
             Other::Ltree(v) => write_versioned_text(v.as_str(), out),
@@ -254,7 +258,7 @@ impl Other {
             Other::RowKey(_) => self.stored(),
             Other::TsVector(v) => v.sort_key(),
             Other::TsQuery(v) => v.sort_key(),
-            Other::CiText(v) => v.to_lowercase().into_bytes(),
+            Other::CiText(_) | Other::FoldedCiText(..) => self.citext_key().into_bytes(),
             Other::Hstore(v) => {
                 let mut out = Vec::new();
                 v.write_binary(&mut out);
@@ -282,7 +286,9 @@ impl Other {
             (Other::Snapshot(a), Other::Snapshot(b)) => a.cmp(b),
             (Other::TsVector(a), Other::TsVector(b)) => a.cmp(b),
             (Other::TsQuery(a), Other::TsQuery(b)) => a.cmp(b),
-            (Other::CiText(a), Other::CiText(b)) => a.to_lowercase().cmp(&b.to_lowercase()),
+            (Other::CiText(_) | Other::FoldedCiText(..), Other::CiText(_) | Other::FoldedCiText(..)) => {
+                self.citext_key().cmp(&other.citext_key())
+            }
             (Other::Hstore(_), Other::Hstore(_)) => self.stored().cmp(&other.stored()),
             (Other::Shape(_), Other::Shape(_)) | (Other::JsonPath(_), Other::JsonPath(_)) => self.stored().cmp(&other.stored()),
             (Other::Ltree(a), Other::Ltree(b)) => a.compare(b),
@@ -307,7 +313,7 @@ impl Other {
             Other::Snapshot(v) => v.hash(&mut state),
             Other::TsVector(v) => v.hash(&mut state),
             Other::TsQuery(v) => v.hash(&mut state),
-            Other::CiText(v) => v.to_lowercase().hash(&mut state),
+            Other::CiText(_) | Other::FoldedCiText(..) => self.citext_key().hash(&mut state),
             Other::Hstore(v) => v.hash(&mut state),
             Other::Ltree(v) => v.hash(&mut state),
             Other::Cube(v) => v.sort_key().hash(&mut state),
@@ -326,7 +332,7 @@ impl Other {
                 Other::JsonPath(v) => v.size(),
                 Other::TsVector(v) => v.size(),
                 Other::TsQuery(v) => v.size(),
-                Other::CiText(v) => v.len(),
+                Other::CiText(v) | Other::FoldedCiText(v, _) => v.len(),
                 Other::Hstore(v) => v.size(),
                 Other::Shape(v) => v.size(),
                 Other::Ltree(v) => v.as_str().len(),
@@ -346,6 +352,9 @@ impl Other {
     /// The bytes that [`from_stored`] reads: the binary form.
     pub fn stored(&self) -> Vec<u8> {
         let mut out = Vec::new();
+        if let Other::FoldedCiText(_, folding) = self {
+            out.extend(folding.tag());
+        }
         self.write_binary(&mut out);
         out
     }
@@ -430,7 +439,7 @@ pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option
         DataType::JSONPATH => JsonPath::parse(text).map(Other::JsonPath),
         DataType::TSVECTOR => TsVector::parse(text).map(Other::TsVector),
         DataType::TSQUERY => TsQuery::parse(text).map(Other::TsQuery),
-        DataType::CITEXT => Ok(Other::CiText(Arc::from(text))),
+        DataType::CITEXT => Ok(citext::from_text(text.into())),
         DataType::HSTORE => Hstore::parse(text).map(Other::Hstore),
         DataType::LTREE => Ltree::parse(text).map(Other::Ltree),
         DataType::LQUERY => Lquery::parse(text).map(Other::Lquery),
@@ -469,7 +478,7 @@ fn read_binary(ty: DataType, c: &mut Cursor<'_>) -> Option<Result<Other>> {
         DataType::LTXTQUERY => versioned_text(ty, c).and_then(LtxtQuery::parse_words).map(Other::LtxtQuery),
         DataType::QUERY_INT => versioned_text(ty, c).and_then(IntQuery::parse_numbers).map(Other::IntQuery),
         DataType::CUBE => Cube::read_binary(c).map(Other::Cube),
-        DataType::CITEXT => all_text(c).map(|s| Other::CiText(Arc::from(s))),
+        DataType::CITEXT => all_text(c).map(|s| citext::from_text(s.into())),
         DataType::HSTORE => Hstore::read_binary(c).map(Other::Hstore),
         DataType::TSVECTOR => TsVector::read_binary(c).map(Other::TsVector),
         DataType::TSQUERY => TsQuery::read_binary(c).map(Other::TsQuery),
@@ -508,7 +517,7 @@ fn from_sort_key(ty: DataType, key: &[u8]) -> Option<Other> {
         }
         DataType::TSVECTOR => Other::TsVector(TsVector::from_sort_key(key)?),
         DataType::TSQUERY => Other::TsQuery(TsQuery::read_binary(&mut Cursor(key)).ok()?),
-        DataType::CITEXT => Other::CiText(Arc::from(std::str::from_utf8(key).ok()?)),
+        DataType::CITEXT => citext::from_key(key)?,
         DataType::HSTORE => Other::Hstore(Hstore::read_binary(&mut Cursor(key)).ok()?),
         DataType::LTREE => Other::Ltree(Ltree::from_sort_key(key)?),
         DataType::CUBE => Other::Cube(Cube::from_sort_key(key)?),
@@ -550,6 +559,10 @@ pub fn key_is_lossless(ty: DataType) -> bool {
 
 /// Reads what [`Other::stored`] gave.
 pub fn from_stored(ty: DataType, bytes: &[u8]) -> Option<Result<Datum>> {
+    if ty == DataType::CITEXT {
+        let corrupt = || SqlError::new(SqlState::DATA_CORRUPTED, "malformed stored value: citext");
+        return Some(citext::from_stored(bytes).map(Datum::from).ok_or_else(corrupt));
+    }
     parse_binary(ty, bytes)
 }
 

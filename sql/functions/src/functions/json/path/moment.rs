@@ -42,8 +42,8 @@ impl Moment {
         if let Some(template) = template {
             return read_strictly(text, template).map(made).map_err(Fail::Soft);
         }
-        match FORMS.iter().find_map(|form| read_strictly(text, form).ok()) {
-            Some(parts) => Ok(made(parts)),
+        match Moment::read_any_form(text) {
+            Some(moment) => Ok(moment),
             None => soft("22031", format!("datetime format is not recognized: \"{text}\"")).map_err(|fail| match fail {
                 Fail::Soft(e) => Fail::Soft(e.hint("Use a datetime template argument to specify the input data format.")),
                 hard => hard,
@@ -51,7 +51,7 @@ impl Moment {
         }
     }
 
-    /// Reads the forms of PostgreSQL 18, which may have a fraction of a second and the abbreviation of a zone.
+    /// Reads the forms of PostgreSQL 18, which may have the abbreviation of a zone.
     pub fn read_standard(text: &str) -> Option<Moment> {
         let trimmed = text.trim_end();
         let (stem, word) = trimmed.split_at(trimmed.trim_end_matches(|c: char| c.is_ascii_alphabetic()).len());
@@ -59,8 +59,13 @@ impl Moment {
             Some((_, east)) => format!("{stem}{}{:02}:{:02}", if *east < 0 { '-' } else { '+' }, east.abs() / 3600, east.abs() / 60 % 60),
             None => text.to_owned(),
         };
+        Moment::read_any_form(&text)
+    }
+
+    /// Reads one of [`FORMS`], with or without a fraction of a second.
+    fn read_any_form(text: &str) -> Option<Moment> {
         let form = |form: &&str| if text.contains('.') { form.replace("SS", "SS.US") } else { (*form).to_owned() };
-        let (value, ty, west) = FORMS.iter().map(form).find_map(|form| read_strictly(&text, &form).ok())?;
+        let (value, ty, west) = FORMS.iter().map(form).find_map(|form| read_strictly(text, &form).ok())?;
         Some(Moment { value, ty, west })
     }
 

@@ -19,14 +19,15 @@ fn builds_jsonb(node: &Node<'_>, returning: Option<Returning>, operands: &[Expr]
     }
 }
 
-fn constructed(constructor: Constructor, mut operands: Vec<Expr>, node: &Node<'_>) -> Expr {
-    let function = constructor.function(operands.iter().all(|operand| has_immutable_json(operand.ty())));
-    let options = ConstructorOptions { skips_nulls: node.skips_nulls(), has_unique_keys: node.has_unique_keys };
-    operands.push(constant((options.value(), DataType::INT4)));
-    call(function, operands, function.returns)
-}
-
 impl Binder<'_> {
+    fn constructed(&mut self, constructor: Constructor, operands: Vec<Expr>, node: &Node<'_>) -> Result<Expr> {
+        let function = constructor.function(operands.iter().all(|operand| has_immutable_json(operand.ty())));
+        let options = ConstructorOptions { skips_nulls: node.skips_nulls(), has_unique_keys: node.has_unique_keys };
+        let mut operands = self.with_json_casts(operands, node.span)?;
+        operands.push(constant((options.value(), DataType::INT4)));
+        Ok(call(function, operands, function.returns))
+    }
+
     /// `JSON(…)`
     pub(super) fn json_parse(&mut self, node: &Node<'_>) -> Result<Expr> {
         let (operand, span) = (&node.operands[0], node.operands[0].value.span());
@@ -48,7 +49,8 @@ impl Binder<'_> {
     }
 
     pub(super) fn json_scalar(&mut self, node: &Node<'_>) -> Result<Expr> {
-        Ok(constructed(Constructor::JsonScalar, vec![self.json_operand(&node.operands[0])?], node))
+        let operand = self.json_operand(&node.operands[0])?;
+        self.constructed(Constructor::JsonScalar, vec![operand], node)
     }
 
     pub(super) fn json_serialize(&mut self, node: &Node<'_>) -> Result<Expr> {
@@ -84,7 +86,8 @@ impl Binder<'_> {
             (_, false) => Constructor::JsonArray,
             (_, true) => Constructor::JsonbArray,
         };
-        self.json_result(constructed(constructor, operands, node), returning, node.span)
+        let value = self.constructed(constructor, operands, node)?;
+        self.json_result(value, returning, node.span)
     }
 
     /// `JSON_OBJECTAGG` and `JSON_ARRAYAGG`, as calls of the aggregate that [`Self::chosen_aggregate`] chooses.

@@ -141,7 +141,7 @@ impl Binder<'_> {
     /// The type after RETURNING. `takes_any_format`: FORMAT JSON may follow any type.
     fn json_returning(&mut self, node: &Node<'_>, takes_any_format: bool) -> Result<Option<Returning>> {
         let Some(written) = &node.returning else { return Ok(None) };
-        let (ty, typmod) = super::types::resolve(written).map_err(|error| self.at(node.span, error))?;
+        let (ty, typmod) = self.named_type(written).map_err(|error| self.at(node.span, error))?;
         let refusal = |message: &str| SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message);
         if ty.is_pseudo() {
             return Err(refusal("returning pseudo-types is not supported in SQL/JSON functions"));

@@ -1,0 +1,20 @@
+-- `citext` folds cases character by character, and the operators of `pg_catalog` compare it as `text`.
+create extension citext;
+select 'İ'::citext = 'i', 'İ'::citext = U&'i\0307', 'ΟΔΟΣ'::citext = 'οδοσ', 'ΟΔΟΣ'::citext = 'οδος', 'ΟΔΟΣ'::citext < 'οδοσ';
+create table street (name citext primary key, other citext, plain text);
+create index on street (other);
+insert into street values ('ΟΔΟΣ', 'İz', 'İ'), ('οδος', 'iz', 'I'), ('a', 'A', 'x');
+insert into street values ('οδοσ', '', '');
+select name from street where name = 'οδοσ';
+select name from street where other = 'IZ' order by name;
+select name from street where plain::citext = 'i' order by name;
+select count(distinct other), count(distinct plain::citext) from street;
+update street set plain = 'y' where name = 'ΟΔΟΣ' returning name;
+select name from street where name operator(pg_catalog.=) other or name operator(pg_catalog.=) 'οδοσ';
+select name from street where name operator(public.=) other;
+select 'a'::citext operator(pg_catalog.<) 'B'::citext, 'a'::citext operator(pg_catalog.~~) 'A', 'a'::citext operator(pg_catalog.=) any ('{A}'::citext[]);
+select 'a'::citext operator(pg_catalog.=) any (select 'A'::citext), '{a}'::citext[] operator(pg_catalog.=) '{A}'::citext[];
+create view compared as select name operator(pg_catalog.=) other as exact, name operator(public.=) other as folded from street where name = 'a';
+select * from compared;
+create table copied as select 'a'::citext operator(pg_catalog.=) 'A' as exact, not 'a'::citext operator(public.=) 'A' as different;
+select * from copied;

@@ -1,0 +1,27 @@
+-- The search path decides between a built-in type or text search configuration and a user's of the same name.
+create schema app;
+create type app.date as enum ('first', 'second');
+create domain app.inet as int check (value > 0);
+create domain public.string as varchar(2);
+create text search configuration app.english (copy = simple);
+create view before as select '2024-01-02'::date as d, to_tsvector('english', 'cats') as v;
+create materialized view stored as select d::date + 1 as d, to_tsvector('english', 'dogs') as v from before;
+select 'abc'::string, pg_typeof('a'::string)::text, pg_typeof('first'::app.date)::text, to_tsvector('app.english', 'cats');
+set search_path = app, pg_catalog, public;
+select 'first'::date::text, '{second}'::date[]::text, pg_catalog.date '2024-01-02', '2024-01-02'::pg_catalog.date, '7'::inet + 1;
+select '-1'::inet;
+select 'date'::regtype = 'app.date'::regtype, to_regtype('inet[]') = 'app.inet[]'::regtype;
+select to_tsvector('english', 'cats'), to_tsvector('pg_catalog.english', 'cats'), to_tsvector(n::regconfig, 'cats') from (values ('english')) v (n);
+select 'app.english'::regconfig::text, 'pg_catalog.english'::regconfig::text;
+create table public.t (d date, n inet, v tsvector default to_tsvector('english', 'cats'), w tsvector default to_tsvector('pg_catalog.english', 'cats'));
+create view public.after as select 'second'::date::text as d, to_tsvector('english', 'cats') as v, to_tsvector('pg_catalog.english', 'cats') as w;
+alter text search configuration english drop mapping for uint;
+refresh materialized view stored;
+select * from before, stored;
+set default_text_search_config = 'english';
+select to_tsvector('cats 1'), current_setting('default_text_search_config');
+reset default_text_search_config;
+reset search_path;
+insert into t values ('first', 1);
+select d::text, n + 1, v, w from t;
+select * from after;
