@@ -89,6 +89,16 @@ fn temporal_keys_and_optimistic_locks_hold_under_faults() {
     }
 }
 
+#[test]
+fn keys_to_one_partition_and_event_triggers_hold_under_faults() {
+    watch_panics();
+    for seed in 1..=2 {
+        let (scenarios, faults) = (Some(vec!["partition_references".into()]), Some(vec![Fault::Crash, Fault::LeaseMove]));
+        let report = run(Plan::with(seed, Overrides { scenarios, faults, millis: Some(4000), ..sql() }), false);
+        assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
+    }
+}
+
 /// Runs the seeds on two threads, and panics with what was wrong.
 fn all_right(seeds: &[u64]) {
     watch_panics();

@@ -46,7 +46,9 @@ impl Generator<'_> {
     pub fn case(&self) -> Case {
         let depth = self.dice.pick(&[1, 1, 1, 2, 2]);
         let (family, script) = match self.dice.below(112) {
-            0..=58 => ("query", self.statement(&Scope::default(), depth)),
+            0..=55 => ("query", self.statement(&Scope::default(), depth)),
+            56 => ("collated index", self.transaction(self.collated_index())),
+            57..=58 => ("notifications", self.notifications()),
             59..=70 => ("writes", self.transaction(self.writes())),
             71..=73 => ("policies", self.transaction(self.policies())),
             74..=78 => ("view", self.transaction(self.view())),

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! * `types`: types, their edge values, and the expression rules of each class of types. `schema`: tables, partitions, indexes, settings.
-//! * `generator`, `expression`, `aggregate`, `relation`, `query`, `write`, `routine`, `case`: the grammar, from expressions up to scripts.
+//! * `generator`, `expression`, `aggregate`, `relation`, `query`, `write`, `routine`, `notification`, `collated_index`, `case`: the grammar, from expressions up to scripts.
 //! * `server`: runs a script. `verdict`: compares the replies. `campaign`: runs seeds, shrinks and groups the findings.
 //!
 //! The comparison excuses almost nothing, so the grammar must generate only scripts with one right answer:
@@ -23,8 +23,10 @@
 mod aggregate;
 mod campaign;
 mod case;
+mod collated_index;
 mod expression;
 mod generator;
+mod notification;
 mod query;
 mod relation;
 mod routine;

@@ -31,7 +31,7 @@ pub struct Column {
 /// How a part of a reply ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// A command tag.
+    /// A command tag, or a notification.
     Complete(String),
     Error {
         sqlstate: String,
@@ -120,7 +120,7 @@ impl Server {
     fn answers(&mut self, is_pipeline: bool) -> Result<(Reply, Vec<Column>)> {
         let session = self.session.as_mut().context("no session")?;
         let (mut reply, mut columns, mut rows) = (Vec::new(), Vec::new(), Vec::new());
-        let mut is_last = !is_pipeline;
+        let (mut is_last, mut notifications) = (!is_pipeline, Vec::new());
         loop {
             let mut head = [0; 5];
             session.read_exact(&mut head)?;
@@ -134,6 +134,7 @@ impl Server {
                     let end = End::Complete(String::from_utf8_lossy(&body).trim_end_matches('\0').to_owned());
                     reply.push(Part { columns: std::mem::take(&mut columns), rows: std::mem::take(&mut rows), end });
                 }
+                Answer::Other(b'A', body) => notifications.push(decode_notification(&body).context("a malformed notification")?),
                 Answer::Other(b'3', _) => is_last = true,
                 Answer::Error(_, sqlstate, message) => {
                     // How many rows precede an error depends on the plan.
@@ -141,6 +142,10 @@ impl Server {
                     reply.push(End::Error { sqlstate, message }.into());
                 }
                 Answer::Ready(status) => {
+                    // Their order is defined within a channel only.
+                    notifications.sort_by(|a: &(String, String), b| a.0.cmp(&b.0));
+                    let part = |(channel, payload)| Part::from(End::Complete(format!("notification on {channel}: {payload}")));
+                    reply.extend(notifications.drain(..).map(part));
                     reply.push(End::Ready(char::from(status)).into());
                     if is_last {
                         return Ok((reply, columns));
@@ -215,6 +220,12 @@ fn decode_columns(body: &[u8]) -> Option<Vec<Column>> {
         rest = fields.get(19..)?;
     }
     Some(columns)
+}
+
+/// Channel and payload, without the sender's process id.
+fn decode_notification(body: &[u8]) -> Option<(String, String)> {
+    let (channel, payload) = std::str::from_utf8(body.get(4..)?).ok()?.strip_suffix('\0')?.split_once('\0')?;
+    Some((channel.to_owned(), payload.to_owned()))
 }
 
 fn decode_row(body: &[u8]) -> Option<Vec<Option<String>>> {

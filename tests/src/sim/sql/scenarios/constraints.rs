@@ -12,6 +12,8 @@ use super::{Claim, Draw, Scenario, Script, Setting, Step, constraint_audit, inde
 const KEYS: usize = 10;
 /// Values in `tags` and `doc`, and rooms.
 const TAGS: usize = 3;
+/// A key in another order than that of bytes: `e1`, `E1`, `e2`, …
+const SWEDISH_EMAIL: &str = "email COLLATE \"sv-x-icu\"";
 
 struct Constraints {
     layout: Layout,
@@ -20,6 +22,7 @@ struct Constraints {
     /// Whether `lower(email)` is unique where `n > 0`; otherwise it has a plain expression index.
     partial_unique: bool,
     inverted: bool,
+    /// Whether there are covering indexes: one with INCLUDE, and one with ICU's sort keys.
     covering: bool,
     exclusion: bool,
 }
@@ -134,6 +137,7 @@ impl Scenario for Constraints {
             schema.extend(["tags", "doc"].map(|column| format!("CREATE INDEX ON item USING gin ({column})")));
         }
         schema.extend(self.covering.then(|| "CREATE INDEX ON item (n DESC) INCLUDE (email)".into()));
+        schema.extend(self.covering.then(|| format!("CREATE INDEX ON item ({SWEDISH_EMAIL}, id)")));
         schema
     }
 
@@ -155,6 +159,7 @@ impl Scenario for Constraints {
         ];
         audits.extend(self.partial_unique.then(|| self.duplicates("lower(email)", "n > 0")));
         audits.extend(self.covering.then(|| index_audit("item", "n IN (0, 1, 2, 3)")));
+        audits.extend(self.covering.then(|| index_audit("item", &format!("{SWEDISH_EMAIL} BETWEEN 'E2' AND 'e7'"))));
         for tag in (0..TAGS).filter(|_| self.inverted) {
             audits.push(index_audit("item", &format!("tags @> ARRAY[{tag}]")));
             audits.push(index_audit("item", &format!("doc @> '{{\"a\": {tag}}}'")));

@@ -16,6 +16,7 @@ mod migrations;
 mod moved_rows;
 mod notifications;
 mod optimistic_locks;
+mod partition_references;
 mod periods;
 mod privileges;
 mod snapshots;
@@ -73,10 +74,11 @@ pub const ALL: [(&str, Constructor); 12] = [
 ];
 
 /// Scenarios that run only when they are asked for by name. A new entry of [`ALL`] would give the recorded seeds other scenarios.
-pub const ON_REQUEST: [(&str, Constructor); 5] = [
+pub const ON_REQUEST: [(&str, Constructor); 6] = [
     ("triggers", triggers::new),
     ("writing_ctes", writing_ctes::new),
     ("notifications", notifications::new),
+    ("partition_references", partition_references::new),
     ("periods", periods::new),
     ("optimistic_locks", optimistic_locks::new),
 ];
