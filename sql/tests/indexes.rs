@@ -1,6 +1,8 @@
 //! Indexes that search within values, and constraints that exclude, in several sessions on several gateways, in simulated time.
 
 mod client;
+#[path = "indexes/collated.rs"]
+mod collated;
 
 use std::time::Duration;
 

@@ -4,6 +4,8 @@
 //! the schema of its commit for all that it named; and what it has not named does not concern it.
 
 mod client;
+#[path = "schema_changes/templates.rs"]
+mod templates;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

@@ -68,6 +68,10 @@ impl Gateways {
         Gateways { databases, entropy, next_pid: AtomicI32::new(1), cluster, nodes }
     }
 
+    pub fn database(&self, gateway: usize) -> &Database {
+        &self.databases[gateway]
+    }
+
     /// Starts the background work of a gateway: automatic ANALYZE, for one.
     pub fn start_upkeep(&self, gateway: usize) {
         tokio::spawn(meridian_sql::session::upkeep::run(self.databases[gateway].clone()));

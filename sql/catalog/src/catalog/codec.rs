@@ -27,6 +27,7 @@ use super::locality::{Regions, TableLocality, Zone};
 use super::not_null::NotNullOptions;
 use super::options::SQL_OF_18;
 use super::partition::COLUMN_ORDER;
+use super::sort_keys::{self, SortKeys};
 use super::store::Descriptor;
 use super::trigger::TRIGGERS;
 use crate::error::{Result, SqlError, SqlState};
@@ -53,6 +54,9 @@ const OPTIONS_FIELD: u32 = 9;
 
 /// The number of the field with a database's locale, since [`super::locale::SINCE`].
 const LOCALE_FIELD: u32 = 20;
+
+/// The number of the field with the sort keys of a table's indexes by id, since [`sort_keys::SINCE`].
+const SORT_KEYS_FIELD: u32 = 70;
 
 /// The event triggers of a database.
 const EVENT_TRIGGERS_FIELD: u32 = 60;
@@ -270,7 +274,7 @@ stored_form! {
         beside: Vec<u32>,
         clustered: bool,
     }
-    transient { damaged, without_overlaps }
+    transient { sort_keys, damaged, without_overlaps }
 }
 
 /// The tails of a relation and of its columns and indexes. Columns and indexes with a default tail are left out.
@@ -326,6 +330,19 @@ fn column_options(relation: &RelationDescriptor) -> ColumnOptions {
         RelationKind::Sequence(_) => &[],
     };
     columns.iter().filter(|column| !column.options.is_empty()).map(|column| (column.id, column.options.clone())).collect()
+}
+
+fn sort_keys_of(relation: &RelationDescriptor) -> BTreeMap<u32, SortKeys> {
+    let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
+    indexes.filter_map(|index| Some((index.id, index.sort_keys.clone()?))).collect()
+}
+
+fn read_sort_keys(relation: &mut RelationDescriptor, fields: &mut Fields) -> postcard::Result<()> {
+    let mut by_index: BTreeMap<u32, SortKeys> = fields.take(SORT_KEYS_FIELD)?;
+    if let RelationKind::Table(table) = &mut relation.kind {
+        table.indexes.iter_mut().for_each(|index| index.sort_keys = by_index.remove(&index.id));
+    }
+    Ok(())
 }
 
 fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
@@ -406,6 +423,7 @@ impl Descriptor {
             Descriptor::Relation(relation) => {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
                 write_fields_of_18(relation, writer)?;
+                writer.field(sort_keys::SINCE, SORT_KEYS_FIELD, &sort_keys_of(relation))?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
                 writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
                 writer.field(super::xmin::SINCE, XMIN_FIELD, &relation.xmin_tracking)?;
@@ -434,6 +452,7 @@ impl Descriptor {
             Descriptor::Relation(relation) => {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
                 read_fields_of_18(relation, fields)?;
+                read_sort_keys(relation, fields)?;
                 let mut options: ColumnOptions = fields.take(OPTIONS_FIELD)?;
                 relation.own_columns_mut().iter_mut().for_each(|column| column.options = options.remove(&column.id).unwrap_or_default());
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;

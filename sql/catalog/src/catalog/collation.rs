@@ -1,7 +1,7 @@
 //! Collations: which orders of texts there are.
 //!
-//! Texts are stored and indexed by their bytes, as `C` and `POSIX` have them. The collations of ICU, which bear the names of languages or are made by users, change what queries
-//! compare and sort (`plan::collation`), and nothing that is stored.
+//! `C` and `POSIX` order texts by their bytes. The collations of ICU bear the names of languages or are made by users. They change what queries
+//! compare and sort (`plan::collation`), and the order of secondary indexes ([`super::sort_keys`]).
 
 use std::sync::Arc;
 

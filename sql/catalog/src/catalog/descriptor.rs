@@ -499,10 +499,12 @@ pub struct IndexDescriptor {
     pub constraint: Option<ConstraintKind>,
     /// `NULLS NOT DISTINCT`
     pub nulls_not_distinct: bool,
-    /// Operator classes other than the default, by place in the key. They are for show: keys are in byte order, which all of them ask for.
+    /// Operator classes other than the default, by place in the key. Those of `btree` ask for byte order.
     pub classes: BTreeMap<u32, String>,
     /// `COLLATE`, by place in the key.
     pub collations: BTreeMap<u32, String>,
+    /// Its sort keys, if a collation of ICU orders any of its keys.
+    pub sort_keys: Option<super::sort_keys::SortKeys>,
     /// `USING`, if it is not `btree`.
     pub method: Option<String>,
     /// `WITH (…)`, which is only shown.
@@ -545,6 +547,7 @@ impl Default for IndexDescriptor {
             nulls_not_distinct: false,
             classes: BTreeMap::new(),
             collations: BTreeMap::new(),
+            sort_keys: None,
             method: None,
             options: Vec::new(),
             deferrable: None,

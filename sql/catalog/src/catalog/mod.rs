@@ -24,9 +24,11 @@
 //!   keys           where rows and index entries of a table live in the key space
 //!   login_secret   what keeps salts from telling which users exist
 //!   garbage        rows that nobody refers to any more are deleted
+//!   templates      the databases template0 and template1
 //!   temporary      what sessions make for themselves, outside of the shared catalog
 //!   locality       where data lives: regions, localities of tables, zones
 //!   collation      orders of texts
+//!   sort_keys      indexes in the order of a collation
 //!   trigger        triggers of tables and views
 //!   xmin           tables that record which transaction wrote each row
 //!   types          types that users make
@@ -64,11 +66,13 @@ pub mod pinned;
 pub mod predefined;
 pub mod routine;
 pub mod snapshot;
+pub mod sort_keys;
 pub mod statistics;
 pub mod store;
 pub mod system;
 pub mod system_18;
 pub mod table_locks;
+pub mod templates;
 pub mod temporary;
 pub mod terms;
 pub mod trigger;

@@ -229,7 +229,8 @@ impl CatalogStore {
                 if read(txn, VERSION_KEY.clone()).await?.is_some() {
                     return Ok(());
                 }
-                for descriptor in initial_descriptors(names_kept) {
+                let templates = super::templates::descriptors(|_| version >= super::templates::SINCE);
+                for descriptor in initial_descriptors(names_kept).into_iter().chain(templates) {
                     txn.put(descriptor.key(), descriptor.to_stored(version)?, Expect::AsRead)?;
                 }
                 txn.put(catalog_key(b"o"), encode(&FIRST_USER_OID)?, Expect::AsRead)?;
@@ -290,6 +291,11 @@ impl CatalogStore {
         };
         let mut changes = CatalogChanges::new(&catalog);
         changes.put(Descriptor::Role(RoleDescriptor { verifier: Some(verifier), ..role.as_ref().clone() }));
+        self.commit_changes(txn, &catalog, changes).await
+    }
+
+    /// Commits changes of `catalog` that no session has made.
+    pub(super) async fn commit_changes(&self, txn: &mut dyn KvTxn, catalog: &CatalogSnapshot, mut changes: CatalogChanges) -> Result<()> {
         let at = txn.read_timestamp();
         txn.rely_on(&changes.take_relied(), catalog.stored.whole(), at);
         changes.flush(txn).await?;

@@ -78,7 +78,25 @@ fn database(cx: &Cx<'_>, d: &DatabaseDescriptor) -> Row {
     let (limit, acl) = (d.connection_limit.unwrap_or(-1), cx.view.shown_acl(&d.grants, ObjectKind::Database, d.owner));
     let ((collate, ctype), icu) = (d.locale_names(), d.locale.as_ref().and_then(|locale| locale.icu.as_deref()));
     let (provider, icu) = icu.map_or(('c', Datum::Null), |icu| ('i', Datum::text(icu)));
-    row![d.id, &d.name, d.owner, UTF8, provider, false, true, limit, 0_u32, 0_u32, DEFAULT_TABLESPACE, collate, ctype, icu, (), acl]
+    let (is_template, is_open) = (crate::catalog::templates::is_template(d.id), d.id != crate::catalog::templates::TEMPLATE0_OID);
+    row![
+        d.id,
+        &d.name,
+        d.owner,
+        UTF8,
+        provider,
+        is_template,
+        is_open,
+        limit,
+        0_u32,
+        0_u32,
+        DEFAULT_TABLESPACE,
+        collate,
+        ctype,
+        icu,
+        (),
+        acl
+    ]
 }
 
 /// Those of bytes, of languages and of users, and those of countries that a column has.

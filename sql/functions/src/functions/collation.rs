@@ -1,6 +1,6 @@
 //! The orders of languages: ICU's collations. A text becomes a sort key, and keys compare by their bytes as the texts do in the language.
 //!
-//! Keys are made while a query runs and are never stored: where another release knows a language better, answers come in another order, and nothing has to be rebuilt.
+//! Indexes store such keys, together with their version ([`super::sort_key`]).
 
 use std::cell::RefCell;
 
@@ -135,7 +135,11 @@ const fn function(name: &'static str, returns: DataType, body: fn(&mut EvalConte
     FunctionDef { oid: 0, name, args: &[], variadic: true, optional: 0, returns, strict: true, volatility, body }
 }
 
-fn sort_key(locale: &str, text: &str) -> Result<Vec<u8>> {
+/// The sort key of a text. It has no zero byte.
+///
+/// # Errors
+/// ICU has no such locale.
+pub fn sort_key(locale: &str, text: &str) -> Result<Vec<u8>> {
     KNOWN.with_borrow_mut(|known| {
         if !known.contains_key(locale) {
             known.insert(locale.to_owned(), open(locale)?);
@@ -208,7 +212,7 @@ const LONG_WORDS: [(&str, &str); 21] = [
 ];
 
 /// A locale as a language tag in small letters: `de_AT@colStrength=primary` is `de-at-u-ks-level1`. `None`: an attribute has no value, or is unknown.
-fn language_tag(locale: &str) -> Option<String> {
+pub(super) fn language_tag(locale: &str) -> Option<String> {
     let lower = locale.to_lowercase().replace('_', "-");
     let (language, attributes) = lower.split_once('@').unwrap_or((&lower, ""));
     let mut tag = if language.is_empty() { "und" } else { language }.to_owned();

@@ -43,6 +43,7 @@ mod search;
 mod sets;
 mod shapes;
 mod sizes;
+pub mod sort_key;
 pub mod spread;
 pub mod sql_json;
 mod strings;

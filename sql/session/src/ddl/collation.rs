@@ -164,7 +164,7 @@ impl DdlRun<'_> {
             return Err(not_owner("collation", &own.name));
         }
         match action {
-            // There is one version, that of the release, and nothing that is stored depends on it.
+            // Versions are recorded by indexes, and only REINDEX changes them.
             CollationAction::Refresh => {
                 self.notice(SqlState::SUCCESS, "version has not changed".into());
                 return Ok(());

@@ -242,8 +242,8 @@ pub(super) fn unused(name: &str, taken: &[String]) -> String {
     std::iter::once(name.to_owned()).chain(numbered).find(free).unwrap_or_default()
 }
 
-/// What an operator class says of an index over values of type `ty`. Keys are ordered by their bytes, so the pattern classes ask for nothing else; they are kept
-/// for who dumps the schema, and `None` is the type's own class.
+/// What an operator class says of an index over values of type `ty`. The pattern classes are kept, and ask for byte order.
+/// `None` is the type's own class.
 pub(super) fn operator_class(class: &str, ty: DataType) -> Result<Option<String>> {
     let name = class.strip_prefix("pg_catalog.").unwrap_or(class);
     let family = |t: DataType| match t {

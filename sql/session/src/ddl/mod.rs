@@ -20,6 +20,7 @@
 //!   index        CREATE INDEX
 //!   method       access methods other than btree
 //!   reindex      REINDEX
+//!   sort_keys    which keys of a new index are in the order of a collation
 //!   view         views, and refreshing materialized ones
 //!   extension    the extensions that are built in
 //!   sequence     sequences, serial, identity
@@ -29,6 +30,7 @@
 //!   types        types and domains
 //!   routine      functions, procedures, aggregates
 //!   object       schemas, databases, comments
+//!   templates    template0 and template1 stay empty
 //!   rights       roles, privileges, policies; what every statement asks for
 //!   trigger      triggers
 //!   event_trigger  event triggers
@@ -75,9 +77,11 @@ mod rename;
 mod rights;
 mod routine;
 mod sequence;
+mod sort_keys;
 mod statistics;
 mod storage;
 mod table;
+mod templates;
 mod temporal;
 mod trigger;
 mod typed;
@@ -305,7 +309,9 @@ impl DdlRun<'_> {
         let before = Box::new(self.catalog().clone());
         let tag = self.change(ddl).await?;
         self.drop_orphans().await?;
+        self.templates_must_stay_empty(ddl, &before)?;
         self.collations_must_fit(&before)?;
+        self.pin_sort_keys(&before);
         Ok(tag)
     }
 

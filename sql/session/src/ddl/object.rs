@@ -108,7 +108,9 @@ impl DdlRun<'_> {
             match (option.as_str(), value.to_ascii_lowercase().as_str()) {
                 ("owner", _) => owner = self.role_oid(value)?,
                 ("encoding", "utf8" | "utf-8" | "unicode" | "default") => {}
-                ("template", "template0" | "template1" | "default") => {}
+                ("template", _) => self.must_be_empty_template(value)?,
+                ("is_template", "false" | "default") | ("allow_connections", "true" | "default") => {}
+                ("tablespace", "pg_default" | "default") => {}
                 (option, _) if super::locale::OPTIONS.contains(&option) => {}
                 // Once the database is there.
                 ("primary region" | "region" | "survive" | "placement", _) => {}
@@ -159,6 +161,9 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::INVALID_CATALOG_NAME, message));
         };
+        if crate::catalog::templates::is_template(database.id) {
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, "cannot drop a template database"));
+        }
         if database.id == self.database {
             return Err(SqlError::new(SqlState::OBJECT_IN_USE, "cannot drop the currently open database"));
         }

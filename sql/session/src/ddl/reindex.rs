@@ -75,7 +75,8 @@ impl DdlRun<'_> {
         let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
         let frozen = table.clone();
         let mut jobs = vec![];
-        for index in table.indexes.iter_mut().filter(|i| wanted(i)) {
+        // The table cannot be written until all of its indexes have this node's sort keys.
+        for index in table.indexes.iter_mut().filter(|i| wanted(i) || i.other_sort_key_version().is_some()) {
             index.inverted = has_terms(&frozen, index);
             if index.is_noted() {
                 continue;

@@ -14,7 +14,7 @@ use crate::rights::{Grants, Privileges, Rights, settings};
 /// Finds role and database of a new session.
 ///
 /// # Errors
-/// `3D000`, `28000`: there is no such one, or no login as it; `42501`: the database is closed to it.
+/// `3D000`, `28000`: there is no such one, or no login as it; `42501`, `55000`: the database is closed to it.
 pub fn admitted<'c>(catalog: &'c CatalogSnapshot, start: &SessionStart) -> Result<(&'c RoleDescriptor, &'c DatabaseDescriptor)> {
     let Some(database) = catalog.database_named(&start.database) else {
         return Err(SqlError::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{}\" does not exist", start.database)));
@@ -25,6 +25,9 @@ pub fn admitted<'c>(catalog: &'c CatalogSnapshot, start: &SessionStart) -> Resul
     };
     if !role.login {
         return refused(format!("role \"{}\" is not permitted to log in", start.user));
+    }
+    if database.id == crate::catalog::templates::TEMPLATE0_OID {
+        return Err(SqlError::new(SqlState::of("55000"), format!("database \"{}\" is not currently accepting connections", database.name)));
     }
     if Rights::new(catalog, database.id, role.id).on_database(database, Privileges::CONNECT).is_empty() {
         let message = format!("permission denied for database \"{}\"", database.name);

@@ -499,11 +499,14 @@ impl Session {
                 return Err(SqlError::new(SqlState::SYNTAX_ERROR, message));
             }
             let mut key = vec![];
-            for (expr, part) in row.iter().zip(index.declared()) {
+            for ((expr, part), at) in row.iter().zip(index.declared()).zip(index.keys.len() - index.declared().len()..) {
                 let Some(column) = descriptor.column(part.column) else { continue };
                 let expected = Some((column.name.as_str(), column.ty, column.typmod));
                 let bound = stored::bind_ast(&cx, &Source::new(""), expr, &[], Purpose::Other, expected)?;
                 let value = evaluate(&bound, &self.env.view, self.env.statement_micros, &*lookup)?;
+                if let Some(locale) = index.locale_of_key(at) {
+                    crate::catalog::sort_keys::encode(locale, &value, part.descending, part.nulls_first, &mut key)?;
+                }
                 crate::types::codec::encode_key(column.ty, &value, part.descending, part.nulls_first, &mut key)?;
             }
             for prefix in &prefixes {

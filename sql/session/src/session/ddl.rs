@@ -158,8 +158,8 @@ impl Session {
         let current = catalog.databases.get(&self.database).is_some_and(|d| d.name == *name);
         // A role that may not drop the database ends nobody's session: the statement itself refuses it.
         let rights = Rights::new(&catalog, self.database, self.env.role);
-        let owned = catalog.database_named(name).is_none_or(|database| rights.has(database.owner));
-        if current || !owned { Ok(()) } else { self.clear_database(name, force).await }
+        let may_go = catalog.database_named(name).is_none_or(|d| rights.has(d.owner) && !crate::catalog::templates::is_template(d.id));
+        if current || !may_go { Ok(()) } else { self.clear_database(name, force).await }
     }
 
     async fn ddl_once(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries) -> Result<(String, Vec<(&'static str, SqlError)>)> {

@@ -109,7 +109,7 @@ impl Session {
                     let primary = regions.map_or(Datum::Null, |regions| text(&regions.primary));
                     vec![text(&database.name), list(regions.map(Regions::names).unwrap_or_default()), primary]
                 };
-                catalog.databases.values().map(row).collect()
+                catalog.databases.values().filter(|d| !crate::catalog::templates::is_template(d.id)).map(row).collect()
             }
             RegionsShown::Survival(name) => {
                 let database = self.database_called(catalog, name.as_deref())?;

@@ -38,10 +38,13 @@ pub fn describe_key<'c>(catalog: &'c CatalogSnapshot, key: &[u8]) -> Option<Desc
     let index = table.all_indexes().find(|i| i.id == index && !i.inverted)?;
     let (mut columns, mut values) = (Vec::new(), Vec::new());
     let mut input = &rest[8..];
-    for part in index.stored_keys().iter() {
+    for (at, part) in index.stored_keys().iter().enumerate() {
         // The guard of an exclusion constraint ends behind what must be equal.
         if input.is_empty() && index.exclusion.is_some() && !columns.is_empty() {
             break;
+        }
+        if index.locale_of_key(at).is_some() {
+            value::decode_key(&mut input, crate::types::DataType::BYTEA, part.descending).ok()?;
         }
         let column = table.column(part.column)?;
         values.push(value::decode_key(&mut input, column.ty, part.descending).ok()?);

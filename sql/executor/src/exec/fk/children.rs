@@ -60,7 +60,7 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
                 let mut prefix = layout.prefix.clone();
                 for part in &layout.keys[..leading] {
                     let place = columns.iter().position(|c| *c == part.column).unwrap_or(0);
-                    value::encode_key(&values[place], part.ty, part.descending, part.nulls_first, &mut prefix)?;
+                    part.encode(&values[place], &mut prefix)?;
                 }
                 wanted.push((Key::from(prefix), at));
             }

@@ -7,7 +7,10 @@
 //!   inverted            prefix ‖ place of a key ‖ one of its terms ‖ primary key columns → nothing
 //! ```
 //! The primary key columns at the end of an inverted entry are the bytes of the row's own key behind its prefix.
+//! A key column that a collation of ICU orders has its sort key in front ([`sort_keys`]).
 //! A NULL of a column that has a `missing_value` is written out, so that it is not taken for a row from before the column.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_storage::row::{ColumnValue, RowReader};
@@ -17,6 +20,7 @@ use smallvec::SmallVec;
 
 use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
+use crate::catalog::sort_keys;
 use crate::catalog::terms::{TermKey, ordinal_of};
 use crate::catalog::xmin::XMIN_COLUMN;
 use crate::error::{Result, SqlError, SqlState};
@@ -24,6 +28,9 @@ use crate::exec::columns::Builder;
 use crate::exec::columns::column::Kind;
 use crate::exec::value;
 use crate::types::{DataType, Datum, codec};
+
+/// The column id of a sort key, which no reader asks for.
+const NO_COLUMN: u32 = 1 << 31;
 
 /// A column as part of an index key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,6 +45,28 @@ pub struct KeyPart {
     pub descending: bool,
     /// NULLs first.
     pub nulls_first: bool,
+    /// The locale of the sort key that stands before the column. An [`EntryReader`] has that key as a part of its own instead.
+    #[serde(skip)]
+    pub locale: Option<Arc<str>>,
+}
+
+impl KeyPart {
+    /// Appends a value to a key. A bound on a column with sort keys may also be a `bytea`, the beginning of a sort key.
+    pub fn encode(&self, datum: &Datum, out: &mut Vec<u8>) -> Result<()> {
+        match (&self.locale, datum) {
+            (None, _) => {}
+            (Some(_), Datum::Bytea(_)) => return value::encode_key(datum, DataType::BYTEA, self.descending, self.nulls_first, out),
+            (Some(locale), _) => sort_keys::encode(locale, datum, self.descending, self.nulls_first, out)?,
+        }
+        value::encode_key(datum, self.ty, self.descending, self.nulls_first, out)
+    }
+
+    /// The parts that a key has for this column: the sort key, if there is one, and the value.
+    pub fn stored(&self) -> impl Iterator<Item = KeyPart> {
+        let value = KeyPart { locale: None, ..self.clone() };
+        let sort_key = self.locale.is_some().then(|| KeyPart { column: NO_COLUMN, ty: DataType::BYTEA, ..value.clone() });
+        sort_key.into_iter().chain([value])
+    }
 }
 
 /// How entries of one index look.
@@ -78,15 +107,17 @@ struct ValuePart {
 impl IndexLayout {
     /// The layout of an index of a table.
     pub fn new(table: &TableDescriptor, index: &IndexDescriptor) -> Result<Self> {
+        index.check_sort_key_version()?;
         let part = |column: u32, descending: bool, nulls_first: bool| -> Result<KeyPart> {
             let ordinal = ordinal_of(table, column)?;
-            Ok(KeyPart { column, ordinal, ty: table.columns[ordinal].ty.stored(), descending, nulls_first })
+            Ok(KeyPart { column, ordinal, ty: table.columns[ordinal].ty.stored(), descending, nulls_first, locale: None })
         };
         let primary = index.id == table.primary.id;
         let terms = if index.inverted { TermKey::of(table, index)? } else { Vec::new() };
         let stored = index.stored_keys();
         let by_value = stored.iter().filter(|k| !terms.iter().any(|term| term.column == k.column));
-        let keys = by_value.map(|k| part(k.column, k.descending, k.nulls_first)).collect::<Result<Vec<_>>>()?;
+        let mut keys = by_value.map(|k| part(k.column, k.descending, k.nulls_first)).collect::<Result<Vec<_>>>()?;
+        keys.iter_mut().enumerate().for_each(|(at, key)| key.locale = index.locale_of_key(at).map(Arc::from));
         let suffix = match primary {
             true => Vec::new(),
             false => table.primary.keys.iter().map(|k| part(k.column, false, false)).collect::<Result<Vec<_>>>()?,
@@ -149,7 +180,7 @@ impl IndexLayout {
     pub fn put_key(&self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         out.extend_from_slice(&self.prefix);
         for part in &self.keys {
-            value::encode_key(&row[part.ordinal], part.ty, part.descending, part.nulls_first, out)?;
+            part.encode(&row[part.ordinal], out)?;
         }
         if !self.is_arbiter(row) {
             for part in &self.suffix {
@@ -185,7 +216,7 @@ impl IndexLayout {
     pub fn key_of_values(&self, values: &[Datum]) -> Result<Bytes> {
         let mut key = self.prefix.clone();
         for (part, datum) in self.keys.iter().zip(values) {
-            value::encode_key(datum, part.ty, part.descending, part.nulls_first, &mut key)?;
+            part.encode(datum, &mut key)?;
         }
         Ok(key.into())
     }
@@ -217,7 +248,7 @@ impl IndexLayout {
         let mut reader = EntryReader {
             width: columns.len(),
             prefix: self.prefix.len(),
-            keys: self.keys.iter().map(|k| (k.clone(), SmallVec::new())).collect(),
+            keys: self.keys.iter().flat_map(KeyPart::stored).map(|k| (k, SmallVec::new())).collect(),
             suffix: self.suffix.iter().map(|k| (k.clone(), SmallVec::new())).collect(),
             values: Vec::new(),
             wanted: Vec::new(),

@@ -546,7 +546,7 @@ impl Started {
         }
         let mut encoded = layout.prefix.clone();
         for (part, datum) in layout.keys.iter().zip(key) {
-            super::value::encode_key(datum, part.ty, part.descending, part.nulls_first, &mut encoded)?;
+            part.encode(datum, &mut encoded)?;
         }
         let null = key[..layout.keys.len()].iter().any(|d| matches!(d, Datum::Null));
         if !layout.unique || null {

@@ -9,7 +9,6 @@ use meridian_storage::key::{Span, prefix_end};
 use super::layout::{IndexLayout, KeyPart};
 use crate::error::{Result, SqlError};
 use crate::exec::eval::{EvalCx, eval};
-use crate::exec::value;
 use crate::plan::node::IndexRange;
 use crate::types::Datum;
 
@@ -59,7 +58,7 @@ pub fn stretches(layout: &IndexLayout, range: &IndexRange, row: &[Datum], cx: &m
         if matches!(datum, Datum::Null) && !range.null_equal.contains(&at) {
             return Ok(());
         }
-        value::encode_key(&datum, part.ty, part.descending, part.nulls_first, &mut prefix)?;
+        part.encode(&datum, &mut prefix)?;
     }
     let has_null = !range.null_equal.is_empty();
     finish(layout, range, range.equal.len(), prefix, has_null, row, cx, out)
@@ -79,7 +78,7 @@ fn elements(prefix: &[u8], array: &Datum, part: &KeyPart) -> Result<Vec<Vec<u8>>
     let mut out = Vec::with_capacity(array.elements.len());
     for element in array.elements.iter().filter(|e| !matches!(e, Datum::Null)) {
         let mut key = prefix.to_vec();
-        value::encode_key(element, part.ty, part.descending, part.nulls_first, &mut key)?;
+        part.encode(element, &mut key)?;
         out.push(key);
     }
     Ok(out)
@@ -119,7 +118,7 @@ fn finish(
     let (first, last) = if part.descending { (upper, lower) } else { (lower, upper) };
     let with = |datum: &Datum| -> Result<Vec<u8>> {
         let mut key = prefix.clone();
-        value::encode_key(datum, part.ty, part.descending, part.nulls_first, &mut key)?;
+        part.encode(datum, &mut key)?;
         Ok(key)
     };
     let start: Bytes = match first {

@@ -12,7 +12,7 @@ use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Scan};
 
-use super::layout::IndexLayout;
+use super::layout::{IndexLayout, KeyPart};
 use super::ranges::{self, Stretch};
 use super::{SPANS_TOGETHER, Started};
 use crate::error::{Result, SqlError, SqlState};
@@ -122,7 +122,7 @@ impl IndexLayout {
     fn leading(&self, key: &[u8], columns: usize) -> Result<usize> {
         let short = || SqlError::new(SqlState::DATA_CORRUPTED, "an index key is too short");
         let mut rest = key.get(self.prefix.len()..).ok_or_else(short)?;
-        for part in self.keys.iter().take(columns) {
+        for part in self.keys.iter().take(columns).flat_map(KeyPart::stored) {
             value::decode_key(&mut rest, part.ty, part.descending)?;
         }
         Ok(key.len() - rest.len())

@@ -4,6 +4,9 @@
 //! column of an enclosing query, or, for a lookup join, a column of the left side. The leading key columns take equalities, the last of them possibly a
 //! list, and the next column takes a range. Conditions that the index answers exactly are dropped from the filter. For inverted indexes see [`terms`].
 
+use std::sync::Arc;
+
+use super::collated::{compared_text, prefix_bounds, sorted_text};
 use super::cost;
 use super::estimate::Estimates;
 use super::group::pushable;
@@ -33,11 +36,13 @@ const AHEAD_ROWS: f64 = 64.0;
 const UNEVEN: f64 = 0.04;
 
 /// A column in an order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OrderCol {
     pub col: ColId,
     pub descending: bool,
     pub nulls_first: bool,
+    /// The locale whose sort keys order it; `None`: the order of its type.
+    pub locale: Option<Arc<str>>,
 }
 
 /// What one condition says about one column.
@@ -69,6 +74,14 @@ pub(super) struct Sarg {
     pub pred: usize,
     /// The condition says no more than this.
     exact: bool,
+    /// The locale in whose order a bound holds; `None`: the order of the column's type.
+    pub locale: Option<Arc<str>>,
+}
+
+impl Sarg {
+    fn exact(column: u32, test: Test, pred: usize) -> Self {
+        Sarg { column, test, pred, exact: true, locale: None }
+    }
 }
 
 /// Bounds over logical expressions; becomes a `node::IndexRange`.
@@ -253,13 +266,18 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
         Expr::Call { function, args, .. } if args.len() == 2 => {
             let kind = comparison(*function);
             for (a, b, turned) in [(0, 1, false), (1, 0, true)] {
-                let Some((column, _)) = own.column(&args[a]) else { continue };
+                let (key, locale) = sorted_text(&args[a]).map_or((&args[a], None), |(text, locale)| (text, Some(locale)));
+                let Some((column, _)) = own.column(key) else { continue };
                 if !own.is_known(&args[b]) {
                     continue;
                 }
                 if let Some(kind) = kind {
                     let kind = if turned { kind.commuted() } else { kind };
-                    let Some(value) = coerced(request, table, column, &args[b]) else { continue };
+                    let value = match locale {
+                        Some(locale) => compared_text(&args[b], locale).and_then(|text| coerced(request, table, column, &text)),
+                        None => coerced(request, table, column, &args[b]),
+                    };
+                    let Some(value) = value else { continue };
                     let test = match kind {
                         ComparisonKind::Eq => Test::Equal(value),
                         _ if !has_key_order(args[a].ty()) => continue,
@@ -269,7 +287,7 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
                         ComparisonKind::Ge => Test::Lower(value, true),
                         ComparisonKind::Ne => continue,
                     };
-                    out.push(Sarg { column, test, pred: n, exact: true });
+                    out.push(Sarg { locale: locale.cloned(), ..Sarg::exact(column, test, n) });
                     return;
                 }
                 if !turned && is_like(function.0.name) {
@@ -281,18 +299,18 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
         Expr::Column { .. } => {
             if let Some((column, DataType::BOOL)) = own.column(pred) {
                 let value = Expr::Const { value: Datum::Bool(true), ty: DataType::BOOL };
-                out.push(Sarg { column, test: Test::Equal(value), pred: n, exact: true });
+                out.push(Sarg::exact(column, Test::Equal(value), n));
             }
         }
         Expr::Not(inner) => {
             if let Some((column, DataType::BOOL)) = own.column(inner) {
                 let value = Expr::Const { value: Datum::Bool(false), ty: DataType::BOOL };
-                out.push(Sarg { column, test: Test::Equal(value), pred: n, exact: true });
+                out.push(Sarg::exact(column, Test::Equal(value), n));
             }
         }
         Expr::IsNull { input, negated: false } => {
             if let Some((column, _)) = own.column(input) {
-                out.push(Sarg { column, test: Test::Null, pred: n, exact: true });
+                out.push(Sarg::exact(column, Test::Null, n));
             }
         }
         Expr::AnyAll { left, array, function, all: false } if comparison(*function) == Some(ComparisonKind::Eq) => {
@@ -301,13 +319,19 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
                 return;
             }
             if let Some(array) = coerced_array(request, table, column, array) {
-                out.push(Sarg { column, test: Test::In(array), pred: n, exact: true });
+                out.push(Sarg::exact(column, Test::In(array), n));
             }
         }
         Expr::Or(args) => {
             // a = 1 OR a = 2: a list.
-            let mut inner = Vec::new();
-            args.iter().for_each(|a| analyse(own, a, n, &mut inner));
+            let sargs_of = |branch: &Expr| {
+                let mut found = Vec::new();
+                analyse(own, branch, n, &mut found);
+                found
+            };
+            let branches: Vec<Vec<Sarg>> = args.iter().map(sargs_of).collect();
+            out.extend(keyset_bound(&branches));
+            let inner: Vec<Sarg> = branches.into_iter().flatten().collect();
             let Some(first) = inner.first() else { return };
             let column = first.column;
             let same_column =
@@ -322,7 +346,7 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
                     })
                     .collect();
                 let array = super::fold::fold(Expr::Array { elements, element: desc.ty, nested: false }, request.cx);
-                out.push(Sarg { column, test: Test::In(array), pred: n, exact: true });
+                out.push(Sarg::exact(column, Test::In(array), n));
             }
         }
         Expr::And(args) => {
@@ -334,6 +358,20 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
         }
         _ => {}
     }
+}
+
+/// The bound `a >= x` that follows from the branches of `a > x OR a = x AND …`, which is what `(a, b) > (x, y)` is bound to.
+fn keyset_bound(branches: &[Vec<Sarg>]) -> Option<Sarg> {
+    let [strict, tie] = branches else { return None };
+    let is_tie = |column: u32, bound: &Expr| tie.iter().any(|s| s.column == column && matches!(&s.test, Test::Equal(e) if same(e, bound)));
+    strict.iter().find_map(|s| {
+        let test = match &s.test {
+            Test::Lower(bound, _) if is_tie(s.column, bound) => Test::Lower(bound.clone(), true),
+            Test::Upper(bound, _) if is_tie(s.column, bound) => Test::Upper(bound.clone(), true),
+            _ => return None,
+        };
+        Some(Sarg { test, exact: false, ..s.clone() })
+    })
 }
 
 fn is_like(name: &str) -> bool {
@@ -353,12 +391,14 @@ fn like(table: &TableDescriptor, column: u32, pattern: &Expr, n: usize, out: &mu
     }
     let text = |s: &str| Expr::Const { value: Datum::text(s), ty: desc.ty };
     if whole {
-        out.push(Sarg { column, test: Test::Equal(text(&prefix)), pred: n, exact: true });
+        out.push(Sarg::exact(column, Test::Equal(text(&prefix)), n));
         return;
     }
-    out.push(Sarg { column, test: Test::Lower(text(&prefix), true), pred: n, exact: false });
-    if let Some(end) = after_prefix(&prefix) {
-        out.push(Sarg { column, test: Test::Upper(text(&end), false), pred: n, exact: false });
+    let bound = |test: Test, locale: Option<Arc<str>>| Sarg { column, test, pred: n, exact: false, locale };
+    out.push(bound(Test::Lower(text(&prefix), true), None));
+    out.extend(after_prefix(&prefix).map(|end| bound(Test::Upper(text(&end), false), None)));
+    for (locale, lower, upper) in prefix_bounds(table, column, &prefix) {
+        out.extend([bound(Test::Lower(lower, true), Some(locale.clone())), bound(Test::Upper(upper, false), Some(locale))]);
     }
 }
 
@@ -480,7 +520,7 @@ pub(super) fn path(
     let mut touched: Vec<usize> = answered.to_vec();
     let (mut share, mut shares) = (1.0, Vec::new());
     let mut lists = 1.0;
-    for key in keys {
+    for (at, key) in keys.iter().enumerate() {
         let on = |s: &&Sarg| s.column == key.column;
         if let Some(s) = sargs.iter().filter(on).find(|s| matches!(s.test, Test::Equal(_) | Test::Null)) {
             match &s.test {
@@ -518,8 +558,8 @@ pub(super) fn path(
             }
             break;
         }
-        let mut bounded = false;
-        for s in sargs.iter().filter(on) {
+        let mut bounded = None;
+        for s in sargs.iter().filter(on).filter(|s| s.locale.as_deref() == locale_of(index, keys, at)) {
             match &s.test {
                 Test::Lower(value, inclusive) if range.lower.is_none() => range.lower = Some((value.clone(), *inclusive)),
                 Test::Upper(value, inclusive) if range.upper.is_none() => range.upper = Some((value.clone(), *inclusive)),
@@ -530,11 +570,16 @@ pub(super) fn path(
             if s.exact {
                 used.push(s.pred);
             }
-            bounded = true;
+            bounded = Some(s);
         }
-        if bounded {
+        if let Some(s) = bounded {
             let guess = if range.lower.is_some() && range.upper.is_some() { 0.05 } else { ONE_SIDE };
-            share *= within(&estimates, of, key.column, range.lower.as_ref(), range.upper.as_ref()).unwrap_or(guess);
+            // Statistics are in byte order. That approximates a language's order for texts, and says nothing about a LIKE's sort keys.
+            let is_sort_key = |bound: &(Expr, bool)| s.locale.is_some() && bound.0.ty() == DataType::BYTEA;
+            share *= match range.lower.iter().chain(&range.upper).any(is_sort_key) {
+                true => estimates.selectivity(&request.preds[s.pred]),
+                false => within(&estimates, of, key.column, range.lower.as_ref(), range.upper.as_ref()).unwrap_or(guess),
+            };
         }
         break;
     }
@@ -607,14 +652,16 @@ pub(super) fn path(
     if !request.want.is_empty() && !ordered {
         total += cost::sort(passing);
     }
-    let own_order = if range.any || !in_order(keys, &range, partitions) {
+    let own_order = if range.any || !in_order(index, keys, &range, partitions) {
         Vec::new()
     } else {
         let col = |id: u32| request.table.cols.iter().find(|c| c.1 == id).map(|c| c.0);
         keys.iter()
+            .enumerate()
             .skip(range.equal.len())
-            .filter_map(|k| {
-                col(k.column).map(|col| OrderCol { col, descending: k.descending != reverse, nulls_first: k.nulls_first != reverse })
+            .filter_map(|(at, k)| {
+                let (descending, nulls_first) = (k.descending != reverse, k.nulls_first != reverse);
+                Some(OrderCol { col: col(k.column)?, descending, nulls_first, locale: locale_of(index, keys, at).map(Arc::from) })
             })
             .collect()
     };
@@ -658,9 +705,15 @@ fn gives(table: &TableDescriptor, index: &IndexDescriptor, id: u32) -> bool {
     index.include.contains(&id) || (in_key && key_is_lossless(column.ty))
 }
 
+/// The locale that orders `keys[at]`, where `keys` are the last keys of the index.
+fn locale_of<'i>(index: &'i IndexDescriptor, keys: &[IndexKey], at: usize) -> Option<&'i str> {
+    index.locale_of_key(index.keys.len() - keys.len() + at)
+}
+
 /// Whether the rows of all partitions together come in the order of the index: there is one, or the next key is what they are divided by.
-fn in_order(keys: &[IndexKey], range: &Range, partitions: &Partitions) -> bool {
-    let next = keys.get(range.equal.len());
+fn in_order(index: &IndexDescriptor, keys: &[IndexKey], range: &Range, partitions: &Partitions) -> bool {
+    // Partitions are in byte order.
+    let next = keys.get(range.equal.len()).filter(|_| locale_of(index, keys, range.equal.len()).is_none());
     partitions.numbers.len() <= 1 || next.is_some_and(|key| partitions.ordered_by == Some(key.column) && !key.descending)
 }
 
@@ -673,7 +726,7 @@ fn order(
     range: &Range,
     partitions: Option<&Partitions>,
 ) -> (bool, bool) {
-    if request.want.is_empty() || partitions.is_some_and(|partitions| !in_order(own, range, partitions)) {
+    if request.want.is_empty() || partitions.is_some_and(|partitions| !in_order(index, own, range, partitions)) {
         return (false, false);
     }
     let fixed: Vec<u32> = own[..range.equal.len()]
@@ -683,7 +736,7 @@ fn order(
         .map(|(_, k)| k.column)
         .collect();
     let id_of = |col: ColId| request.table.cols.iter().find(|c| c.0 == col).map(|c| c.1);
-    let mut keys = own[range.equal.len()..].iter();
+    let mut keys = own.iter().enumerate().skip(range.equal.len());
     let mut direction: Option<bool> = None;
     let is_single = |array: &Expr| match array {
         Expr::Const { value: crate::types::Datum::Array(array), .. } => array.elements.len() == 1,
@@ -699,13 +752,13 @@ fn order(
         if many {
             return (false, false);
         }
-        let Some(key) = keys.by_ref().find(|k| !fixed.contains(&k.column)) else {
+        let Some((at, key)) = keys.by_ref().find(|(_, k)| !fixed.contains(&k.column)) else {
             // Past all keys of a unique index there are no peers left to order.
             let ends =
                 index.id == table.primary.id || (index.unique && own.iter().all(|k| table.column(k.column).is_some_and(|c| c.not_null)));
             return (ends, direction.unwrap_or(false));
         };
-        if key.column != id {
+        if key.column != id || locale_of(index, own, at) != want.locale.as_deref() {
             return (false, false);
         }
         let not_null = table.column(id).is_some_and(|c| c.not_null);

@@ -65,7 +65,8 @@ impl Lowerer<'_> {
             other => (other, &[][..]),
         };
         let (Rel::Table(t), want) = (input, Self::wanted(keys)) else { return Ok(None) };
-        if t.lock.is_some() || want.len() != keys.len() {
+        // A lookup join orders the partners of a row by plain columns only.
+        if t.lock.is_some() || want.len() != keys.len() || want.iter().any(|w| w.locale.is_some()) {
             return Ok(None);
         }
         let around: ColSet = left.layout.iter().copied().collect();

@@ -152,9 +152,9 @@ impl Lowerer<'_> {
             return Ok(None);
         }
         let not_null = Expr::IsNull { input: Box::new(call.args[0].clone()), negated: true };
-        let key = OrderCol { col: *ordinal, descending, nulls_first: descending };
+        let key = OrderCol { col: *ordinal, descending, nulls_first: descending, locale: None };
         let extra = if self.cols[*ordinal].not_null { Vec::new() } else { vec![not_null] };
-        let mut phys = self.table(t, &extra, need, &[key], Some(1.0))?;
+        let mut phys = self.table(t, &extra, need, std::slice::from_ref(&key), Some(1.0))?;
         if phys.order.first() != Some(&key) {
             return Ok(None);
         }

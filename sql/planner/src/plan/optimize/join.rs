@@ -402,10 +402,11 @@ fn merge_keys(left: &Phys, right: &Phys, equal: &[Equality]) -> Option<Vec<(usiz
         let n = equal.iter().position(|e| {
             matches!((&e.left, &e.right), (Expr::Column { ordinal: a, .. }, Expr::Column { ordinal: b, .. }) if *a == l.col && *b == r.col)
         })?;
-        if (l.descending, l.nulls_first) != (r.descending, r.nulls_first) {
+        // A merge join compares texts by their bytes.
+        if (l.descending, l.nulls_first) != (r.descending, r.nulls_first) || l.locale.is_some() || r.locale.is_some() {
             return None;
         }
-        out.push((n, *l));
+        out.push((n, l.clone()));
     }
     let unique: FxHashMap<usize, ()> = out.iter().map(|o| (o.0, ())).collect();
     (unique.len() == equal.len()).then_some(out)

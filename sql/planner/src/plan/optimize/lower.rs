@@ -565,7 +565,7 @@ impl<'a> Lowerer<'a> {
                 _ => None,
             })
         };
-        let inner_want: Vec<OrderCol> = want.iter().map_while(|o| translate(o.col).map(|col| OrderCol { col, ..*o })).collect();
+        let inner_want: Vec<OrderCol> = want.iter().map_while(|o| translate(o.col).map(|col| OrderCol { col, ..o.clone() })).collect();
         // A volatile expression runs before the sort above it, so for all rows and in the input's own order.
         let is_passed_down = inner_want.len() == want.len() && !kept.iter().any(|e| volatile(&e.1));
         let inner_want = if is_passed_down { inner_want } else { Vec::new() };
@@ -616,17 +616,15 @@ impl<'a> Lowerer<'a> {
         keys.iter().map(|k| Ok(SortKey { expr: sortable(self.expr(&k.expr, layout)?), ..k.clone() })).collect()
     }
 
-    /// Sort keys that are plain columns, as a wanted order; empty if any is not.
+    /// Sort keys that are plain columns, under a collation or not, as a wanted order; empty if any is not.
     pub fn wanted(keys: &[SortKey]) -> Vec<OrderCol> {
-        let cols: Vec<OrderCol> = keys
-            .iter()
-            .map_while(|k| match &k.expr {
-                Expr::Column { ty, .. } if !super::access::has_key_order(*ty) => None,
-                Expr::Column { ordinal, .. } => Some(OrderCol { col: *ordinal, descending: k.descending, nulls_first: k.nulls_first }),
-                _ => None,
-            })
-            .collect();
-        if cols.len() == keys.len() { cols } else { Vec::new() }
+        let column = |k: &SortKey| {
+            let (value, locale) = super::collated::sorted_text(&k.expr).map_or((&k.expr, None), |(text, locale)| (text, Some(locale)));
+            let Expr::Column { ordinal, ty } = value else { return None };
+            let col = OrderCol { col: *ordinal, descending: k.descending, nulls_first: k.nulls_first, locale: locale.cloned() };
+            access::has_key_order(*ty).then_some(col)
+        };
+        keys.iter().map(column).collect::<Option<_>>().unwrap_or_default()
     }
 
     fn sort(&mut self, input: &Rel, keys: &[SortKey], need: &ColSet, limit: Option<f64>, top: Option<&Expr>) -> Result<Phys> {

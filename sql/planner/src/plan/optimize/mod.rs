@@ -17,6 +17,7 @@
 //!   order       join order; classes: equalities that follow from others
 //!   join        join method
 //!   semi        semi joins that begin at their other side
+//!   collated    conditions and orders that an index with sort keys serves
 //!   properties  keys, order and nullability of rows
 //!   lower       nodes one by one: columns pruned, numbers turned into ordinals, sorts left out where an index gives the order
 //!   modify      INSERT, UPDATE, DELETE, row locks
@@ -29,6 +30,7 @@
 mod access;
 mod barrier;
 mod classes;
+mod collated;
 mod cost;
 mod deferred;
 mod each;

@@ -77,6 +77,8 @@ impl Partitions {
 /// What `sargs` leave of a table's partitions.
 pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: &[Sarg]) -> Partitions {
     let Some(partitioned) = request.table.table.divided() else { return Partitions::default() };
+    // The bounds of partitions are in byte order.
+    let sargs = &sargs.iter().filter(|s| s.locale.is_none()).cloned().collect::<Vec<Sarg>>()[..];
     let mut wanted: Vec<i32> = partitioned.leaves().into_iter().map(|(number, _)| number).collect();
     let total = wanted.len();
     let mut answered = vec![];

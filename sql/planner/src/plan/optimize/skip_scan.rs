@@ -113,7 +113,8 @@ fn firsts(request: &Request<'_>, groups: &[u32], then: Option<(u32, bool)>, valu
             continue;
         }
         if let Some((column, greatest)) = then {
-            let Some(next) = behind.get(open.len()).filter(|k| k.column == column) else { continue };
+            let is_in_byte_order = index.locale_of_key(given.len() + open.len()).is_none();
+            let Some(next) = behind.get(open.len()).filter(|k| k.column == column && is_in_byte_order) else { continue };
             path.reverse = next.descending != greatest;
             path.order = Vec::new();
             // NULL is neither.

@@ -421,8 +421,9 @@ impl DdlRun<'_> {
                 format!("default for column \"{name}\" cannot be cast automatically to type {}", crate::types::format_type(ty, -1));
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
-        let changes_expressions = column.collation != collation && is_in_expression(&frozen, column.id);
-        let widened = using.is_none() && !changes_expressions && stored_alike(column.ty, column.typmod, ty, typmod);
+        let is_key = frozen.indexes.iter().flat_map(|index| &index.keys).any(|key| key.column == column.id);
+        let changes_entries = column.collation != collation && (is_key || is_in_expression(&frozen, column.id));
+        let widened = using.is_none() && !changes_entries && stored_alike(column.ty, column.typmod, ty, typmod);
         (column.ty, column.typmod, column.collation) = (ty, typmod, collation);
         check_virtual(column, &frozen)?;
         if widened {

@@ -338,7 +338,8 @@ impl DdlRun<'_> {
         let mut relation = self.current(id)?;
         let Some(of) = relation.partition.clone() else { return Err(SqlError::internal("a partition that is none")) };
         let table = self.current(of.table)?;
-        let new = apart(&relation, &table, copy)?;
+        let mut new = apart(&relation, &table, copy)?;
+        crate::ddl::sort_keys::take_over(&mut new, &self.current(copy)?);
         let below = table.partitioned.as_ref().and_then(|p| p.part(id)?.division().map(parts)).unwrap_or_default();
         let below: Vec<Oid> = below.into_iter().map(|part| part.relation).collect();
         self.changes.forget_relation(copy);

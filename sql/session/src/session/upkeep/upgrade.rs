@@ -1,4 +1,4 @@
-//! Runs the migrations to cluster version 8 ([`super::pin`], [`super::verify_indexes`]) until they have succeeded for every object.
+//! Runs the migrations to cluster version 8 ([`super::pin`], [`super::verify_indexes`], the template databases) until they have succeeded for every object.
 //!
 //! Every node runs them, as soon as the version allows and again after each start. Each step is a transaction whose result is in the catalog,
 //! so any node continues where another one died. An object that fails does not hold up the others: the node logs it, counts it in
@@ -53,8 +53,11 @@ pub(super) async fn run(database: &Arc<Database>) {
 
 /// Tries every object that is left. Returns the number of failures.
 async fn pass(database: &Arc<Database>) -> Result<usize> {
-    let unpinned = pin::pin_all(database, &present_catalog(database).await?).await;
-    Ok(unpinned + verify_indexes::verify_all(database, &*present_catalog(database).await?).await?)
+    let catalog = present_catalog(database).await?;
+    let unpinned = pin::pin_all(database, &catalog).await;
+    let unverified = verify_indexes::verify_all(database, &*present_catalog(database).await?).await?;
+    database.catalog.add_templates(&catalog).await?;
+    Ok(unpinned + unverified)
 }
 
 /// Ends early if an operator or another node has rebuilt or dropped an invalid index.

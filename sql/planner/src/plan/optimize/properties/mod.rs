@@ -33,6 +33,6 @@ pub(super) fn guarantees(rel: &Rel, phys: &Phys, infos: &[ColInfo], writes: bool
         let expr = Expr::Column { ordinal: place(o.col)?, ty: infos[o.col].ty };
         Some(SortKey { expr, descending: o.descending, nulls_first: o.nulls_first })
     };
-    let order: Vec<SortKey> = phys.order.iter().map_while(sort_key).collect();
+    let order: Vec<SortKey> = phys.order.iter().take_while(|o| o.locale.is_none()).map_while(sort_key).collect();
     (!not_null.is_empty() || !keys.is_empty() || !order.is_empty()).then_some(Guarantees { keys, not_null, order })
 }

@@ -13,7 +13,7 @@ pub fn after_join(kind: JoinKind, left: &[OrderCol]) -> Vec<OrderCol> {
 /// The order in terms of computed columns, up to the first column that is not among them unchanged.
 pub fn after_projection(exprs: &[(ColId, Expr)], input: &[OrderCol]) -> Vec<OrderCol> {
     let output = |col: ColId| exprs.iter().find(|(_, e)| matches!(e, Expr::Column { ordinal, .. } if *ordinal == col)).map(|e| e.0);
-    input.iter().map_while(|o| Some(OrderCol { col: output(o.col)?, ..*o })).collect()
+    input.iter().map_while(|o| Some(OrderCol { col: output(o.col)?, ..o.clone() })).collect()
 }
 
 /// The order after rows are locked. A locked row is replaced by its newest version, in which only the primary key is sure to be the same.
@@ -22,7 +22,7 @@ pub fn after_lock(targets: &[LockRel], input: &[OrderCol]) -> Vec<OrderCol> {
         let is_key = |id: u32| target.table.table().is_some_and(|table| table.primary.keys.iter().any(|k| k.column == id));
         target.cols.iter().any(|(own, id)| *own == col && !is_key(*id))
     };
-    input.iter().copied().take_while(|o| !targets.iter().any(|target| may_change(target, o.col))).collect()
+    input.iter().take_while(|o| !targets.iter().any(|target| may_change(target, o.col))).cloned().collect()
 }
 
 /// Whether rows in this order come group by group: the groups are columns that lead the order, in any sequence.
