@@ -72,6 +72,8 @@ pub enum Control {
     ClosedStays,
     /// M2: every replica has all of a range on its disk before the range to the left takes it in. Off: a majority has.
     MergeTogether,
+    /// Followers replace a leader whose disk is stalled or much slower than theirs. Off: it keeps its leases.
+    DiskFailover,
     /// R1: a commit checks that the row locks that it depends on were never lost. Off: it compares the locked rows only.
     UnbrokenLocks,
     /// R2: a READ COMMITTED snapshot includes the commits of the previous holders of the transaction's locks. Off: it follows the gateway's clock.
@@ -108,7 +110,7 @@ pub enum Control {
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 47] = [
+    pub const ALL: [Control; 48] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -140,6 +142,7 @@ impl Control {
         Control::CounterRow,
         Control::ClosedStays,
         Control::MergeTogether,
+        Control::DiskFailover,
         Control::UnbrokenLocks,
         Control::SnapshotAfterLock,
         Control::MovedRows,

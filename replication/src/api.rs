@@ -270,6 +270,10 @@ pub trait RangeHost: Send + Sync + fmt::Debug {
     fn is_lost(&self, _node: NodeId) -> bool {
         false
     }
+    /// Whether `node`, which is this node or has a range in common with it, reports that its disk is stalled or much slower than those of its peers.
+    fn has_impaired_disk(&self, _node: NodeId) -> bool {
+        false
+    }
     /// What tables want of their ranges, as far as this node knows: a few seconds old at most while it can reach the cluster's state.
     fn wishes(&self) -> Arc<Wishes> {
         Arc::default()

@@ -135,6 +135,8 @@ pub(crate) enum PeerEvent {
     Down,
     /// It promises in a new epoch: ranges led here need a fresh acknowledgement from it.
     Epoch,
+    /// It reports that its disk is stalled or much slower than those of its peers: its ranges need other leaders.
+    DiskImpaired,
 }
 
 /// One other node.

@@ -1,6 +1,7 @@
 //! The `meridian` binary: has the commands of `meridian::cli` carried out.
 
 mod allocator;
+mod cpu_check;
 
 use std::process::ExitCode;
 use std::time::Duration;

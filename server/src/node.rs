@@ -126,6 +126,7 @@ impl Node {
             on.tasks.clone(),
             leaseholders.clone(),
         )?;
+        store.monitor_disk();
         let kv = TxnNode::start(
             &leaseholders,
             TxnFoundation {
@@ -177,10 +178,10 @@ impl Node {
     pub async fn give_leases_away(&self, limit: Duration) {
         let moves = async {
             for descriptor in meridian_replication::api::RangeAdmin::leaseholder_ranges(&*self.store) {
-                let successor = descriptor
-                    .replicas
-                    .iter()
-                    .find(|r| r.node != self.id() && r.role == meridian_replication::api::ReplicaRole::Voter && self.store.is_live(r.node));
+                let successor =
+                    descriptor.replicas.iter().filter(|r| !self.store.has_impaired_disk(r.node)).find(|r| {
+                        r.node != self.id() && r.role == meridian_replication::api::ReplicaRole::Voter && self.store.is_live(r.node)
+                    });
                 if let (Some(to), Some(replica)) = (successor, self.store.replica(descriptor.id))
                     && let Err(error) = replica.transfer_lease(to.node).await
                 {

@@ -20,7 +20,7 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(60);
 /// What can be done with nodes.
 #[derive(clap::Subcommand, Debug)]
 pub enum NodeCommand {
-    /// Lists the nodes: where they are, how they do, what they hold.
+    /// Lists the nodes: where they are, how they do, what they hold. Without a majority it shows what the asked node knows.
     List {
         #[command(flatten)]
         asked: Asked,
@@ -29,7 +29,7 @@ pub enum NodeCommand {
         all: bool,
     },
     /// Has a node give its leases to others and send its clients away, as it does when it is stopped (--drain-time). Its replicas stay, and it serves again when it is started
-    /// again.
+    /// again. Refused while a range needs the node for its majority because another node is down.
     Drain {
         #[command(flatten)]
         asked: Asked,

@@ -172,6 +172,10 @@ pub trait Engine: Reader + std::fmt::Debug + 'static {
     /// Whether something new of about `bytes` may be begun: [`StorageError::DiskFull`] if not. A disk that fills up refuses this before it
     /// refuses appends, so that what was let in finds room.
     fn admit_proposal(&self, bytes: u64) -> Result<()>;
+    /// The same for a proposal that writes only cluster state or the catalog. It may use a part of the disk's reserve, since dropping a table is such a write.
+    fn admit_metadata_proposal(&self, bytes: u64) -> Result<()> {
+        self.admit_proposal(bytes)
+    }
     /// Writes log records: readable now, durable after [`Engine::sync`].
     fn append(&self, batch: &Batch) -> Result<()>;
     /// Makes every `append` that returned before this call durable (one fsync).

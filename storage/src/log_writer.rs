@@ -104,6 +104,27 @@ struct Shared {
     /// What a sync takes, in microseconds, averaged; a slow disk shows at its first.
     sync_micros: AtomicU64,
     appended_bytes: AtomicU64,
+    latency: Mutex<SyncLatency>,
+}
+
+/// How long syncs take, in simulated time if the writer runs as a task.
+#[derive(Default)]
+struct SyncLatency {
+    /// When the sync in progress began.
+    begun: Option<tokio::time::Instant>,
+    /// The duration of the last completed sync.
+    last: Duration,
+}
+
+impl SyncLatency {
+    /// A sync that has begun already keeps its start.
+    fn begin(&mut self) {
+        self.begun.get_or_insert_with(tokio::time::Instant::now);
+    }
+
+    fn end(&mut self) {
+        self.last = self.begun.take().map_or(self.last, |begun| begun.elapsed());
+    }
 }
 
 #[derive(Default)]
@@ -162,6 +183,7 @@ impl LogWriter {
             notify: Notify::new(),
             sync_micros: AtomicU64::new(0),
             appended_bytes: AtomicU64::new(0),
+            latency: Mutex::default(),
         });
         match mode {
             LogWriterMode::Thread => {
@@ -221,6 +243,12 @@ impl LogWriter {
     /// Bytes appended since the store was opened: what the log has grown by, and what a restart would go through if nothing had been flushed.
     pub fn appended_bytes(&self) -> u64 {
         self.shared.appended_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The duration of the last sync, or the age of the sync in progress if that is longer.
+    pub fn sync_latency(&self) -> Duration {
+        let latency = self.shared.latency.lock();
+        latency.begun.map_or(latency.last, |begun| begun.elapsed().max(latency.last))
     }
 
     /// `true`: nobody else sees to the sync yet.
@@ -348,6 +376,7 @@ impl Shared {
                 None => self.notify.notified().await,
                 Some(false) => return,
                 Some(true) => {
+                    self.latency.lock().begin();
                     tokio::time::sleep(sync_time.now()).await;
                     if let After::RetryWhenSpace = self.sync(&mut group.group) {
                         tokio::time::sleep(FULL_RETRY).await;
@@ -369,10 +398,12 @@ impl Shared {
 
     /// One sync for the group. Calls its completions, unless the disk is full.
     fn sync(&self, group: &mut Vec<Completion>) -> After {
+        self.latency.lock().begin();
         let begun = Instant::now();
         let outcome = if controls::off(Control::LogSync) { Ok(()) } else { self.engine.sync() };
         let (took, average) = (begun.elapsed().as_micros() as u64, self.sync_micros.load(Ordering::Relaxed));
         self.sync_micros.store((7 * average + took) / 8, Ordering::Relaxed);
+        self.latency.lock().end();
         match outcome {
             Ok(()) => {
                 let mut queue = self.queue.lock();

@@ -84,6 +84,7 @@ fn cases() -> Vec<Case> {
             o.faults = Some(vec![Fault::Merge, Fault::Split]);
             (o.clients, o.millis) = (Some(3), Some(12_000));
         }),
+        case(Control::DiskFailover, |o| (o.faults, o.millis) = (Some(vec![Fault::DiskHang]), Some(9000))),
         case(Control::Protection, |o| {
             o.faults = Some(Vec::new());
             (o.ttl, o.slow) = (Some(1000), Some(0.3));

@@ -43,6 +43,10 @@ async fn a_full_disk_refuses_writes_serves_reads_and_recovers() -> Result<()> {
         .batch_execute("CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t SELECT g, 'before' FROM generate_series(1, 500) g")
         .await?;
 
+    client.batch_execute("CREATE TABLE dropped (id serial PRIMARY KEY); CREATE TABLE emptied (id serial PRIMARY KEY, v int)").await?;
+    client.batch_execute("CREATE INDEX unused ON emptied (v); INSERT INTO emptied (v) VALUES (1)").await?;
+    client.batch_execute("CREATE DATABASE old").await?;
+
     // Something else eats into the reserve.
     let ballast = disk.join("ballast");
     let free = free_bytes(&disk)?;
@@ -61,6 +65,10 @@ async fn a_full_disk_refuses_writes_serves_reads_and_recovers() -> Result<()> {
     ensure!(rows == 500 + i64::from(acknowledged), "{rows} rows, {acknowledged} were acknowledged");
     let again = client.execute("UPDATE t SET v = 'x' WHERE id = 1", &[]).await.err().context("a full disk took an update")?;
     ensure!(again.code() == Some(&SqlState::DISK_FULL), "{again:?}");
+
+    for frees_space in ["DROP TABLE dropped", "TRUNCATE emptied RESTART IDENTITY", "DROP INDEX unused", "DROP DATABASE old"] {
+        client.batch_execute(frees_space).await.with_context(|| format!("{frees_space} on a full disk"))?;
+    }
 
     std::fs::remove_file(&ballast)?;
     let deadline = tokio::time::Instant::now() + Duration::from_secs(10);

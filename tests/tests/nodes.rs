@@ -1,6 +1,9 @@
 //! Nodes go as operators want them to: one is taken out while clients work, one is drained and comes back, and one that cannot be spared stays. And what may not be on all nodes is
 //! on none of the others.
 
+#[path = "nodes/gray_failures.rs"]
+mod gray_failures;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;

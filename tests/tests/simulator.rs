@@ -70,6 +70,17 @@ fn a_damaged_log_takes_nothing_along() {
     all_right((1..=6).map(|seed| Plan::with(seed, overrides.clone())).collect());
 }
 
+/// The leases of a node with a stalled or slow disk move in time, and no answer is wrong, also beside other faults.
+#[test]
+fn leases_leave_an_impaired_disk() {
+    let beside = vec![Fault::DiskHang, Fault::DiskSlow, Fault::Crash, Fault::Split, Fault::LeaseMove, Fault::OneWay];
+    let plans = [vec![Fault::DiskHang], vec![Fault::DiskSlow], beside].into_iter().flat_map(|faults| {
+        let overrides = Overrides { faults: Some(faults), millis: Some(9000), clients: Some(1), ..Overrides::default() };
+        (1..=2).map(move |seed| Plan::with(seed, overrides.clone()))
+    });
+    all_right(plans.collect());
+}
+
 /// Sequences: leaseholders count in memory, and whoever takes over goes on behind what they gave out.
 #[test]
 fn counters_give_no_number_twice() {

@@ -231,7 +231,7 @@ impl ReplicateQueue {
     /// The status of the ranges whose lease this node holds now.
     pub fn status(&self) -> PlacementStatus {
         let (wishes, ranges) = (self.wishes.lock().clone(), self.admin.leaseholder_ranges());
-        PlacementStatus::of(&ranges, &self.registry.statuses(), &self.options.policy, &wishes, self.us)
+        PlacementStatus::of(&ranges, &self.registry.placement_statuses(), &self.options.policy, &wishes, self.us)
     }
 
     /// How many leases this node has given to where most of their requests come from.
@@ -289,7 +289,7 @@ impl ReplicateQueue {
             // A process that has just begun does not know yet where rows may not be.
             ranges.retain(|range| range.span.end[..] <= [TABLE_PREFIX][..]);
         }
-        let nodes = self.registry.statuses();
+        let nodes = self.registry.placement_statuses();
         let signature = signature(&ranges, &nodes);
         let merge = self.next_merge(&ranges, &nodes);
         if *self.settled.lock() == Some(signature) {

@@ -12,18 +12,22 @@
 //! (`allocator`). If the command is interrupted, that goes on. The same command, given again, continues where the first one was.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use meridian_storage::key::META_PREFIX;
 use meridian_storage::{Span, Version};
 use serde::{Deserialize, Serialize};
 
 use super::records::{Abilities, Addresses, Answer, Call, Gossip, NodeRecord, Question, decode, encode, node_key};
-use super::{CALL_DEADLINE, Duty, Health, RACES_MAX, Registry, RegistryError};
+use super::{CALL_DEADLINE, Duty, Health, NodeStatus, RACES_MAX, Registry, RegistryError};
 use crate::addressing::decode_descriptor;
 use crate::allocator::can_spare;
-use crate::api::{Locality, NodeId, SystemError};
+use crate::api::{Locality, NodeId, RangeDescriptor, SystemError};
 use crate::span_config::{Wishes, span_config_rows};
 use crate::transport::{Service, Transport};
+
+/// A listing waits this long for the records in ranges. Then the node answers from what it knows by gossip.
+const LIST_READ_LIMIT: Duration = Duration::from_secs(2);
 
 /// What an operator can order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,8 +99,12 @@ impl Registry {
         if let Some(order) = order {
             self.obey(order, nodes).await?;
             self.have_all_look();
+            return self.roll().await;
         }
-        self.roll().await
+        match tokio::time::timeout(LIST_READ_LIMIT, self.roll()).await {
+            Ok(Ok(members)) => Ok(members),
+            Ok(Err(_)) | Err(_) => Ok(self.members_by_gossip()),
+        }
     }
 
     async fn obey(&self, order: Order, nodes: &[NodeId]) -> Result<(), RegistryError> {
@@ -122,6 +130,7 @@ impl Registry {
         }
         match order {
             Order::Drain => {
+                self.check_safe_to_stop(nodes).await?;
                 for (node, duty) in known {
                     if self.health(node) != Health::Live {
                         return refuse(format!("{node} is not live: there is nothing to drain"));
@@ -150,6 +159,7 @@ impl Registry {
                     let wishes = Wishes::of_rows(&self.kv()?.scan(span_config_rows()).await?);
                     let policy = self.policy.get().copied().unwrap_or_default();
                     can_spare(&self.statuses(), nodes, &policy, &wishes).map_err(SystemError)?;
+                    self.check_safe_to_stop(nodes).await?;
                 }
                 let held = self.ranges_by_node().await?;
                 for (node, duty) in known {
@@ -208,12 +218,44 @@ impl Registry {
     /// How many ranges have a replica on each node, as range addressing has them: a replica that has just gone may still count.
     async fn ranges_by_node(&self) -> Result<BTreeMap<NodeId, u64>, RegistryError> {
         let mut held = BTreeMap::new();
-        for (_, address) in self.kv()?.scan(Span::prefix(vec![META_PREFIX])).await? {
-            for replica in decode_descriptor(&address)?.replicas {
+        for descriptor in self.all_ranges().await? {
+            for replica in descriptor.replicas {
                 *held.entry(replica.node).or_default() += 1;
             }
         }
         Ok(held)
+    }
+
+    /// The descriptors of all ranges, as range addressing has them.
+    pub(super) async fn all_ranges(&self) -> Result<Vec<RangeDescriptor>, RegistryError> {
+        let mut ranges = Vec::new();
+        for (_, address) in self.kv()?.scan(Span::prefix(vec![META_PREFIX])).await? {
+            ranges.push(decode_descriptor(&address)?);
+        }
+        Ok(ranges)
+    }
+
+    /// The members without reading a range. Gossip does not carry the versions of binaries, so each shows the active version, which all of them speak.
+    fn members_by_gossip(&self) -> Vec<Member> {
+        let (statuses, speaks) = (self.statuses(), self.version().get());
+        let table = self.table.lock();
+        let member = |status: NodeStatus| {
+            let record = table.record(status.id)?;
+            Some(Member {
+                id: status.id,
+                addresses: record.addresses.clone(),
+                locality: status.locality,
+                speaks,
+                health: status.health,
+                duty: status.duty,
+                removed: record.removed,
+                replicas: status.load.replicas,
+                leases: status.load.leases,
+                requests: status.requests,
+                left: None,
+            })
+        };
+        statuses.into_iter().filter_map(member).collect()
     }
 
     /// All nodes that ever were members, by id.

@@ -64,7 +64,7 @@ impl Registry {
         ))
     }
 
-    fn hears_a_member(&self) -> bool {
+    pub(super) fn hears_a_member(&self) -> bool {
         let us = self.transport.local();
         self.statuses().iter().any(|status| status.id != us && status.health == Health::Live)
     }

@@ -20,6 +20,7 @@
 //! (`placement`). When it comes back it is a member as before, but without those replicas. A node that was *removed* ([`Registry::remove`])
 //! is told so by everyone it speaks to, and stands down ([`Registry::standing`]). One that is to leave is emptied first (`duty`).
 
+mod advertised_address;
 mod duty;
 mod foreign_cluster;
 mod founding;
@@ -27,6 +28,7 @@ mod init;
 mod messages;
 mod records;
 mod rounds;
+mod safe_stop;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -366,6 +368,16 @@ impl Registry {
             NodeStatus { id, locality: record.locality.clone(), health, load, requests, duty: table.duty(id) }
         };
         table.records().map(status).collect()
+    }
+
+    /// All nodes, with a peer whose disk is impaired counted as not live: it must get no lease and no replica, and a quorum must not depend on it.
+    pub(crate) fn placement_statuses(&self) -> Vec<NodeStatus> {
+        let mut statuses = self.statuses();
+        let Some(host) = self.host.get() else { return statuses };
+        for status in statuses.iter_mut().filter(|status| status.id != host.node() && host.has_impaired_disk(status.id)) {
+            status.health = status.health.max(Health::Suspect);
+        }
+        statuses
     }
 
     fn identity(&self) -> Result<Identity, RegistryError> {

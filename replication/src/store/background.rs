@@ -15,10 +15,10 @@ use super::admin::AdminHandler;
 use super::arrivals::{self, SnapshotReceiver};
 use super::codec::{self, Packet};
 use super::context::{Context, on_disk};
-use super::layout;
 use super::worker::{Internal, WorkerMessage};
+use super::{disk_monitor, layout};
 use crate::api::{NodeId, RangeReplica as _};
-use crate::liveness::LivenessMessage;
+use crate::liveness::PeerEvent;
 use crate::transport::{Handler, Service, TrafficClass};
 
 /// For so long most peers must disagree with this node's clock before it takes itself out: a single late look proves nothing.
@@ -76,13 +76,16 @@ struct LivenessReceiver(Arc<Context>);
 #[async_trait]
 impl Handler for LivenessReceiver {
     fn message(&self, from: NodeId, body: Bytes) {
-        match codec::from_bytes::<LivenessMessage>(&body, "liveness") {
-            Ok(message) => {
+        match disk_monitor::decode_liveness(&body) {
+            Ok((message, disk)) => {
                 if let Some(delta) = &message.closed {
                     self.0.closed.inlet.take(from, message.incarnation, delta);
                 }
                 for event in self.0.peers.heard(from, &message, Instant::now()) {
                     self.0.tell_workers(|| Internal::Peer(from, event));
+                }
+                if self.0.disks.update(from, disk) {
+                    self.0.tell_workers(|| Internal::Peer(from, PeerEvent::DiskImpaired));
                 }
             }
             Err(error) => tracing::warn!(%from, %error, "liveness message dropped"),
@@ -116,7 +119,7 @@ async fn heartbeats(ctx: Arc<Context>) {
             ctx.closed.feed.advance(ctx.clock.now(), ctx.config.closed_lag, |basis| ctx.peers.lease_end(basis));
             for node in &peers {
                 let message = ctx.peers.message(*node, now, &ctx.closed, ctx.transport.clock_refused(*node));
-                let body = codec::to_bytes(&message).into();
+                let body = disk_monitor::encode_liveness(&ctx, &message);
                 if let Err(error) = ctx.transport.send(*node, TrafficClass::Control, Service::Liveness, body) {
                     tracing::trace!(to = %node, %error, "heartbeat not sent");
                 }
@@ -128,8 +131,12 @@ async fn heartbeats(ctx: Arc<Context>) {
         }
         count += 1;
         for node in ctx.peers.fallen(now) {
-            tracing::info!(node = %ctx.node, peer = %node, "peer has fallen silent");
-            ctx.tell_workers(|| Internal::Peer(node, crate::liveness::PeerEvent::Down));
+            if peers.contains(&node) {
+                tracing::warn!(node = %ctx.node, peer = %node, "peer has fallen silent");
+            } else {
+                tracing::info!(node = %ctx.node, peer = %node, "peer shares no range with this node any more");
+            }
+            ctx.tell_workers(|| Internal::Peer(node, PeerEvent::Down));
         }
     }
 }

@@ -291,6 +291,8 @@ pub(crate) struct Context {
     pub merged: std::sync::atomic::AtomicU64,
     /// Set while the disk refuses writes: new proposals are refused at once.
     pub disk_full: AtomicBool,
+    /// How the disks of this node and its peers perform.
+    pub disks: super::disk_monitor::DiskReports,
     /// Set once this node's clock is found out of bounds against most of its peers.
     pub clock_verdict: tokio::sync::watch::Sender<Option<String>>,
     pub logger: slog::Logger,

@@ -24,6 +24,10 @@ pub(super) struct Campaign {
     pub vote_withheld: bool,
     /// The term in which this replica last became a candidate.
     pub candidate_term: u64,
+    /// The term of a leader with an impaired disk, and until when this replica ignores that leader (see [`super::disk_failover`]).
+    pub deposing: Option<(u64, tokio::time::Instant)>,
+    /// Campaigns that this replica has skipped since it last heard a leader, because its own disk is impaired.
+    pub deferrals: u32,
 }
 
 impl Replica {
@@ -141,7 +145,7 @@ impl Replica {
             return;
         }
         self.campaign.vote_withheld = false;
-        if !may_run {
+        if !may_run || self.defers_campaign() {
             return;
         }
         if self.missed_by_majority(leader) {
@@ -181,12 +185,16 @@ impl Replica {
         if self.is_leader() {
             match event {
                 PeerEvent::Down => self.wake(),
+                PeerEvent::DiskImpaired => {}
                 PeerEvent::Up { .. } | PeerEvent::Epoch => {
                     self.wake();
                     self.raw.ping();
                 }
             }
             return;
+        }
+        if event == PeerEvent::DiskImpaired {
+            return self.depose(node);
         }
         let followed = self.node_of(self.raw.raft.leader_id) == Some(node) || self.raw.raft.leader_id == raft::INVALID_ID;
         let lost = matches!(event, PeerEvent::Down | PeerEvent::Up { restarted: true });

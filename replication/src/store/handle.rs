@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::{Clock, Timestamp};
-use meridian_storage::{Key, mvcc};
+use meridian_storage::Key;
 use parking_lot::RwLock;
 use smallvec::SmallVec;
 use tokio::sync::{mpsc, oneshot};
@@ -20,7 +20,7 @@ use super::context::RangeIds;
 use super::heat::Heat;
 use super::merge::Stage;
 use super::tally::Tally;
-use super::worker::{Request, WorkerMessage};
+use super::worker::{ProposalKind, Request, WorkerMessage};
 use crate::api::{
     AdminError, Applied, Command, Lease, NodeId, NotLeaseholder, ProposeError, RangeDescriptor, RangeId, RangeReplica, ReplicaId, Term,
 };
@@ -338,14 +338,14 @@ impl RangeReplica for ReplicaHandle {
     }
 
     fn propose(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
-        let settles = mvcc::settles(&command.batch);
+        let kind = ProposalKind::of(&command.batch);
         let payload = match codec::encode_command(&command, lease.span_epoch) {
             Ok(payload) if payload.len() <= MAX_COMMAND_BYTES => payload,
             Ok(_) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
             Err(error) => return futures::future::ready(Err(error.into())).boxed(),
         };
         let (done, answer) = oneshot::channel();
-        let request = Request::Propose { term: lease.term, payload, settles, done };
+        let request = Request::Propose { term: lease.term, payload, kind, done };
         // Sent before the future is first polled, so that one caller's proposals keep their order.
         match self.worker.try_send(WorkerMessage::Request { range: self.range, request }) {
             Ok(()) => {}

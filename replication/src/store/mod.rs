@@ -12,6 +12,7 @@
 //!   raft_log    the log as raft-rs reads it; layout: keys; codec: bytes; requests: applied once
 //!   merge       two neighbouring ranges become one
 //!   loss        a store whose log has lost records
+//!   disk_*      a stalled or slow disk is detected, and its node's leases move
 //!   background  heartbeats, flushing and cutting logs, splitting by size
 //! ```
 //! **Crash.** Log records are synced before anything depends on them. Applied state is not: it comes back as of some earlier moment and
@@ -27,6 +28,9 @@ mod background;
 pub(crate) mod codec;
 mod consistency;
 mod context;
+mod disk_failover;
+mod disk_health;
+mod disk_monitor;
 mod election;
 #[cfg(test)]
 mod forms;
@@ -178,7 +182,7 @@ impl Store {
             .map(|_| {
                 let (requests, from_requests) = mpsc::channel(worker::QUEUE);
                 let (internal, from_internal) = mpsc::unbounded_channel();
-                (WorkerSender { requests, internal }, (from_requests, from_internal))
+                (WorkerSender { requests, internal, syncing: Default::default() }, (from_requests, from_internal))
             })
             .unzip();
         let range_ids = Arc::new(RangeIds::load(&*engine, node, log_writer.clone())?);
@@ -210,6 +214,7 @@ impl Store {
             removals: Default::default(),
             merged: Default::default(),
             disk_full: AtomicBool::new(false),
+            disks: Default::default(),
             clock_verdict: tokio::sync::watch::Sender::new(None),
             logger: slog::Logger::root(slog::Discard, slog::o!()),
         });
@@ -223,7 +228,7 @@ impl Store {
         let store = Arc::new(Store { ctx: ctx.clone(), taken: Mutex::new(Instant::now()) });
         background::serve(&store);
         for worker in workers {
-            tasks.spawn(worker.run());
+            tasks.spawn(Box::new(worker).run());
         }
         background::start(&ctx);
         Ok(store)
@@ -239,6 +244,16 @@ impl Store {
     /// Hears why this node must take itself out of service, if its clock is out of bounds against most of its peers.
     pub fn clock_verdict(&self) -> tokio::sync::watch::Receiver<Option<String>> {
         self.ctx.clock_verdict.subscribe()
+    }
+
+    /// Starts to watch the latency of log syncs. From then on other nodes take this node's leases while its disk is stalled or slow. Call it once.
+    pub fn monitor_disk(&self) {
+        self.ctx.tasks.spawn(disk_monitor::run(self.ctx.clone()));
+    }
+
+    /// The duration of the last log sync, or the age of the one in progress if that is longer.
+    pub fn sync_latency(&self) -> std::time::Duration {
+        self.ctx.log_writer.sync_latency()
     }
 
     /// This node's clock.
@@ -298,6 +313,11 @@ impl Store {
 impl RangeHost for Store {
     fn is_lost(&self, node: NodeId) -> bool {
         node != self.ctx.node && self.ctx.peers.peer(node).lost_lately(tokio::time::Instant::now())
+    }
+
+    fn has_impaired_disk(&self, node: NodeId) -> bool {
+        // The last report of a node that is not heard any more is out of date.
+        self.ctx.disks.is_impaired(node) && self.is_live(node)
     }
 
     fn node(&self) -> NodeId {

@@ -45,7 +45,7 @@ use super::removal::Removals;
 use super::requests::RequestWindow;
 use super::transfer::Transfer;
 use super::votes::{Binding, Bound};
-use super::worker::Request;
+use super::worker::{ProposalKind, Request};
 use crate::api::{AdminError, Applied, NodeId, ProposeError, RangeDescriptor, RangeId, RangeReplica as _, ReplicaId, RequestId, Term};
 
 /// Bytes of entries in one message, in one round of applying, and not yet committed.
@@ -303,17 +303,22 @@ impl Replica {
 
     /// Queues an entry: a command or a change of the range.
     pub(crate) fn propose(&mut self, term: Term, payload: Vec<u8>, waiter: Waiter) {
-        self.propose_as(term, payload, false, waiter);
+        self.propose_as(term, payload, ProposalKind::Data, waiter);
     }
 
-    fn propose_as(&mut self, term: Term, payload: Vec<u8>, settles: bool, waiter: Waiter) {
+    fn propose_as(&mut self, term: Term, payload: Vec<u8>, kind: ProposalKind, waiter: Waiter) {
         let leads = self.is_leader() && self.term() == term.0;
         let serves = self.handle.as_ref().is_some_and(|h| h.lease_term() == Some(term));
         if !leads || !serves || self.broken {
             return waiter.fail(self.not_leaseholder());
         }
         // Asked before it is in the log: what the log refuses later waits there for space, and its client with it.
-        if !settles && let Err(refusal) = self.ctx.engine.admit_proposal(payload.len() as u64) {
+        let admission = match kind {
+            ProposalKind::Data => self.ctx.engine.admit_proposal(payload.len() as u64),
+            ProposalKind::Metadata => self.ctx.engine.admit_metadata_proposal(payload.len() as u64),
+            ProposalKind::Settlement => Ok(()),
+        };
+        if let Err(refusal) = admission {
             return waiter.fail(ProposeError::Storage(refusal));
         }
         if self.ctx.disk_is_full() {
@@ -349,7 +354,7 @@ impl Replica {
     /// What this node wants of the replica.
     pub(crate) fn on_request(&mut self, request: Request, fx: &mut Effects) {
         match request {
-            Request::Propose { term, payload, settles, done } => self.propose_as(term, payload, settles, Waiter::Command(done)),
+            Request::Propose { term, payload, kind, done } => self.propose_as(term, payload, kind, Waiter::Command(done)),
             Request::Split { key, right, done } => self.propose_split(key, right, done),
             Request::Transfer { to, done } => self.transfer(to, done),
             Request::Change { change, done } => self.propose_change(&change, done),
@@ -386,6 +391,7 @@ impl Replica {
                 }
                 Ok(_) | Err(_) => tracing::warn!(range = %self.range, from = %node, "malformed raft message dropped"),
             },
+            PacketBody::Quiet { term, .. } if self.is_deposing(term) => {}
             PacketBody::Quiet { term, commit } => self.on_quiet(packet.from, term, commit),
             PacketBody::Wake if self.is_stranger(packet.from.0) => self.tell_gone(packet.from.0, node, fx),
             PacketBody::Wake => {
@@ -434,12 +440,14 @@ impl Replica {
                     return;
                 }
             }
+            MsgAppend | MsgHeartbeat if self.is_deposing(message.term) => return,
             // To refuse it would bring a snapshot of what is here already. The leader is told when the flush is over.
             MsgAppend if self.is_being_born() => return,
             MsgAppend | MsgHeartbeat | MsgSnapshot if message.term >= self.term() => {
                 self.campaign.silence = 0;
                 self.campaign.asked_leader = false;
                 self.campaign.vote_withheld = false;
+                self.campaign.deferrals = 0;
                 self.campaign.patience = self.full_patience();
             }
             MsgAppendResponse | MsgHeartbeatResponse => self.note_stamp(node, &message, stamp),

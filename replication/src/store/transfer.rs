@@ -53,7 +53,7 @@ impl Replica {
         let committed = self.raw.raft.raft_log.committed;
         let keeps_up = |r: &&ReplicaDescriptor| self.raw.raft.prs().get(r.id.0).is_some_and(|p| p.matched + TRANSFER_LAG >= committed);
         let target = descriptor.replica_on(to).filter(|r| matches!(r.role, ReplicaRole::Voter | ReplicaRole::Incoming)).filter(keeps_up);
-        let Some(target) = target.filter(|_| self.ctx.peers.peer(to).live() && !self.leadership.split_in_flight) else {
+        let Some(target) = target.filter(|_| self.ctx.is_healthy(to) && !self.leadership.split_in_flight) else {
             let _ = done.send(Err(refuse(format!("{to} has no live voter of {} that keeps up, or the range is splitting", self.range))));
             return;
         };

@@ -97,7 +97,7 @@ impl Replica {
         // leader when it campaigns; a replica that cannot run would stick to it for ever.
         let leader = self.node_of(self.raw.raft.leader_id);
         let is_gone = leader.is_none_or(|l| l != self.ctx.node && !self.ctx.peers.peer(l).live());
-        if is_gone || !self.raw.raft.promotable() || controls::off(Control::VotePromise) {
+        if is_gone || self.is_deposing(self.term()) || !self.raw.raft.promotable() || controls::off(Control::VotePromise) {
             self.raw.raft.election_elapsed = self.raw.raft.election_timeout();
         }
         // Another replica is campaigning. Wait: two candidates at once split the vote.

@@ -15,8 +15,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use meridian_clock::active_clients;
-use meridian_storage::Key;
 use meridian_storage::engine::{Batch, Space, StorageError};
+use meridian_storage::{Key, mvcc};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::MissedTickBehavior;
@@ -58,8 +58,7 @@ pub(crate) enum Request {
     Propose {
         term: Term,
         payload: Vec<u8>,
-        /// It only ends what was begun: a full disk takes it.
-        settles: bool,
+        kind: ProposalKind,
         done: oneshot::Sender<Result<Applied, ProposeError>>,
     },
     Split {
@@ -94,6 +93,29 @@ pub(crate) enum Request {
     },
     /// Something is evaluated that may not end in a proposal: if the range is quiet, it must find its way back into the feed.
     Stir,
+}
+
+/// Decides how much of the disk's reserve a proposal may use.
+#[derive(Clone, Copy)]
+pub(crate) enum ProposalKind {
+    /// Refused below the reserve.
+    Data,
+    /// Writes only cluster state or the catalog, as `DROP TABLE` does: may use a part of the reserve.
+    Metadata,
+    /// It only ends what was begun: a full disk takes it.
+    Settlement,
+}
+
+impl ProposalKind {
+    pub(crate) fn of(batch: &Batch) -> Self {
+        if mvcc::settles(batch) {
+            ProposalKind::Settlement
+        } else if mvcc::is_metadata(batch) {
+            ProposalKind::Metadata
+        } else {
+            ProposalKind::Data
+        }
+    }
 }
 
 impl Request {
@@ -162,6 +184,27 @@ pub(crate) struct Room {
 pub(crate) struct WorkerSender {
     pub requests: mpsc::Sender<WorkerMessage>,
     pub internal: mpsc::UnboundedSender<Internal>,
+    pub syncing: SyncingWorker,
+}
+
+/// Holds a worker while its task syncs the log. If the sync stalls, another task takes the worker over, so that its replicas can still give up their leases.
+#[derive(Clone, Default)]
+pub(crate) struct SyncingWorker(Arc<Mutex<Option<Box<Worker>>>>);
+
+impl SyncingWorker {
+    /// Takes the worker out, with the completions that it has missed. The caller must run it.
+    pub(crate) fn take(&self) -> Option<Box<Worker>> {
+        let mut worker = self.0.lock().take()?;
+        let heard = worker.hearing.stop();
+        worker.heard.extend(heard);
+        Some(worker)
+    }
+}
+
+impl std::fmt::Debug for SyncingWorker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SyncingWorker").finish_non_exhaustive()
+    }
 }
 
 /// The readies to which a batch of log records belongs: range, incarnation of its replica, number.
@@ -204,10 +247,13 @@ impl Hearing {
         }
     }
 
-    /// What it is told during `work`.
-    fn during(&self, work: impl FnOnce()) -> Vec<Internal> {
+    /// Collects completions here until [`Hearing::stop`].
+    fn start(&self) {
         *self.0.lock() = Some(Vec::new());
-        work();
+    }
+
+    /// Returns the collected completions. Later ones arrive as messages.
+    fn stop(&self) -> Vec<Internal> {
         self.0.lock().take().unwrap_or_default()
     }
 }
@@ -246,12 +292,21 @@ impl Worker {
         Ok(())
     }
 
-    /// Works until the store is gone.
-    pub(crate) async fn run(mut self) {
+    /// Works until the store is gone, or until another task takes the worker over.
+    pub(crate) async fn run(mut self: Box<Self>) {
+        let (log_writer, syncing) = (self.ctx.log_writer.clone(), self.me.syncing.clone());
         let mut ticks = tokio::time::interval(self.ctx.config.tick);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.finish_round();
         loop {
+            // The last step of a round, since it may take as long as a sync of a quick disk: appends to followers are on their way by now.
+            if std::mem::take(&mut self.submitted) {
+                self.hearing.start();
+                *syncing.0.lock() = Some(self);
+                log_writer.sync_pending();
+                let Some(worker) = syncing.take() else { return };
+                self = worker;
+            }
             let ticking = !self.awake.is_empty() || !self.held.is_empty();
             tokio::select! {
                 biased;
@@ -538,11 +593,6 @@ impl Worker {
         }
         if !self.fx.born.is_empty() {
             self.ctx.tasks.spawn(take_up(self.ctx.clone(), std::mem::take(&mut self.fx.born)));
-        }
-        // The last step, since it may take as long as a sync of a quick disk: appends to followers are on their way by now.
-        if std::mem::take(&mut self.submitted) {
-            let heard = self.hearing.during(|| self.ctx.log_writer.sync_pending());
-            self.heard.extend(heard);
         }
     }
 

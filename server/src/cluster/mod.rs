@@ -53,7 +53,7 @@ pub enum ClusterCommand {
         /// Seconds after which a silent node's replicas are replaced.
         #[arg(long, default_value_t = 300)]
         dead_after: u64,
-        /// Cache of each node, in MiB; by default what a node takes by itself.
+        /// Cache of each node, in MiB; by default 256.
         #[arg(long)]
         cache_mib: Option<usize>,
         /// The nodes treat their clocks as off by at most this much, for instance 5ms; by default they know that they share the host's.

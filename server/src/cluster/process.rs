@@ -8,6 +8,9 @@ use anyhow::{Context, Result};
 
 use super::state::{ClusterState, NodeEntry, process_start};
 
+/// The nodes share one machine, so they must not each size their cache by its memory.
+const CACHE_MIB_DEFAULT: usize = 256;
+
 /// Starts a node in a process group of its own, so that a Ctrl-C in the terminal does not reach it.
 pub fn start(state: &mut ClusterState, at: usize) -> Result<()> {
     let join: Vec<String> = state.nodes.iter().filter(|n| n.number != state.nodes[at].number).map(NodeEntry::rpc_address).collect();
@@ -28,9 +31,7 @@ pub fn start(state: &mut ClusterState, at: usize) -> Result<()> {
         true => command.arg("--certs-dir").arg(state.certs_dir()),
         false => command.arg("--insecure"),
     };
-    if let Some(cache) = state.cache_mib {
-        command.args(["--cache-mib", &cache.to_string()]);
-    }
+    command.args(["--cache-mib", &state.cache_mib.unwrap_or(CACHE_MIB_DEFAULT).to_string()]);
     match &state.clock_bound {
         None => command.arg("--shared-host-clock"),
         Some(bound) => command.args(["--clock-bound", bound]),

@@ -30,6 +30,10 @@ pub struct ClientFlags {
     /// How long transactions may go on when the node is told to stop. Then they are cancelled.
     #[arg(long, value_parser = flags::duration, default_value = "10s")]
     pub drain_time: Duration,
+    /// How long the node reports that it is not ready, and still serves new clients, before it begins to drain. Set it to the time that the load
+    /// balancer needs to notice. A second signal ends the delay.
+    #[arg(long, value_parser = flags::duration, default_value = "0s")]
+    pub shutdown_delay: Duration,
 }
 
 /// Lets clients finish what they have begun, and ends them when that takes too long.

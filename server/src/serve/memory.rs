@@ -25,6 +25,15 @@ const OUTSIDE_HEAP_BYTES: usize = 64 << 20;
 const IDLE_HEAP_BYTES: usize = 32 << 20;
 /// The cache gets at most this share of what it divides with statements.
 const CACHE_PERCENT_MAX: usize = 70;
+/// By default the cache is the budget divided by this.
+const CACHE_DIVISOR: usize = 3;
+/// Stands for `--cache-mib auto`.
+const CACHE_MIB_AUTO: usize = usize::MAX;
+
+/// The value of `--cache-mib`: a number, or `auto`.
+pub(super) fn parse_cache_mib(text: &str) -> Result<usize, String> {
+    if text == "auto" { Ok(CACHE_MIB_AUTO) } else { text.parse().map_err(|_| format!("{text:?} is neither a number nor auto")) }
+}
 
 /// The parts of a node's budget, in bytes.
 #[derive(Debug)]
@@ -41,9 +50,11 @@ impl MemoryPlan {
         let default_mib = || ((available_bytes() / 5 * 4) >> 20).max(BUDGET_MIB_MIN);
         let memory_mib = flags.memory_mib.unwrap_or_else(default_mib);
         ensure!(memory_mib >= BUDGET_MIB_MIN, "--memory-mib must be at least {BUDGET_MIB_MIN}");
-        let plan = MemoryPlan::divide(memory_mib.saturating_mul(1 << 20), flags.cache_mib.saturating_mul(1 << 20));
+        let is_auto = flags.cache_mib == CACHE_MIB_AUTO;
+        let wanted_cache_mib = if is_auto { memory_mib / CACHE_DIVISOR } else { flags.cache_mib };
+        let plan = MemoryPlan::divide(memory_mib.saturating_mul(1 << 20), wanted_cache_mib.saturating_mul(1 << 20));
         let (cache_mib, statements_mib) = (plan.cache >> 20, plan.statements.limit() >> 20);
-        if cache_mib < flags.cache_mib {
+        if !is_auto && cache_mib < wanted_cache_mib {
             tracing::warn!(memory_mib, cache_mib, "the cache is smaller than --cache-mib, to fit into --memory-mib");
         }
         tracing::info!(memory_mib, cache_mib, statements_mib, "memory budget");
@@ -69,6 +80,7 @@ impl MemoryPlan {
         let statements = &self.statements;
         let mut metrics = vec![
             gauge("memory_budget_bytes", "The node's memory budget (--memory-mib).", self.total),
+            gauge("memory_cache_limit_bytes", "The part of the budget that is for caches (--cache-mib).", self.cache),
             gauge("memory_heap_bytes", "Memory that the node has allocated, without the storage engine.", heap::allocated()),
             gauge("memory_heap_limit_bytes", "The part of the budget that is for the heap.", heap::limit()),
             gauge("sql_memory_limit_bytes", "The part of the budget that is for operators and write buffers.", statements.limit()),
@@ -128,6 +140,11 @@ mod tests {
         assert_eq!((roomy.memtables >> 20, roomy.cache >> 20, roomy.statements.limit() >> 20), (96, 256, 320));
         let tight = MemoryPlan::divide(BUDGET_MIB_MIN << 20, 4096 << 20);
         assert_eq!((tight.memtables >> 20, tight.cache >> 20, tight.statements.limit() >> 20), (32, 89, 38));
+    }
+
+    #[test]
+    fn compaction_threads_follow_the_processors() {
+        assert_eq!([1, 2, 4, 16, 256].map(crate::serve::store::background_jobs), [2, 2, 3, 9, 16]);
     }
 
     #[test]

@@ -11,6 +11,7 @@
 //!   pages      who may see the pages for administrators
 //!   clients    the SQL port
 //!   status     what the HTTP port tells
+//!   watchdogs  warnings about a lost majority and a wrong advertised address
 //!   greeting   what the person at the terminal is told
 //! ```
 
@@ -25,6 +26,7 @@ mod security;
 mod status;
 mod store;
 mod time;
+mod watchdogs;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -197,11 +199,15 @@ pub async fn run(options: ServeOptions) -> Result<()> {
     crate::sessions::exchange(&node, &listener, transport.clone());
     *status.node.lock() = Some((node.clone(), listener.clone()));
     tasks.spawn(status::probe(status.clone(), node.clone(), root_password, greeting::serving(&options)));
+    watchdogs::start(&node, !single)?;
     tracing::info!(node = %node.id(), sql = %flags.clients.listen, http = %flags.http, "serving");
     let accepting = tokio::spawn(listener.clone().run(sql, draining));
-    let end = until_told(&node, &tasks, &mut ends, true).await?;
+    let mut end = until_told(&node, &tasks, &mut ends, true).await?;
     store::leave();
     *status.not_ready.lock() = Some("draining".into());
+    if delay_shutdown(&node, &tasks, &mut ends, flags.clients.shutdown_delay).await?.is_some() {
+        end = End::Stopped;
+    }
     drain.send_replace(true);
     clients::wait(&listener, flags.clients.drain_time).await;
     accepting.abort();
@@ -263,6 +269,16 @@ async fn until_told(node: &Node, tasks: &TaskGroup, ends: &mut Ends, drains: boo
         }
     }
     Ok(End::Stopped)
+}
+
+/// Keeps serving while load balancers notice that the node is not ready. Every reason to stop, such as a second signal or a wrong clock, ends the delay
+/// early and is returned.
+async fn delay_shutdown(node: &Node, tasks: &TaskGroup, ends: &mut Ends, delay: Duration) -> Result<Option<End>> {
+    if delay.is_zero() {
+        return Ok(None);
+    }
+    tracing::info!(?delay, "not ready any more; new clients are served until the shutdown delay is over");
+    tokio::time::timeout(delay, until_told(node, tasks, ends, false)).await.ok().transpose()
 }
 
 /// The signals that end a node.

@@ -2,10 +2,12 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_sql::error::{SqlError, SqlState};
+use meridian_sql::session::login::Login;
 
 use super::security::Security;
 use super::status::Status;
@@ -15,6 +17,10 @@ use crate::http::login::{Claim, Judge, Refusal};
 
 /// The verifier for users without a password. The comparison then takes the same time, and does not tell who has one.
 const NO_VERIFIER: &str = "SCRAM-SHA-256$4096:AAAAAAAAAAAAAAAAAAAAAA==$AAAA:AAAA";
+
+/// A login waits this long for the current catalog, and much less on a node that is not ready.
+const CATALOG_WAIT: Duration = Duration::from_secs(2);
+const CATALOG_WAIT_NOT_READY: Duration = Duration::from_millis(300);
 
 /// Decides who is an administrator.
 pub(super) struct Administrators {
@@ -42,12 +48,21 @@ impl Judge for Administrators {
 }
 
 impl Administrators {
-    async fn look_at(&self, user: &str, password: Option<String>, from: IpAddr) -> Result<(), Refusal> {
+    /// The role in the current catalog. If that cannot be read, as without a majority, the last catalog that this node has read decides.
+    async fn role(&self, user: &str) -> Result<Option<Login>, Refusal> {
         let node = self.status.node.lock().as_ref().map(|(node, _)| node.clone()).ok_or(Refusal::NotNow)?;
-        let login = node.database.login(user).await.map_err(|error| {
+        let wait = if self.status.not_ready.lock().is_some() { CATALOG_WAIT_NOT_READY } else { CATALOG_WAIT };
+        if let Ok(Ok(login)) = tokio::time::timeout(wait, node.database.login(user)).await {
+            return Ok(login);
+        }
+        node.database.last_known_login(user).map_err(|error| {
             tracing::debug!(%error, "nobody can log in to pages");
             Refusal::NotNow
-        })?;
+        })
+    }
+
+    pub(super) async fn look_at(&self, user: &str, password: Option<String>, from: IpAddr) -> Result<(), Refusal> {
+        let login = self.role(user).await?;
         if let Some(password) = password {
             let throttle = &self.security.door.patience;
             tokio::time::sleep(throttle.wait(user, from)).await;

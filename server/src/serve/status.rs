@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use meridian_replication::api::RangeHost as _;
 use meridian_replication::transport::Transport;
 use meridian_storage::Engine;
 use parking_lot::Mutex;
 
 use super::memory::MemoryPlan;
 use super::security::Security;
-use super::{PROBE_INTERVAL, clients, cluster, greeting, security, store, time};
+use super::{PROBE_INTERVAL, clients, cluster, greeting, security, store, time, watchdogs};
 use crate::http::{Metric, NodeStatus, ReplicaCheck};
 use crate::node::Node;
 use crate::wire::listener::SqlListener;
@@ -43,6 +44,7 @@ pub(super) async fn probe(status: Arc<Status>, node: Arc<Node>, root_password: O
             Ok(Err(error)) => Some(format!("the catalog cannot be read: {error}")),
             Err(_) => Some("the catalog cannot be read: no answer".to_owned()),
         };
+        let verdict = verdict.map(|why| [why].into_iter().chain(watchdogs::lost_majority(&node)).collect::<Vec<_>>().join("; "));
         let ready = verdict.is_none();
         {
             let mut slot = status.not_ready.lock();
@@ -58,10 +60,34 @@ pub(super) async fn probe(status: Arc<Status>, node: Arc<Node>, root_password: O
     }
 }
 
+impl Status {
+    /// Why the disk makes this node not ready, if it does.
+    fn impaired_disk(&self) -> Option<String> {
+        let (node, _) = self.node.lock().clone()?;
+        let latency_ms = node.store.sync_latency().as_millis();
+        let why = || format!("the disk is stalled or slow, or has only just recovered: the latest sync takes {latency_ms} ms");
+        node.store.has_impaired_disk(node.id()).then(why)
+    }
+}
+
+/// Figures of the disk's health.
+fn disk(node: &Node) -> [Metric; 2] {
+    let impaired = "1 while other nodes take this node's leases because its disk is stalled or slow.";
+    [
+        Metric::gauge("disk_impaired", impaired, u64::from(node.store.has_impaired_disk(node.id()))),
+        Metric::gauge(
+            "disk_stalled_seconds",
+            "How long the latest sync of the log has taken, in whole seconds.",
+            node.store.sync_latency().as_secs(),
+        ),
+    ]
+}
+
 impl NodeStatus for Status {
     fn not_ready(&self) -> Option<String> {
-        let reason = self.not_ready.lock().clone()?;
-        Some([vec![reason], self.transport.troubles()].concat().join("; "))
+        let probed = self.not_ready.lock().clone();
+        let reasons: Vec<String> = probed.into_iter().chain(self.impaired_disk()).collect();
+        (!reasons.is_empty()).then(|| [reasons, self.transport.troubles()].concat().join("; "))
     }
 
     fn check_replicas(&self) -> BoxFuture<'_, Option<ReplicaCheck>> {
@@ -91,6 +117,7 @@ impl NodeStatus for Status {
         metrics.extend(self.security.metrics());
         let Some((node, listener)) = self.node.lock().clone() else { return metrics };
         metrics.extend(time::metrics(&node));
+        metrics.extend(disk(&node));
         metrics.extend(cluster::metrics(&node));
         metrics.extend(transactions(&node));
         metrics.extend(clients::metrics(&listener));

@@ -13,11 +13,14 @@ use meridian_storage::{Batch, Engine, Reader, Space, StorageError};
 use meridian_txn::Config as TxnConfig;
 
 use super::flags;
-use super::memory::MemoryPlan;
+use super::memory::{self, MemoryPlan};
 use crate::http::Metric;
 
 /// Cores that one statement's scan of a large table takes at most.
 const SCAN_TASKS_MAX: usize = 4;
+
+/// Threads for flushes and compactions at most.
+const BACKGROUND_JOBS_MAX: usize = 16;
 
 /// Set in the environment of a process that began anew because its store could not go on.
 const REOPENS: &str = "MERIDIAN_STORE_REOPENS";
@@ -41,8 +44,8 @@ pub struct StoreFlags {
     #[arg(long)]
     pub memory_mib: Option<usize>,
     /// Size of the cache, in MiB. A quarter is for blocks of the store. Rows that are read again take up to five eighths, and columns of tables
-    /// that are aggregated take the rest.
-    #[arg(long, default_value_t = 256)]
+    /// that are aggregated take the rest. `auto`: a third of --memory-mib.
+    #[arg(long, value_parser = memory::parse_cache_mib, default_value = "auto")]
     pub cache_mib: usize,
     /// Runs without these caches of rows: rows, runs, dead, columns. That is slower, and shows what each of them is worth for a workload.
     #[arg(long, value_delimiter = ',', value_name = "CACHES")]
@@ -84,7 +87,11 @@ pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, open_files: u64, has
     let dir = &flags.data_dir;
     std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     crate::permissions::restrict_store(dir);
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let background_jobs = background_jobs(processors);
+    tracing::info!(processors, background_jobs, "threads for flushes and compactions");
     let rocks = RocksOptions {
+        background_jobs,
         block_cache_bytes: memory.block_cache(),
         memtable_bytes: memory.memtables,
         min_free_bytes: flags.min_free_mib << 20,
@@ -126,6 +133,11 @@ pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, open_files: u64, has
     let dir = dir.clone();
     engine.on_trouble(Box::new(move |trouble| end(trouble, &dir, has_peers)));
     Ok(Arc::new(engine))
+}
+
+/// Threads for flushes and compactions: half of the processors that the affinity mask and the cgroup allow, and one more.
+pub(super) fn background_jobs(processors: usize) -> i32 {
+    (processors / 2 + 1).clamp(2, BACKGROUND_JOBS_MAX) as i32
 }
 
 /// A file that may not grow any more (`ulimit -f`) is an error like a full disk, and no reason to die without a word.

@@ -18,6 +18,7 @@ mod read;
 mod tests;
 
 use std::fmt;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
@@ -25,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::engine::{Batch, BatchOp, Reader, Result, Space};
-use crate::key::{INDEX_PREFIX_BYTES, Key, Span};
+use crate::key::{INDEX_PREFIX_BYTES, Key, Span, TABLE_PREFIX};
 use format::KeyBuf;
 
 pub use collect::{Checksum, CollectLimits, Collected, checksum, checksum_state, collect, collection_horizon};
@@ -150,6 +151,15 @@ pub fn settles(batch: &Batch) -> bool {
         [BatchOp::Put { space: Space::Lock, key, .. }] => matches!(format::split_lock_key(key), Ok((_, format::LockKey::Record(_)))),
         ops => ops.iter().any(|op| !matches!(op, BatchOp::Put { .. })),
     }
+}
+
+/// Whether a batch writes only below the keys of users' tables: range addresses, cluster state, the catalog (storage id 0) and sequences (storage id 1).
+pub fn is_metadata(batch: &Batch) -> bool {
+    static TABLES_START: LazyLock<Bytes> = LazyLock::new(|| engine_bound(&[TABLE_PREFIX, 0, 0, 0, 2]));
+    batch.ops.iter().all(|op| match op {
+        BatchOp::Put { key, .. } => *key < *TABLES_START,
+        BatchOp::Delete { .. } | BatchOp::DeleteRange { .. } => true,
+    })
 }
 
 /// Adds a committed version to `batch`.

@@ -66,6 +66,11 @@ impl SpaceGuard {
         self.free_bytes().is_ok_and(|free| free >= self.min_free.load(Ordering::SeqCst))
     }
 
+    /// Whether less than twice the reserve is free now.
+    pub(super) fn is_low(&self) -> bool {
+        self.free_bytes().is_ok_and(|free| free / 2 < self.min_free.load(Ordering::SeqCst))
+    }
+
     pub(super) fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }

@@ -30,12 +30,14 @@
 //! | refused | below |
 //! |---|---|
 //! | proposals, with [`StorageError::DiskFull`] | the reserve |
+//! | proposals of cluster state and catalog, such as `DROP TABLE` | the limit of their append |
 //! | appends: what was let in is also written | three quarters of it |
 //! | applies, which carry out what the log accepted | half of it |
 //! | appends that only delete, since they bring space back | a quarter |
 //!
 //! The reserve must never be zero. Measured on a full tmpfs: nothing synced was lost, but RocksDB refused every later write until the store was opened
-//! again. The file system is asked again as it fills, and at every refused write, so the store recovers by itself.
+//! again. The file system is asked again as it fills, and at every refused write, so the store recovers by itself. Near the reserve the
+//! store compacts what was deleted and drops its old WAL files (`reclaim`).
 //!
 //! # Reads
 //!
@@ -49,6 +51,7 @@ mod lock_space;
 mod log_format;
 mod manifest;
 mod numbers;
+mod reclaim;
 mod rescue;
 mod scrub;
 mod trouble;
@@ -77,6 +80,7 @@ pub use identity::{STORE_FORMAT, StoreId};
 use lock_space::{Entries, LOOK_MAX, LockSpace};
 use numbers::Numbers;
 use parking_lot::Mutex;
+use reclaim::Reclaim;
 pub use rescue::{accept_loss, aside, read_all, set_aside, take_back};
 use scrub::Scrub;
 use trouble::Troubles;
@@ -96,6 +100,8 @@ const WRITE_OVERHEAD: usize = 12;
 const VERSION_BYTES: usize = 8;
 /// Log records up to this are votes, first entries of leaders and ends of transactions; what is new was refused before.
 const SMALL_RECORD_BYTES: u64 = 4096;
+/// A metadata proposal needs this much more free space than its append, so that the append is not refused after the proposal was admitted.
+const METADATA_MARGIN_BYTES: u64 = 1 << 20;
 /// RocksDB goes on by itself after some full disks. When there has been space for so long and it has not, it never will.
 const RESUMES_WITHIN: Duration = Duration::from_secs(5);
 
@@ -155,6 +161,7 @@ pub struct RocksEngine {
     dir: PathBuf,
     numbers: Numbers,
     scrub: Scrub,
+    reclaim: Reclaim,
     troubles: Troubles,
     /// Since when a disk with space has been called full.
     stuck: Mutex<Option<Stuck>>,
@@ -298,6 +305,7 @@ impl RocksEngine {
             dir: dir.to_owned(),
             numbers: Numbers::after(0),
             scrub: Scrub::default(),
+            reclaim: Reclaim::default(),
             troubles: Troubles::default(),
             stuck: Mutex::new(None),
             scrub_bytes_per_second: options.scrub_bytes_per_second,
@@ -538,6 +546,12 @@ impl Engine for RocksEngine {
         self.guard.admit(bytes, Admission::Propose)
     }
 
+    fn admit_metadata_proposal(&self, bytes: u64) -> Result<()> {
+        // The log record adds a key and Raft's fields to the proposal.
+        let kind = if bytes < SMALL_RECORD_BYTES * 3 / 4 { Admission::Apply } else { Admission::Append };
+        self.guard.admit(bytes + METADATA_MARGIN_BYTES, kind)
+    }
+
     fn append(&self, batch: &Batch) -> Result<()> {
         let bytes = batch.bytes();
         let grows = batch.ops.iter().any(|op| matches!(op, BatchOp::Put { .. }));
@@ -586,6 +600,9 @@ impl Engine for RocksEngine {
             self.locks.forget()
         }
         written?;
+        if frees {
+            self.reclaim.note_deletions(batch);
+        }
         self.bytes_applied.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
     }
@@ -601,6 +618,9 @@ impl Engine for RocksEngine {
     }
 
     fn tend(&self, since_last: Duration) {
+        if let Err(error) = self.reclaim_space() {
+            tracing::warn!(%error, "disk space could not be reclaimed; the store tries again");
+        }
         self.look_at_files();
         let budget = self.scrub_bytes_per_second.saturating_mul(since_last.as_millis() as u64) / 1000;
         if let Err(error) = self.scrub.step(&self.db, budget) {

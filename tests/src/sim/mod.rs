@@ -26,6 +26,7 @@ mod client;
 mod cluster;
 mod counters;
 pub mod history;
+mod impaired_disks;
 mod merges;
 mod nemesis;
 mod node;

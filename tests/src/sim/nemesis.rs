@@ -18,9 +18,9 @@ use tokio::time::sleep;
 
 use super::aimed;
 use super::cluster::Cluster;
-use super::merges;
 use super::plan::Fault;
 use super::workload::{key, span};
+use super::{impaired_disks, merges};
 
 /// Breaks things until it is aborted, then [`heal`] is due.
 pub async fn run(cluster: Arc<Cluster>) {
@@ -158,6 +158,8 @@ async fn strike(cluster: Arc<Cluster>, fault: Fault, mut rng: Rng) {
             sleep(long).await;
             cluster.machines[victim].set_sync_time(cluster.plan.sync_time);
         }
+        (Fault::DiskHang, _) => impaired_disks::impair(&cluster, impaired_disks::DURATION, rng).await,
+        (Fault::DiskSlow, _) => impaired_disks::impair(&cluster, how_long(rng, 500, 1500), rng).await,
         (Fault::DiskFull, _) => disk_full(&cluster, victim, DiskOp::Append, long).await,
         (Fault::ApplyFull, _) => disk_full(&cluster, victim, DiskOp::Apply, long).await,
         (Fault::Crawl, (Some(a), Some(b))) => {

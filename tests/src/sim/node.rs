@@ -123,6 +123,9 @@ impl Process {
         };
         let (fork, events) = (entropy.fork("store"), Arc::new(Watched { inner: leaseholders.clone(), observer: observer.clone() }));
         let store = Store::start(config, disk, log, transport.clone(), clock.clone(), fork, tasks.clone(), events)?;
+        if plan.monitors_disks() {
+            store.monitor_disk();
+        }
         let foundation = Foundation {
             host: store.clone(),
             transport,

@@ -86,6 +86,10 @@ pub enum Fault {
     Rot,
     /// Two neighbouring ranges become one. In such a run quiet ones do so by themselves, too.
     Merge,
+    /// The disk of a leaseholder completes no sync for eight seconds. Only on demand.
+    DiskHang,
+    /// Each sync of a leaseholder takes half a second or more, for eight seconds. Only on demand.
+    DiskSlow,
 }
 
 impl Fault {
@@ -139,7 +143,11 @@ impl Fault {
     /// The fault named so (as `Debug` prints it, in any case).
     pub fn named(name: &str) -> Option<Fault> {
         let generations: [&[Fault]; 6] = [&Fault::FIRST, &Fault::SECOND, &Fault::THIRD, &Fault::FOURTH, &Fault::FIFTH, &Fault::SIXTH];
-        generations.concat().into_iter().chain([Fault::Step]).find(|fault| format!("{fault:?}").eq_ignore_ascii_case(name))
+        generations
+            .concat()
+            .into_iter()
+            .chain([Fault::Step, Fault::DiskHang, Fault::DiskSlow])
+            .find(|fault| format!("{fault:?}").eq_ignore_ascii_case(name))
     }
 }
 
@@ -431,6 +439,11 @@ impl Plan {
     /// Whether each gateway has a client more, whose transactions the aimed faults are aimed at. Seeds without those faults go on as ever.
     pub fn relays(&self) -> bool {
         [Fault::StreamStall, Fault::HeldCommit, Fault::CrashResolving].iter().any(|fault| self.faults.contains(fault))
+    }
+
+    /// Whether nodes monitor their disks. Only beside the faults that are aimed at that, so that other seeds keep their traces.
+    pub fn monitors_disks(&self) -> bool {
+        self.faults.iter().any(|fault| matches!(fault, Fault::DiskHang | Fault::DiskSlow))
     }
 
     /// Whether the clients are SQL sessions.

@@ -4,6 +4,7 @@
 
 mod batching;
 mod groups;
+mod impaired_disks;
 mod single;
 mod snapshots;
 

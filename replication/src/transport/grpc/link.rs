@@ -10,11 +10,13 @@
 //! ```
 //! The pause grows from [`PAUSE_MIN`] to [`PAUSE_MAX`] with jitter, and ends early when the peer opens a stream to us.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use meridian_clock::Rng;
 use meridian_storage::Version;
 use parking_lot::Mutex;
@@ -30,7 +32,7 @@ use super::super::{BODY_BYTES_MAX, Service, TrafficClass, TransportError};
 use super::hello::Hello;
 use super::wire::proto::transport_client::TransportClient;
 use super::wire::{self, Envelope, FRAME_OVERHEAD, Frame, Kind, Outgoing, QueueReceiver, QueueSender};
-use super::{Core, GrpcError};
+use super::{Core, GrpcError, entry};
 use crate::api::NodeId;
 
 /// The first pause before dialling again, and the longest.
@@ -38,6 +40,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How long dialling may take.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The head start of each IP address of a host over its next one.
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(100);
 /// An HTTP/2 ping goes out this often, and must be answered this soon: a peer that stopped is noticed after their sum.
 pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 pub(super) const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -175,10 +179,8 @@ impl LinkTask {
 
     async fn dial(&self, outbound: mpsc::Receiver<Frame>) -> Result<(Hello, Streaming<Frame>), GrpcError> {
         let party = format!("{} at {}", self.link.peer, self.address);
-        let channel = endpoint(&self.core, &self.address)?.connect().await.map_err(|error| {
-            let error = GrpcError::transport(error);
+        let channel = connect(&self.core, &self.address).await.inspect_err(|error| {
             self.core.trouble(&party, &error.to_string());
-            error
         })?;
         let mut request = Request::new(ReceiverStream::new(outbound));
         let ours = self.core.hello(Some(self.link.peer), Some(self.link.class));
@@ -269,10 +271,34 @@ pub(super) fn client(channel: Channel) -> TransportClient<Channel> {
     TransportClient::new(channel).max_decoding_message_size(limit).max_encoding_message_size(limit)
 }
 
-/// How an address is dialled.
-pub(super) fn endpoint(core: &Core, address: &str) -> Result<Endpoint, GrpcError> {
+/// Connects to the first IP address of `address` (`host:port`) that answers.
+pub(super) async fn connect(core: &Core, address: &str) -> Result<Channel, GrpcError> {
+    let invalid = || GrpcError::Address(address.into());
+    let (host, _) = address.rsplit_once(':').ok_or_else(invalid)?;
+    let targets = core.resolver.resolve(address).await.map_err(GrpcError::Tonic)?;
+    let attempt = |(position, target): (u32, SocketAddr)| async move {
+        if position > 0 {
+            tokio::time::sleep(NEXT_ADDRESS_DELAY * position).await;
+        }
+        endpoint(core, host.trim_matches(['[', ']']), target)?.connect().await.map_err(GrpcError::transport)
+    };
+    let mut attempts: FuturesUnordered<_> = (0..).zip(targets).map(attempt).collect();
+    let mut failure = None;
+    while let Some(outcome) = attempts.next().await {
+        match outcome {
+            Ok(channel) => return Ok(channel),
+            // A wrong certificate says more than a refused connection at another address.
+            Err(error) if failure.is_none() || entry::certificate_trouble(&error.to_string()).is_some() => failure = Some(error),
+            Err(_) => {}
+        }
+    }
+    Err(failure.unwrap_or_else(invalid))
+}
+
+/// How `host` is dialled at one of its IP addresses.
+fn endpoint(core: &Core, host: &str, target: SocketAddr) -> Result<Endpoint, GrpcError> {
     let scheme = if core.keys.is_some() { "https" } else { "http" };
-    let endpoint = Endpoint::from_shared(format!("{scheme}://{address}")).map_err(|_| GrpcError::Address(address.into()))?;
+    let endpoint = Endpoint::from_shared(format!("{scheme}://{target}")).map_err(|_| GrpcError::Address(target.to_string()))?;
     let endpoint = endpoint
         .connect_timeout(DIAL_TIMEOUT)
         .tcp_nodelay(true)
@@ -282,7 +308,7 @@ pub(super) fn endpoint(core: &Core, address: &str) -> Result<Endpoint, GrpcError
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
     match &core.keys {
-        Some(keys) => endpoint.tls_config(keys.now().client.clone()).map_err(GrpcError::transport),
+        Some(keys) => endpoint.tls_config(keys.client(host)).map_err(GrpcError::transport),
         None => Ok(endpoint),
     }
 }

@@ -13,6 +13,7 @@
 mod entry;
 mod hello;
 mod link;
+mod resolver;
 mod server;
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ use super::{BODY_BYTES_MAX, Handler, LatencyMatrix, NOBODY, Service, TrafficClas
 use crate::api::NodeId;
 use hello::{Hello, Speaks};
 use link::Link;
+use resolver::Resolver;
 use tls::Keys;
 pub use tls::provider;
 use wire::{Envelope, Frame, Kind};
@@ -144,6 +146,7 @@ struct Core {
     latency: LatencyMatrix,
     limits: TransportLimits,
     keys: Option<Arc<Keys>>,
+    resolver: Resolver,
     entropy: Entropy,
     gc_ttl: Option<Duration>,
     /// Peers that cannot be reached, and peers that cannot come in, until an operator puts something right.
@@ -232,6 +235,7 @@ impl GrpcTransport {
             latency: config.latency,
             limits: config.limits,
             keys,
+            resolver: Resolver::new(resolver::system_lookup, tasks.clone()),
             entropy: entropy.fork("transport"),
             gc_ttl: config.gc_ttl,
             unreached: ConnectionErrors::default(),
@@ -340,11 +344,7 @@ impl GrpcTransport {
     }
 
     async fn dial_and_call(&self, address: &str, service: Service, body: Bytes) -> Result<Bytes, TransportError> {
-        let channel = match link::endpoint(&self.core, address) {
-            Ok(endpoint) => endpoint.connect().await.map_err(GrpcError::transport),
-            Err(error) => Err(error),
-        };
-        let channel = channel.map_err(|error| {
+        let channel = link::connect(&self.core, address).await.map_err(|error| {
             tracing::debug!(address, "not connected: {error}");
             match self.core.trouble(address, &error.to_string()) {
                 Some(why) => TransportError::Refused(NOBODY, why),

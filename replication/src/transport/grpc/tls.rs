@@ -42,6 +42,11 @@ impl Keys {
         Ok(())
     }
 
+    /// How to call `host`, which is the name that its certificate must carry unless one is configured.
+    pub fn client(&self, host: &str) -> ClientTlsConfig {
+        self.now().client.clone().domain_name(self.paths.server_name.as_deref().unwrap_or(host))
+    }
+
     pub fn now(&self) -> Arc<Material> {
         self.now.read().clone()
     }

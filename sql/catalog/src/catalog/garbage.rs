@@ -34,6 +34,8 @@ use crate::error::Result;
 
 /// How often a node looks for notes.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
+/// How often it looks while it knows of a note. A full disk takes no writes until the rows are removed.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
 /// What is to be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,7 +76,7 @@ impl Garbage {
 pub async fn run(store: &CatalogStore) {
     let mut collector = Collector::default();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(if collector.seen.is_empty() { LOOK_EVERY } else { LOOK_AGAIN }).await;
         match collector.collect(store).await {
             Ok(0) => {}
             Ok(cleared) => tracing::info!(cleared, "the rows of dropped tables and indexes were removed"),

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use meridian_txn::api::TxnOptions;
 
 use super::Database;
-use crate::error::Result;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlError, SqlState};
 use crate::rights::Members;
 
 /// The role whose members see what superusers see of the cluster's doings.
@@ -35,12 +36,24 @@ impl Database {
         let mut txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
         let snapshot = self.catalog.snapshot(txn.as_mut()).await;
         txn.rollback().await;
-        let snapshot = snapshot?;
-        let Some(role) = snapshot.role_named(user).filter(|role| role.login) else { return Ok(None) };
+        Ok(self.login_in(&*snapshot?, user))
+    }
+
+    /// The same from the newest catalog that this node has read, which may be out of date. Fails if it has read none since it started.
+    pub fn last_known_login(&self, user: &str) -> Result<Option<Login>> {
+        let snapshot = self.catalog.latest();
+        if snapshot.stored.version == 0 {
+            return Err(SqlError::new(SqlState::CANNOT_CONNECT_NOW, "this node has not read the catalog yet"));
+        }
+        Ok(self.login_in(&snapshot, user))
+    }
+
+    fn login_in(&self, snapshot: &CatalogSnapshot, user: &str) -> Option<Login> {
+        let role = snapshot.role_named(user).filter(|role| role.login)?;
         // A password that has expired is none.
         let expired = role.valid_until.is_some_and(|until| until < super::environment::clock_micros(self));
-        let members = Members { catalog: &snapshot, database: 0 };
+        let members = Members { catalog: snapshot, database: 0 };
         let roles = members.roles_of(role.id, false).into_iter().filter_map(|role| members.role(role)).map(|role| role.name.clone());
-        Ok(Some(Login { verifier: role.verifier.clone().filter(|_| !expired), superuser: role.superuser, roles: roles.collect() }))
+        Some(Login { verifier: role.verifier.clone().filter(|_| !expired), superuser: role.superuser, roles: roles.collect() })
     }
 }

@@ -1,0 +1,89 @@
+//! Refuses to drain or decommission a node while a range needs it for its majority because another voter is unavailable.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Duty, Health, Registry, RegistryError};
+use crate::api::{NodeId, RangeDescriptor, SystemError};
+
+/// Ranges that a refusal names.
+const NAMED_RANGES_MAX: usize = 10;
+
+impl Registry {
+    /// Fails if stopping the live nodes among `nodes` would cost a range its majority.
+    pub(super) async fn check_safe_to_stop(&self, nodes: &[NodeId]) -> Result<(), RegistryError> {
+        let host = self.host.get();
+        let (mut stopping, mut unavailable) = (Vec::new(), BTreeMap::new());
+        for status in self.statuses() {
+            // The store notices a silent peer within half a second, the registry within three.
+            let is_down = status.health != Health::Live || host.is_some_and(|host| host.is_lost(status.id));
+            if is_down {
+                unavailable.insert(status.id, "is down");
+            } else if nodes.contains(&status.id) {
+                stopping.push(status.id);
+            } else if matches!(status.duty, Duty::Draining | Duty::Drained) {
+                unavailable.insert(status.id, "is drained");
+            } else if host.is_some_and(|host| host.has_impaired_disk(status.id)) {
+                unavailable.insert(status.id, "has a stalled or slow disk");
+            }
+        }
+        // Decommissioning an unavailable node is the repair.
+        unavailable.retain(|node, _| !nodes.contains(node));
+        if stopping.is_empty() || unavailable.is_empty() {
+            return Ok(());
+        }
+        refusal(&self.all_ranges().await?, &stopping, &unavailable).map_or(Ok(()), |why| Err(SystemError(why).into()))
+    }
+}
+
+/// Names the ranges at risk, if there are any. `unavailable`: other nodes, each with its reason.
+///
+/// A range without an unavailable voter is never at risk: one with a single replica could not be drained otherwise.
+fn refusal(ranges: &[RangeDescriptor], stopping: &[NodeId], unavailable: &BTreeMap<NodeId, &str>) -> Option<String> {
+    let (mut at_risk, mut causes) = (BTreeSet::new(), BTreeSet::new());
+    for range in ranges {
+        let voters = range.replicas.iter().filter(|replica| replica.role.votes()).map(|replica| replica.node);
+        let stopped = voters.clone().filter(|node| stopping.contains(node)).count();
+        let missing: Vec<String> = voters.clone().filter_map(|node| Some(format!("{node} {}", unavailable.get(&node)?))).collect();
+        if stopped > 0 && !missing.is_empty() && (stopped + missing.len()) * 2 >= voters.count() {
+            at_risk.insert(range.id);
+            causes.extend(missing);
+        }
+    }
+    if at_risk.is_empty() {
+        return None;
+    }
+    let mut named: Vec<String> = at_risk.iter().take(NAMED_RANGES_MAX).map(ToString::to_string).collect();
+    if at_risk.len() > NAMED_RANGES_MAX {
+        named.push(format!("and {} more", at_risk.len() - NAMED_RANGES_MAX));
+    }
+    let stopping: Vec<String> = stopping.iter().map(ToString::to_string).collect();
+    Some(format!(
+        "without {} these ranges would lose their majority, because {}: {}. Bring the other nodes back first, or wait until their replicas are replaced",
+        stopping.join(" and "),
+        Vec::from_iter(causes).join(" and "),
+        named.join(", ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_storage::Span;
+
+    use super::*;
+    use crate::api::{RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole};
+
+    fn range(id: u64, voters: &[u32]) -> RangeDescriptor {
+        let replica = |node: &u32| ReplicaDescriptor { node: NodeId(*node), id: ReplicaId((*node).into()), role: ReplicaRole::Voter };
+        let replicas = voters.iter().map(replica).collect();
+        RangeDescriptor { id: RangeId(id), span: Span::all(), replicas, next_replica: ReplicaId(9), generation: 1, span_epoch: 0 }
+    }
+
+    #[test]
+    fn only_ranges_that_need_the_node_because_of_another_are_at_risk() {
+        let ranges = [range(1, &[1, 2, 3]), range(2, &[1, 2, 4]), range(3, &[1, 2, 3, 4, 5]), range(4, &[2]), range(5, &[1, 3, 4])];
+        let down = BTreeMap::from([(NodeId(3), "is down")]);
+        let why = refusal(&ranges, &[NodeId(2)], &down).unwrap();
+        assert!(why.starts_with("without n2 these ranges would lose their majority, because n3 is down: r1. "), "{why}");
+        assert_eq!(refusal(&ranges, &[NodeId(5)], &down), None);
+    }
+}
