@@ -16,6 +16,7 @@ mod course;
 mod discipline;
 mod entropy;
 pub mod heavy;
+pub mod histogram;
 mod host;
 mod mark;
 pub mod memory;
@@ -27,6 +28,7 @@ mod steady;
 pub mod stop;
 mod task;
 mod timestamp;
+pub mod trace;
 
 pub use clock::{Clock, ClockError, ClockInterval};
 pub use entropy::{Entropy, Rng};
