@@ -45,6 +45,7 @@
 mod examine;
 mod guard;
 pub(crate) mod identity;
+mod latency;
 mod lock_space;
 mod log_format;
 mod manifest;
@@ -74,6 +75,7 @@ use crate::engine::{Batch, BatchOp, Bounds, Cursor, Engine, Reader, Result, Spac
 pub use examine::{Damage, DamagedFile, Examination, LogLoss, examine, forget_damage};
 use guard::{Admission, SpaceGuard};
 pub use identity::{STORE_FORMAT, StoreId};
+pub use latency::SYNC_DURATION;
 use lock_space::{Entries, LOOK_MAX, LockSpace};
 use numbers::Numbers;
 use parking_lot::Mutex;
@@ -559,6 +561,7 @@ impl Engine for RocksEngine {
     }
 
     fn sync(&self) -> Result<()> {
+        let _timer = SYNC_DURATION.start_timer();
         let written = self.numbers.written();
         if let Err(error) = self.db.flush_wal(true) {
             let error = translate(error);
@@ -648,7 +651,8 @@ impl Engine for RocksEngine {
             ("sst_bytes", property("rocksdb.total-sst-files-size")),
             ("live_data_bytes", property("rocksdb.estimate-live-data-size")),
             ("pending_compaction_bytes", property("rocksdb.estimate-pending-compaction-bytes")),
-            ("background_errors", property("rocksdb.background-errors")),
+            // RocksDB counts the errors of all column families in the default one.
+            ("background_errors", self.db.property_int_value("rocksdb.background-errors").ok().flatten().unwrap_or(0)),
         ]
     }
 }
