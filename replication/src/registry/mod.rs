@@ -25,6 +25,7 @@ mod foreign_cluster;
 mod founding;
 mod init;
 mod messages;
+mod peer_count;
 mod records;
 mod rounds;
 mod table;

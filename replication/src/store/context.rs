@@ -287,6 +287,7 @@ pub(crate) struct Context {
     pub membership: std::sync::atomic::AtomicU64,
     /// See [`crate::api::RangeHost::removals`].
     pub removals: std::sync::atomic::AtomicU64,
+    pub raft_counters: super::metrics::RaftCounters,
     /// Ranges that have become part of one led here.
     pub merged: std::sync::atomic::AtomicU64,
     /// Set while the disk refuses writes: new proposals are refused at once.

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::trace::{Span, SpanKind};
 use meridian_clock::{Clock, Timestamp};
 use meridian_storage::{Key, mvcc};
 use parking_lot::RwLock;
@@ -344,16 +345,21 @@ impl RangeReplica for ReplicaHandle {
             Ok(_) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
             Err(error) => return futures::future::ready(Err(error.into())).boxed(),
         };
+        let span = Span::child("raft.replicate", SpanKind::Internal).with_number("meridian.range.id", self.range.0);
         let (done, answer) = oneshot::channel();
         let request = Request::Propose { term: lease.term, payload, settles, done };
         // Sent before the future is first polled, so that one caller's proposals keep their order.
-        match self.worker.try_send(WorkerMessage::Request { range: self.range, request }) {
+        match self.worker.try_send(WorkerMessage::Request { range: self.range, request: request.traced_by(&span) }) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
             Err(mpsc::error::TrySendError::Closed(_)) => return futures::future::ready(Err(self.not_leaseholder().into())).boxed(),
         }
         let range = self.range;
-        async move { answer.await.unwrap_or(Err(ProposeError::Ambiguous(range))) }.boxed()
+        async move {
+            let _span = span;
+            answer.await.unwrap_or(Err(ProposeError::Ambiguous(range)))
+        }
+        .boxed()
     }
 
     async fn split(&self, key: Key) -> Result<(), AdminError> {

@@ -28,6 +28,7 @@ pub(crate) mod codec;
 mod consistency;
 mod context;
 mod election;
+mod entry_spans;
 #[cfg(test)]
 mod forms;
 mod handle;
@@ -38,6 +39,7 @@ mod lease;
 pub mod loss;
 mod membership;
 mod merge;
+pub mod metrics;
 mod quiet;
 mod raft_log;
 mod removal;
@@ -208,6 +210,7 @@ impl Store {
             incarnations: AtomicU64::new(1),
             membership: AtomicU64::new(1),
             removals: Default::default(),
+            raft_counters: Default::default(),
             merged: Default::default(),
             disk_full: AtomicBool::new(false),
             clock_verdict: tokio::sync::watch::Sender::new(None),

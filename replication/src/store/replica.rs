@@ -34,6 +34,7 @@ use super::apply::Staged;
 use super::codec::{self, AdminCommand, Packet, PacketBody, RaftMessage as _, Release};
 use super::context::Context;
 use super::election::Campaign;
+use super::entry_spans::SampledEntry;
 use super::handle::ReplicaHandle;
 use super::layout;
 use super::learners::{CatchUp, CatchUps};
@@ -138,6 +139,7 @@ pub(crate) struct Replica {
     pub(super) requests: RequestWindow,
     pub(super) pending: BTreeMap<u64, Pending>,
     unpersisted: VecDeque<Unpersisted>,
+    pub(super) sampled_entries: Vec<SampledEntry>,
     pub(super) to_apply: VecDeque<Entry>,
     /// Applied in memory, refused by a full disk: retried before anything else is applied.
     pub(super) staged: Option<Staged>,
@@ -213,6 +215,7 @@ impl Replica {
             requests,
             pending: BTreeMap::new(),
             unpersisted: VecDeque::new(),
+            sampled_entries: Vec::new(),
             to_apply: VecDeque::new(),
             staged: None,
             nodes: BTreeMap::new(),
@@ -360,6 +363,7 @@ impl Replica {
                 self.propose(Term(self.term()), payload, Waiter::Index(done));
             }
             Request::Stir => self.wake(),
+            Request::Traced { parent, request } => self.on_traced_request(&parent, *request, fx),
             Request::Diverged { node, index, expected } => {
                 if let Some(to) = self.descriptor.as_ref().and_then(|d| d.replica_on(node).copied()) {
                     self.send_to(node, to.id, codec::PacketBody::Diverged { index, expected }, fx);
@@ -382,6 +386,8 @@ impl Replica {
         match packet.body {
             PacketBody::Raft { message, stamp, release, start } => match Message::parse(&message, "raft message") {
                 Ok(message) if message.from == packet.from.0 && message.to == self.id.0 => {
+                    self.ctx.raft_counters.messages_received.add(1);
+                    self.extract_span_contexts(&message);
                     self.step(node, message, stamp, release, &start, fx);
                 }
                 Ok(_) | Err(_) => tracing::warn!(range = %self.range, from = %node, "malformed raft message dropped"),
@@ -528,6 +534,8 @@ impl Replica {
             self.send(message, fx);
         }
         let entries = ready.take_entries();
+        self.ctx.raft_counters.entries_appended.add(entries.len());
+        self.ctx.raft_counters.entries_committed.add(ready.committed_entries().len());
         let writes = !entries.is_empty() || ready.must_sync();
         if writes {
             // The commit index rides along with entries and votes and is never written for its own sake: what it lost in a crash,
@@ -567,6 +575,7 @@ impl Replica {
         }
         if let Some(last) = last {
             self.raw.on_persist_ready(last);
+            self.end_sync_spans();
         }
     }
 
@@ -588,6 +597,8 @@ impl Replica {
             return;
         }
         self.appended |= kind == MessageType::MsgAppend;
+        self.ctx.raft_counters.messages_sent.add(1);
+        self.attach_span_contexts(&mut message);
         let stamp = match kind {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => self.bind(node, &message),
             _ => 0,

@@ -92,6 +92,11 @@ pub(crate) enum Request {
         index: u64,
         expected: u64,
     },
+    /// A request of a sampled statement.
+    Traced {
+        parent: meridian_clock::trace::Parent,
+        request: Box<Request>,
+    },
     /// Something is evaluated that may not end in a proposal: if the range is quiet, it must find its way back into the feed.
     Stir,
 }
@@ -107,6 +112,7 @@ impl Request {
             | Request::Merge { done, .. }
             | Request::CaughtUp { done, .. } => drop(done.send(Err(error.into()))),
             Request::Checksum { done, .. } => drop(done.send(Err(error.into()))),
+            Request::Traced { request, .. } => request.refuse(range),
             Request::Diverged { .. } | Request::Stir => {}
         }
     }
