@@ -53,6 +53,7 @@ use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::heavy::{self, Stay};
 use meridian_clock::memory::{Charge, Level};
+use meridian_clock::trace::{self, SpanKind};
 use meridian_clock::{Clock, Timestamp};
 use meridian_replication::api::RangeId;
 use meridian_storage::mvcc::AttemptId;
@@ -145,6 +146,7 @@ impl Gateway {
             return;
         }
         let since = Instant::now();
+        let _span = trace::Span::child("clock_wait", SpanKind::Internal);
         self.clock.wait_until_past(depends_on).await;
         self.waits.replies.add(since);
     }

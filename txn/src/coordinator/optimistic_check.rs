@@ -14,7 +14,10 @@
 //! A transaction that writes need not wait for the answer: its commit validates in any case what it relies on (C3). Until then nothing that was only
 //! presumed counts as seen.
 
+use std::pin::pin;
+
 use meridian_clock::Timestamp;
+use meridian_clock::trace::{Span, SpanKind};
 use meridian_storage::Key;
 use tokio::task::JoinHandle;
 
@@ -45,15 +48,16 @@ impl Txn {
         let Some(route) = router.route_now(&known.key).filter(|route| !route.is_local()) else { return false };
         let (key, header) = (known.key.clone(), self.header());
         let asking = router.clone();
+        let span = Span::child("optimistic_check", SpanKind::Internal);
         let answer = router.tasks.spawn(async move {
             let get = Request::Get { gets: vec![PointGet { key: key.clone(), lock: None }] };
             if asking.may_be_near(&route, &header, &get)
-                && let Some(response) = asking.read_in_region(&route, &header, &get).await
+                && let Some(response) = span.scope(pin!(asking.read_in_region(&route, &header, &get))).await
             {
                 return Ok((response, Trips { nodes: 1, regions: 0 }));
             }
             let trips = asking.distance(&route);
-            asking.ask(&key, &header, &get).await.map(|response| (response, trips))
+            span.scope(pin!(asking.ask(&key, &header, &get))).await.map(|response| (response, trips))
         });
         self.presumed =
             Some(PendingCheck { key: known.key.clone(), value: known.value, at: self.read_ts, answer, before: self.stats.trips });

@@ -23,7 +23,7 @@ use crate::api::{KvError, Page, Scan};
 use crate::leaseholder::{covered, span_of};
 use crate::request::{RangeScan, Request, Response, ScanReply};
 use crate::router::{Route, SendError, unexpected};
-use meridian_clock::{Timestamp, heavy, stop};
+use meridian_clock::{Timestamp, heavy, stop, trace};
 
 /// Scans of one request.
 const SCANS_MAX: usize = 256;
@@ -137,10 +137,11 @@ impl Txn {
             asked.push(request.clone());
             let of_task = router.clone();
             let stop = stop::current();
+            let span = trace::Span::child("parallel_scan", trace::SpanKind::Internal);
             tasks.push(router.tasks.spawn(async move {
                 stop.iter().for_each(heavy::stops_with);
                 heavy::enter().await;
-                of_task.send(&route, &header, Request::Scan(request)).await
+                span.scope(pin!(of_task.send(&route, &header, Request::Scan(request)))).await
             }));
         }
         let answers = self.guarded(pin!(async { Ok(join_all(tasks).await) })).await?;

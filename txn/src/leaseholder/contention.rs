@@ -15,6 +15,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::trace;
 use meridian_storage::mvcc::{self, AttemptId, Intent};
 use meridian_storage::{Key, Span};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -150,6 +151,7 @@ impl Leaseholders {
         since: Instant,
     ) -> Result<(), Refusal> {
         let mut place = Place { state, key, id: queued.id, armed: true };
+        let _span = trace::Span::child("lock_wait", trace::SpanKind::Internal);
         let deadline = match wait {
             LockWait::Block(Some(limit)) => Some(since + limit),
             _ => None,
@@ -203,6 +205,7 @@ impl Leaseholders {
     ) -> Result<(), Refusal> {
         let target = intent.attempt;
         tracing::trace!(waiter = ?header.attempt, ?target, ?key, at = %intent.ts, ?push_to, "an intent is in the way");
+        let _span = trace::Span::child("intent_wait", trace::SpanKind::Internal);
         let mut woken = state.wait_for_intent(key, header.attempt);
         // The intent may have gone between the look and the registration.
         match mvcc::intent(self.reader(), key)? {

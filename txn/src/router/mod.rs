@@ -24,8 +24,10 @@ mod registry;
 mod renew;
 mod serve;
 mod settle;
+mod spans;
 mod unavailable;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -355,7 +357,10 @@ impl Router {
     /// Sends one request along a route.
     pub(crate) async fn send(&self, route: &Route, header: &Header, request: Request) -> Result<Response, SendError> {
         let answer = match &route.target {
-            Target::Local(state) => self.leaseholders.execute(state, header, &request).await,
+            Target::Local(state) => {
+                let span = spans::execute(route.range, &request);
+                span.scope(pin!(self.leaseholders.execute(state, header, &request))).await
+            }
             Target::Remote(node) => {
                 self.remote_requests.fetch_add(1, Ordering::Relaxed);
                 let to = self.way_to(route, *node);

@@ -1,5 +1,6 @@
 //! Answers what other nodes ask of this one.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -10,7 +11,7 @@ use meridian_replication::api::{NodeId, NotLeaseholder, RangeId};
 use meridian_storage::mvcc::AttemptId;
 use tokio::time::{Instant, sleep};
 
-use super::{ELECTION_PATIENCE, NEWS_CHECK, Router, SendError, near};
+use super::{ELECTION_PATIENCE, NEWS_CHECK, Router, SendError, near, spans};
 use crate::api::{LockInfo, SessionId};
 use crate::attempt;
 use crate::leaseholder::RangeState;
@@ -31,9 +32,10 @@ pub(crate) trait ObjectLockService: Sync {
 impl Router {
     /// Serves what came over the wire.
     pub(crate) async fn serve(&self, body: &[u8], object_locks: &dyn ObjectLockService) -> Result<Bytes, String> {
-        let envelope: Envelope = postcard::from_bytes(body).map_err(|e| format!("malformed KV request: {e}"))?;
+        let (envelope, trailer) = postcard::take_from_bytes::<Envelope>(body).map_err(|e| format!("malformed KV request: {e}"))?;
+        let span = spans::serve(trailer);
         let answer = match envelope {
-            Envelope::Batch(batch) => postcard::to_stdvec(&self.serve_batch(batch).await),
+            Envelope::Batch(batch) => postcard::to_stdvec(&span.scope(pin!(self.serve_batch(batch))).await),
             Envelope::Nearby(batch) => {
                 if matches!(batch.request, Request::Scan(_) | Request::Scans { .. }) {
                     heavy::enter().await;
@@ -113,7 +115,8 @@ impl Router {
         if near::is_plain(&batch.request) {
             self.leaseholders.read_elsewhere(state);
         }
-        self.leaseholders.execute(state, &batch.header, &batch.request).await
+        let span = spans::execute(batch.range, &batch.request);
+        span.scope(pin!(self.leaseholders.execute(state, &batch.header, &batch.request))).await
     }
 
     /// Passes a request on to the leaseholder that its sender cannot reach.
