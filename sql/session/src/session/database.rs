@@ -164,6 +164,8 @@ pub struct Database {
     pub(super) system: Arc<SystemCatalog>,
     pub(super) plans: PlanCache,
     pub(super) entropy: Entropy,
+    /// Latencies and server errors.
+    pub service_levels: super::telemetry::ServiceLevels,
     /// What was written since tables were analyzed.
     pub changes: Changes,
     /// Where queries spill.
@@ -201,6 +203,7 @@ impl Database {
             plans: PlanCache::default(),
             changes: Changes::default(),
             entropy,
+            service_levels: Default::default(),
             spill: SpillArea::new(spill_dir, DEFAULT_SPILL_BYTES),
             counters: SqlCounters::default(),
             sessions: roster.sessions.clone(),

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_clock::heavy;
+use meridian_clock::{heavy, trace};
 
 use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
 use super::filled_in::{contained, with_values};
@@ -79,7 +79,9 @@ impl Session {
     /// Parse.
     pub async fn parse(&mut self, name: &str, sql: &str, types: &[u32]) -> Result<()> {
         let seen = self.env.types.clone();
-        own::within(&seen, pin!(self.parse_message(name, sql, types))).await.map_err(|error| redact::error(error, sql))
+        let outcome = own::within(&seen, pin!(self.parse_message(name, sql, types))).await;
+        self.count_server_error(outcome.as_ref().err());
+        outcome.map_err(|error| redact::error(error, sql))
     }
 
     async fn parse_message(&mut self, name: &str, sql: &str, types: &[u32]) -> Result<()> {
@@ -300,7 +302,9 @@ impl Session {
         result_formats: &[i16],
     ) -> Result<()> {
         let types = self.env.types.clone();
-        own::within(&types, pin!(self.bind_message(portal, statement, formats, values, result_formats))).await
+        let outcome = own::within(&types, pin!(self.bind_message(portal, statement, formats, values, result_formats))).await;
+        self.count_server_error(outcome.as_ref().err());
+        outcome
     }
 
     async fn bind_message(
@@ -400,7 +404,13 @@ impl Session {
     /// Execute. `max_rows` 0: all. `last`: Sync follows directly, so the statement is the whole implicit transaction.
     pub async fn execute(&mut self, name: &str, max_rows: u32, last: bool, sink: &mut dyn ResultSink) -> Result<Executed> {
         let types = self.env.types.clone();
-        own::within(&types, pin!(self.execute_message(name, max_rows, last, sink))).await
+        // Only a span needs the text.
+        let statement = if trace::is_enabled() { self.portals.get(name).and_then(|portal| portal.parsed.clone()) } else { None };
+        let sql = statement.as_ref().and_then(|statement| statement.parsed.as_ref()).map_or("", |parsed| &**parsed.source.text());
+        let observation = self.observe_statement(sql);
+        let outcome = own::within(&types, pin!(observation.span.scope(pin!(self.execute_message(name, max_rows, last, sink))))).await;
+        self.end_observation(observation, sql, outcome.as_ref().err());
+        outcome
     }
 
     async fn execute_message(&mut self, name: &str, max_rows: u32, last: bool, sink: &mut dyn ResultSink) -> Result<Executed> {
@@ -573,7 +583,9 @@ impl Session {
         if self.txn.as_ref().is_some_and(|t| !t.explicit) {
             self.cancel.reset();
             self.cancel.set_deadline(None);
-            outcome = self.commit().await;
+            let span = self.observe_statement("").span;
+            outcome = span.scope(pin!(self.commit())).await;
+            self.record_outcome(span, "COMMIT", outcome.as_ref().err());
             self.end_activity(outcome.as_ref().err());
         }
         heavy::leave();
@@ -583,6 +595,7 @@ impl Session {
     /// An extended-protocol message failed: the block fails, or the implicit transaction is gone.
     pub async fn extended_failed(&mut self) {
         self.statement_failed().await;
+        self.forget_trace_outside_transaction();
         self.show_idle();
         heavy::leave();
     }

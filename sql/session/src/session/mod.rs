@@ -26,6 +26,7 @@
 //!   peers          sessions of all nodes: seen, cancelled, ended
 //!   admission    who may have a session, and what it begins with
 //!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
+//!   telemetry span_text sql_comment   latency histograms and trace spans
 //!   advisory       advisory locks
 //!   notifications  LISTEN, UNLISTEN and NOTIFY
 //!   upkeep         what every node does for the catalog and its tables while nobody asks it to
@@ -81,7 +82,10 @@ mod run;
 pub mod settings;
 mod show;
 mod simple;
+mod span_text;
+mod sql_comment;
 mod statistics;
+pub mod telemetry;
 mod temporary;
 mod timeouts;
 mod transaction;
@@ -148,6 +152,8 @@ pub struct Session {
     deadlines: timeouts::Deadlines,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
+    /// The last `traceparent` that the client sent in the current transaction.
+    trace_parent: Option<meridian_clock::trace::TraceParent>,
     /// `deadlock_timeout` as the key-value layer knows it.
     deadlock_timeout: Duration,
     /// Shared by this node's sessions in the same database.
@@ -242,6 +248,7 @@ impl Session {
             portals: BTreeMap::new(),
             cancel,
             in_pipeline: false,
+            trace_parent: None,
             deadlock_timeout: DEADLOCK_TIMEOUT,
             transactions,
         })

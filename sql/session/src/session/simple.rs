@@ -19,7 +19,10 @@ impl Session {
     /// A Query message: any number of statements, in one implicit transaction unless they say otherwise.
     pub async fn simple_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         let types = self.env.types.clone();
-        own::within(&types, pin!(self.query_message(sql, sink))).await
+        let observation = self.observe_statement(sql);
+        let outcome = own::within(&types, pin!(observation.span.scope(pin!(self.query_message(sql, sink))))).await;
+        self.end_observation(observation, sql, outcome.as_ref().err());
+        outcome
     }
 
     async fn query_message(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {

@@ -4,6 +4,7 @@
 //! by the first statement that needs one, which is also when `now()` stands still.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
@@ -16,6 +17,7 @@ use super::database::SqlCounters;
 use super::ddl_locks::DdlLocking;
 use super::portal_snapshot::PortalSnapshot;
 use super::settings::Settings;
+use super::telemetry::CommitObservation;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
 use crate::catalog::uses::Recorder;
@@ -454,11 +456,14 @@ impl Session {
                 if notifications.has_actions() {
                     publication = Box::pin(cancel.run(notifications.prepare_commit(txn.kv.as_mut(), wait))).await?.map_err(as_conflict)?;
                 }
+                let observation = CommitObservation::begin(txn.kv.has_writes());
                 let outcome = if txn.read_only && !txn.kv.has_writes() {
                     txn.kv.commit().await
                 } else {
-                    txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased).await.map_err(as_conflict)
+                    let commit = pin!(txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased));
+                    observation.span.scope(commit).await.map_err(as_conflict)
                 };
+                observation.end(&self.db.service_levels, outcome.is_err());
                 if notifications.has_actions() {
                     Box::pin(notifications.finish_commit(publication, &outcome)).await;
                 }
