@@ -10,6 +10,7 @@
 //!   permissions   modes of the node's files
 //!   wire       PostgreSQL's protocol
 //!   http       health, metrics, pages for administrators
+//!   otlp       export of traces to an OpenTelemetry collector
 //!   auth       client authentication: rules, passwords, throttling
 //!   audit      who did
 //!   tls        certificates of the ports for clients
@@ -41,6 +42,7 @@ pub mod init;
 pub mod limits;
 pub mod node;
 pub mod node_command;
+pub mod otlp;
 mod permissions;
 pub mod reference;
 pub mod serve;

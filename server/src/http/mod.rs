@@ -5,20 +5,24 @@
 //! * `/debug/check-replicas`: compares the replicas of every range whose lease this node holds, byte for byte at one log entry, and answers
 //!   with a line of JSON a range and one with the totals: `200` if all agree, `409` if any differs or could not be compared.
 //! * `/debug/…` of `crate::faults`: in builds with debug assertions only.
-//! * `/metrics`: Prometheus text format, made fresh at each request from the counters of every layer.
+//! * `/metrics`: Prometheus text format, made fresh at each request from the counters of every layer. `?deprecated=false` omits old names.
 //!
 //! On a node with certificates the port speaks TLS too (`port`), and what is under `/debug` is for administrators (`login`); health and metrics are for everybody, unless a
 //! flag closes them as well.
 
+mod exposition;
 pub mod login;
 pub mod port;
+mod process;
+mod renamed;
 
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 #[cfg(debug_assertions)]
 use axum::routing::post;
@@ -27,6 +31,7 @@ use login::Judge;
 use meridian_replication::api::{NodeId, RangeId};
 use meridian_replication::consistency::ChecksumReport;
 use port::{Caller, Port};
+use renamed::DeprecatedNames;
 use tokio::sync::watch;
 
 /// What the HTTP port asks of the node.
@@ -184,44 +189,13 @@ async fn fault(State(node): State<Arc<dyn NodeStatus>>, uri: axum::http::Uri) ->
     }
 }
 
-async fn metrics(State(node): State<Arc<dyn NodeStatus>>) -> (StatusCode, String) {
-    match encode(node.metrics()) {
-        Ok(text) => (StatusCode::OK, text),
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
-    }
-}
-
-fn encode(metrics: Vec<Metric>) -> prometheus::Result<String> {
-    let registry = prometheus::Registry::new();
-    for metric in metrics {
-        let mut opts = prometheus::Opts::new(metric.name, metric.help);
-        if let Some((name, value)) = metric.label {
-            opts = opts.const_label(name, value);
-        }
-        if metric.counter {
-            let counter = prometheus::IntCounter::with_opts(opts)?;
-            counter.inc_by(metric.value);
-            registry.register(Box::new(counter))?;
-        } else {
-            let gauge = prometheus::IntGauge::with_opts(opts)?;
-            gauge.set(i64::try_from(metric.value).unwrap_or(i64::MAX));
-            registry.register(Box::new(gauge))?;
-        }
-    }
-    prometheus::TextEncoder::new().encode_to_string(&registry.gather())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn metrics_are_in_prometheus_text_form() {
-        let by_cause = |cause, value| Metric::labelled("sql_retries_by_cause_total", "Retries.", ("cause", cause), value);
-        let counter = Metric::counter("sql_statements_total", "Statements.", 3);
-        let text = encode(vec![counter, Metric::gauge("ranges", "Ranges.", 2), by_cause("pushed", 1), by_cause("deadlock", 0)]).unwrap();
-        assert!(text.contains("meridian_sql_retries_by_cause_total{cause=\"pushed\"} 1\n"), "{text}");
-        assert!(text.contains("# TYPE meridian_sql_statements_total counter\nmeridian_sql_statements_total 3\n"), "{text}");
-        assert!(text.contains("# TYPE meridian_ranges gauge\nmeridian_ranges 2\n"), "{text}");
+async fn metrics(State(node): State<Arc<dyn NodeStatus>>, uri: axum::http::Uri) -> Response {
+    let deprecated = match DeprecatedNames::from_query(uri.query().unwrap_or_default()) {
+        Ok(deprecated) => deprecated,
+        Err(reason) => return (StatusCode::BAD_REQUEST, reason).into_response(),
+    };
+    match exposition::encode(&node.metrics(), &node.histograms(), deprecated) {
+        Ok(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }

@@ -19,6 +19,7 @@ mod cluster;
 pub mod flags;
 mod greeting;
 mod memory;
+mod metrics;
 mod pages;
 mod retention;
 mod security;
@@ -74,6 +75,8 @@ pub struct NodeFlags {
     #[command(flatten)]
     pub clients: ClientFlags,
     #[command(flatten)]
+    pub traces: crate::otlp::TraceFlags,
+    #[command(flatten)]
     pub security: SecurityFlags,
     #[command(flatten)]
     pub upgrade: UpgradeFlags,
@@ -124,6 +127,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
     let transport = cluster::open_transport(&options, &clock, &entropy, &tasks).await?;
     let sql = TcpListener::bind(&flags.clients.listen).await.with_context(|| format!("listening for SQL on {}", flags.clients.listen))?;
     let web = TcpListener::bind(&flags.http).await.with_context(|| format!("listening for HTTP on {}", flags.http))?;
+    let _trace_export = crate::otlp::start(&flags.traces, transport.clone(), &flags.locality)?;
     let addresses = cluster::addresses(&options, transport.local_address());
     let (drain, draining) = watch::channel(false);
     let (stop, stopping) = watch::channel(false);

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::memory::MemoryPlan;
 use super::security::Security;
 use super::{PROBE_INTERVAL, clients, cluster, greeting, security, store, time};
-use crate::http::{Metric, NodeStatus, ReplicaCheck};
+use crate::http::{HistogramMetric, Metric, NodeStatus, ReplicaCheck};
 use crate::node::Node;
 use crate::wire::listener::SqlListener;
 
@@ -64,6 +64,10 @@ impl NodeStatus for Status {
         Some([vec![reason], self.transport.troubles()].concat().join("; "))
     }
 
+    fn histograms(&self) -> Vec<HistogramMetric> {
+        super::metrics::histograms(self.node.lock().as_ref().map(|(node, _)| &**node))
+    }
+
     fn check_replicas(&self) -> BoxFuture<'_, Option<ReplicaCheck>> {
         async move {
             let (node, _) = self.node.lock().clone()?;
@@ -88,11 +92,13 @@ impl NodeStatus for Status {
     fn metrics(&self) -> Vec<Metric> {
         let mut metrics = store::metrics(&*self.engine);
         metrics.extend(self.memory.metrics());
+        metrics.extend(crate::otlp::metrics());
         metrics.extend(self.security.metrics());
         let Some((node, listener)) = self.node.lock().clone() else { return metrics };
         metrics.extend(time::metrics(&node));
         metrics.extend(cluster::metrics(&node));
         metrics.extend(transactions(&node));
+        metrics.extend(super::metrics::of_node(&node));
         metrics.extend(clients::metrics(&listener));
         metrics.extend(statements(&node));
         metrics

@@ -193,5 +193,5 @@ pub(super) fn txn_config(flags: &StoreFlags, memory: &MemoryPlan, collected_belo
 /// Figures of the storage engine.
 pub(super) fn metrics(engine: &dyn Engine) -> Vec<Metric> {
     let figures = engine.counters().into_iter();
-    figures.map(|(name, value)| Metric::gauge(&format!("storage_{name}"), "A figure of the storage engine.", value)).collect()
+    figures.map(|(name, value)| Metric::gauge(&format!("storage_{name}"), super::metrics::storage_help(name), value)).collect()
 }
