@@ -109,7 +109,8 @@ fn every_metric_has_its_line() -> Result<()> {
     let (_, text) = http_get(server.http_port(), "/metrics")?;
     let shown: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).chain(SOMETIMES).collect();
     let page = Page::read("docs/watching.md")?;
-    let told: BTreeSet<String> = page.column("metric").into_iter().flat_map(code).map(|name| format!("meridian_{name}")).collect();
+    let own = page.column("metric").into_iter().flat_map(code).map(|name| format!("meridian_{name}"));
+    let told: BTreeSet<String> = own.chain(page.column("standard metric").into_iter().flat_map(code).map(str::to_owned)).collect();
     let untold: Vec<_> = shown.iter().filter(|name| !told.contains(**name)).collect();
     let gone: Vec<_> = told.iter().filter(|name| !shown.contains(name.as_str())).collect();
     ensure!(untold.is_empty() && gone.is_empty(), "docs/watching.md lacks {untold:?}, and these metrics do not exist: {gone:?}");
