@@ -10,6 +10,7 @@
 //!   permissions   modes of the node's files
 //!   wire       PostgreSQL's protocol
 //!   http       health, metrics, pages for administrators
+//!   otlp       export of traces to an OpenTelemetry collector
 //!   auth       client authentication: rules, passwords, throttling
 //!   audit      the audit log
 //!   logging    the log, which never blocks the node
@@ -45,6 +46,7 @@ pub mod limits;
 pub mod logging;
 pub mod node;
 pub mod node_command;
+pub mod otlp;
 mod permissions;
 pub mod reference;
 pub mod serve;

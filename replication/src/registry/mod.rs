@@ -26,6 +26,7 @@ mod foreign_cluster;
 mod founding;
 mod init;
 mod messages;
+mod peer_count;
 mod records;
 mod rounds;
 mod safe_stop;

@@ -32,6 +32,7 @@ mod disk_failover;
 mod disk_health;
 mod disk_monitor;
 mod election;
+mod entry_spans;
 #[cfg(test)]
 mod forms;
 mod handle;
@@ -42,6 +43,7 @@ mod lease;
 pub mod loss;
 mod membership;
 mod merge;
+pub mod metrics;
 mod quiet;
 mod raft_log;
 mod removal;
@@ -212,6 +214,7 @@ impl Store {
             incarnations: AtomicU64::new(1),
             membership: AtomicU64::new(1),
             removals: Default::default(),
+            raft_counters: Default::default(),
             merged: Default::default(),
             disk_full: AtomicBool::new(false),
             disks: Default::default(),

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::memory::MemoryPlan;
 use super::security::Security;
 use super::{PROBE_INTERVAL, clients, cluster, greeting, security, store, time, watchdogs};
-use crate::http::{Metric, NodeStatus, ReplicaCheck};
+use crate::http::{HistogramMetric, Metric, NodeStatus, ReplicaCheck};
 use crate::node::Node;
 use crate::wire::listener::SqlListener;
 
@@ -90,6 +90,10 @@ impl NodeStatus for Status {
         (!reasons.is_empty()).then(|| [reasons, self.transport.troubles()].concat().join("; "))
     }
 
+    fn histograms(&self) -> Vec<HistogramMetric> {
+        super::metrics::histograms(self.node.lock().as_ref().map(|(node, _)| &**node))
+    }
+
     fn check_replicas(&self) -> BoxFuture<'_, Option<ReplicaCheck>> {
         async move {
             let (node, _) = self.node.lock().clone()?;
@@ -114,6 +118,7 @@ impl NodeStatus for Status {
     fn metrics(&self) -> Vec<Metric> {
         let mut metrics = store::metrics(&*self.engine);
         metrics.extend(self.memory.metrics());
+        metrics.extend(crate::otlp::metrics());
         metrics.extend(self.security.metrics());
         metrics.extend(crate::logging::metrics());
         let Some((node, listener)) = self.node.lock().clone() else { return metrics };
@@ -121,6 +126,7 @@ impl NodeStatus for Status {
         metrics.extend(disk(&node));
         metrics.extend(cluster::metrics(&node));
         metrics.extend(transactions(&node));
+        metrics.extend(super::metrics::of_node(&node));
         metrics.extend(clients::metrics(&listener));
         metrics.extend(clients::limit_metrics(&node.database));
         metrics.extend(statements(&node));

@@ -27,6 +27,7 @@
 //!   admission    who may have a session, and what it begins with
 //!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
 //!   role_limits    limits by role on concurrent statements and their rate
+//!   telemetry span_text sql_comment   latency histograms and trace spans
 //!   advisory       advisory locks
 //!   notifications  LISTEN, UNLISTEN and NOTIFY
 //!   upkeep         what every node does for the catalog and its tables while nobody asks it to
@@ -83,7 +84,10 @@ mod run;
 pub mod settings;
 mod show;
 mod simple;
+mod span_text;
+mod sql_comment;
 mod statistics;
+pub mod telemetry;
 mod temporary;
 mod timeouts;
 mod transaction;
@@ -152,6 +156,8 @@ pub struct Session {
     open_changes: Vec<audit::OpenChange>,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
+    /// The last `traceparent` that the client sent in the current transaction.
+    trace_parent: Option<meridian_clock::trace::TraceParent>,
     /// `deadlock_timeout` as the key-value layer knows it.
     deadlock_timeout: Duration,
     /// Shared by this node's sessions in the same database.
@@ -248,6 +254,7 @@ impl Session {
             portals: BTreeMap::new(),
             cancel,
             in_pipeline: false,
+            trace_parent: None,
             deadlock_timeout: DEADLOCK_TIMEOUT,
             transactions,
         })
