@@ -821,6 +821,10 @@ pub trait KvTxn: Send {
     fn has_restarted(&self) -> bool {
         false
     }
+    /// How long it has waited for the locks and intents of other transactions since the last call.
+    fn take_contention_time(&mut self) -> Duration {
+        Duration::ZERO
+    }
     /// Counters so far.
     fn stats(&self) -> TxnStats;
 }

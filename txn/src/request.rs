@@ -411,6 +411,8 @@ pub enum NodeMessage {
     Probe { path: Vec<AttemptId>, key: Key },
     /// To the coordinator of `victim`: give up, you are part of a deadlock.
     Victim { victim: AttemptId, key: Key, detail: String },
+    /// To the waiter's coordinator: a wait for another transaction has ended. From cluster version 8.
+    Waited { waiter: AttemptId, micros: u64 },
 }
 
 /// All that travels over `Service::Kv`.

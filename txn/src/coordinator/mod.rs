@@ -224,6 +224,8 @@ pub(crate) struct Txn {
     session_locks: Option<u64>,
     state: State,
     stats: TxnStats,
+    /// The contention time of earlier attempts that has not been taken yet.
+    earlier_contention: std::time::Duration,
     touched: SmallVec<[RangeId; 8]>,
 }
 
@@ -273,6 +275,7 @@ impl Txn {
             commit_floor: Timestamp::ZERO,
             session_locks: None,
             stats: TxnStats::default(),
+            earlier_contention: std::time::Duration::ZERO,
             touched: SmallVec::new(),
             options,
             gateway,
@@ -830,6 +833,7 @@ impl KvTxn for Txn {
     }
 
     fn restart(&mut self) {
+        self.earlier_contention = self.take_contention_time();
         self.let_go();
         let now = snapshot(&self.gateway.clock);
         // C1: a new attempt, a new L. What the earlier attempts saw still counts for the answer (C10).
@@ -872,6 +876,10 @@ impl KvTxn for Txn {
 
     fn has_restarted(&self) -> bool {
         self.restarts > 0
+    }
+
+    fn take_contention_time(&mut self) -> std::time::Duration {
+        std::mem::take(&mut self.earlier_contention).saturating_add(self.gateway.router.registry.lock_waits.take(self.attempt))
     }
 
     fn stats(&self) -> TxnStats {

@@ -19,6 +19,8 @@ pub(crate) trait Cluster: Send + Sync {
     fn all_alive<'a>(&'a self, node: NodeId, attempts: &'a [AttemptId]) -> BoxFuture<'a, Option<Vec<bool>>>;
     /// Tells the waiter's coordinator which attempts it waits for.
     fn report_wait<'a>(&'a self, waiter: AttemptId, holders: Vec<AttemptId>, key: &'a Key) -> BoxFuture<'a, ()>;
+    /// Tells the waiter's coordinator how long a wait has taken.
+    fn report_wait_time(&self, waiter: AttemptId, time: std::time::Duration);
     /// Pushes `target` at its record, recovers it if it is abandoned, and answers what became of it (C6, C7).
     fn settle<'a>(
         &'a self,

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::locks::Queued;
 use super::range::{Blocked, RangeState};
+use super::wait_timer::WaitTimer;
 use super::{Cluster, Known, Leaseholders};
 use crate::api::{KvError, LockWait, RetryCause};
 use crate::attempt::NOBODY;
@@ -118,6 +119,7 @@ impl Leaseholders {
     }
 
     async fn wait_for(&self, state: &Arc<RangeState>, header: &Header, blocked: Blocked, since: Instant) -> Result<(), Refusal> {
+        let _timer = matches!(blocked, Blocked::Lock { .. } | Blocked::Intent { .. }).then(|| WaitTimer::start(self, header.attempt));
         match blocked {
             Blocked::Refused(refusal) => Err(*refusal),
             Blocked::Latch(woken) => {

@@ -55,6 +55,7 @@ mod stretch;
 mod tests;
 mod touched;
 mod tscache;
+mod wait_timer;
 mod write;
 
 use std::collections::{BTreeMap, VecDeque};

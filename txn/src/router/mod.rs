@@ -16,6 +16,7 @@
 
 mod cache;
 mod links;
+mod lock_waits;
 mod meta;
 mod moved;
 mod near;

@@ -28,6 +28,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::Router;
+use super::lock_waits::LockWaits;
 use crate::api::{KvError, LOCK_CHECKS, RetryCause, SessionId};
 use crate::attempt;
 use crate::request::NodeMessage;
@@ -118,6 +119,7 @@ impl Attempts {
 #[derive(Debug, Default)]
 pub struct Registry {
     attempts: Mutex<Attempts>,
+    pub(crate) lock_waits: LockWaits,
     router: OnceLock<Weak<Router>>,
 }
 
@@ -202,6 +204,7 @@ impl Registry {
                     router.tell(attempt::coordinator(holder), NodeMessage::Probe { path: vec![waiter, holder], key: key.clone() });
                 }
             }
+            NodeMessage::Waited { waiter, micros } => self.lock_waits.add(waiter, Duration::from_micros(micros)),
             NodeMessage::Probe { path, key } => {
                 let Some(last) = path.last() else { return };
                 for next in self.waits_of(*last) {

@@ -123,6 +123,10 @@ impl Cluster for Router {
         Box::pin(Router::all_alive(self, node, attempts))
     }
 
+    fn report_wait_time(&self, waiter: AttemptId, time: std::time::Duration) {
+        self.send_wait_time(waiter, time);
+    }
+
     fn report_wait<'a>(&'a self, waiter: AttemptId, holders: Vec<AttemptId>, key: &'a Key) -> BoxFuture<'a, ()> {
         Box::pin(Router::report_wait(self, waiter, holders, key))
     }
