@@ -75,6 +75,10 @@ impl OtherNodes for Others {
         join_all(up.map(|(node, _)| self.ask(node, question.clone()))).await.into_iter().flatten().collect()
     }
 
+    fn members(&self) -> Vec<u32> {
+        self.nodes().filter(|(_, health)| *health != Health::Dead).map(|(id, _)| id.0).collect()
+    }
+
     async fn ask_home(&self, pid: i32, question: Bytes) -> Reply {
         let gives = |id: NodeId| id.0.wrapping_sub(1) % NODES + 1 == node_of(pid);
         let homes: Vec<NodeId> = self.nodes().filter(|(id, health)| gives(*id) && *health != Health::Dead).map(|(id, _)| id).collect();

@@ -2,6 +2,8 @@
 
 #[path = "other_nodes_sessions/notifications.rs"]
 mod notifications;
+#[path = "other_nodes_sessions/statistics.rs"]
+mod statistics;
 
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -105,6 +107,8 @@ fn from_any_node() -> Result<()> {
     let mut far = Client::connect(port_of(2), "root", "defaultdb")?;
     let far_pid = ok(&mut far, "SELECT pg_backend_pid()")?.concat();
     ensure!(ok(&mut here, &format!("SELECT ssl FROM pg_stat_ssl WHERE pid = {far_pid}"))? == ["f"]);
+
+    statistics::check(&cluster)?;
 
     // A node that is stopped holds nobody up.
     cluster.act("pause", 3)?;

@@ -32,7 +32,7 @@ const fn built_in(name: &'static str, version: &'static str, comment: &'static s
 }
 
 /// All of them, by name.
-pub const EXTENSIONS: [BuiltInExtension; 17] = [
+pub const EXTENSIONS: [BuiltInExtension; 18] = [
     built_in("amcheck", "1.3", "compares indexes with their tables"),
     built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
     built_in("btree_gin", "1.3", "lets GIN indexes include scalar columns"),
@@ -44,6 +44,7 @@ pub const EXTENSIONS: [BuiltInExtension; 17] = [
     built_in("hstore", "1.8", "hstore: a map from text to text in one value"),
     built_in("intarray", "1.5", "set operations and queries over integer arrays"),
     built_in("ltree", "1.2", "ltree: paths in a tree of labels"),
+    built_in("pg_stat_statements", "1.10", "counts and times the statements of all nodes"),
     built_in("pg_trgm", "1.6", "fuzzy text matching by shared three-letter sequences"),
     built_in("pgcrypto", "1.3", "digests, HMACs, password hashes and random bytes"),
     built_in("plpgsql", "1.0", "the language of DO blocks"),

@@ -64,6 +64,7 @@ pub mod pinned;
 pub mod predefined;
 pub mod routine;
 pub mod snapshot;
+pub mod statement_views;
 pub mod statistics;
 pub mod store;
 pub mod system;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use super::descriptor::{INFORMATION_SCHEMA_OID, Oid, PG_CATALOG_OID};
+use super::statement_views;
 use crate::types::DataType;
 
 /// A system table as the planner sees it.
@@ -46,23 +47,24 @@ pub fn known(ty: DataType) -> DataType {
     if ty.info().is_none() || ty.is_pseudo() { DataType::TEXT } else { ty }
 }
 
-static RELATIONS: LazyLock<Vec<SystemRelation>> = LazyLock::new(|| {
-    let parse = |line: &'static str| -> Option<SystemRelation> {
-        let mut fields = line.split('|');
-        let (oid, schema, name, kind) = (fields.next()?.parse().ok()?, fields.next()?, fields.next()?, fields.next()?.chars().next()?);
-        let row_type = fields.next()?.parse().ok()?;
-        let mut columns = vec![];
-        let mut not_null = vec![];
-        for column in fields.next()?.split(' ') {
-            let (name, ty) = column.split_once(':')?;
-            not_null.push(ty.ends_with('!'));
-            columns.push((name, known(DataType(ty.trim_end_matches('!').parse().ok()?))));
-        }
-        let schema = if schema == "pg_catalog" { PG_CATALOG_OID } else { INFORMATION_SCHEMA_OID };
-        Some(SystemRelation { oid, schema, name, kind, row_type, columns: leak(columns), not_null })
-    };
-    include_str!("system_relations.txt").lines().filter_map(parse).collect()
-});
+/// Reads `oid|schema|name|kind|row type|column:type column:type!`, where `!` is NOT NULL.
+pub(super) fn parse_relation(line: &'static str) -> Option<SystemRelation> {
+    let mut fields = line.split('|');
+    let (oid, schema, name, kind) = (fields.next()?.parse().ok()?, fields.next()?, fields.next()?, fields.next()?.chars().next()?);
+    let row_type = fields.next()?.parse().ok()?;
+    let mut columns = vec![];
+    let mut not_null = vec![];
+    for column in fields.next()?.split(' ') {
+        let (name, ty) = column.split_once(':')?;
+        not_null.push(ty.ends_with('!'));
+        columns.push((name, known(DataType(ty.trim_end_matches('!').parse().ok()?))));
+    }
+    let schema = if schema == "pg_catalog" { PG_CATALOG_OID } else { INFORMATION_SCHEMA_OID };
+    Some(SystemRelation { oid, schema, name, kind, row_type, columns: leak(columns), not_null })
+}
+
+static RELATIONS: LazyLock<Vec<SystemRelation>> =
+    LazyLock::new(|| include_str!("system_relations.txt").lines().filter_map(parse_relation).collect());
 
 static BY_NAME: LazyLock<BTreeMap<&'static str, usize>> =
     LazyLock::new(|| RELATIONS.iter().enumerate().map(|(i, r)| (r.name, i)).collect());
@@ -74,13 +76,13 @@ pub fn relations() -> &'static [SystemRelation] {
 
 /// A system relation by its name alone: no two schemas share one.
 pub fn relation_named(name: &str) -> Option<&'static SystemRelation> {
-    BY_NAME.get(name).map(|i| &RELATIONS[*i])
+    BY_NAME.get(name).map(|i| &RELATIONS[*i]).or_else(|| statement_views::find(|view| view.name == name))
 }
 
 /// A system relation by OID.
 pub fn relation_by_oid(oid: Oid) -> Option<&'static SystemRelation> {
     static BY_OID: LazyLock<BTreeMap<Oid, usize>> = LazyLock::new(|| RELATIONS.iter().enumerate().map(|(i, r)| (r.oid, i)).collect());
-    BY_OID.get(&oid).map(|i| &RELATIONS[*i])
+    BY_OID.get(&oid).map(|i| &RELATIONS[*i]).or_else(|| statement_views::find(|view| view.oid == oid))
 }
 
 /// The table that the binder reads a sequence through: all sequences' states by OID. Not a relation that anybody can name otherwise.

@@ -12,6 +12,7 @@ use std::sync::LazyLock;
 use sqlparser::ast::ObjectName;
 
 use super::descriptor::{Oid, PG_CATALOG_OID};
+use super::statement_views;
 use super::system::{self, SystemRelation, SystemTable, known};
 use crate::types::DataType;
 use crate::types::release::Release;
@@ -93,10 +94,10 @@ pub fn find(schema: &str, name: &str) -> Option<SystemTable> {
 /// Every system relation, as the running statement's session sees it.
 pub fn visible_relations() -> Vec<&'static SystemRelation> {
     if !Release::is_18() {
-        return system::relations().iter().collect();
+        return system::relations().iter().chain(statement_views::installed()).collect();
     }
     let unchanged = system::relations().iter().filter(|relation| layout_of(relation.name).is_none());
-    unchanged.chain(LAYOUTS.values().map(|layout| &layout.relation)).collect()
+    unchanged.chain(LAYOUTS.values().map(|layout| &layout.relation)).chain(statement_views::installed()).collect()
 }
 
 /// One of [`visible_relations`] by name.

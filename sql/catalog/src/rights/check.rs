@@ -78,10 +78,14 @@ pub fn system_items_at_first(relation: &str) -> Vec<AclItem> {
     items
 }
 
+fn is_public_at_first(function: Oid) -> bool {
+    !is_check_function(function) && !crate::catalog::statement_views::is_reset_function(function)
+}
+
 /// What is granted on a function before any GRANT or REVOKE.
 pub fn function_items_at_first(function: Oid) -> Vec<AclItem> {
     let mut items = acl::standard(ObjectKind::Function, ROOT_ROLE_OID);
-    items.retain(|item| item.grantee != acl::PUBLIC || !is_check_function(function));
+    items.retain(|item| item.grantee != acl::PUBLIC || is_public_at_first(function));
     items
 }
 
@@ -198,7 +202,7 @@ impl<'c> Rights<'c> {
         }
         let database = self.members.catalog.databases.get(&self.members.database);
         let said = database.and_then(|database| database.functions.get(&function));
-        said.map_or(!is_check_function(function), |items| !self.held(items, Privileges::EXECUTE).is_empty())
+        said.map_or(is_public_at_first(function), |items| !self.held(items, Privileges::EXECUTE).is_empty())
     }
 
     /// What is granted on a relation of the system.

@@ -21,6 +21,7 @@ use super::dml::written_rows::WrittenRows;
 use super::eval::EvalCx;
 use super::fk::{DeferredChecks, StatementChecks};
 use super::memory::MemoryBudget;
+use super::monitor::{SessionMonitor, reading};
 use super::relational::cte::CteBuffer;
 use super::relational::lock_rows::Pace;
 use super::relational::system_scan::Asked;
@@ -76,6 +77,11 @@ pub trait ExecutorFunctions: Send {
 
     /// The settings as the calls so far have left them, if they are others than `seen`.
     fn changed_settings(&mut self, _seen: &Arc<SessionView>) -> Option<Arc<SessionView>> {
+        None
+    }
+
+    /// Takes wait events, uses of tables and progress, if the session shows them.
+    fn monitor(&self) -> Option<&SessionMonitor> {
         None
     }
 
@@ -278,7 +284,7 @@ impl ExecContext<'_> {
         if gets.is_empty() {
             return Ok(Vec::new());
         }
-        let outcome = self.cancel.run(self.txn.get(gets)).await?;
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.get(gets))).await?;
         let found = self.outcome(outcome)?;
         let bytes = found.iter().map(|got| if let Got::Value(Some(value)) = got { value.len() } else { 0 });
         if bytes.sum::<usize>() > LIGHT_BYTES {
@@ -289,7 +295,7 @@ impl ExecContext<'_> {
 
     /// `KvTxn::scan`, given up on cancellation.
     pub async fn scan(&mut self, scan: Scan) -> Result<Page> {
-        let outcome = self.cancel.run(self.txn.scan(scan)).await?;
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan(scan))).await?;
         self.page(outcome).await
     }
 
@@ -305,7 +311,7 @@ impl ExecContext<'_> {
 
     /// `KvTxn::scan_snapshot_rows`, given up on cancellation.
     pub async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page> {
-        let outcome = self.cancel.run(self.txn.scan_snapshot_rows(scan)).await?;
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_snapshot_rows(scan))).await?;
         self.page(outcome).await
     }
 
@@ -326,7 +332,7 @@ impl ExecContext<'_> {
 
     /// `KvTxn::scan_many`, given up on cancellation.
     pub async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
-        let outcome = self.cancel.run(self.txn.scan_many(scans)).await?;
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_many(scans))).await?;
         let pages = self.outcome(outcome)?;
         if pages.iter().flat_map(|page| &page.handed).map(|handed| handed.rows).sum::<usize>() > LIGHT_ROWS {
             self.cancel.enter().await;

@@ -17,6 +17,7 @@ use super::dml::writer::{Pack, PackWriter, TableWriter, UniqueKeys};
 use super::{fk, value};
 use crate::catalog::descriptor::{ForeignKeyDescriptor, OnCommit, RelationDescriptor};
 use crate::error::{Result, SqlError};
+use crate::exec::monitor::{TableAccess, count_written};
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
@@ -127,6 +128,7 @@ impl BulkWriter {
     }
 
     async fn lay(&mut self, lines: Vec<Line>, cx: &mut ExecContext<'_>) -> Result<()> {
+        count_written(self.writer.relation.id, TableAccess::Insert, lines.len(), cx);
         let packs: Vec<Pack> = self.packs.iter_mut().map(PackWriter::finish).collect();
         if let Some(primary) = packs.first() {
             self.recent.push_back((lines, primary.clone()));

@@ -3,6 +3,7 @@
 //! ```text
 //!   context        what an execution is lent and what it remembers; hooks to system tables, session functions, the binder
 //!   batch memory spill                   rows in bulk, limits, rows on disk
+//!   monitor        wait events, uses of tables and progress, for the statistics views
 //!   settle         what is the same for every row, computed once
 //!   setting_order  set_config and SET between the rows of a statement
 //!   subquery       expressions with subqueries: the asynchronous driver of the evaluator (`plan::eval`)
@@ -35,6 +36,7 @@ pub mod copy;
 pub mod dml;
 pub mod fk;
 pub mod memory;
+pub mod monitor;
 pub mod program;
 pub mod relational;
 pub mod routine;
@@ -124,13 +126,14 @@ impl<T: Columnar> Operator for T {
             return Ok(Some(rows));
         }
         let batch = self.batch(plan, cx).await?;
+        monitor::count_batch(plan, batch.as_ref().map(Batch::len), cx);
         Ok(batch.map(|batch| self.rest().unpack(batch)))
     }
 
     async fn next_batch(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<Batch>> {
         match self.rest().take() {
             Some(rows) => Ok(Some(Batch::Rows(rows))),
-            None => self.batch(plan, cx).await,
+            None => self.batch(plan, cx).await.inspect(|batch| monitor::count_batch(plan, batch.as_ref().map(Batch::len), cx)),
         }
     }
 

@@ -58,11 +58,20 @@ impl Drop for Counted {
     }
 }
 
+#[derive(Debug, Default)]
+struct Usage {
+    /// Bytes in files that are open.
+    held: AtomicU64,
+    /// Files created and bytes written, until statistics take them.
+    files: AtomicU64,
+    bytes: AtomicU64,
+}
+
 /// Where a query spills, and how much it may.
 #[derive(Clone, Debug)]
 pub struct SpillArea {
     directory: Arc<PathBuf>,
-    used: Arc<AtomicU64>,
+    used: Arc<Usage>,
     /// Bytes at most.
     pub limit: u64,
 }
@@ -80,18 +89,26 @@ impl SpillArea {
 
     /// Bytes that the query has written so far.
     pub fn written(&self) -> u64 {
-        self.used.load(Ordering::Relaxed)
+        self.used.held.load(Ordering::Relaxed)
+    }
+
+    /// The files created and the bytes written since the last call.
+    pub fn take_totals(&self) -> (u64, u64) {
+        let take = |total: &AtomicU64| if total.load(Ordering::Relaxed) == 0 { 0 } else { total.swap(0, Ordering::Relaxed) };
+        (take(&self.used.files), take(&self.used.bytes))
     }
 
     /// A new file for rows of `width` datums.
     pub fn create(&self, width: usize) -> Result<SpillWriter> {
         let counted = Counted::new()?;
+        self.used.files.fetch_add(1, Ordering::Relaxed);
         let file = BufWriter::new(tempfile::tempfile_in(&*self.directory).map_err(io_error)?);
         Ok(SpillWriter { area: self.clone(), file, counted, width, frame: Vec::new(), frame_rows: 0, rows: 0, bytes: 0 })
     }
 
     fn charge(&self, bytes: u64) -> Result<()> {
-        if self.used.fetch_add(bytes, Ordering::Relaxed) + bytes > self.limit {
+        self.used.bytes.fetch_add(bytes, Ordering::Relaxed);
+        if self.used.held.fetch_add(bytes, Ordering::Relaxed) + bytes > self.limit {
             return Err(SqlError::new(
                 SqlState::CONFIGURATION_LIMIT_EXCEEDED,
                 format!("temporary file size exceeds temp_file_limit ({}kB)", self.limit / 1024),
@@ -219,7 +236,7 @@ impl SpillReader {
 
 impl Drop for SpillReader {
     fn drop(&mut self) {
-        self.area.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.area.used.held.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -356,6 +373,7 @@ impl BatchLog {
                 return Ok(());
             }
             self.counted = Some(Counted::new()?);
+            self.area.used.files.fetch_add(1, Ordering::Relaxed);
             self.file = Some((tempfile::tempfile_in(&*self.area.directory).map_err(io_error)?, 0));
         }
         let Some((file, end)) = &mut self.file else { return Ok(()) };
@@ -393,7 +411,7 @@ impl BatchLog {
 impl Drop for BatchLog {
     fn drop(&mut self) {
         if let Some((_, end)) = &self.file {
-            self.area.used.fetch_sub(*end, Ordering::Relaxed);
+            self.area.used.held.fetch_sub(*end, Ordering::Relaxed);
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::catalog::snapshot::ColumnStatistics;
 use crate::catalog::store::TableStatistics;
 use crate::error::{Result, SqlError};
 use crate::exec::TableExpressions;
+use crate::exec::monitor::SessionMonitor;
 use crate::exec::scan::layout::IndexLayout;
 use crate::functions::{CatalogLookup, EvalContext, SessionView};
 use crate::plan::eval::{EvalCx, eval};
@@ -60,6 +61,16 @@ impl Gatherer<'_> {
     /// # Errors
     /// Those of the store; the statement is to stop.
     pub async fn table(&mut self, relation: &RelationDescriptor, table: &TableDescriptor) -> Result<TableStatistics> {
+        self.table_with_progress(relation, table, &SessionMonitor::default()).await
+    }
+
+    /// [`Gatherer::table`], which tells `monitor` how far it is.
+    pub async fn table_with_progress(
+        &mut self,
+        relation: &RelationDescriptor,
+        table: &TableDescriptor,
+        monitor: &SessionMonitor,
+    ) -> Result<TableStatistics> {
         let target = |at: usize| match table.columns[at].statistics_target {
             Some(target) => target as usize,
             None => self.target,
@@ -71,6 +82,7 @@ impl Gatherer<'_> {
         computed.retain(|(at, _)| !called.contains(at));
         let (session, lookup) = (self.session.clone(), self.lookup.clone());
         let complete = move |row: &mut [Datum]| {
+            monitor.advance(|progress| progress.rows_read += 1);
             if computed.is_empty() {
                 return Ok(());
             }
@@ -93,6 +105,7 @@ impl Gatherer<'_> {
             entries: layout.reader(table, &all)?,
         };
         let sample = reader.sample(&spans(relation, table)?, most * ROWS_A_VALUE, &complete).await?;
+        monitor.advance(|progress| progress.has_read_all = true);
         let mut columns: BTreeMap<u32, ColumnStatistics> = BTreeMap::new();
         let mut detail = Detail { at: self.at, by_itself: self.by_itself, ..Detail::default() };
         for (at, descriptor) in table.columns.iter().enumerate() {

@@ -1,9 +1,12 @@
 //! What only the session layer knows: other sessions, settings, this session's prepared statements and cursors, sequences' states.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::login_rules::LoginRuleSource;
+use super::report::{Report, Topic};
 use crate::catalog::descriptor::Oid;
 use crate::error::Result;
 use crate::types::DataType;
@@ -171,6 +174,10 @@ pub trait SystemExtras: Send + Sync {
     /// The sessions of all nodes that answer, by process id, with the TLS of their connections.
     async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {
         vec![]
+    }
+    /// Cumulative statistics of all nodes that answer, for the statement that the session `asking` runs.
+    async fn statistics(&self, _asking: i32, _topic: Topic) -> Arc<Report> {
+        Arc::default()
     }
     /// All settings.
     fn settings(&self) -> Vec<SettingInfo>;

@@ -20,6 +20,8 @@
 //!   triggers            pg_trigger, and the definitions of triggers
 //!   event_triggers identities object_changes   pg_event_trigger, and the objects that those triggers are told of
 //!   gathered            what ANALYZE has found out about columns
+//!   report cumulative   counters of statements, databases and tables from all nodes; their views
+//!   create_table        SHOW CREATE TABLE
 //!   asked shown         which relations a statement asks about; which of PostgreSQL's built-in objects there are
 //!   login_rules         pg_hba_file_rules, pg_ident_file_mappings
 //!   release_18          the columns and views that only PostgreSQL 18 has
@@ -38,6 +40,8 @@ pub(crate) mod build_config;
 mod cells;
 mod classes;
 mod constraints;
+mod create_table;
+mod cumulative;
 mod definitions;
 mod dependencies;
 mod event_triggers;
@@ -61,6 +65,7 @@ mod privileges;
 mod query;
 mod relations;
 mod release_18;
+pub mod report;
 mod roles;
 mod routines;
 mod row_types;
@@ -84,6 +89,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+pub(crate) use cumulative::shows_other_roles;
 pub use event_triggers::{CurrentEvent, EventFacts};
 pub use extras::SystemExtras;
 pub use identities::{Address, CatalogObject, Feature};
@@ -228,9 +234,11 @@ impl SystemCatalog {
             "pg_stat_ssl" => return activity::ssl(&cx).await,
             "pg_config" => return Ok(build_config::rows()),
             "pg_stat_activity" => return Ok(activity::sessions(&cx).await),
-            "pg_stat_database" => return Ok(statistics::databases(&cx).await),
             "pg_sequence_state" => return classes::sequence_states(&cx).await,
             _ => {}
+        }
+        if let Some(rows) = cumulative::rows(&cx, table).await {
+            return Ok(rows);
         }
         if cx.only.as_ref().map_or(catalog.relations.len(), BTreeSet::len) <= MANY_RELATIONS {
             return made_rows(table, &cx);

@@ -43,6 +43,10 @@ pub(super) fn add_columns(cx: &Cx<'_>, table: &str, rows: &mut [Row]) -> Result<
     let mut valid_so_far = 0;
     for row in rows {
         crate::cancel::check()?;
+        // `cumulative` fills the added columns itself.
+        if table.starts_with("pg_stat_") && row.len() == columns.len() + layout.added.len() {
+            continue;
+        }
         row.resize(columns.len(), Datum::Null);
         let mut old = OldRow { columns, cells: row, valid_so_far };
         valid_so_far += i32::from(old.get("error").is_null());

@@ -1,6 +1,6 @@
 //! Statistics views: `pg_stat…`, `pg_statio…`.
 //!
-//! They show what is known: rows at the last ANALYZE and when it was, sessions, transactions. Counters that nobody keeps are zero, as after a reset, and
+//! They show rows at the last ANALYZE and when it was, and sessions; `cumulative` adds the counters of all nodes. Counters that nobody keeps are zero, as after a reset, and
 //! times that nobody noted are NULL.
 
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub(super) fn uncounted(ty: DataType) -> Datum {
     }
 }
 
-fn tables(cx: &Cx<'_>, table: &str) -> Vec<Row> {
+pub(super) fn tables(cx: &Cx<'_>, table: &str) -> Vec<Row> {
     let place = |name: &str| fixed::relation_named(table).and_then(|r| r.columns.iter().position(|c| c.0 == name));
     let (live, analyzed, by_itself) = (place("n_live_tup"), place("last_analyze"), place("last_autoanalyze"));
     let row = |(r, _): (&RelationDescriptor, &TableDescriptor)| {
@@ -86,9 +86,7 @@ pub async fn databases(cx: &Cx<'_>) -> Vec<Row> {
     let sessions = cx.extras.activity(cx.session.backend_pid).await;
     let row = |d: &Arc<DatabaseDescriptor>| {
         let connected = sessions.iter().filter(|a| a.database == d.name).count() as i32;
-        let (commits, rollbacks) = cx.extras.transactions_in(d.id);
-        let count = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-        let mut row = counted("pg_stat_database", row![d.id, &d.name, connected, count(commits), count(rollbacks)]);
+        let mut row = counted("pg_stat_database", row![d.id, &d.name, connected]);
         // Pages have checksums of the store, which is not counted by database.
         if let Some(failures) = row.get_mut(16) {
             *failures = Datum::Null;

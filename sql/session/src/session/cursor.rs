@@ -247,6 +247,7 @@ impl Session {
         }
         self.portals.insert(fetch.cursor.clone(), portal);
         let rows = outcome?;
+        self.note_rows(rows as u64);
         let word = if fetch.move_only { "MOVE" } else { "FETCH" };
         sink.complete(&format!("{word} {rows}")).await
     }

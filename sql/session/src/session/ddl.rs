@@ -128,6 +128,7 @@ impl Session {
                 return Err(self.explain_commit_error(error));
             }
             self.db.counters.retried(&error);
+            self.env.functions.statistics.count_retry(&error);
             self.undo_nested_calls();
             Box::pin(self.env.functions.advisory.take_back(&advisory_locks)).await?;
             if let Some(txn) = &mut self.txn {
@@ -385,6 +386,7 @@ impl Session {
     async fn job(&mut self, job: Job, manner: Manner) -> Result<u64> {
         match job {
             Job::Backfill { table, index } => {
+                let _progress = self.show_index_build(table, index);
                 self.fill_inside(table, index, manner).await?;
                 self.unique_over_regions(table, index).await?;
                 self.change_catalog(Change::Publish { table, index }).await?;
@@ -403,6 +405,7 @@ impl Session {
             Job::Run(sql) => return self.write_rows(&sql, None, manner).await,
             Job::RunAs { sql, role } => return self.write_rows(&sql, Some(role), manner).await,
             Job::Rewrite { sql, table, scratch, role } => {
+                let _progress = self.show_progress(crate::exec::monitor::LongCommand::Rewrite, table);
                 let catalog = self.catalog().await?;
                 let before = self.env.settings.clone();
                 if let Some(owner) = role.and_then(|role| catalog.role(role)) {
@@ -462,6 +465,7 @@ impl Session {
             running.execution.leave_unread();
         }
         while self.next_batch(&mut running, Arc::from([]), Commit::Later).await?.is_some() {}
+        self.note_rows(running.execution.affected());
         Ok(running.execution.affected())
     }
 
@@ -551,6 +555,7 @@ impl Session {
         build_locks: &mut ObjectLocks,
         watched: Option<Arc<WatchedCommand>>,
     ) -> Result<()> {
+        let _progress = self.show_index_build(table, index);
         let outcome = self.fill_in_chunks(table, index, watched).await;
         if let Err(error) = outcome {
             self.abandon().await;

@@ -155,6 +155,7 @@ impl Environment {
         self.view = Arc::new(view);
         self.functions.lock_timeout = self.settings.ready().lock_timeout;
         self.transaction_timeout = self.settings.transaction_timeout();
+        self.functions.statistics.log_min_duration = self.settings.log_min_duration();
         self.encoding.set(self.settings.ready().encoding);
     }
 

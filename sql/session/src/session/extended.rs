@@ -408,6 +408,7 @@ impl Session {
         let Some(statement) = portal.parsed.clone() else {
             self.begin_activity("");
             let outcome = Box::pin(self.execute_cursor(name, max_rows, sink)).await;
+            self.end_measuring("", outcome.as_ref().err());
             self.end_activity(outcome.as_ref().err());
             return outcome;
         };
@@ -416,10 +417,12 @@ impl Session {
             return Ok(Executed::Complete);
         };
         self.begin_activity(parsed.text());
+        self.measure_statement(parsed);
         let outcome = pin!(self.execute_portal(name, &statement, parsed, max_rows, last, sink)).await;
         let outcome =
             if self.env.routines.notices.is_empty() { outcome } else { Box::pin(self.send_queued_notices(sink)).await.and(outcome) };
         let outcome = outcome.map_err(|e| self.explain_commit_error(e));
+        self.end_measuring(parsed.source.text(), outcome.as_ref().err());
         self.end_activity(outcome.as_ref().err());
         outcome
     }
@@ -457,6 +460,9 @@ impl Session {
         let command = planned.prepared.command;
         let implicit = !self.txn.as_ref().is_some_and(|t| t.explicit || t.answered > 0);
         let commit = if last && implicit && max_rows == 0 { Commit::WithStatement } else { Commit::Later };
+        if !matches!(portal.state, PortalState::Ready) {
+            self.env.functions.statistics.note_resumed();
+        }
         let fields = portal.fields.clone();
         let ran = match std::mem::replace(&mut portal.state, PortalState::Done) {
             PortalState::Ready => loop {
@@ -536,6 +542,7 @@ impl Session {
     /// More rows of a suspended execution.
     async fn go_on(&mut self, mut running: Box<Running>, params: Arc<[Datum]>, max_rows: u64, sink: &mut dyn ResultSink) -> Result<Ran> {
         let (rows, end) = self.pull(&mut running, params, max_rows, Commit::Later, sink).await?;
+        self.note_rows(rows);
         Ok(if end { Ran::Complete(rows) } else { Ran::Suspended(running) })
     }
 

@@ -20,6 +20,7 @@ use crate::system_catalog::extras::{
     Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SettingState, SystemExtras, Tls,
 };
 use crate::system_catalog::login_rules::LoginRuleSource;
+use crate::system_catalog::report::{Report, Topic};
 
 /// The gateway's side of the system catalog.
 pub struct Extras {
@@ -43,6 +44,10 @@ impl SystemExtras for Extras {
 
     async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {
         self.roster.encryption().await
+    }
+
+    async fn statistics(&self, asking: i32, topic: Topic) -> Arc<Report> {
+        self.roster.cluster_report(asking, topic).await
     }
 
     fn transactions(&self) -> (u64, u64) {

@@ -9,6 +9,7 @@ use meridian_txn::api::SessionId;
 use parking_lot::Mutex;
 
 use super::advisory::Advisory;
+use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::lending::Lent;
 use super::notifications::Notifications;
@@ -19,6 +20,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::ExecutorFunctions;
+use crate::exec::monitor::SessionMonitor;
 use crate::functions::{FunctionDef, SessionView, UuidV7Sequence};
 use crate::types::{DataType, Datum};
 
@@ -42,6 +44,8 @@ pub struct SessionFunctions {
     pub advisory: Advisory,
     /// The session's channels, and what its transaction notifies.
     pub(super) notifications: Notifications,
+    /// Counts what the session does.
+    pub(super) statistics: SessionStatistics,
     /// `lock_timeout`
     pub lock_timeout: Option<Duration>,
     /// The newest catalog, if the statement's is older.
@@ -70,6 +74,7 @@ impl SessionFunctions {
             database,
             advisory,
             notifications: Notifications::new(db.kv.clone(), SessionId(pid), database),
+            statistics: SessionStatistics::new(db, pid, role, database),
             lock_timeout: None,
             newer_catalog: None,
             lent: None,
@@ -86,6 +91,7 @@ impl SessionFunctions {
 
     /// Warnings of the batch.
     pub fn take_warnings(&mut self) -> Vec<SqlError> {
+        self.warnings.extend(self.statistics.take_warning());
         std::mem::take(&mut self.warnings)
     }
 
@@ -195,6 +201,10 @@ impl ExecutorFunctions for SessionFunctions {
         self.with_pending_changes(seen)
     }
 
+    fn monitor(&self) -> Option<&SessionMonitor> {
+        Some(self.statistics.monitor())
+    }
+
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.newer_catalog.as_ref()
     }
@@ -262,7 +272,12 @@ impl ExecutorFunctions for SessionFunctions {
                 pids.dedup();
                 Ok(crate::system_catalog::array(DataType::INT4, pids))
             }
+            (name, args) if name.starts_with("pg_stat_") => {
+                self.cancel.run(self.statistics.call(name, args)).await?.ok_or_else(|| SqlError::unsupported(format!("function {name}")))
+            }
             (name, args) if name.contains("advisory") => {
+                let may_wait = !name.contains("unlock") && !name.contains("try");
+                let _timer = may_wait.then(|| self.statistics.time_lock());
                 // Migration tools wait for such a lock, and then look at what the previous holder has created.
                 if let Some(lent) = self.lent.as_mut().filter(|_| !name.contains("unlock")) {
                     lent.scanned = None;

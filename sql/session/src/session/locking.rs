@@ -104,6 +104,7 @@ impl Session {
             return Ok(false);
         }
         let cancel = self.cancel.clone();
+        let _timer = self.env.functions.statistics.time_lock();
         let released = match cancel.run(self.transaction().locks.acquire(locks, wait, queueing)).await? {
             Ok(released) => released,
             Err(KvError::LockNotAvailable { key }) => {

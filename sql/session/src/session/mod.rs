@@ -23,6 +23,8 @@
 //!   copy explain show   COPY, EXPLAIN, SHOW and the other statements that make rows themselves
 //!   regions        SHOW REGIONS and its like
 //!   functions      functions that act on the session: set_config, pg_sleep, …
+//!   cumulative     statistics of statements, databases and tables; progress; the log of slow statements
+//!   range_names    tables and keys in SHOW RANGES
 //!   peers          sessions of all nodes: seen, cancelled, ended
 //!   admission    who may have a session, and what it begins with
 //!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
@@ -46,6 +48,7 @@ mod catalog_view;
 mod clear_database;
 mod conflict;
 mod copy;
+mod cumulative;
 mod current_row;
 mod cursor;
 mod custom_plan;
@@ -74,6 +77,7 @@ pub mod peers;
 mod plan_cache;
 mod portal_snapshot;
 mod prepared_literals;
+mod range_names;
 pub mod redact;
 mod regions;
 mod routine;
@@ -338,6 +342,7 @@ impl Session {
         SqlCounters::add(&self.db.counters.statements);
         self.cancel.reset();
         self.env.routines.forget_calls();
+        self.begin_measuring();
         self.start_timeout();
         self.env.statement_micros = self.env.now_micros(&self.db);
         let now = self.env.statement_micros;

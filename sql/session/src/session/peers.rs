@@ -24,12 +24,14 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::cumulative::{self, NodeStatistics};
 use super::database::{SessionDetails, SessionEntry, SessionTable};
 use super::environment::kv_micros;
 use super::redact;
 use crate::cancel::Reason;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::exec::monitor::WaitEvent;
 use crate::functions::host_and_port;
 use crate::rights::{Members, predefined};
 use crate::system_catalog::extras::{Activity, Tls};
@@ -88,6 +90,8 @@ enum Question {
     CancelRequest { pid: i32, secret: Secret },
     /// The TLS of all sessions. Since cluster version 8.
     Encryption,
+    /// Cumulative statistics, or their reset. Since cluster version 8.
+    Statistics(cumulative::Request),
 }
 
 /// What is answered.
@@ -98,6 +102,7 @@ enum Answer {
     Present(bool),
     Heard,
     Encryption(Vec<(i32, Option<Tls>)>),
+    Statistics(cumulative::Reply),
 }
 
 fn encode<T: Serialize>(message: &T) -> Option<Bytes> {
@@ -125,6 +130,10 @@ pub enum Reply {
 pub trait OtherNodes: Send + Sync + fmt::Debug {
     /// Asks all other nodes that are up; the answers that come within a short time.
     async fn ask_all(&self, question: Bytes) -> Vec<Bytes>;
+    /// The ids of the other nodes that have not been declared dead.
+    fn members(&self) -> Vec<u32> {
+        vec![]
+    }
     /// Asks the node that gave this process id, if it is another one.
     async fn ask_home(&self, pid: i32, question: Bytes) -> Reply;
     /// Cancels what a session of this node is doing, if the secret is the one that its client was told.
@@ -134,7 +143,7 @@ pub trait OtherNodes: Send + Sync + fmt::Debug {
 /// The sessions of this node, and the way to those of others.
 #[derive(Debug)]
 pub struct Roster {
-    kv: Arc<dyn Kv>,
+    pub(super) kv: Arc<dyn Kv>,
     /// Those of this node.
     pub(super) sessions: Arc<Mutex<SessionTable>>,
     pub(super) details: Mutex<BTreeMap<i32, SessionDetails>>,
@@ -142,6 +151,7 @@ pub struct Roster {
     pub(super) transactions: Mutex<BTreeMap<u32, Arc<super::database::TransactionCounts>>>,
     /// When the counts began, in microseconds since 2000-01-01 UTC.
     pub(super) counting_since: i64,
+    pub(super) statistics: NodeStatistics,
     others: OnceLock<Arc<dyn OtherNodes>>,
 }
 
@@ -155,6 +165,7 @@ impl Roster {
             details: Mutex::default(),
             transactions: Mutex::default(),
             counting_since,
+            statistics: NodeStatistics::new(counting_since),
             others: OnceLock::new(),
         }
     }
@@ -170,6 +181,7 @@ impl Roster {
             Question::Sessions => Answer::Sessions(self.here()),
             Question::Signal { pid, signal, role } => Answer::Signalled(self.signal_here(catalog, pid, signal, role)),
             Question::Encryption => Answer::Encryption(self.encryption_here()),
+            Question::Statistics(request) => Answer::Statistics(self.serve_statistics(request)),
             Question::Present(pid) => Answer::Present(self.sessions.lock().contains_key(&pid)),
             Question::CancelRequest { pid, secret } => {
                 if let Some(others) = self.others.get() {
@@ -183,7 +195,9 @@ impl Roster {
     /// The sessions of this node.
     pub fn here(&self) -> Vec<Activity> {
         let now = kv_micros(&*self.kv);
-        self.sessions.lock().iter().map(|(pid, entry)| activity(*pid, entry, now)).collect()
+        // An older node looks for lock waits only of sessions without a wait event.
+        let waits = if self.kv.version().allows(Version::GATEWAY_LEASES) { self.statistics.wait_events() } else { BTreeMap::new() };
+        self.sessions.lock().iter().map(|(pid, entry)| activity(*pid, entry, waits.get(pid).copied(), now)).collect()
     }
 
     /// The sessions of all nodes that answer, by process id, and what they wait for. `asking`: the session that wants to know, which does not wait.
@@ -197,14 +211,14 @@ impl Roster {
             }
         }
         all.sort_by_key(|a| a.pid);
-        if all.iter().any(|a| a.is_active() && a.wait.is_none() && a.pid != asking) {
+        if all.iter().any(|a| may_wait_for_lock(a) && a.pid != asking) {
             let (keys, objects) = tokio::join!(self.kv.locks(), self.kv.list_object_locks());
             // A session that waits for a row is shown as waiting for the end of the transaction that holds it.
             let keys =
                 keys.iter().filter(|l| !l.granted).map(|l| (l.session.0, if l.name.is_some() { "advisory" } else { "transactionid" }));
             let waits: BTreeMap<i32, &str> = keys.chain(objects.iter().filter(|l| !l.granted).map(|l| (l.session.0, "relation"))).collect();
-            for session in all.iter_mut().filter(|a| a.is_active() && a.wait.is_none()) {
-                session.wait = waits.get(&session.pid).map(|event| ("Lock".to_owned(), (*event).to_owned()));
+            for session in all.iter_mut().filter(|a| may_wait_for_lock(a)) {
+                session.wait = waits.get(&session.pid).map(|event| ("Lock".to_owned(), (*event).to_owned())).or(session.wait.take());
             }
         }
         all
@@ -226,6 +240,19 @@ impl Roster {
             }
         }
         all
+    }
+
+    /// The other nodes that should answer.
+    pub(super) fn other_members(&self) -> Vec<u32> {
+        self.others.get().map(|others| others.members()).unwrap_or_default()
+    }
+
+    /// The replies of the other nodes that answer. Below cluster version 8 none is asked.
+    pub(super) async fn ask_for_statistics(&self, request: cumulative::Request) -> Vec<cumulative::Reply> {
+        let others = self.others.get().filter(|_| self.kv.version().allows(Version::GATEWAY_LEASES));
+        let (Some(others), Some(question)) = (others, encode(&Question::Statistics(request))) else { return vec![] };
+        let reply = |answer: Bytes| if let Some(Answer::Statistics(reply)) = decode(&answer) { Some(reply) } else { None };
+        others.ask_all(question).await.into_iter().filter_map(reply).collect()
     }
 
     /// Sends a signal to a session, wherever it lives, in the name of `role`.
@@ -299,8 +326,14 @@ impl Roster {
 /// There is no other node that could have the session.
 struct NoNode;
 
+/// A session that waits for a leaseholder or a commit cannot tell that a lock is the cause. The lock tables can.
+fn may_wait_for_lock(session: &Activity) -> bool {
+    let is_request = |name: &str| [WaitEvent::LeaseholderReply, WaitEvent::TransactionCommit].iter().any(|event| event.labels().1 == name);
+    session.is_active() && session.wait.as_ref().is_none_or(|(_, name)| is_request(name))
+}
+
 /// A session as `pg_stat_activity` shows it.
-fn activity(pid: i32, entry: &SessionEntry, now: i64) -> Activity {
+fn activity(pid: i32, entry: &SessionEntry, event: Option<WaitEvent>, now: i64) -> Activity {
     let (client_address, client_port) = host_and_port(&entry.client);
     let state = match (entry.active, entry.transaction_started, entry.failed) {
         (true, ..) => "active",
@@ -310,7 +343,8 @@ fn activity(pid: i32, entry: &SessionEntry, now: i64) -> Activity {
     };
     let changed = i64::try_from(entry.changed.elapsed().as_micros()).unwrap_or(i64::MAX);
     // Between statements a session waits for its client.
-    let wait = if entry.active { entry.wait } else { Some(("Client", "ClientRead")) };
+    let event = event.map(WaitEvent::labels).map(|(kind, name, _)| (kind, name));
+    let wait = if entry.active { entry.wait.or(event) } else { Some(("Client", "ClientRead")) };
     Activity {
         pid,
         user: entry.user.clone(),
@@ -332,7 +366,9 @@ fn activity(pid: i32, entry: &SessionEntry, now: i64) -> Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exec::monitor::{LongCommand, TableAccess};
     use crate::forms::Shapes;
+    use crate::system_catalog::report::Topic;
 
     #[test]
     fn a_question_of_another_form_is_not_understood() {
@@ -346,7 +382,9 @@ mod tests {
     #[test]
     fn the_release_before_reads_questions_and_answers() {
         let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/session/peers.txt");
-        Shapes::new().with::<Signal>().with::<Signalled>().with::<Question>().with::<Answer>().check(&file);
+        let statistics = Shapes::new().with::<Topic>().with::<TableAccess>().with::<LongCommand>();
+        let statistics = statistics.with::<cumulative::Reset>().with::<cumulative::Request>();
+        statistics.with::<Signal>().with::<Signalled>().with::<Question>().with::<Answer>().check(&file);
     }
 
     #[test]

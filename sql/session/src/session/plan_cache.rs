@@ -16,6 +16,7 @@ use meridian_txn::api::Known;
 use parking_lot::Mutex;
 
 use super::api::Field;
+use super::cumulative::PlanIdentity;
 use super::custom_plan::CustomPlans;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::objects::Kind;
@@ -76,6 +77,8 @@ pub struct Planned {
     pub custom_plans: CustomPlans,
     /// The row of its `WHERE CURRENT OF`, if other transactions may have deleted that.
     pub(super) unlocked_row: Option<Box<super::current_row::UnlockedRow>>,
+    /// What statement statistics know it by.
+    pub(super) identity: PlanIdentity,
     /// What was looked at in the catalog.
     basis: Basis,
     /// The last catalog that was found to be no different there.
@@ -103,6 +106,7 @@ impl Planned {
             relations: uses.iter().filter_map(|one| if let Use::Object(Kind::Relation, oid) = one { Some(*oid) } else { None }).collect(),
             custom_plans: CustomPlans::default(),
             unlocked_row: None,
+            identity: PlanIdentity::default(),
             basis: catalog.basis(uses),
             fits: AtomicU64::new(catalog.version),
         }

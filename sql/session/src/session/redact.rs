@@ -122,7 +122,7 @@ impl Found {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+pub(super) enum Kind {
     Blank,
     Word,
     /// `'…'` with its prefix; where the inside begins, and whether it has an end.
@@ -259,7 +259,7 @@ fn connection_string(text: &str) -> Found {
 }
 
 /// The first token of a text that is not empty, and its length.
-fn next(text: &str) -> (Kind, usize) {
+pub(super) fn next(text: &str) -> (Kind, usize) {
     let bytes = text.as_bytes();
     let byte = |at: usize| bytes.get(at).copied().unwrap_or(0);
     let run = |from: usize, goes_on: fn(u8) -> bool| bytes[from..].iter().position(|b| !goes_on(*b)).map_or(bytes.len(), |n| from + n);

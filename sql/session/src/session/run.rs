@@ -24,6 +24,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::table_locks;
 use crate::catalog::uses::{self, Recorder};
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::monitor::WaitEvent;
 use crate::exec::relational::lock_rows::Pace;
 use crate::exec::{self, ExecContext, Execution, MemoryBudget, RowBatch, SpillArea};
 use crate::front::Parsed;
@@ -189,6 +190,7 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> Result<Ran> {
         let mut snapshot = self.txn.as_mut().and_then(|txn| txn.portal_snapshot.take());
+        self.note_plan(planned);
         self.check_writable(&planned.prepared)?;
         if let Err(error) = self.may_run(&planned.prepared) {
             if error.code == SqlState::SERIALIZATION_FAILURE {
@@ -201,6 +203,7 @@ impl Session {
             && (!planned.light || buffers_rows(&planned.prepared.plan))
             && self.transaction().answered == 0
         {
+            let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::MemoryQueue);
             Box::pin(self.cancel.run(self.db.memory.wait_for_room())).await?;
         }
         sink.mark();
@@ -250,6 +253,8 @@ impl Session {
                 other => other,
             };
             let undo = std::mem::replace(&mut self.env.routines.undo, outer_undo);
+            let returned = outcome.as_ref().map_or(0, |(rows, _)| *rows);
+            self.note_rows(if planned.fields.is_some() { returned } else { running.execution.affected() });
             let error = match outcome {
                 Ok((_, false)) => {
                     let txn = self.transaction();
@@ -298,6 +303,7 @@ impl Session {
                 return Err(self.explain_commit_error(error));
             }
             self.db.counters.retried(&error);
+            self.env.functions.statistics.count_retry(&error);
             self.take_back(mark)?;
             undo.into_iter().for_each(|undo| self.undo_calls(*undo));
             if let Some(deferred) = deferred {
@@ -406,9 +412,12 @@ impl Session {
 
     /// Hands rows to the client once the clock allows (T3, C10).
     pub(super) async fn give(&mut self, batch: &RowBatch, sink: &mut dyn ResultSink) -> Result<()> {
+        let monitor = self.env.functions.statistics.monitor();
         if let Some(txn) = &mut self.txn {
+            let _waiting = monitor.waits_for(WaitEvent::ClockUncertainty);
             self.cancel.run(txn.kv.wait_reply()).await?;
         }
+        let _waiting = monitor.waits_for(WaitEvent::ClientWrite);
         if batch.width == 0 {
             return sink.empty_rows(batch.len).await;
         }
@@ -509,6 +518,7 @@ impl Session {
         };
         running.view = self.txn.as_ref().map(|txn| txn.kv.view());
         self.look_from(present);
+        self.env.functions.statistics.count_spill(&running.spill);
         if let Some(looked) = looked {
             self.has_acted_on(&looked);
         }

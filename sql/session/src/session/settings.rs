@@ -240,6 +240,12 @@ pub const SETTINGS: &[Setting] = &[
     s("lo_compat_privileges", "off", Kind::Bool, "Leaves out the checks of privileges on large objects, of which there are none."),
     s("locality", "", Kind::ReadOnly, "Shows where the node stands that serves this session."),
     s("lock_timeout", "0", Kind::Millis, "Cancels a statement that has waited this long for one lock."),
+    s(
+        "log_min_duration_statement",
+        "-1",
+        Kind::Int(-1, i32::MAX as i64),
+        "Logs every statement that takes at least this long; -1 logs none.",
+    ),
     s("max_connections", "100", Kind::ReadOnly, "How many clients this node admits at a time."),
     s("max_identifier_length", "63", Kind::ReadOnly, "Longer names are truncated to this many bytes."),
     s("max_index_keys", "32", Kind::ReadOnly, "Limit on the columns of one index, as reported to tools."),
@@ -483,6 +489,11 @@ impl Settings {
     /// What every statement looks at.
     pub fn ready(&self) -> &Ready {
         &self.ready
+    }
+
+    /// `log_min_duration_statement`; `None`: off.
+    pub fn log_min_duration(&self) -> Option<Duration> {
+        self.values.get("log_min_duration_statement").and_then(|value| millis(value)).map(Duration::from_millis)
     }
 
     /// `transaction_timeout`; `None`: off.

@@ -1,4 +1,4 @@
-//! Statements that make their rows themselves, and settings: SET, SHOW, RESET, DISCARD, LOCK, SHOW RANGES.
+//! Statements that make their rows themselves, and settings: SET, SHOW, RESET, DISCARD, LOCK, SHOW RANGES, SHOW CREATE TABLE.
 
 use std::sync::Arc;
 
@@ -7,6 +7,7 @@ use meridian_storage::Span;
 use sqlparser::ast;
 
 use super::api::{Field, Format, ResultSink};
+use super::range_names::RangeNames;
 use super::settings::Settings;
 use super::transaction::{BeginOptions, level, level_named};
 use super::{Session, settings};
@@ -37,6 +38,7 @@ pub(super) fn fields(session: &Session, parsed: &Parsed) -> Option<Arc<[Field]>>
         Statement::Session(front::Session::Show(name)) => Some(Arc::from([field(show_name(name), DataType::TEXT)])),
         Statement::Session(front::Session::ShowAll) => Some(show_all_fields()),
         Statement::Explain(options, _) => Some(super::explain::fields(options)),
+        Statement::ShowCreateTable(_) => Some(create_table_fields()),
         Statement::ShowRanges { .. } => Some(range_fields()),
         Statement::ShowRegions(shown) => Some(super::regions::fields(shown)),
         Statement::ShowHotRanges => Some(super::hot_ranges::fields()),
@@ -58,6 +60,10 @@ fn show_all_fields() -> Arc<[Field]> {
     Arc::from(["name", "setting", "description"].map(|n| field(n, DataType::TEXT)))
 }
 
+fn create_table_fields() -> Arc<[Field]> {
+    Arc::from(["table_name", "create_statement"].map(|name| field(name, DataType::TEXT)))
+}
+
 fn range_fields() -> Arc<[Field]> {
     Arc::from([
         field("range_id", DataType::INT8),
@@ -66,6 +72,10 @@ fn range_fields() -> Arc<[Field]> {
         field("leaseholder", DataType::INT4),
         field("replicas", DataType::TEXT),
         field("non_voting", DataType::TEXT),
+        field("table_name", DataType::TEXT),
+        field("index_name", DataType::TEXT),
+        field("start_key_text", DataType::TEXT),
+        field("end_key_text", DataType::TEXT),
     ])
 }
 
@@ -391,6 +401,18 @@ impl Session {
         sink.complete("CHECKPOINT").await
     }
 
+    /// SHOW CREATE TABLE. Like the system catalog, it needs no privilege on the table.
+    pub(super) async fn show_create_table(&mut self, name: &ast::ObjectName, sink: &mut dyn ResultSink) -> Result<()> {
+        let relation = self.relation(name).await?;
+        let catalog = self.catalog().await?;
+        let Some((name, statements)) = self.lookup(&catalog).create_table_statements(&relation) else {
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", relation.name)));
+        };
+        sink.begin(&create_table_fields()).await?;
+        sink.rows(&[text(name), text(statements)], self.io()).await?;
+        sink.complete("SHOW 1").await
+    }
+
     /// SHOW RANGES.
     pub(super) async fn show_ranges(
         &mut self,
@@ -420,14 +442,17 @@ impl Session {
                 }
             }
         };
-        let ranges = self.db.kv.ranges(span).await?;
+        let ranges = self.db.kv.ranges(span.clone()).await?;
+        // The list of all ranges must not wait for the range of the catalog, which may be the one that is lost.
+        let catalog = if table.is_some() { self.catalog().await? } else { self.db.catalog.latest() };
+        let names = RangeNames::new(&catalog, self.database);
         sink.begin(&range_fields()).await?;
         let count = ranges.len();
         for range in ranges {
             let replicas: Vec<String> = range.descriptor.replicas.iter().map(|r| r.node.0.to_string()).collect();
             let silent = range.descriptor.replicas.iter().filter(|r| !r.role.votes());
             let silent: Vec<String> = silent.map(|r| r.node.0.to_string()).collect();
-            let row = [
+            let mut row = vec![
                 Datum::Int8(range.descriptor.id.0 as i64),
                 text(hex(&range.descriptor.span.start)),
                 text(hex(&range.descriptor.span.end)),
@@ -435,6 +460,7 @@ impl Session {
                 text(format!("{{{}}}", replicas.join(","))),
                 text(format!("{{{}}}", silent.join(","))),
             ];
+            row.extend(names.columns(&range.descriptor.span, &span));
             sink.rows(&row, self.io()).await?;
         }
         sink.complete(&format!("SHOW {count}")).await
@@ -485,7 +511,7 @@ impl Session {
     }
 }
 
-fn hex(key: &[u8]) -> String {
+pub(super) fn hex(key: &[u8]) -> String {
     key.iter().map(|b| format!("{b:02x}")).collect()
 }
 

@@ -36,6 +36,7 @@ impl Session {
         if outcome.is_err() {
             Box::pin(self.statement_failed()).await;
         }
+        self.end_measuring(sql, outcome.as_ref().err());
         self.end_activity(outcome.as_ref().err());
         outcome
     }
@@ -74,6 +75,7 @@ impl Session {
                 // PostgreSQL: `statement_timeout` is for each statement of a query string.
                 self.start_timeout();
             }
+            self.measure_statement(parsed);
             self.run_statement(parsed, statements.len() == 1, sink).await?;
         }
         Ok(())
@@ -127,6 +129,7 @@ impl Session {
             front::Statement::Vacuum { analyze, tables } => Box::pin(self.vacuum(*analyze, tables, alone, sink)).await,
             front::Statement::Analyze { tables } => Box::pin(self.analyze(tables, sink)).await,
             front::Statement::ShowRanges { table, index } => Box::pin(self.show_ranges(table.as_ref(), index.as_deref(), sink)).await,
+            front::Statement::ShowCreateTable(name) => Box::pin(self.show_create_table(name, sink)).await,
             front::Statement::ShowRegions(shown) => Box::pin(self.show_regions(shown, sink)).await,
             front::Statement::ShowHotRanges => Box::pin(self.show_hot_ranges(sink)).await,
             front::Statement::Cluster { table, index } => Box::pin(self.cluster(table.as_ref(), index.as_deref(), sink)).await,
@@ -295,6 +298,7 @@ impl Session {
 
     async fn execute_sql(&mut self, name: &str, args: &[sqlparser::ast::Expr], commit: Commit, sink: &mut dyn ResultSink) -> Result<()> {
         let statement: Arc<Statement> = self.statement_named(name)?;
+        self.note_prepared(&statement);
         let Some(parsed) = &statement.parsed else { return sink.complete("EXECUTE").await };
         if !plannable(parsed) {
             return Err(SqlError::unsupported("EXECUTE of this kind of statement"));
@@ -376,7 +380,7 @@ fn begins_light(statement: &front::Statement) -> bool {
         Transaction(_) | Session(_) | Deallocate(_) | Close(_) | Cluster { .. } | Checkpoint | Unlisten | Notification(_) => true,
         Ddl(ddl) => is_small(ddl),
         Copy(_) | Explain(..) | LockTable { .. } | Vacuum { .. } | Analyze { .. } | Do(_) | Call(_) => false,
-        ShowRanges { .. } | ShowHotRanges | ShowRegions(_) => false,
+        ShowCreateTable(_) | ShowRanges { .. } | ShowHotRanges | ShowRegions(_) => false,
     }
 }
 

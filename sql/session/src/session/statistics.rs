@@ -12,6 +12,7 @@ use crate::catalog::locality::is_confined;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::TableStatistics;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::monitor::{AccessCounts, LongCommand, TableAccess};
 use crate::front::AnalyzedTable;
 use crate::rights::{Privileges, Rights};
 use crate::statistics::gather::Gatherer;
@@ -125,6 +126,7 @@ impl Session {
     ) -> Result<TableStatistics> {
         let Names { lookup, expressions, .. } = self.names(catalog);
         let at = self.env.now_micros(&self.db);
+        let progress = self.show_progress(LongCommand::Analyze, relation.id);
         let (session, target) = (self.env.view.clone(), self.env.settings.statistics_target());
         let (kv, cancel) = (self.db.kv.clone(), self.cancel.clone());
         self.transaction().kv.begin_statement();
@@ -142,6 +144,8 @@ impl Session {
             by_itself: false,
             confined: is_confined(catalog, relation.id),
         };
-        gatherer.table(relation, table).await
+        let found = gatherer.table_with_progress(relation, table, progress.monitor()).await?;
+        progress.monitor().count(relation.id, TableAccess::Analyze, AccessCounts::ONCE);
+        Ok(found)
     }
 }

@@ -22,6 +22,7 @@ use crate::catalog::uses::Recorder;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::dml::key_changes::KeyChanges;
 use crate::exec::fk::DeferredChecks;
+use crate::exec::monitor::WaitEvent;
 use crate::exec::snapshot;
 use crate::front;
 
@@ -454,6 +455,7 @@ impl Session {
                 if notifications.has_actions() {
                     publication = Box::pin(cancel.run(notifications.prepare_commit(txn.kv.as_mut(), wait))).await?.map_err(as_conflict)?;
                 }
+                let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::TransactionCommit);
                 let outcome = if txn.read_only && !txn.kv.has_writes() {
                     txn.kv.commit().await
                 } else {
@@ -482,6 +484,7 @@ impl Session {
 
     /// After a commit or rollback: settings, cursors.
     pub(super) fn finish_transaction(&mut self, committed: bool) {
+        self.collect_waits(true);
         if self.txn.is_some() {
             SqlCounters::add(if committed { &self.transactions.commits } else { &self.transactions.rollbacks });
         }

@@ -185,6 +185,9 @@ pub(super) fn show(r: &mut Reader<'_>) -> Result<Statement> {
     if r.accept(&["all"]) {
         return Ok(Statement::Session(Session::ShowAll));
     }
+    if r.accept(&["create", "table"]) {
+        return Ok(Statement::ShowCreateTable(r.object_name()?));
+    }
     if r.accept(&["hot", "ranges"]) {
         return Ok(Statement::ShowHotRanges);
     }

@@ -152,6 +152,8 @@ pub enum Statement {
         /// Tables; empty: all.
         tables: Vec<AnalyzedTable>,
     },
+    /// `SHOW CREATE TABLE t`
+    ShowCreateTable(ast::ObjectName),
     /// `SHOW RANGES [FROM TABLE t | FROM INDEX t@i]`
     ShowRanges {
         /// Table.

@@ -164,6 +164,7 @@ impl<'t> Filling<'t> {
             *last = key.clone();
             portion.push((key, value));
         }
+        super::monitor::count_index_entries(portion.len(), cx);
         Ok(portion)
     }
 

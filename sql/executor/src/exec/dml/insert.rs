@@ -17,6 +17,7 @@ use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::copy::{BULK_ROWS, BulkWriter};
+use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::relational::cte;
 use crate::exec::{Operator, fk, sequence, subquery, walk};
@@ -230,6 +231,7 @@ impl State {
 
     fn insert_blind(&mut self, insert: &Insert, rows: Vec<Vec<Datum>>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
         let mut written = RowBatch::new(self.writer.reader.width);
+        count_written(insert.table.id, TableAccess::Insert, rows.len(), cx);
         let mut seen: FxHashSet<Bytes> = FxHashSet::default();
         for row in rows {
             for entry in self.writer.entries(&row, &insert.checks, cx)? {

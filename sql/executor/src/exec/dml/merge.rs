@@ -20,6 +20,7 @@ use crate::catalog::descriptor::TableDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::{Operator, cancel, fk, sequence, subquery, value, walk};
 use crate::plan::expr::Expr;
@@ -156,6 +157,7 @@ impl Change {
             }
             Change::Delete { old, entries } => {
                 entries.iter().try_for_each(|entry| writer.remove_entry(entry, known, cx))?;
+                count_written(merge.table.id, TableAccess::Delete, 1, cx);
                 fk::note_delete(&merge.table, &old, cx).map(|()| old)
             }
         }

@@ -18,6 +18,7 @@ use crate::catalog::trigger::Trigger;
 use crate::catalog::trigger::TriggerEvent::{self, Delete, Insert, Update};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::ExecContext;
+use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::trigger::{Holder, TableTriggers, Verdict};
 use crate::exec::{fk, subquery};
 use crate::plan::node::{INSERT_POLICY, RowChecks, UPDATE_POLICY};
@@ -261,6 +262,7 @@ impl RowWriter {
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;
         entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
+        count_written(self.relation.id, TableAccess::Delete, 1, cx);
         cx.state.written.record(writer, old)?;
         fk::note_delete(&self.relation, old, cx)
     }

@@ -15,6 +15,7 @@ use crate::catalog::descriptor::{IndexDescriptor, IndexState, RelationDescriptor
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::eval::{eval, eval_bool};
+use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
 use crate::exec::transaction_id;
 use crate::plan::node::RowChecks;
@@ -314,6 +315,7 @@ impl TableWriter {
                 return Err(self.violation(entry, row, cx));
             }
         }
+        count_written(self.relation.id, TableAccess::Insert, 1, cx);
         for entry in entries {
             if entry.layout == 0 {
                 cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
@@ -354,6 +356,7 @@ impl TableWriter {
                 return Err(self.violation(entry, row, cx));
             }
         }
+        count_written(self.relation.id, TableAccess::Update, 1, cx);
         let after = ByKey::new(&new);
         for entry in old.iter().filter(|entry| after.get(&entry.key).is_none()) {
             self.remove_entry(entry, known, cx)?;
@@ -389,6 +392,7 @@ impl TableWriter {
 
     /// Deletes rows with their entries.
     pub async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        count_written(self.relation.id, TableAccess::Delete, rows.len(), cx);
         if self.building.is_empty() && !computes_with_calls(checks) {
             return self.remove_rows(rows.iter().copied(), checks, cx);
         }

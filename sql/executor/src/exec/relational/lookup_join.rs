@@ -115,6 +115,7 @@ impl LookupJoin {
             let more = read_stretches(&access, &asked.stretches[first..], most, lock, cx).await?;
             entries.extend(more.into_iter().map(|(number, key, value)| (first + number, key, value)));
         }
+        crate::exec::monitor::count_scan(scan, left.len, entries.len(), cx);
         self.looked_up += (left.len + if scan.fetch_primary { entries.len() } else { 0 }) as u64;
         let stretches = asked.stretches;
         let mut found = Self::decode(self.filter_suspends, scan, &access, stretches.len(), entries, lock, cx).await?;

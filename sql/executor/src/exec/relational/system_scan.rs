@@ -58,7 +58,7 @@ impl Operator for SystemScan {
             for (ordinal, values) in by_filter(filter.as_ref(), cx).await {
                 asked.extend(columns.get(ordinal).map(|column| Asked { column: *column, values: values.into() }));
             }
-            let catalog = match FILTERED_BY_PRIVILEGES.contains(table) {
+            let catalog = match FILTERED_BY_PRIVILEGES.contains(table) || crate::system_catalog::shows_other_roles(table) {
                 true => cx.functions.newer_catalog().unwrap_or(&cx.catalog).clone(),
                 false => cx.functions.catalog_to_scan(&cx.catalog),
             };

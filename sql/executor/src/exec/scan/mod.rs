@@ -177,6 +177,7 @@ impl ScanOperator {
     }
 
     async fn start(&self, scan: &Scan, estimate: f64, cx: &mut ExecContext<'_>) -> Result<Box<Started>> {
+        super::monitor::count_scan(scan, 1, 0, cx);
         let Some(search) = &scan.search else { return self.start_reading(scan, None, estimate, cx).await };
         let of_table = scan.derived.get(|| Ok(Scan { index: table_of(&scan.table)?.primary.id, search: None, ..scan.clone() }))?;
         let found = Box::pin(terms::find(scan, search, cx)).await?;

@@ -11,7 +11,7 @@ use super::whole_row::{Presence, RecordFields};
 use crate::catalog::descriptor::ROWID_NAME;
 use crate::catalog::descriptor::*;
 use crate::catalog::pinned::relation_oid;
-use crate::catalog::system_18;
+use crate::catalog::{statement_views, system_18};
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::SystemTable;
 use crate::plan::expr::{Expr, FunctionRef};
@@ -203,7 +203,8 @@ impl Binder<'_> {
         {
             return Some(Found::System(table, schema_name.to_owned()));
         }
-        self.cx.catalog.relation_named(schema, name).map(|r| Found::Relation(r.clone(), schema_name.to_owned()))
+        let own = self.cx.catalog.relation_named(schema, name).map(|r| Found::Relation(r.clone(), schema_name.to_owned()));
+        own.or_else(|| statement_views::in_extension_schema(schema_name, name).map(|view| Found::System(view, "pg_catalog".to_owned())))
     }
 
     /// Looks a relation name up.

@@ -127,6 +127,7 @@ impl Session {
                 return Err(self.explain_commit_error(error));
             }
             self.db.counters.retried(&error);
+            self.env.functions.statistics.count_retry(&error);
             self.env.routines.notices = Default::default();
             self.begin_again().await;
         }

@@ -14,6 +14,7 @@ use crate::catalog::partition;
 use crate::catalog::trigger::{TriggerEvent, view_as_target};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::dml::loader::Loader;
+use crate::exec::monitor::WaitEvent;
 use crate::exec::subquery::eval_suspending;
 use crate::exec::{ExecContext, sequence};
 use crate::front::{self, Copy};
@@ -78,6 +79,7 @@ impl Session {
             let message = "cannot perform COPY FREEZE because the table was not created or truncated in the current subtransaction";
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
+        self.env.functions.statistics.monitor().advance(|progress| progress.table = named.id);
         let parsed = self.parsed_columns(&relation, columns).await?;
         let target = Target { relation: &relation, columns: &parsed, given, never_null, null_in_quotes };
         let written = self.load(&relation, &target, Input::new(options, &target), filter.as_ref(), commit, sink).await?;
@@ -142,6 +144,7 @@ impl Session {
         let per_row: Vec<&Expr> = defaults.iter().chain(&marked).map(|(_, default)| default).chain(filter).collect();
         // The same one for all rows.
         let mut row = vec![];
+        let (mut rows_read, mut bytes_read) = (0_u64, 0_u64);
         let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
         // The state has what must be checked and fired at the end.
         let (mut writer, mut state) = {
@@ -152,9 +155,14 @@ impl Session {
         };
         loop {
             self.send_queued_notices(sink).await?;
+            let (monitor, skipped) = (self.env.functions.statistics.monitor(), input.skipped());
+            monitor.advance(|progress| (progress.rows_read, progress.rows_skipped, progress.bytes) = (rows_read, skipped, bytes_read));
+            let waiting = monitor.waits_for(WaitEvent::ClientRead);
             let piece = sink.copy_next().await.map_err(|error| input.place(target, error))?;
+            drop(waiting);
             let last = piece.is_none();
             if let Some(piece) = piece {
+                bytes_read += piece.len() as u64;
                 input.feed(&piece).map_err(|error| input.place(target, error))?;
             }
             let view = self.env.view.clone();
@@ -178,6 +186,7 @@ impl Session {
                     }
                     let written = write_row(&mut writer, &input, &mut row, &defaults, filter, &mut cx).await;
                     written.map_err(|error| input.place(target, error))?;
+                    rows_read += 1;
                     // The number of rows in the piece is not known. So each request for sequence numbers asks for twice as many as the one before.
                     cx.state.rows_to_come += u64::from(writer.reads_ahead());
                 }
@@ -237,6 +246,7 @@ async fn write_row(
     if let Some(filter) = filter
         && !matches!(eval(filter, row, &mut cx.eval())?, Datum::Bool(true))
     {
+        cx.functions.monitor().into_iter().for_each(|monitor| monitor.advance(|progress| progress.rows_excluded += 1));
         return Ok(());
     }
     writer.push(input.number(), row, cx).await

@@ -164,6 +164,11 @@ impl Input {
         Err(placed(error, format!("COPY {table}, line {line}, column {column}: {value}")))
     }
 
+    /// The number of rows that were skipped so far.
+    pub fn skipped(&self) -> u64 {
+        self.skipped
+    }
+
     /// The notice with the number of skipped rows.
     pub fn summary(&self) -> Option<SqlError> {
         let rows = match self.skipped {

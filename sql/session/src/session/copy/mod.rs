@@ -36,6 +36,7 @@ use super::api::ResultSink;
 use super::run::Commit;
 use crate::catalog::uses::Recorder;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::monitor::LongCommand;
 use crate::front::{Copy, CopyEnd, CopySource};
 use crate::rights::{Rights, predefined};
 
@@ -56,6 +57,7 @@ impl Session {
             }
             CopyEnd::Program(_) => return Err(SqlError::unsupported("COPY PROGRAM")),
         };
+        let progress = self.show_progress(LongCommand::Copy { is_from: copy.from, has_file: matches!(copy.end, CopyEnd::File(_)) }, 0);
         let rows = match &copy.source {
             CopySource::Table(name, columns) if copy.from => {
                 let looked = Recorder::default();
@@ -65,6 +67,8 @@ impl Session {
             }
             source => self.copy_to(source, &copy.options, commit, sink).await?,
         };
+        drop(progress);
+        self.note_rows(rows);
         if commit == Commit::WithStatement {
             self.commit().await?;
         }

@@ -12,6 +12,7 @@ use crate::catalog::descriptor::{RelationDescriptor, RelationKind};
 use crate::catalog::partition;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;
+use crate::exec::monitor::WaitEvent;
 use crate::front::{CopyOption, CopySource};
 use crate::session::Session;
 use crate::session::api::{Field, ResultSink};
@@ -46,6 +47,7 @@ impl Session {
             }
             CopySource::Table(name, names) => {
                 let relation = self.relation(name).await?;
+                self.env.functions.statistics.monitor().advance(|progress| progress.table = relation.id);
                 // A partition has its table's columns.
                 let shown = partition::with_rows(&*self.catalog().await?, &relation);
                 let columns = shown.table().map_or(&[][..], |table| &table.columns);
@@ -96,21 +98,24 @@ impl Session {
             file.write_names(&names, &mut out);
             sink.copy_data(file.encode(&std::mem::take(&mut out))?).await?;
         }
-        let mut rows = 0;
+        let (mut rows, mut bytes) = (0, 0);
         while let Some(batch) = self.next_batch(&mut running, params.clone(), commit).await? {
             if let Some(txn) = &mut self.txn {
                 self.cancel.run(txn.kv.wait_reply()).await?;
             }
             rows += batch.len as u64;
             if is_binary {
+                let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::ClientWrite);
                 for row in batch.rows() {
                     binary::write_row(row, fields.iter().map(|field| field.ty), encoding, &mut out)?;
+                    bytes += out.len();
                     sink.copy_data(Bytes::copy_from_slice(&out)).await?;
                     out.clear();
                 }
             } else {
-                self.send_lines(&batch, &fields, &file, sink).await?;
+                bytes += self.send_lines(&batch, &fields, &file, sink).await?;
             }
+            self.env.functions.statistics.monitor().advance(|progress| (progress.rows_read, progress.bytes) = (rows, bytes as u64));
         }
         if is_binary {
             out.extend_from_slice(&binary::TRAILER);
@@ -120,12 +125,15 @@ impl Session {
         Ok(rows)
     }
 
-    async fn send_lines(&mut self, batch: &RowBatch, fields: &[Field], file: &Outgoing, sink: &mut dyn ResultSink) -> Result<()> {
+    /// Returns the number of bytes, before they are converted to the file's encoding.
+    async fn send_lines(&mut self, batch: &RowBatch, fields: &[Field], file: &Outgoing, sink: &mut dyn ResultSink) -> Result<usize> {
         let catalog = self.catalog().await?;
         let lookup = self.lookup(&catalog);
         let io = Io { session: &self.env.view, now: None, catalog: Some(&*lookup) };
         let (mut text, mut out, mut ends) = (String::new(), vec![], vec![]);
+        let (mut bytes, _waiting) = (0, self.env.functions.statistics.monitor().waits_for(WaitEvent::ClientWrite));
         for row in batch.rows() {
+            let start = out.len();
             for (at, (datum, field)) in row.iter().zip(fields).enumerate() {
                 let _claim = limits::reserve_text_form(datum)?;
                 limits::check_length(out.len())?;
@@ -134,6 +142,7 @@ impl Session {
                 file.put(at, fields.len(), (!datum.is_null()).then_some(text.as_str()), &mut out);
             }
             out.push(b'\n');
+            bytes += out.len() - start;
             if !file.passes() {
                 sink.copy_data(file.encode(&std::mem::take(&mut out))?).await?;
                 continue;
@@ -148,7 +157,7 @@ impl Session {
         if !ends.is_empty() {
             sink.copy_many(&out, &ends).await?;
         }
-        Ok(())
+        Ok(bytes)
     }
 }
 

@@ -101,6 +101,10 @@ impl ExecutorFunctions for Caller<'_> {
         env.functions.with_pending_changes(&env.view).or_else(|| (!Arc::ptr_eq(&env.view, seen)).then(|| env.view.clone()))
     }
 
+    fn monitor(&self) -> Option<&crate::exec::monitor::SessionMonitor> {
+        self.session.env.functions.monitor()
+    }
+
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.session.env.functions.newer_catalog()
     }

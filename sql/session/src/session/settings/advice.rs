@@ -74,7 +74,6 @@ pub const ADVICE: &[Setting] = &[
     s("log_executor_stats", "off", Kind::Bool, LOG),
     s("log_lock_failures", "off", Kind::Bool, LOG),
     s("log_lock_waits", "off", Kind::Bool, LOG),
-    s("log_min_duration_statement", "-1", Kind::Int(-1, COUNT), LOG),
     s("log_min_error_statement", "error", LEVELS, LOG),
     s("log_min_messages", "warning", LEVELS, LOG),
     s("log_parser_stats", "off", Kind::Bool, LOG),

@@ -178,7 +178,9 @@ async fn analyze(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>, relat
     let types = Seen::of(Arc::new(Lookup::new(catalog.clone(), relation.database)));
     let found = own::within(&types, pin!(gatherer.table(relation, table))).await;
     txn.rollback().await;
-    database.catalog.set_statistics(&[found?]).await
+    database.catalog.set_statistics(&[found?]).await?;
+    database.roster.statistics.count_auto_analyze(relation.database, relation.id);
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,0 +1,276 @@
+//! Measures the statements that a client sends, and logs the slow ones. What runs inside a routine or a `DO` block counts for the statement around it.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::describe::{Description, identify};
+use super::node::{Entry, Slot};
+use crate::catalog::descriptor::Oid;
+use crate::error::{SqlError, SqlState};
+use crate::exec::SpillArea;
+use crate::exec::monitor::SessionMonitor;
+use crate::front::Parsed;
+use crate::functions::SessionView;
+use crate::session::extended::Statement;
+use crate::session::plan_cache::Planned;
+use crate::session::{Database, Session, redact};
+use crate::system_catalog::report::{StatementCounts, StatementKey, nanos};
+
+/// Different statements that a session counts by itself before it drains its slot.
+const PENDING_STATEMENTS_MAX: usize = 256;
+/// A session drains its slot after so many statements, which bounds its counters of dropped tables.
+const DRAIN_EVERY: u32 = 4096;
+/// A statement that alternates between plans has its plan printed at most so often.
+const REPLAN_INTERVAL: Duration = Duration::from_secs(1);
+/// Bytes of a slow statement that are logged.
+const LOGGED_BYTES_MAX: usize = 8192;
+
+/// The statement that runs.
+#[derive(Default)]
+struct Execution {
+    /// `None`: no statement is measured.
+    started: Option<Instant>,
+    role: Oid,
+    /// Its bytes in the client's text, if it was parsed.
+    range: Option<Range<usize>>,
+    /// The statement that it runs, if it is `EXECUTE`.
+    prepared: Option<Arc<Statement>>,
+    planned: Option<Arc<Planned>>,
+    /// It fetches more rows of a portal, and is no new call.
+    is_resumed: bool,
+    rows: u64,
+    retries: u64,
+    deadlocks: u64,
+    region_round_trips: u64,
+    contention: Duration,
+    temp_files: u64,
+    temp_bytes: u64,
+}
+
+impl Execution {
+    fn add_to(&self, counts: &mut StatementCounts, elapsed: u64, has_failed: bool) {
+        if has_failed {
+            counts.errors += 1;
+            counts.error_nanos += elapsed;
+        } else if self.is_resumed {
+            counts.total_nanos += elapsed;
+        } else {
+            counts.add_call(elapsed);
+        }
+        counts.rows += if has_failed { 0 } else { self.rows };
+        counts.retries += self.retries;
+        counts.region_round_trips += self.region_round_trips;
+        counts.contention_nanos = counts.contention_nanos.saturating_add(nanos(self.contention));
+        counts.temp_bytes += self.temp_bytes;
+    }
+}
+
+/// Counts the time until it is dropped as contention of the running statement.
+#[must_use]
+pub struct LockTimer(Arc<Slot>, Instant);
+
+impl Drop for LockTimer {
+    fn drop(&mut self) {
+        self.0.lock_wait_nanos.fetch_add(nanos(self.1.elapsed()), Ordering::Relaxed);
+    }
+}
+
+/// The statistics of one session.
+pub struct SessionStatistics {
+    pub(super) db: Arc<Database>,
+    pub(super) slot: Arc<Slot>,
+    /// `log_min_duration_statement`; `None`: off.
+    pub log_min_duration: Option<Duration>,
+    current: Execution,
+    /// The trips between regions that are already counted of the open transaction.
+    trips_counted: u32,
+    /// When the last statement ended, if it has left a transaction block open.
+    idle_in_transaction_since: Option<Instant>,
+    statements_since_drain: u32,
+}
+
+impl Drop for SessionStatistics {
+    fn drop(&mut self) {
+        self.db.roster.statistics.close_slot(&self.slot, &self.db.catalog.latest());
+    }
+}
+
+impl SessionStatistics {
+    /// For a session that `role` has opened.
+    pub fn new(db: &Arc<Database>, pid: i32, role: Oid, database: Oid) -> Self {
+        SessionStatistics {
+            db: db.clone(),
+            slot: db.roster.statistics.open_slot(pid, role, database),
+            log_min_duration: None,
+            current: Execution::default(),
+            trips_counted: 0,
+            idle_in_transaction_since: None,
+            statements_since_drain: 0,
+        }
+    }
+
+    /// Takes wait events, uses of tables and progress.
+    pub fn monitor(&self) -> &SessionMonitor {
+        &self.slot.monitor
+    }
+
+    /// Begins to time the acquisition of a table lock or an advisory lock.
+    pub fn time_lock(&self) -> LockTimer {
+        LockTimer(self.slot.clone(), Instant::now())
+    }
+
+    /// The statement runs again inside the server because of `error`.
+    pub fn count_retry(&mut self, error: &SqlError) {
+        self.current.retries += 1;
+        self.current.deadlocks += u64::from(error.code == SqlState::DEADLOCK_DETECTED);
+    }
+
+    /// Counts the temporary files that an execution has written since the last call.
+    pub fn count_spill(&mut self, spill: &SpillArea) {
+        let (files, bytes) = spill.take_totals();
+        self.current.temp_files += files;
+        self.current.temp_bytes += bytes;
+    }
+
+    /// The client's Execute message goes on with a portal that has begun before.
+    pub fn note_resumed(&mut self) {
+        self.current.is_resumed = true;
+    }
+
+    /// Adds an execution that has ended to the slot.
+    fn record(&mut self, ended: &Execution, text: &str, (elapsed, has_failed): (u64, bool), view: &SessionView, started_micros: i64) {
+        let planned = ended.planned.as_deref();
+        let (query_id, shape) = identify(text, planned);
+        let key = StatementKey { role: ended.role, database: self.slot.database, query_id };
+        let add = |entry: &mut Entry| {
+            ended.add_to(&mut entry.counts, elapsed, has_failed);
+            entry.last_micros = started_micros;
+        };
+        let fits = |description: &Description| shape.is_none() || description.shape == shape;
+        let is_current = |entry: &Entry| fits(&entry.description) || entry.replanned.is_some_and(|at| at.elapsed() < REPLAN_INTERVAL);
+        if let Some(entry) = self.slot.pending.lock().statements.get_mut(&key).filter(|entry| is_current(entry)) {
+            return add(entry);
+        }
+        let known = self.db.roster.statistics.description(&key).filter(|description| fits(description));
+        let description = known.unwrap_or_else(|| Arc::new(Description::new(text, planned, shape, view)));
+        let mut pending = self.slot.pending.lock();
+        let replace = |entry: &mut Entry| (entry.description, entry.replanned) = (description.clone(), Some(Instant::now()));
+        add(pending.statements.entry(key).and_modify(replace).or_insert_with(|| Entry::new(description.clone())));
+        if pending.statements.len() >= PENDING_STATEMENTS_MAX {
+            self.statements_since_drain = DRAIN_EVERY;
+        }
+    }
+
+    /// Adds an execution that has ended to the counters of its database.
+    fn count_for_database(&mut self, ended: &Execution, started: Instant, elapsed: u64) {
+        let mut pending = self.slot.pending.lock();
+        pending.snapshots.clear();
+        let counts = &mut pending.database;
+        counts.active_nanos += elapsed;
+        counts.idle_in_transaction_nanos += self.idle_in_transaction_since.map_or(0, |since| nanos(started.duration_since(since)));
+        counts.deadlocks += ended.deadlocks;
+        counts.temp_files += ended.temp_files;
+        counts.temp_bytes += ended.temp_bytes;
+    }
+
+    fn drain_if_due(&mut self) {
+        self.statements_since_drain += 1;
+        if self.statements_since_drain >= DRAIN_EVERY {
+            self.statements_since_drain = 0;
+            self.db.roster.statistics.drain(&self.slot, &self.db.catalog.latest());
+        }
+    }
+}
+
+impl Session {
+    /// A message of the client begins to run. Trips and waits of its Parse and Bind count for it.
+    pub(in crate::session) fn begin_measuring(&mut self) {
+        let current = &mut self.env.functions.statistics.current;
+        (current.started, current.role) = (Some(Instant::now()), self.env.role);
+    }
+
+    /// The next statement of the message begins, and the one before it has succeeded.
+    pub(in crate::session) fn measure_statement(&mut self, parsed: &Parsed) {
+        if self.env.functions.statistics.current.range.is_some() {
+            self.end_measuring(parsed.source.text(), None);
+            self.begin_measuring();
+        }
+        self.env.functions.statistics.current.range = Some(parsed.range.clone());
+    }
+
+    /// The running statement, unless a routine or a block has started what runs now.
+    fn top_level(&mut self) -> Option<&mut Execution> {
+        (self.env.routines.depth == 0 && self.env.blocks == 0).then_some(&mut self.env.functions.statistics.current)
+    }
+
+    /// The statement runs with this plan.
+    pub(in crate::session) fn note_plan(&mut self, planned: &Arc<Planned>) {
+        self.top_level().into_iter().for_each(|current| current.planned = Some(planned.clone()));
+    }
+
+    /// The statement is `EXECUTE`, and counts as the prepared statement.
+    pub(in crate::session) fn note_prepared(&mut self, statement: &Arc<Statement>) {
+        self.top_level().into_iter().for_each(|current| current.prepared = Some(statement.clone()));
+    }
+
+    /// The statement has returned or changed so many rows.
+    pub(in crate::session) fn note_rows(&mut self, rows: u64) {
+        self.top_level().into_iter().for_each(|current| current.rows = rows);
+    }
+
+    /// Counts for the running statement what the open transaction has waited for since the last call. `ends`: the transaction is over.
+    pub(in crate::session) fn collect_waits(&mut self, ends: bool) {
+        let Some(txn) = &mut self.txn else { return };
+        let (statistics, trips) = (&mut self.env.functions.statistics, txn.kv.stats().trips.regions);
+        statistics.current.region_round_trips += u64::from(trips.saturating_sub(statistics.trips_counted));
+        statistics.trips_counted = if ends { 0 } else { trips };
+        statistics.current.contention = statistics.current.contention.saturating_add(txn.kv.take_contention_time());
+    }
+
+    /// The last statement of a message has ended. `source` is the client's whole text.
+    pub(in crate::session) fn end_measuring(&mut self, source: &str, error: Option<&SqlError>) {
+        self.collect_waits(false);
+        let (statistics, now) = (&mut self.env.functions.statistics, Instant::now());
+        let mut ended = std::mem::take(&mut statistics.current);
+        let Some(started) = ended.started else { return };
+        let elapsed = now.duration_since(started);
+        ended.contention =
+            ended.contention.saturating_add(Duration::from_nanos(statistics.slot.lock_wait_nanos.swap(0, Ordering::Relaxed)));
+        ended.deadlocks += u64::from(error.is_some_and(|error| error.code == SqlState::DEADLOCK_DETECTED));
+        statistics.count_for_database(&ended, started, nanos(elapsed));
+        statistics.idle_in_transaction_since = self.txn.as_ref().is_some_and(|txn| txn.explicit).then_some(now);
+        // A text that does not parse may be anything, a password too.
+        if ended.range.is_none() && ended.planned.is_none() {
+            return;
+        }
+        let sent = ended.range.clone().and_then(|range| source.get(range)).unwrap_or(source);
+        let text = ended.prepared.as_ref().and_then(|statement| statement.parsed.as_ref()).map_or(sent, Parsed::text);
+        statistics.record(&ended, text, (nanos(elapsed), error.is_some()), &self.env.view, self.env.statement_micros);
+        statistics.drain_if_due();
+        if statistics.log_min_duration.is_some_and(|threshold| elapsed >= threshold) {
+            self.log_slow_statement(&ended, (sent, identify(text, ended.planned.as_deref()).0), elapsed, error);
+        }
+    }
+
+    /// Names and the text are quoted and escaped, so they cannot forge a line of the log.
+    fn log_slow_statement(&self, ended: &Execution, (text, query_id): (&str, i64), elapsed: Duration, error: Option<&SqlError>) {
+        tracing::info!(
+            duration_ms = elapsed.as_micros() as f64 / 1e3,
+            contention_ms = ended.contention.as_micros() as f64 / 1e3,
+            rows = ended.rows,
+            retries = ended.retries,
+            region_round_trips = ended.region_round_trips,
+            sqlstate = error.map_or("00000", |error| error.code.as_str()),
+            pid = self.pid,
+            user = ?self.env.view.session_user,
+            database = ?self.env.view.database,
+            query_id,
+            statement = ?redact::shown(text, LOGGED_BYTES_MAX),
+            "slow statement"
+        );
+    }
+}
