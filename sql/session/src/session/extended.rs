@@ -581,6 +581,8 @@ impl Session {
             self.cancel.reset();
             self.cancel.set_deadline(None);
             outcome = self.commit().await;
+            // The waits of this commit belong to no statement, and must not count for the next one.
+            self.end_measuring("", None);
             self.end_activity(outcome.as_ref().err());
         }
         heavy::leave();
