@@ -67,6 +67,7 @@ pub mod predefined;
 pub mod routine;
 pub mod snapshot;
 pub mod sort_keys;
+pub mod statement_views;
 pub mod statistics;
 pub mod store;
 pub mod system;
