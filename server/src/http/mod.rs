@@ -35,6 +35,10 @@ pub trait NodeStatus: Send + Sync + 'static {
     fn not_ready(&self) -> Option<String>;
     /// All figures: name, help, kind, and samples with their labels.
     fn metrics(&self) -> Vec<Metric>;
+    /// The distributions of latencies since the process started.
+    fn histograms(&self) -> Vec<HistogramMetric> {
+        Vec::new()
+    }
     /// Compares the replicas of the ranges whose lease this node holds; `None` while the node is starting.
     fn check_replicas(&self) -> BoxFuture<'_, Option<ReplicaCheck>>;
     /// Carries out a fault of [`crate::faults`].
@@ -105,6 +109,21 @@ impl Metric {
     pub fn gauge(name: &str, help: &'static str, value: u64) -> Self {
         Metric { name: format!("meridian_{name}"), help, counter: false, label: None, value }
     }
+}
+
+/// A distribution of durations.
+#[derive(Clone, Debug)]
+pub struct HistogramMetric {
+    /// Full name, with `meridian_` prefix and `_seconds` suffix.
+    pub name: String,
+    /// One line.
+    pub help: &'static str,
+    /// Upper bounds in seconds, ascending and finite, each with the number of observations at or below it.
+    pub buckets: Vec<(f64, u64)>,
+    /// The sum of all observations, in seconds.
+    pub sum: f64,
+    /// The number of all observations, including those above the last bound.
+    pub count: u64,
 }
 
 /// For whom the pages are.
