@@ -10,6 +10,7 @@
 //!   permissions   modes of the node's files
 //!   wire       PostgreSQL's protocol
 //!   http       health, metrics, pages for administrators
+//!   console    the web console
 //!   auth       client authentication: rules, passwords, throttling
 //!   audit      who did
 //!   tls        certificates of the ports for clients
@@ -33,6 +34,7 @@ pub mod cert;
 pub mod check;
 pub mod cli;
 pub mod cluster;
+mod console;
 #[cfg(debug_assertions)]
 pub mod faults;
 pub mod http;

@@ -26,18 +26,26 @@ const NODES: u32 = 1024;
 
 /// Lets the sessions of this node be seen and ended from others, and theirs from here.
 pub fn exchange(node: &Node, port: &Arc<SqlListener>, transport: Arc<dyn Transport>) {
-    transport.serve(Service::Sql, Arc::new(Receiver(node.database.clone())));
+    exchange_with(node, port, transport, None);
+}
+
+/// Like [`exchange`], and passes the console's messages, which share the service, to `console`.
+pub(crate) fn exchange_with(node: &Node, port: &Arc<SqlListener>, transport: Arc<dyn Transport>, console: Option<Arc<dyn Handler>>) {
+    transport.serve(Service::Sql, Arc::new(Receiver(node.database.clone(), console)));
     node.database.meet(Arc::new(Others { transport, registry: node.registry.clone(), port: Arc::downgrade(port) }));
 }
 
 /// Answers other nodes.
-struct Receiver(Arc<Database>);
+struct Receiver(Arc<Database>, Option<Arc<dyn Handler>>);
 
 #[async_trait]
 impl Handler for Receiver {
     fn message(&self, _from: NodeId, _body: Bytes) {}
 
-    async fn call(&self, _from: NodeId, body: Bytes) -> Result<Bytes, String> {
+    async fn call(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
+        if let (Some(console), Some(crate::console::MESSAGE_TAG)) = (&self.1, body.first().copied()) {
+            return console.call(from, body).await;
+        }
         self.0.answer(&body).ok_or_else(|| "this node does not know this form of question about sessions".into())
     }
 }

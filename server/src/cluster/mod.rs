@@ -303,7 +303,9 @@ async fn start_all(mut state: ClusterState, fresh: bool, sample_data: bool) -> R
         eprintln!("sample data is loaded: tables customers, products, orders, order_lines");
     }
     print!("{}", wait::table(&state).await);
-    println!("\nconnect with:  psql '{url}'\nend it with:   meridian cluster down --dir '{}'", state.dir.display());
+    let origin = if state.secure { "https://localhost" } else { "http://127.0.0.1" };
+    println!("\nconsole:       {origin}:{}{}", state.nodes[0].http_port, crate::console::PATH);
+    println!("connect with:  psql '{url}'\nend it with:   meridian cluster down --dir '{}'", state.dir.display());
     Ok(())
 }
 

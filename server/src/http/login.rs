@@ -73,7 +73,7 @@ pub async fn guard(
 }
 
 /// `Authorization: Basic …`
-fn password_claim(headers: &HeaderMap) -> Option<Claim> {
+pub(crate) fn password_claim(headers: &HeaderMap) -> Option<Claim> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, encoded) = value.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("basic") {

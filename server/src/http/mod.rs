@@ -137,7 +137,18 @@ pub enum Open {
 }
 
 /// Serves until `stop` turns true.
-pub async fn serve(port: Port, node: Arc<dyn NodeStatus>, open: Open, mut stop: watch::Receiver<bool>) -> std::io::Result<()> {
+pub async fn serve(port: Port, node: Arc<dyn NodeStatus>, open: Open, stop: watch::Receiver<bool>) -> std::io::Result<()> {
+    serve_with(port, node, open, Router::new(), stop).await
+}
+
+/// Like [`serve`], with further routes that do their own authentication.
+pub(crate) async fn serve_with(
+    port: Port,
+    node: Arc<dyn NodeStatus>,
+    open: Open,
+    more: Router,
+    mut stop: watch::Receiver<bool>,
+) -> std::io::Result<()> {
     let health =
         Router::new().route("/health/live", get(|| async { "ok\n" })).route("/health/ready", get(ready)).route("/metrics", get(metrics));
     let debug = Router::new().route("/debug/check-replicas", get(check_replicas));
@@ -153,7 +164,7 @@ pub async fn serve(port: Port, node: Arc<dyn NodeStatus>, open: Open, mut stop: 
         Open::HealthAndMetrics(judge) => health.merge(guarded(debug, judge)),
         Open::Nothing(judge) => guarded(health.merge(debug), judge),
     };
-    axum::serve(port, app.with_state(node).into_make_service_with_connect_info::<Caller>())
+    axum::serve(port, app.with_state(node).merge(more).into_make_service_with_connect_info::<Caller>())
         .with_graceful_shutdown(async move {
             let _ = stop.wait_for(|s| *s).await;
         })

@@ -19,10 +19,12 @@ pub(super) fn serving(options: &ServeOptions) -> String {
         _ => "",
     };
     format!(
-        "meridian listens on {} for SQL, and on {} for health and metrics\nits data is in {}\nconnect with: psql '{}'\n{login}",
+        "meridian listens on {} for SQL, and on {} for health and metrics\nits data is in {}\nits console is at {}://{}/console/\nconnect with: psql '{}'\n{login}",
         flags.clients.listen,
         flags.http,
         data.display(),
+        if certs.is_some() { "https" } else { "http" },
+        near(&flags.http, &certified),
         url::of_root(&near(&flags.clients.listen, &certified), certs)
     )
 }

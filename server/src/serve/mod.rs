@@ -9,6 +9,7 @@
 //!   retention  how far back old versions reach after `--gc-ttl` was raised
 //!   security   certificates, rules for logins, the first password, the audit log
 //!   pages      who may see the pages for administrators
+//!   console    the web console
 //!   clients    the SQL port
 //!   status     what the HTTP port tells
 //!   greeting   what the person at the terminal is told
@@ -16,6 +17,7 @@
 
 mod clients;
 mod cluster;
+mod console;
 pub mod flags;
 mod greeting;
 mod memory;
@@ -143,8 +145,9 @@ pub async fn run(options: ServeOptions) -> Result<()> {
         (Some(_), false) => Open::HealthAndMetrics(administrators()),
         (Some(_), true) => Open::Nothing(administrators()),
     };
+    let console = console::open(&options, administrators(), web.local_addr()?.ip());
     let web = http::port::Port::new(web, security.keys.clone())?;
-    let web_server = tokio::spawn(http::serve(web, status.clone(), open, stopping));
+    let web_server = tokio::spawn(http::serve_with(web, status.clone(), open, console.router(), stopping));
     tasks.spawn(security.clone().follow(transport.clone(), hangup));
 
     // Before it knows its cluster, a restarted node only makes sure that it is the right one.
@@ -194,7 +197,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
         node.database.copy_files_in(directory.clone());
     }
     let listener = SqlListener::new(node.database.clone(), clients::wire_config(&files, &flags.clients, &security));
-    crate::sessions::exchange(&node, &listener, transport.clone());
+    crate::sessions::exchange_with(&node, &listener, transport.clone(), Some(console.start(&node, &listener, transport.clone())));
     *status.node.lock() = Some((node.clone(), listener.clone()));
     tasks.spawn(status::probe(status.clone(), node.clone(), root_password, greeting::serving(&options)));
     tracing::info!(node = %node.id(), sql = %flags.clients.listen, http = %flags.http, "serving");

@@ -42,7 +42,7 @@ impl Judge for Administrators {
 }
 
 impl Administrators {
-    async fn look_at(&self, user: &str, password: Option<String>, from: IpAddr) -> Result<(), Refusal> {
+    pub(super) async fn look_at(&self, user: &str, password: Option<String>, from: IpAddr) -> Result<(), Refusal> {
         let node = self.status.node.lock().as_ref().map(|(node, _)| node.clone()).ok_or(Refusal::NotNow)?;
         let login = node.database.login(user).await.map_err(|error| {
             tracing::debug!(%error, "nobody can log in to pages");

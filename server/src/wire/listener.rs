@@ -134,6 +134,11 @@ impl SqlListener {
         }
     }
 
+    /// A process id for a session that has no connection to this port.
+    pub(crate) fn free_pid(&self) -> i32 {
+        self.sessions.free_pid()
+    }
+
     /// Clients that have not logged in.
     pub fn guests(&self) -> usize {
         self.lobby.guests()

@@ -1,0 +1,219 @@
+//! The console's HTTP API. Bodies are JSON; an error is `{"error": message, "code": SQLSTATE or null}`.
+//!
+//! | under `/console/api/` | for | |
+//! |---|---|---|
+//! | `GET session` | everybody | who is logged in, and whether a login needs a password |
+//! | `POST login`, `POST logout` | everybody | |
+//! | `POST query` | logged-in roles | one of `queries::Query`, run as the role |
+//! | `GET overview`, `GET history`, `GET upgrade` | superusers, `pg_monitor` | |
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{ConnectInfo, DefaultBodyLimit, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::from_fn_with_state;
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::{get, post};
+use bytes::Bytes;
+use meridian_replication::api::Directory;
+use meridian_replication::registry;
+use meridian_replication::transport::certificate::CLIENT;
+use meridian_sql::error::{SqlError, SqlState};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::guard::{self, SESSION_HEADER};
+use super::logins::{Viewer, read_role};
+use super::overview::Overview;
+use super::queries::Query;
+use super::{Authenticated, Console, PATH, Running, assets, problems, sql};
+use crate::audit::Attempt;
+use crate::http::login::{self, Claim, Refusal};
+use crate::http::port::Caller;
+
+/// The largest request body.
+const BODY_BYTES_MAX: usize = 16 << 10;
+/// The longest role name, as in PostgreSQL.
+const ROLE_NAME_BYTES_MAX: usize = 63;
+
+pub(super) fn router(console: Arc<Console>) -> Router {
+    let to_console = || get(|| async { Redirect::temporary(PATH) });
+    assets::router()
+        .route("/", to_console())
+        .route("/console", to_console())
+        .route("/console/api/session", get(session))
+        .route("/console/api/login", post(log_in))
+        .route("/console/api/logout", post(log_out))
+        .route("/console/api/query", post(query))
+        .route("/console/api/overview", get(overview))
+        .route("/console/api/history", get(history))
+        .route("/console/api/upgrade", get(upgrade))
+        .route_layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .route_layer(from_fn_with_state(console.clone(), guard::guard))
+        .with_state(console)
+}
+
+/// Status, message and SQLSTATE.
+struct ApiError(StatusCode, String, Option<SqlState>);
+
+type ApiResult = Result<Response, ApiError>;
+
+fn error(status: StatusCode, message: impl Into<String>) -> ApiError {
+    ApiError(status, message.into(), None)
+}
+
+impl From<SqlError> for ApiError {
+    fn from(error: SqlError) -> Self {
+        let is_refusal = matches!(error.code, SqlState::INSUFFICIENT_PRIVILEGE | SqlState::INVALID_AUTHORIZATION);
+        ApiError(if is_refusal { StatusCode::FORBIDDEN } else { StatusCode::SERVICE_UNAVAILABLE }, error.message, Some(error.code))
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let ApiError(status, message, code) = self;
+        (status, respond(&json!({"error": message, "code": code.map(|code| code.to_string())}))).into_response()
+    }
+}
+
+fn respond(body: &Value) -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(body).map_err(|cause| error(StatusCode::BAD_REQUEST, format!("malformed request: {cause}")))
+}
+
+fn token(headers: &HeaderMap) -> &str {
+    guard::text_of(headers, SESSION_HEADER).unwrap_or_default()
+}
+
+impl Console {
+    fn running(&self) -> Result<&Running, ApiError> {
+        self.running.get().ok_or_else(|| {
+            let reason = self.config.status.not_ready().unwrap_or_else(|| "starting".into());
+            error(StatusCode::SERVICE_UNAVAILABLE, format!("this node is not ready: {reason}"))
+        })
+    }
+
+    fn viewer(&self, headers: &HeaderMap) -> Result<Viewer, ApiError> {
+        self.logins.find(token(headers)).ok_or_else(|| error(StatusCode::UNAUTHORIZED, "log in first"))
+    }
+
+    /// The running node, if the request comes from a role that may monitor it.
+    fn for_monitor(&self, headers: &HeaderMap) -> Result<&Running, ApiError> {
+        if !self.viewer(headers)?.may_monitor {
+            return Err(error(StatusCode::FORBIDDEN, "node health is for superusers and members of pg_monitor"));
+        }
+        self.running()
+    }
+}
+
+async fn session(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
+    let viewer = console.logins.find(token(&headers)).map(|viewer| {
+        let superuser = viewer.role.is_some_and(|role| role.superuser);
+        json!({"user": viewer.user, "may_monitor": viewer.may_monitor, "superuser": superuser})
+    });
+    respond(&json!({"viewer": viewer, "insecure": console.config.insecure, "asks_password": console.config.policy.asks()}))
+}
+
+/// Without a user, the request's client certificate or `Authorization` header logs in.
+#[derive(Deserialize)]
+struct LoginRequest {
+    user: Option<String>,
+    #[serde(default)]
+    password: String,
+}
+
+async fn log_in(
+    State(console): State<Arc<Console>>,
+    ConnectInfo(caller): ConnectInfo<Caller>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ApiResult {
+    let (request, running) = (parse::<LoginRequest>(&body)?, console.running()?);
+    let refused = || error(StatusCode::UNAUTHORIZED, "wrong user name or password");
+    let is_trusted = console.config.insecure && (request.password.is_empty() || !console.config.policy.asks());
+    let claim = match request.user {
+        Some(user) if user.len() > ROLE_NAME_BYTES_MAX => return Err(refused()),
+        Some(user) => Claim::Password { user, password: request.password },
+        None => implicit_claim(&caller, &headers).ok_or_else(refused)?,
+    };
+    let Authenticated { user, may_monitor, method } = match claim {
+        // The metrics of an insecure node are public, so the role may monitor until the catalog says otherwise.
+        Claim::Password { user, .. } if is_trusted => Authenticated { user, may_monitor: true, method: "trust" },
+        claim => console.config.authenticator.authenticate(claim, caller.from.ip()).await.map_err(|refusal| match refusal {
+            Refusal::NotNow => error(StatusCode::SERVICE_UNAVAILABLE, "this node cannot check logins now: its catalog is unavailable"),
+            _ => refused(),
+        })?,
+    };
+    let attempt =
+        Attempt { user: user.clone(), database: String::new(), address: caller.from.to_string(), application: sql::APPLICATION.into() };
+    let role = match read_role(&running.node.database, &user).await {
+        Some(None) => return Err(error(StatusCode::UNAUTHORIZED, format!("role \"{user}\" does not exist or may not log in"))),
+        role => role.flatten(),
+    };
+    let may_monitor = role.as_ref().map_or(may_monitor, |role| role.may_monitor());
+    let viewer = Viewer { user, may_monitor, has_credentials: method != "trust", certificate: caller.certificate, role };
+    let token = console.logins.open(viewer).ok_or_else(|| error(StatusCode::SERVICE_UNAVAILABLE, "too many console sessions"))?;
+    if let Some(audit) = &console.config.audit {
+        audit.login(&attempt, Ok((method, 0))).await;
+    }
+    Ok(respond(&json!({"token": token})))
+}
+
+fn implicit_claim(caller: &Caller, headers: &HeaderMap) -> Option<Claim> {
+    let certificate = caller.certificate.as_ref().filter(|certificate| certificate.is_for(CLIENT));
+    let certified = certificate.and_then(|certificate| certificate.common_name.clone());
+    certified.map(|user| Claim::Certificate { user }).or_else(|| login::password_claim(headers))
+}
+
+async fn log_out(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
+    console.logins.close(token(&headers));
+    respond(&json!({}))
+}
+
+#[derive(Deserialize)]
+struct QueryRequest {
+    database: Option<String>,
+    #[serde(flatten)]
+    query: Query,
+}
+
+async fn query(
+    State(console): State<Arc<Console>>,
+    ConnectInfo(caller): ConnectInfo<Caller>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ApiResult {
+    let viewer = console.viewer(&headers)?;
+    let QueryRequest { database, query } = parse(&body)?;
+    let running = console.running()?;
+    let rows = running.sql.run(&viewer, &caller, database, query.sql()).await?;
+    Ok(respond(&json!(rows)))
+}
+
+async fn overview(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
+    let running = console.for_monitor(&headers)?;
+    running.monitor.gather().await;
+    let overview = Overview::of(&running.node, &running.monitor);
+    Ok(respond(&json!({"problems": problems::find(&overview), "cluster": overview})))
+}
+
+async fn history(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
+    let monitor = &console.for_monitor(&headers)?.monitor;
+    monitor.gather().await;
+    Ok(respond(&json!({"now": monitor.now(), "points": monitor.history()})))
+}
+
+/// What `meridian upgrade status` prints.
+async fn upgrade(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
+    let Running { node, monitor, .. } = console.for_monitor(&headers)?;
+    let address = node.registry.nodes().into_iter().find(|info| info.id == node.id()).map(|info| info.rpc_address).unwrap_or_default();
+    let status = registry::upgrade(monitor.transport(), &address, false, vec![]).await;
+    let status = status.map_err(|cause| error(StatusCode::SERVICE_UNAVAILABLE, cause.to_string()))?;
+    let seconds_left = status.rises_after_secs.saturating_sub(status.ready_secs);
+    Ok(respond(&json!({"next": status.next.map(|next| next.0), "held_back": status.held_back, "seconds_left": seconds_left})))
+}

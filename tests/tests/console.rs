@@ -1,0 +1,193 @@
+//! The web console in headless Chromium, against real nodes.
+
+#[path = "console/browser.rs"]
+mod browser;
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use browser::{Browser, LONG, http};
+use meridian_tests::differential::client::Client;
+use meridian_tests::process::{LocalCluster, Scratch, Server, ServerOptions, binary, port, wait_until};
+use meridian_tests::wire::{Raw, query};
+use serde_json::Value;
+
+/// The first port of three nodes, ten for each.
+const CLUSTER: u16 = 880;
+const SECURE_NODE: u16 = 910;
+const DRIVERS: [u16; 2] = [914, 915];
+/// A statement whose text would add an element to a page that took it for HTML.
+const MARKUP: &str = r#"UPDATE "<script>" SET "<img src=x>" = 1 WHERE id = 1"#;
+
+fn run(client: &mut Client, sql: &str) -> Result<()> {
+    let error = client.simple(sql)?.error;
+    ensure!(error.is_none(), "{sql}: {error:?}");
+    Ok(())
+}
+
+fn ensure_no_injected_elements(browser: &Browser) -> Result<()> {
+    ensure!(browser.evaluate("return document.querySelectorAll('main script, main img').length")? == 0, "a name became markup");
+    Ok(())
+}
+
+#[test]
+fn an_operator_diagnoses_a_cluster() -> Result<()> {
+    let scratch = Scratch::new("console-cluster")?;
+    let cluster = LocalCluster::up(&scratch.path().join("c"), port(CLUSTER), &["--no-latency", "--dead-after", "600"])?;
+    let mut client = Client::connect(port(CLUSTER), "root", "defaultdb")?;
+    run(&mut client, r#"CREATE TABLE "<script>" (id int PRIMARY KEY, "<img src=x>" int); INSERT INTO "<script>" VALUES (1, 0)"#)?;
+    other_sites_are_refused(cluster.http_port(1))?;
+
+    let browser = Browser::start(scratch.path(), port(DRIVERS[0]))?;
+    browser.open(&format!("http://127.0.0.1:{}/", cluster.http_port(1)))?;
+    browser.wait_for(&["3 of 3 nodes up", "Regions and round trips", "Statement latency"])?;
+    let round_trips = || browser.evaluate("return document.querySelectorAll('.map .trip').length");
+    wait_until("round trips between the three regions", LONG, || round_trips().is_ok_and(|count| count == 3))?;
+
+    a_missing_index_is_named(&browser, &mut client)?;
+    a_blocking_transaction_is_named_and_terminated(&browser)?;
+    the_data_page_shows_tables_and_ranges(&browser)?;
+    a_lost_majority_is_shown(&browser, &cluster)?;
+    browser.ensure_no_errors()
+}
+
+fn other_sites_are_refused(port: u16) -> Result<()> {
+    let log_in = |headers: &str| http(port, "POST", "/console/api/login", headers, r#"{"user": "root"}"#).map(|answer| answer.0);
+    ensure!(log_in("Host: localhost\r\nX-Meridian-Session: none\r\n")? == 200);
+    ensure!(log_in("Host: localhost\r\n")? == 403, "a form of another site can send this request");
+    ensure!(log_in("Host: localhost\r\nX-Meridian-Session: none\r\nOrigin: http://other.test\r\n")? == 403);
+    ensure!(log_in("Host: rebound.test\r\nX-Meridian-Session: none\r\n")? == 403, "DNS rebinding");
+    ensure!(http(port, "GET", "/console/api/overview", "Host: localhost\r\nX-Meridian-Session: none\r\n", "")?.0 == 401);
+    let (_, head, _) = http(port, "GET", "/console/", "Host: localhost\r\n", "")?;
+    ensure!(head.contains("content-security-policy: default-src 'none'"), "{head}");
+    Ok(())
+}
+
+fn a_missing_index_is_named(browser: &Browser, client: &mut Client) -> Result<()> {
+    run(client, "CREATE TABLE orders (id int PRIMARY KEY, customer text)")?;
+    run(client, "INSERT INTO orders SELECT n, repeat('x', 500) || n FROM generate_series(1, 2000) n")?;
+    // The statement is repeated until it has enough of the total time, whatever the speed of the machine.
+    let finding = "An index is probably missing on table orders";
+    let waited = wait_until(finding, LONG, || {
+        let lookup = "SELECT id FROM orders WHERE md5(upper(customer)) = 'none'";
+        run(client, lookup).is_ok() && browser.text().is_ok_and(|text| text.contains(finding))
+    });
+    waited.with_context(|| browser.text().unwrap_or_default())?;
+    browser.click("Details")?;
+    browser.wait_for(&["Total time", "Seq Scan on orders", r#"INSERT INTO "<script>""#])?;
+    ensure_no_injected_elements(browser)
+}
+
+fn a_blocking_transaction_is_named_and_terminated(browser: &Browser) -> Result<()> {
+    let (mut blocker, mut waiter) = (Raw::connect(port(CLUSTER) + 10)?, Raw::connect(port(CLUSTER) + 20)?);
+    let (blocker_pid, waiter_pid) = (blocker.key.0, waiter.key.0);
+    ensure!(blocker.outcome(&query(format!("BEGIN; {MARKUP}").as_bytes()))?.code.is_empty());
+    waiter.send(&query(MARKUP.as_bytes()))?;
+    browser.click("Health")?;
+    browser.wait_for(&[&format!("Session {blocker_pid} on node"), "idle in a transaction", "blocks 1 other session", MARKUP])?;
+    ensure_no_injected_elements(browser)?;
+
+    let mut indexer = Raw::connect(port(CLUSTER))?;
+    indexer.send(&query(br#"CREATE INDEX ON "<script>" ("<img src=x>")"#))?;
+    browser.click("Jobs")?;
+    browser.wait_for(&[r#"CREATE INDEX ON "<script>""#, "Rebalancing", "The cluster runs version"])?;
+    ensure_no_injected_elements(browser)?;
+
+    browser.click("Sessions")?;
+    browser.wait_for(&["Wait graph", &format!("Session {waiter_pid}"), &format!("behind {blocker_pid}"), "table <script>"])?;
+    ensure_no_injected_elements(browser)?;
+    // The first button belongs to the root of the graph.
+    browser.click("Terminate")?;
+    browser.confirm_dialog()?;
+    browser.wait_for(&[&format!("Session {blocker_pid} was terminated"), "No session is waiting"])?;
+    ensure!(blocker.finish()?.code == "57P01");
+    ensure!(waiter.outcome(&[])?.code.is_empty() && indexer.outcome(&[])?.code.is_empty());
+    Ok(())
+}
+
+fn the_data_page_shows_tables_and_ranges(browser: &Browser) -> Result<()> {
+    browser.click("Data")?;
+    browser.wait_for(&["public.<script>", "public.orders", " KiB", "Hot ranges", "Node 3"])?;
+    browser.click("<script>")?;
+    browser.wait_for(&["CREATE TABLE", r#""<img src=x>" integer"#, "Replicas"])?;
+    ensure_no_injected_elements(browser)
+}
+
+fn a_lost_majority_is_shown(browser: &Browser, cluster: &LocalCluster) -> Result<()> {
+    browser.click("Health")?;
+    browser.wait_for(&["3 of 3 nodes up"])?;
+    cluster.act("kill", 3)?;
+    let text = browser.wait_for(&["2 of 3 nodes up", "is not responding"])?;
+    ensure!(!text.contains("The majority is lost"), "{text}");
+    cluster.act("kill", 2)?;
+    browser.wait_for(&["The majority is lost", "Sessions and statements cannot be checked"])?;
+    browser.reload()?;
+    browser.wait_for(&["The majority is lost", "1 of 3 nodes up"])?;
+    let history = browser.evaluate("return import('./api.js').then((api) => api.request('history'))")?;
+    let is_busy = |point: &Value| point["statements_per_second"].as_f64() > Some(0.0) && point["p99_ms"].as_f64() > Some(0.0);
+    ensure!(history["points"].as_array().is_some_and(|points| points.iter().any(is_busy)), "{history}");
+    Ok(())
+}
+
+#[test]
+fn a_role_sees_only_what_it_may_query() -> Result<()> {
+    let scratch = Scratch::new("console-rights")?;
+    let certs = scratch.path().join("certs").display().to_string();
+    for command in [&["create-ca"][..], &["create-node", "localhost", "127.0.0.1"], &["create-client", "root"]] {
+        ensure!(Command::new(binary()).arg("cert").args(command).args(["--certs-dir", &certs]).output()?.status.success());
+    }
+    let audit = scratch.path().join("audit.log");
+    let options = ServerOptions::single(scratch.path(), port(SECURE_NODE)).flag("--certs-dir", &certs);
+    let server = Server::start_ready(options.flag("--audit-log", &audit.display().to_string()))?;
+    let as_root = |sql: &str| -> Result<()> {
+        let files = format!("sslcert={certs}/client.root.crt sslkey={certs}/client.root.key");
+        let url = format!("host=127.0.0.1 port={} user=root dbname=defaultdb sslmode=require {files}", port(SECURE_NODE));
+        let output = Command::new("psql").args(["-Xqw", "-c", sql, &url]).output()?;
+        ensure!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
+    };
+    as_root("CREATE ROLE guest LOGIN PASSWORD 'right'; CREATE TABLE salaries (id int); CREATE TABLE menu (id int)")?;
+    as_root("GRANT SELECT ON menu TO guest; SELECT id FROM salaries")?;
+    let plain = http(server.http_port(), "POST", "/console/api/login", "Host: localhost\r\nX-Meridian-Session: none\r\n", "{}")?;
+    ensure!(plain.0 == 403 && plain.2.contains("TLS"), "{plain:?}");
+
+    let browser = Browser::start(scratch.path(), port(DRIVERS[1]))?;
+    browser.open(&format!("http://127.0.0.1:{}/", server.http_port()))?;
+    browser.wait_for(&["Password"])?;
+    for (password, outcome) in [("wrong", "wrong user name or password"), ("right", "Node health and history are for superusers")] {
+        browser.fill("user", "guest")?;
+        browser.fill("password", password)?;
+        browser.click("Log in")?;
+        browser.wait_for(&[outcome])?;
+    }
+    let logins = std::fs::read_to_string(&audit)?;
+    ensure!(logins.lines().filter(|line| line.contains(r#""event":"login""#) && line.contains("guest")).count() == 2, "{logins}");
+    nothing_of_others_is_shown(&browser)?;
+
+    as_root("GRANT pg_monitor TO guest")?;
+    wait_until("the grant applies", LONG, || status_of(&browser, "request('overview')").is_ok_and(|status| status == 200))?;
+    as_root("ALTER ROLE guest NOLOGIN")?;
+    browser.wait_for(&["Password"])?;
+    browser.ensure_no_errors()
+}
+
+/// The HTTP status of a call of the page's API client.
+fn status_of(browser: &Browser, call: &str) -> Result<Value> {
+    browser.evaluate(&format!("return import('./api.js').then((api) => api.{call}).then(() => 200, (error) => error.status)"))
+}
+
+fn nothing_of_others_is_shown(browser: &Browser) -> Result<()> {
+    let pages =
+        [("Statements", "Statements"), ("Sessions", "No session is waiting"), ("Data", "public.menu"), ("Jobs", "No schema change")];
+    for (page, loaded) in pages {
+        browser.click(page)?;
+        browser.wait_for(&[loaded])?;
+        wait_until("the page has loaded", LONG, || browser.text().is_ok_and(|text| !text.contains("Loading")))?;
+        let text = browser.text()?;
+        ensure!(!text.contains("salaries") && !text.contains("Not available"), "{text}");
+    }
+    for call in ["request('overview')", "request('history')", "request('upgrade')", "query('ranges')", "query('hot_ranges')"] {
+        ensure!(status_of(browser, call)? == 403, "{call}");
+    }
+    Ok(())
+}
