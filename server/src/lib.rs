@@ -11,6 +11,7 @@
 //!   wire       PostgreSQL's protocol
 //!   http       health, metrics, pages for administrators
 //!   otlp       export of traces to an OpenTelemetry collector
+//!   console    the web console
 //!   auth       client authentication: rules, passwords, throttling
 //!   audit      the audit log
 //!   logging    the log, which never blocks the node
@@ -36,6 +37,7 @@ pub mod cert;
 pub mod check;
 pub mod cli;
 pub mod cluster;
+mod console;
 #[cfg(debug_assertions)]
 pub mod faults;
 pub mod http;
