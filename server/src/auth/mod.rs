@@ -195,7 +195,7 @@ impl LoginPolicy {
     }
 
     /// The values of a token's claim; none if the token is not valid.
-    pub async fn identities(&self, token: &str) -> Vec<String> {
+    async fn identities(&self, token: &str) -> Vec<String> {
         let Some(tokens) = &self.tokens else { return Vec::new() };
         tokens.identities(token).await.unwrap_or_else(|error| {
             tracing::info!("a token is refused: {error:#}");

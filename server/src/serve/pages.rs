@@ -12,7 +12,7 @@ use meridian_sql::session::login::Login;
 use super::security::Security;
 use super::status::Status;
 use crate::audit::Attempt;
-use crate::auth::verifier;
+use crate::auth::{jwt, verifier};
 use crate::http::login::{Claim, Judge, Refusal};
 
 /// The verifier for users without a password. The comparison then takes the same time, and does not tell who has one.
@@ -61,14 +61,22 @@ impl Administrators {
         })
     }
 
+    /// Whether `password` is the role's password, or a token for it.
+    async fn accepts(&self, user: &str, login: Option<&Login>, password: String) -> bool {
+        let policy = &self.security.door;
+        if policy.has_tokens() && jwt::is_token(&password) {
+            return policy.accepts_token(&password, user, &login.map(|login| login.roles.clone()).unwrap_or_default()).await;
+        }
+        let verifier = login.and_then(|login| login.verifier.clone()).unwrap_or_else(|| NO_VERIFIER.into());
+        tokio::task::spawn_blocking(move || verifier::accepts(&verifier, &password)).await.unwrap_or(false)
+    }
+
     pub(super) async fn look_at(&self, user: &str, password: Option<String>, from: IpAddr) -> Result<(), Refusal> {
         let login = self.role(user).await?;
         if let Some(password) = password {
             let throttle = &self.security.door.patience;
             tokio::time::sleep(throttle.wait(user, from)).await;
-            let verifier = login.as_ref().and_then(|login| login.verifier.clone()).unwrap_or_else(|| NO_VERIFIER.into());
-            let accepted = tokio::task::spawn_blocking(move || verifier::accepts(&verifier, &password)).await.unwrap_or(false);
-            if !accepted {
+            if !self.accepts(user, login.as_ref(), password).await {
                 throttle.failed(user, from);
                 return Err(Refusal::Wrong);
             }

@@ -14,7 +14,7 @@ use super::SOON;
 fn the_audit_log_shows_what_was_undone_and_keeps_the_point_of_long_input() -> Result<()> {
     let scratch = Scratch::new("audit")?;
     let file = scratch.path().join("audit.json");
-    let options = ServerOptions::single(scratch.path(), port(730)).flag("--audit-log", &file.display().to_string());
+    let options = ServerOptions::single(scratch.path(), port(680)).flag("--audit-log", &file.display().to_string());
     let server = Server::start_ready(options)?;
     let commented = format!("CREATE /* {} */ ROLE hidden", "x".repeat(100_000));
     let statements = [
@@ -31,7 +31,7 @@ fn the_audit_log_shows_what_was_undone_and_keeps_the_point_of_long_input() -> Re
     ];
     let mut psql = Command::new("psql");
     ensure!(psql.args(["-Xq", &server.url()]).args(statements.iter().flat_map(|sql| ["-c", sql])).status()?.success());
-    ensure!(Client::connect(port(730), &"u".repeat(9000), "defaultdb").is_err());
+    ensure!(Client::connect(port(680), &"u".repeat(9000), "defaultdb").is_err());
 
     let audit = std::fs::read_to_string(&file)?;
     let events: Vec<Value> = audit.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
@@ -67,7 +67,7 @@ impl Drop for KilledOnDrop {
 #[test]
 fn a_node_whose_log_is_not_read_serves_and_counts_the_dropped_lines() -> Result<()> {
     let scratch = Scratch::new("unread-log")?;
-    let (sql, http) = (port(734), port(735));
+    let (sql, http) = (port(684), port(685));
     let mut start = Command::new(binary());
     start.args(["start-single-node", "--insecure", "--listen", &format!("127.0.0.1:{sql}"), "--http", &format!("127.0.0.1:{http}")]);
     start.arg("--data-dir").arg(scratch.path()).stdout(Stdio::null()).stderr(Stdio::piped());

@@ -19,7 +19,7 @@ fn a_token_logs_in_as_the_role_that_its_claim_maps_to() -> Result<()> {
     std::fs::write(file("keys.json"), json!({"keys": [Jwk::from_encoding_key(&key, Algorithm::ES256)?]}).to_string())?;
     std::fs::write(file("pg_hba.conf"), "hostssl all root all cert\nhostssl all all all jwt\n")?;
     std::fs::write(file("pg_ident.conf"), "people /^(.*)@example\\.com$ \\1\n")?;
-    let options = ServerOptions::single(scratch.path(), port(738))
+    let options = ServerOptions::single(scratch.path(), port(688))
         .flag("--certs-dir", &file("certs"))
         .flag("--hba-file", &file("pg_hba.conf"))
         .flag("--ident-file", &file("pg_ident.conf"))
@@ -30,7 +30,7 @@ fn a_token_logs_in_as_the_role_that_its_claim_maps_to() -> Result<()> {
         .flag("--jwt-claim", "email")
         .flag("--jwt-map", "people");
     let server = Server::start_ready(options)?;
-    let node = Secured { dir: scratch.path().to_owned(), sql_port: port(738) };
+    let node = Secured { dir: scratch.path().to_owned(), sql_port: port(688) };
     node.psql("root", "", &node.certificate(), "CREATE ROLE ann LOGIN PASSWORD 'her password' IN ROLE pg_monitor; CREATE ROLE bob LOGIN")?;
     let token = |email: &str, seconds_left: i64| {
         let expiry = jsonwebtoken::get_current_timestamp().saturating_add_signed(seconds_left);
