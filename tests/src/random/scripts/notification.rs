@@ -12,7 +12,7 @@ const END: &str = "\ncommit\nselect pg_listening_channels()\nunlisten *\ndrop ta
 impl Generator<'_> {
     pub fn notifications(&self) -> Piece {
         let steps = (0..6 + self.dice.below(12)).map(|_| self.notification_step().into()).collect();
-        all![START, Piece::maybe("listen a\n".into()), Piece::List(steps, "\n"), END]
+        all![START, Piece::maybe("listen a\n"), Piece::List(steps, "\n"), END]
     }
 
     fn notification_step(&self) -> String {
