@@ -125,6 +125,7 @@ async fn open_first(
         // Objects that other roles created must not replace the built-in ones.
         ("search_path", "pg_catalog".to_owned()),
         ("default_transaction_read_only", "on".to_owned()),
+        ("default_transaction_quality_of_service", "critical".to_owned()),
         ("statement_timeout", STATEMENT_TIMEOUT.as_millis().to_string()),
     ];
     let parameters: Vec<(String, String)> = settings.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();

@@ -38,10 +38,13 @@ pub struct ClientFlags {
     pub shutdown_delay: Duration,
 }
 
-/// Metrics of the limits by role.
+/// Metrics of admission control and of the limits by role.
 pub(super) fn limit_metrics(database: &Database) -> Vec<Metric> {
-    let queues = &database.role_queues;
+    let (admission, queues) = (&database.admission, &database.role_queues);
     vec![
+        Metric::gauge("sql_admission_queued", "New transactions that wait because the node is overloaded.", admission.queued()),
+        Metric::counter("sql_admission_waits_total", "Transactions that waited for admission.", admission.waits()),
+        Metric::counter("sql_admission_refusals_total", "Transactions that failed after such a wait (53000).", admission.refusals()),
         Metric::counter("sql_role_limit_waits_total", "Statements that waited for a limit of their role.", queues.waits()),
         Metric::counter("sql_role_limit_refusals_total", "Statements that failed after such a wait (53400).", queues.refusals()),
     ]

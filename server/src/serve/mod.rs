@@ -206,6 +206,8 @@ pub async fn run(options: ServeOptions) -> Result<()> {
     crate::sessions::exchange_with(&node, &listener, transport.clone(), Some(console.start(&node, &listener, transport.clone())));
     *status.node.lock() = Some((node.clone(), listener.clone()));
     tasks.spawn(status::probe(status.clone(), node.clone(), root_password, greeting::serving(&options)));
+    let database = node.database.clone();
+    tasks.spawn(async move { database.admission.run().await });
     watchdogs::start(&node, !single)?;
     tracing::info!(node = %node.id(), sql = %flags.clients.listen, http = %flags.http, "serving");
     let accepting = tokio::spawn(listener.clone().run(sql, draining));

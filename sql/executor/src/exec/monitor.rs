@@ -27,12 +27,24 @@ pub enum WaitEvent {
     ClockUncertainty,
     /// Room in the node's memory budget.
     MemoryQueue,
+    /// Admission to an overloaded node.
+    AdmissionQueue,
+    /// A limit of the session's role.
+    RoleLimit,
 }
 
 impl WaitEvent {
     /// All of them.
-    pub const ALL: [WaitEvent; 6] =
-        [Self::ClientRead, Self::ClientWrite, Self::LeaseholderReply, Self::TransactionCommit, Self::ClockUncertainty, Self::MemoryQueue];
+    pub const ALL: [WaitEvent; 8] = [
+        Self::ClientRead,
+        Self::ClientWrite,
+        Self::LeaseholderReply,
+        Self::TransactionCommit,
+        Self::ClockUncertainty,
+        Self::MemoryQueue,
+        Self::AdmissionQueue,
+        Self::RoleLimit,
+    ];
 
     /// `wait_event_type`, `wait_event`, and the description in `pg_wait_events`.
     pub fn labels(self) -> (&'static str, &'static str, &'static str) {
@@ -43,6 +55,8 @@ impl WaitEvent {
             Self::TransactionCommit => ("IPC", "TransactionCommit", "The commit is being validated, replicated and synced"),
             Self::ClockUncertainty => ("Timeout", "ClockUncertainty", "The answer is held until its timestamp is past on every clock"),
             Self::MemoryQueue => ("IPC", "MemoryQueue", "The statement is queued until the node has free memory"),
+            Self::AdmissionQueue => ("IPC", "AdmissionQueue", "The transaction is queued because the node is overloaded"),
+            Self::RoleLimit => ("IPC", "RoleLimit", "The statement is queued for a limit of its role"),
         }
     }
 }

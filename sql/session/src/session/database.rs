@@ -179,6 +179,8 @@ pub struct Database {
     door: Arc<OnceLock<Arc<dyn LoginRuleSource>>>,
     /// Where changes of schemas, roles and rights are written down.
     pub(super) witness: OnceLock<Arc<dyn Witness>>,
+    /// New transactions that wait because the node is overloaded.
+    pub admission: super::admission_control::AdmissionControl,
     /// Statements that wait for a limit of their role.
     pub role_queues: super::role_limits::RoleQueues,
     /// Below it lie the files that COPY may use.
@@ -212,6 +214,7 @@ impl Database {
             roster,
             door,
             witness: OnceLock::new(),
+            admission: Default::default(),
             role_queues: Default::default(),
             copy_dir: OnceLock::new(),
             migration_failures: AtomicUsize::new(0),

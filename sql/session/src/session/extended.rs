@@ -447,6 +447,7 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> Result<Executed> {
         let _permit = self.enter_role_limits(parsed.text()).await?;
+        self.await_admission().await?;
         if !plannable(parsed) {
             Box::pin(self.execute_utility(name, statement, parsed, last, sink)).await?;
             return Ok(Executed::Complete);

@@ -28,6 +28,7 @@
 //!   peers          sessions of all nodes: seen, cancelled, ended
 //!   admission    who may have a session, and what it begins with
 //!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
+//!   admission_control   the queue of new transactions on an overloaded node
 //!   role_limits    limits by role on concurrent statements and their rate
 //!   telemetry span_text sql_comment   latency histograms and trace spans
 //!   advisory       advisory locks
@@ -39,6 +40,7 @@
 //! ```
 
 mod admission;
+pub mod admission_control;
 mod advisory;
 mod analyze;
 pub mod api;

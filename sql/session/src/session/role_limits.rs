@@ -17,6 +17,7 @@ use super::Session;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::monitor::WaitEvent;
 use crate::rights::settings::{self, CONCURRENCY_LIMIT, RATE_LIMIT};
 
 /// A statement that has waited this long fails.
@@ -151,6 +152,7 @@ impl Session {
             return Ok(permit);
         }
         self.db.role_queues.waits.fetch_add(1, Ordering::Relaxed);
+        let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::RoleLimit);
         let entered = self.cancel.run(tokio::time::timeout(WAIT_MAX, entering)).await?;
         entered.map_err(|_| {
             self.db.role_queues.refusals.fetch_add(1, Ordering::Relaxed);

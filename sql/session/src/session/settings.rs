@@ -196,6 +196,12 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Millis,
         "Begins new transactions read-only and so far in the past, at most this long, that this node can answer alone.",
     ),
+    s(
+        super::admission_control::PRIORITY_SETTING,
+        "regular",
+        Kind::Enum(&super::admission_control::PRIORITIES),
+        "The priority of new transactions while the node is overloaded.",
+    ),
     r("default_transaction_read_only", "off", Kind::Bool, "Initial value of transaction_read_only."),
     s(
         "default_transaction_use_follower_reads",

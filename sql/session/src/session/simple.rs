@@ -46,6 +46,7 @@ impl Session {
 
     async fn query_string(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         let _permit = self.enter_role_limits(sql).await?;
+        self.await_admission().await?;
         enter_for_bytes(sql.len(), &self.cancel).await;
         let (template, known) = self.db.plans.templates.find(sql, &self.env.plan_environment);
         let by_template = match (&template, &known) {
