@@ -3,6 +3,9 @@
 //! A disk is *slow* when every sample of two seconds is above a fixed latency. It is *impaired* when in all those samples most live peers were also several
 //! times faster. So no disk is impaired on a single node, or when all disks are equally slow. The detector counts samples and not time, so a process that
 //! was paused or starved of CPU does not mistake one late sample for a stall.
+//!
+//! A disk that is fast again stays impaired for a hold-down time, so that leases do not flap. That time is cut short when the other nodes are no healthy
+//! majority. Otherwise stalls that hit the nodes in turn would leave all of them not ready.
 
 use std::time::Duration;
 
@@ -17,6 +20,8 @@ const DETECTION_SAMPLES: u32 = 20;
 /// Good samples after which a disk has recovered. Each relapse doubles the number, up to the maximum.
 const RECOVERY_SAMPLES_MIN: u32 = 50;
 const RECOVERY_SAMPLES_MAX: u32 = 3200;
+/// Good samples after which a disk has recovered if the cluster needs its node. Fewer than a peer takes to become impaired.
+const RECOVERY_SAMPLES_NEEDED_NODE: u32 = 10;
 /// A bad sample during recovery cancels this many good ones.
 const BAD_SAMPLE_WEIGHT: u32 = 10;
 /// An impairment within this many samples of the last one is a relapse.
@@ -35,6 +40,13 @@ pub(super) enum DiskState {
     Impaired,
 }
 
+/// What a live peer has reported.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PeerDisk {
+    pub latency: Duration,
+    pub is_impaired: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Detector {
     state: DiskState,
@@ -49,9 +61,10 @@ pub(super) struct Detector {
 }
 
 impl Detector {
-    /// Takes this node's latency and the latencies of its live peers.
-    pub fn sample(&mut self, own: Duration, peers: &[Duration]) -> DiskState {
-        let most_are_faster = |factor: u32| peers.iter().filter(|peer| peer.saturating_mul(factor) <= own).count() * 2 > peers.len();
+    /// Takes this node's latency and the reports of its live peers.
+    pub fn sample(&mut self, own: Duration, peers: &[PeerDisk]) -> DiskState {
+        let most_are_faster =
+            |factor: u32| peers.iter().filter(|peer| peer.latency.saturating_mul(factor) <= own).count() * 2 > peers.len();
         let count = |samples: u32, holds: bool| if holds { samples.saturating_add(1) } else { 0 };
         self.slow = count(self.slow, own >= SLOW_SYNC);
         self.outlying = count(self.outlying, own >= SLOW_SYNC && most_are_faster(SLOWDOWN_MIN));
@@ -59,11 +72,14 @@ impl Detector {
         // Recovery has stricter limits than detection, so a disk near a limit keeps its state.
         let is_bad = own >= SLOW_SYNC / 2 && (self.state == DiskState::Slow || most_are_faster(SLOWDOWN_MIN / 2));
         self.good = if is_bad { self.good.saturating_sub(BAD_SAMPLE_WEIGHT) } else { self.good.saturating_add(1) };
+        let healthy_peers = peers.iter().filter(|peer| !peer.is_impaired && peer.latency < SLOW_SYNC).count();
+        let is_needed = own < SLOW_SYNC / 2 && healthy_peers * 2 <= peers.len() + 1;
+        let good_needed = if is_needed { RECOVERY_SAMPLES_NEEDED_NODE } else { self.good_needed };
         match self.state {
             DiskState::Healthy | DiskState::Slow if self.outlying >= DETECTION_SAMPLES => self.impair(),
             DiskState::Healthy if self.slow >= DETECTION_SAMPLES => (self.state, self.good) = (DiskState::Slow, 0),
             DiskState::Slow if self.good >= RECOVERY_SAMPLES_MIN => self.state = DiskState::Healthy,
-            DiskState::Impaired if self.good >= self.good_needed => (self.state, self.age) = (DiskState::Healthy, 0),
+            DiskState::Impaired if self.good >= good_needed => (self.state, self.age) = (DiskState::Healthy, 0),
             _ => {}
         }
         self.state
@@ -87,7 +103,7 @@ mod tests {
 
     /// The state after `samples` equal samples, in milliseconds.
     fn feed(detector: &mut Detector, samples: u32, own: u64, peers: &[u64]) -> DiskState {
-        let peers: Vec<Duration> = peers.iter().copied().map(Duration::from_millis).collect();
+        let peers: Vec<PeerDisk> = peers.iter().map(|ms| PeerDisk { latency: Duration::from_millis(*ms), is_impaired: false }).collect();
         (0..samples).map(|_| detector.sample(Duration::from_millis(own), &peers)).last().unwrap()
     }
 
@@ -115,6 +131,27 @@ mod tests {
         let mut detector = Detector::default();
         assert_eq!(feed(&mut detector, 20, 260, &[0, 0]), DiskState::Impaired);
         assert_eq!(feed(&mut detector, 600, 240, &[0, 0]), DiskState::Impaired);
+    }
+
+    #[test]
+    fn a_fast_disk_recovers_early_if_the_other_nodes_are_no_healthy_majority() {
+        let peer = |ms, is_impaired| PeerDisk { latency: Duration::from_millis(ms), is_impaired };
+        let (healthy, slow, impaired) = (peer(0, false), peer(700, false), peer(0, true));
+        for (own, peers, expected) in [
+            (1, vec![healthy, healthy], DiskState::Impaired),
+            (1, vec![healthy, slow], DiskState::Healthy),
+            (700, vec![healthy, slow], DiskState::Impaired),
+            (1, vec![healthy], DiskState::Healthy),
+            (1, vec![healthy, healthy, healthy, impaired], DiskState::Impaired),
+            (1, vec![healthy, healthy, slow, impaired], DiskState::Healthy),
+        ] {
+            let mut detector = Detector::default();
+            assert_eq!(feed(&mut detector, DETECTION_SAMPLES, 700, &[0, 0]), DiskState::Impaired);
+            for _ in 0..RECOVERY_SAMPLES_NEEDED_NODE {
+                detector.sample(Duration::from_millis(own), &peers);
+            }
+            assert_eq!(detector.state, expected, "{own} ms beside {peers:?}");
+        }
     }
 
     #[test]

@@ -14,8 +14,8 @@ use meridian_storage::{Version, grown};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::context::Context;
-use super::disk_health::{Detector, DiskState, SAMPLE_INTERVAL, SLOW_SYNC, SLOWDOWN_MIN};
+use super::context::{Context, on_disk};
+use super::disk_health::{Detector, DiskState, PeerDisk, SAMPLE_INTERVAL, SLOW_SYNC, SLOWDOWN_MIN};
 use super::{codec, layout};
 use crate::api::{NodeId, RangeId, ReplicaId};
 use crate::liveness::LivenessMessage;
@@ -82,7 +82,7 @@ pub(super) async fn run(ctx: Arc<Context>) {
     let probing = Arc::new(AtomicBool::new(false));
     loop {
         tokio::time::sleep(SAMPLE_INTERVAL).await;
-        let (latency, peers) = (ctx.log_writer.sync_latency(), peer_latencies(&ctx));
+        let (latency, peers) = (ctx.log_writer.sync_latency(), live_peers(&ctx));
         let before = std::mem::replace(&mut state, detector.sample(latency, &peers));
         if state != before {
             log_change(&ctx, state, latency);
@@ -94,20 +94,21 @@ pub(super) async fn run(ctx: Arc<Context>) {
             resume_blocked_workers(&ctx);
         }
         // An idle disk has no current latency, which recovery and the comparison with a slow peer both need.
-        if state != DiskState::Healthy || latency >= SLOW_SYNC || peers.iter().any(|peer| *peer >= SLOW_SYNC) {
+        if state != DiskState::Healthy || latency >= SLOW_SYNC || peers.iter().any(|peer| peer.latency >= SLOW_SYNC) {
             probe(&ctx, &probing);
         }
     }
 }
 
-/// The latencies of live peers. Empty while the cluster version is too old for reports, so the disk is never impaired then.
-fn peer_latencies(ctx: &Context) -> Vec<Duration> {
+/// The reports of live peers. Empty while the cluster version is too old for reports, so the disk is never impaired then.
+fn live_peers(ctx: &Context) -> Vec<PeerDisk> {
     if !ctx.transport.version().allows(DISK_REPORTS) {
         return Vec::new();
     }
     let reports = ctx.disks.0.lock().clone();
     let live = reports.into_iter().filter(|(node, _)| *node != ctx.node && ctx.peers.peer(*node).live());
-    live.map(|(_, report)| Duration::from_millis(report.latency_ms.into())).collect()
+    live.map(|(_, report)| PeerDisk { latency: Duration::from_millis(report.latency_ms.into()), is_impaired: report.failover_round != 0 })
+        .collect()
 }
 
 fn log_change(ctx: &Context, state: DiskState, latency: Duration) {
@@ -135,10 +136,13 @@ fn probe(ctx: &Context, in_flight: &Arc<AtomicBool>) {
     if in_flight.swap(true, Ordering::Relaxed) {
         return;
     }
-    let mut batch = Batch::new();
-    batch.delete(Space::Log, layout::hard_state_key(RangeId(0), ReplicaId(3)));
-    let flag = in_flight.clone();
-    if ctx.log_writer.submit(&batch, Box::new(move |_| flag.store(false, Ordering::Relaxed))).is_err() {
-        in_flight.store(false, Ordering::Relaxed);
-    }
+    let (log_writer, in_flight) = (ctx.log_writer.clone(), in_flight.clone());
+    // A stalled disk may block the append too, and sampling must go on.
+    ctx.tasks.spawn(async move {
+        let (mut batch, flag) = (Batch::new(), in_flight.clone());
+        batch.delete(Space::Log, layout::hard_state_key(RangeId(0), ReplicaId(3)));
+        if on_disk(|| log_writer.submit(&batch, Box::new(move |_| flag.store(false, Ordering::Relaxed)))).is_err() {
+            in_flight.store(false, Ordering::Relaxed);
+        }
+    });
 }

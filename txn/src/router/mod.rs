@@ -474,6 +474,9 @@ impl Router {
         if is_lost() {
             return Err(TransportError::Unreachable(node));
         }
+        // A former leaseholder with a stalled disk may be unable to fail the requests that wait there.
+        let leader = || self.host.replica(range).and_then(|replica| replica.leader());
+        let is_replaced = || self.host.has_impaired_disk(node) && leader().is_some_and(|leader| leader != node);
         tokio::pin!(call);
         let silent = self.links.until_silent(node);
         tokio::pin!(silent);
@@ -483,7 +486,7 @@ impl Router {
                 outcome = &mut call => return outcome,
                 () = &mut silent => return Err(TransportError::NoAnswer(node)),
                 () = sleep(LOST_CHECK), if in_common => {
-                    if is_lost() {
+                    if is_lost() || is_replaced() {
                         return Err(TransportError::NoAnswer(node));
                     }
                 }
