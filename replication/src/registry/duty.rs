@@ -130,7 +130,7 @@ impl Registry {
         }
         match order {
             Order::Drain => {
-                self.check_safe_to_stop(nodes).await?;
+                self.check_safe_to_stop(nodes, &members).await?;
                 for (node, duty) in known {
                     if self.health(node) != Health::Live {
                         return refuse(format!("{node} is not live: there is nothing to drain"));
@@ -159,7 +159,6 @@ impl Registry {
                     let wishes = Wishes::of_rows(&self.kv()?.scan(span_config_rows()).await?);
                     let policy = self.policy.get().copied().unwrap_or_default();
                     can_spare(&self.statuses(), nodes, &policy, &wishes).map_err(SystemError)?;
-                    self.check_safe_to_stop(nodes).await?;
                 }
                 let held = self.ranges_by_node().await?;
                 for (node, duty) in known {

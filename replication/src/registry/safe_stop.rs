@@ -1,7 +1,10 @@
-//! Refuses to drain or decommission a node while a range needs it for its majority because another voter is unavailable.
+//! Refuses to drain a node while a range needs it for its majority because another voter is unavailable.
+//!
+//! A decommission needs no such check: the node votes until its replicas have moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::records::{Abilities, NodeRecord};
 use super::{Duty, Health, Registry, RegistryError};
 use crate::api::{NodeId, RangeDescriptor, SystemError};
 
@@ -9,8 +12,11 @@ use crate::api::{NodeId, RangeDescriptor, SystemError};
 const NAMED_RANGES_MAX: usize = 10;
 
 impl Registry {
-    /// Fails if stopping the live nodes among `nodes` would cost a range its majority.
-    pub(super) async fn check_safe_to_stop(&self, nodes: &[NodeId]) -> Result<(), RegistryError> {
+    /// Fails if stopping the live nodes among `nodes` would cost a range its majority. `members`: the stored records, since gossip about duties lags.
+    pub(super) async fn check_safe_to_stop(&self, nodes: &[NodeId], members: &[(NodeRecord, Abilities)]) -> Result<(), RegistryError> {
+        let is_drained = |node: NodeId| {
+            members.iter().any(|(record, abilities)| record.id == node && matches!(abilities.duty, Duty::Draining | Duty::Drained))
+        };
         let host = self.host.get();
         let (mut stopping, mut unavailable) = (Vec::new(), BTreeMap::new());
         for status in self.statuses() {
@@ -20,14 +26,12 @@ impl Registry {
                 unavailable.insert(status.id, "is down");
             } else if nodes.contains(&status.id) {
                 stopping.push(status.id);
-            } else if matches!(status.duty, Duty::Draining | Duty::Drained) {
+            } else if is_drained(status.id) {
                 unavailable.insert(status.id, "is drained");
             } else if host.is_some_and(|host| host.has_impaired_disk(status.id)) {
                 unavailable.insert(status.id, "has a stalled or slow disk");
             }
         }
-        // Decommissioning an unavailable node is the repair.
-        unavailable.retain(|node, _| !nodes.contains(node));
         if stopping.is_empty() || unavailable.is_empty() {
             return Ok(());
         }
