@@ -11,12 +11,16 @@ use parking_lot::Mutex;
 use rocksdb::FlushOptions;
 
 use super::{RocksEngine, identity, witness};
-use crate::engine::{Batch, BatchOp, Reader as _, Result, Space};
+use crate::engine::{Batch, BatchOp, Engine as _, Reader as _, Result, Space};
 
 /// Deleted spans that the store remembers. RocksDB's own compactions reclaim older ones.
 const SPANS_MAX: usize = 4096;
 /// Smaller logs are not worth a flush.
 const LOG_BYTES_MIN: u64 = 16 << 20;
+/// A deleted span with fewer bytes in files is not worth a compaction, which rewrites the neighbouring rows too.
+const SPAN_BYTES_MIN: u64 = 256 << 10;
+/// A round begins no further compaction of a span after this long: its caller also flushes the store, which lets logs be cut.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(5);
 /// The pause between two rounds, unless a span was deleted in between.
 const ROUND_INTERVAL: Duration = Duration::from_secs(30);
 /// Above every key of every family.
@@ -64,17 +68,27 @@ impl RocksEngine {
             return Ok(());
         }
         *self.reclaim.last_round.lock() = Some(Instant::now());
+        let flushed_spans = self.reclaim.spans.lock().len();
         self.flush_all_families()?;
-        let spans = std::mem::take(&mut *self.reclaim.spans.lock());
-        for (start, end) in spans {
-            // A snapshot may have filled the span again.
-            self.compact_if_smaller(Space::Data, &start, &end, 0)?;
-        }
+        self.compact_deleted_spans(flushed_spans)?;
         for space in [Space::Log, Space::Lock] {
             self.compact_if_smaller(space, &[], KEYS_END, self.guard.free_bytes()? / 4)?;
         }
         let free = self.guard.free_bytes()?;
         tracing::info!(reclaimed = free.saturating_sub(before), free, "disk space is low: compacted deleted data and old log files");
+        Ok(())
+    }
+
+    /// Compacts the oldest `count` deleted spans, or as many as fit into the round.
+    fn compact_deleted_spans(&self, count: usize) -> Result<()> {
+        let begun = Instant::now();
+        for _ in (0..count).take_while(|_| begun.elapsed() < ROUND_TIME_MAX) {
+            let Some((start, end)) = self.reclaim.spans.lock().pop_front() else { break };
+            if self.approximate_size(Space::Data, &start, &end)? >= SPAN_BYTES_MIN {
+                // A snapshot may have filled the span again.
+                self.compact_if_smaller(Space::Data, &start, &end, 0)?;
+            }
+        }
         Ok(())
     }
 
@@ -123,7 +137,6 @@ mod tests {
 
     use super::super::RocksOptions;
     use super::*;
-    use crate::engine::Engine as _;
 
     #[test]
     fn deleted_data_and_old_logs_leave_a_disk_that_is_low_on_space() {
