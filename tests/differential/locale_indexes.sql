@@ -90,3 +90,21 @@ ALTER TABLE part DETACH PARTITION part_lower;
 INSERT INTO part_lower VALUES ('B', 'e');
 SELECT w FROM part_lower WHERE w >= 'a' ORDER BY w;
 SELECT w FROM part_lower WHERE w = 'B';
+
+-- Lists and hashes need equality only. A list this long is searched by halves, in byte order.
+CREATE TABLE listed (k text, c varchar(5) COLLATE "sv-x-icu") PARTITION BY LIST (k);
+CREATE TABLE listed_1 PARTITION OF listed FOR VALUES IN ('a', 'B', 'c', 'D', 'e', 'F', 'ä') PARTITION BY HASH (c);
+CREATE TABLE listed_10 PARTITION OF listed_1 FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE listed_11 PARTITION OF listed_1 FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+CREATE TABLE listed_2 PARTITION OF listed FOR VALUES IN ('A', 'b', 'C', 'd', 'E', 'f', 'Z') PARTITION BY LIST (c);
+CREATE TABLE listed_20 PARTITION OF listed_2 FOR VALUES IN ('A', 'b', 'C', 'd', 'E', 'ö', 'Z');
+CREATE TABLE listed_21 PARTITION OF listed_2 DEFAULT;
+CREATE TABLE listed_other PARTITION OF listed DEFAULT;
+INSERT INTO listed SELECT k, k FROM unnest('{a,B,c,D,e,F,ä,A,b,C,d,E,f,Z,q}'::text[]) AS k;
+SELECT tableoid::regclass, k FROM listed ORDER BY k;
+SELECT k FROM listed WHERE k = 'B' AND c = 'B';
+-- params: Z
+SELECT k FROM listed WHERE k = $1 AND c = $1;
+SELECT k FROM listed WHERE k > 'd' AND c < 'ä' ORDER BY k;
+ALTER TABLE listed RENAME k TO key;
+UPDATE listed SET key = 'E' WHERE key = 'q' RETURNING tableoid::regclass;

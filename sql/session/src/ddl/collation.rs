@@ -9,6 +9,7 @@ use super::names::display;
 use super::pinned::uses_collation;
 use crate::catalog::collation::{self, CollationDescriptor, Order};
 use crate::catalog::descriptor::*;
+use crate::catalog::partition::has_collated_keys;
 use crate::catalog::pinned::{Definition, definitions};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
@@ -260,7 +261,12 @@ impl DdlRun<'_> {
                 return Err(nondeterministic_key());
             }
             let Some(partitioned) = &relation.partitioned else { continue };
-            if Partitioned::key(partitioned).iter().any(|id| self.order_of_column(table, *id).is_some()) {
+            // Lists and hashes need equality only, which a deterministic collation leaves to the bytes.
+            let needs_order = |division: &Division| {
+                let mut orders = division.key.iter().filter_map(|id| self.order_of_column(table, *id));
+                orders.any(|order| division.by == PartitionBy::Range || !order.deterministic || !has_collated_keys(table))
+            };
+            if partitioned.levels().into_iter().any(|(_, division)| needs_order(division)) {
                 return Err(SqlError::unsupported("PARTITION BY over texts that a language orders"));
             }
         }

@@ -48,7 +48,7 @@ use super::descriptor::*;
 use super::locality::TableLocality;
 use super::snapshot::CatalogSnapshot;
 use crate::catalog::names::columns_used;
-use crate::types::Datum;
+use crate::types::{DataType, Datum};
 
 /// The first character of the name that a partition's own NOT NULL has among the checks of the table; the column's follows.
 pub const NOT_NULL: char = '\u{2}';
@@ -262,9 +262,13 @@ pub fn lead(relation: &mut RelationDescriptor) {
         (None, Some(TableLocality::ByRow(by_row))) => &by_row.rows,
         (None, _) => return,
     };
+    let is_text = |column: &ColumnDescriptor| match column.generated {
+        Some(_) => column.ty.base().is_string(),
+        None => matches!(column.ty, DataType::TEXT | DataType::VARCHAR),
+    };
     let key_name = |column: &ColumnDescriptor| match route::stored_name(column) {
-        // Bounds are sorted by their bytes.
-        name if column.generated.is_some() && column.ty.base().is_string() && has_collated_keys(table) => format!("({name} COLLATE \"C\")"),
+        // Bounds are sorted by their bytes, also the values of lists, which are found by binary search.
+        name if is_text(column) && has_collated_keys(table) => format!("({name} COLLATE \"C\")"),
         name => name,
     };
     let computed = route(table, partitioned, &key_name);
