@@ -82,3 +82,17 @@ fn an_index_of_another_version_is_refused_until_it_is_rebuilt() {
         assert_eq!(client.run("select count(*) from meridian_check('word')").await.unwrap(), [["0"]]);
     });
 }
+
+#[test]
+fn range_boundaries_show_the_texts() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client.all("create table word (w text collate \"sv-x-icu\", n int); create index by_word on word (w desc, n)").await;
+        client.all("alter index by_word split at values ('ä', 1), ('B')").await;
+        let shown = client.run("show ranges from table word").await.unwrap().concat();
+        for boundary in ["/Table/public.word/by_word/'ä'/1", "/Table/public.word/by_word/'B'"] {
+            assert!(shown.iter().any(|cell| cell == boundary), "{boundary}: {shown:?}");
+        }
+    });
+}

@@ -16,7 +16,7 @@ use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, index_prefix, tabl
 use crate::catalog::partition::holder;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::functions::{quote_ident, quote_literal};
-use crate::types::Datum;
+use crate::types::{DataType, Datum};
 use crate::value;
 
 /// Names keys by the tables of a catalog.
@@ -102,8 +102,16 @@ impl<'c> RangeNames<'c> {
         let Some(index) = table.all_indexes().find(|index| index.id == id) else { return parts.push(id.to_string()) };
         parts.push(quote_ident(&index.name));
         // The keys of an inverted index are terms, and not values of its columns.
-        for part in index.stored_keys().iter().filter(|_| !index.inverted) {
+        for (at, part) in index.stored_keys().iter().enumerate().filter(|_| !index.inverted) {
             let Some(column) = table.column(part.column).filter(|_| !key.is_empty()) else { return };
+            // A sort key is shown only if its text does not follow.
+            if index.locale_of_key(at).is_some() {
+                let mut text = *key;
+                if value::decode_key(&mut text, DataType::BYTEA, part.descending).is_err() || text.is_empty() {
+                    return;
+                }
+                *key = text;
+            }
             let Ok(datum) = value::decode_key(key, column.ty, part.descending) else { return };
             let shown = || value::to_text(&datum, column.ty, value::neutral_session());
             parts.push(match &datum {
