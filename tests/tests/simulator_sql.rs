@@ -43,6 +43,8 @@ fn planted_damage_is_found() {
     assert!(report.kinds().contains(&"IndexMismatch in constraints: audit of an index"), "{report}");
     let report = damaged("foreign_keys", Damage::Rows("parent"));
     assert!(report.kinds().contains(&"BrokenConstraint in foreign_keys: audit for orphans"), "{report}");
+    let report = damaged("partition_references", Damage::Rows("referenced"));
+    assert!(report.kinds().contains(&"BrokenConstraint in partition_references: audit for orphans"), "{report}");
     let report = damaged("derived", Damage::Rows("source"));
     assert!(report.kinds().contains(&"LostWrite in derived: audit of writes"), "{report}");
 }

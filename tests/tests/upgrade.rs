@@ -178,6 +178,34 @@ fn rows_stored_without_collations_are_found_after_the_upgrade() -> Result<()> {
     Ok(())
 }
 
+/// An index of version 7 keeps byte order until REINDEX, and the template databases come with version 8.
+#[test]
+fn sort_keys_and_templates_wait_for_the_upgrade() -> Result<()> {
+    let scratch = Scratch::new("sort-keys")?;
+    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(988))?)?;
+    let answers = |statement: &str, expected: &str| same(&sql(port(988), statement)?, expected, statement);
+    let (page, templates) = ("SELECT w FROM word WHERE w > 'a' ORDER BY w LIMIT 2", "SELECT count(*) FROM pg_database WHERE datistemplate");
+    let pages = |is_sorted: bool| {
+        let plan = sql(port(988), &format!("EXPLAIN {page}"))?;
+        ensure!(plan.contains("Sort") == is_sorted, "{plan}");
+        answers(page, "A\nb")?;
+        answers("INSERT INTO word VALUES ('b') ON CONFLICT (w) DO NOTHING RETURNING w", "")
+    };
+    answers(r#"CREATE TABLE word (w text COLLATE "sv-x-icu" UNIQUE); INSERT INTO word VALUES ('ä'), ('b'), ('A'), ('a'), ('Z')"#, "")?;
+    pages(true)?;
+    answers(templates, "0")?;
+
+    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
+    server.terminate()?;
+    ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
+    server.restart()?;
+    server.wait_ready(Duration::from_secs(30))?;
+    wait_until("the templates", Duration::from_secs(60), || sql(port(988), templates).is_ok_and(|count| count == "2"))?;
+    pages(true)?;
+    answers("REINDEX TABLE word", "")?;
+    pages(false)
+}
+
 /// `stores/f8569f15-races` has damaged this store through SQL alone.
 #[test]
 fn the_damage_that_f8569f15_left_is_found_and_repaired() -> Result<()> {
