@@ -2,20 +2,19 @@
 
 #[path = "console/browser.rs"]
 mod browser;
-
-use std::process::Command;
+#[path = "console/rights.rs"]
+mod rights;
 
 use anyhow::{Context, Result, ensure};
 use browser::{Browser, LONG, http};
 use meridian_tests::differential::client::Client;
-use meridian_tests::process::{LocalCluster, Scratch, Server, ServerOptions, binary, port, wait_until};
+use meridian_tests::process::{LocalCluster, Scratch, port, wait_until};
 use meridian_tests::wire::{Raw, query};
 use serde_json::Value;
 
 /// The first port of three nodes, ten for each.
 const CLUSTER: u16 = 880;
-const SECURE_NODE: u16 = 910;
-const DRIVERS: [u16; 2] = [914, 915];
+const DRIVER: u16 = 914;
 /// A statement whose text would add an element to a page that took it for HTML.
 const MARKUP: &str = r#"UPDATE "<script>" SET "<img src=x>" = 1 WHERE id = 1"#;
 
@@ -38,7 +37,7 @@ fn an_operator_diagnoses_a_cluster() -> Result<()> {
     run(&mut client, r#"CREATE TABLE "<script>" (id int PRIMARY KEY, "<img src=x>" int); INSERT INTO "<script>" VALUES (1, 0)"#)?;
     other_sites_are_refused(cluster.http_port(1))?;
 
-    let browser = Browser::start(scratch.path(), port(DRIVERS[0]))?;
+    let browser = Browser::start(scratch.path(), port(DRIVER))?;
     browser.open(&format!("http://127.0.0.1:{}/", cluster.http_port(1)))?;
     browser.wait_for(&["3 of 3 nodes up", "Regions and round trips", "Statement latency"])?;
     let round_trips = || browser.evaluate("return document.querySelectorAll('.map .trip').length");
@@ -66,6 +65,7 @@ fn other_sites_are_refused(port: u16) -> Result<()> {
 fn a_missing_index_is_named(browser: &Browser, client: &mut Client) -> Result<()> {
     run(client, "CREATE TABLE orders (id int PRIMARY KEY, customer text)")?;
     run(client, "INSERT INTO orders SELECT n, repeat('x', 500) || n FROM generate_series(1, 2000) n")?;
+    run(client, "ANALYZE orders")?;
     // The statement is repeated until it has enough of the total time, whatever the speed of the machine.
     let finding = "An index is probably missing on table orders";
     let waited = wait_until(finding, LONG, || {
@@ -126,68 +126,5 @@ fn a_lost_majority_is_shown(browser: &Browser, cluster: &LocalCluster) -> Result
     let history = browser.evaluate("return import('./api.js').then((api) => api.request('history'))")?;
     let is_busy = |point: &Value| point["statements_per_second"].as_f64() > Some(0.0) && point["p99_ms"].as_f64() > Some(0.0);
     ensure!(history["points"].as_array().is_some_and(|points| points.iter().any(is_busy)), "{history}");
-    Ok(())
-}
-
-#[test]
-fn a_role_sees_only_what_it_may_query() -> Result<()> {
-    let scratch = Scratch::new("console-rights")?;
-    let certs = scratch.path().join("certs").display().to_string();
-    for command in [&["create-ca"][..], &["create-node", "localhost", "127.0.0.1"], &["create-client", "root"]] {
-        ensure!(Command::new(binary()).arg("cert").args(command).args(["--certs-dir", &certs]).output()?.status.success());
-    }
-    let audit = scratch.path().join("audit.log");
-    let options = ServerOptions::single(scratch.path(), port(SECURE_NODE)).flag("--certs-dir", &certs);
-    let server = Server::start_ready(options.flag("--audit-log", &audit.display().to_string()))?;
-    let as_root = |sql: &str| -> Result<()> {
-        let files = format!("sslcert={certs}/client.root.crt sslkey={certs}/client.root.key");
-        let url = format!("host=127.0.0.1 port={} user=root dbname=defaultdb sslmode=require {files}", port(SECURE_NODE));
-        let output = Command::new("psql").args(["-Xqw", "-c", sql, &url]).output()?;
-        ensure!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
-        Ok(())
-    };
-    as_root("CREATE ROLE guest LOGIN PASSWORD 'right'; CREATE TABLE salaries (id int); CREATE TABLE menu (id int)")?;
-    as_root("GRANT SELECT ON menu TO guest; SELECT id FROM salaries")?;
-    let plain = http(server.http_port(), "POST", "/console/api/login", "Host: localhost\r\nX-Meridian-Session: none\r\n", "{}")?;
-    ensure!(plain.0 == 403 && plain.2.contains("TLS"), "{plain:?}");
-
-    let browser = Browser::start(scratch.path(), port(DRIVERS[1]))?;
-    browser.open(&format!("http://127.0.0.1:{}/", server.http_port()))?;
-    browser.wait_for(&["Password"])?;
-    for (password, outcome) in [("wrong", "wrong user name or password"), ("right", "Node health and history are for superusers")] {
-        browser.fill("user", "guest")?;
-        browser.fill("password", password)?;
-        browser.click("Log in")?;
-        browser.wait_for(&[outcome])?;
-    }
-    let logins = std::fs::read_to_string(&audit)?;
-    ensure!(logins.lines().filter(|line| line.contains(r#""event":"login""#) && line.contains("guest")).count() == 2, "{logins}");
-    nothing_of_others_is_shown(&browser)?;
-
-    as_root("GRANT pg_monitor TO guest")?;
-    wait_until("the grant applies", LONG, || status_of(&browser, "request('overview')").is_ok_and(|status| status == 200))?;
-    as_root("ALTER ROLE guest NOLOGIN")?;
-    browser.wait_for(&["Password"])?;
-    browser.ensure_no_errors()
-}
-
-/// The HTTP status of a call of the page's API client.
-fn status_of(browser: &Browser, call: &str) -> Result<Value> {
-    browser.evaluate(&format!("return import('./api.js').then((api) => api.{call}).then(() => 200, (error) => error.status)"))
-}
-
-fn nothing_of_others_is_shown(browser: &Browser) -> Result<()> {
-    let pages =
-        [("Statements", "Statements"), ("Sessions", "No session is waiting"), ("Data", "public.menu"), ("Jobs", "No schema change")];
-    for (page, loaded) in pages {
-        browser.click(page)?;
-        browser.wait_for(&[loaded])?;
-        wait_until("the page has loaded", LONG, || browser.text().is_ok_and(|text| !text.contains("Loading")))?;
-        let text = browser.text()?;
-        ensure!(!text.contains("salaries") && !text.contains("Not available"), "{text}");
-    }
-    for call in ["request('overview')", "request('history')", "request('upgrade')", "query('ranges')", "query('hot_ranges')"] {
-        ensure!(status_of(browser, call)? == 403, "{call}");
-    }
     Ok(())
 }

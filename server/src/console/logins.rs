@@ -16,6 +16,8 @@ use rand::Rng;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
+use crate::auth::RequiredAuth;
+
 /// A session ends this long after its login.
 const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// A session ends after this long without a request.
@@ -29,17 +31,53 @@ const ROLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long reading one role may take.
 const ROLE_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// What a viewer logged in with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Credential {
+    /// An insecure node accepted the name alone.
+    None,
+    Certificate,
+    Password,
+    Token,
+}
+
+impl Credential {
+    /// The name of the method in the audit log.
+    pub fn method(self) -> &'static str {
+        match self {
+            Credential::None => "trust",
+            Credential::Certificate => "cert",
+            Credential::Password => "password",
+            Credential::Token => "jwt",
+        }
+    }
+
+    /// Whether this meets a login rule. The rule's own check has seen the certificate; on the HTTP port a token counts as a password.
+    pub fn satisfies(self, required: RequiredAuth) -> bool {
+        match required {
+            RequiredAuth::Trust | RequiredAuth::Certificate => true,
+            RequiredAuth::Password | RequiredAuth::Md5 => matches!(self, Credential::Password | Credential::Token),
+            RequiredAuth::Token => self == Credential::Token,
+        }
+    }
+}
+
 /// A logged-in role.
 #[derive(Clone, Debug)]
 pub(super) struct Viewer {
     pub user: String,
-    pub may_monitor: bool,
-    /// `false`: an insecure node accepted the name alone.
-    pub has_credentials: bool,
+    pub credential: Credential,
     /// The client certificate of the login request.
     pub certificate: Option<Certificate>,
-    /// The role as last read; `None` if the catalog was unavailable ever since the login.
+    /// The role as last read; `None` only on an insecure node that has never read the catalog.
     pub role: Option<Login>,
+}
+
+impl Viewer {
+    /// Whether the role may see node health. The metrics of an insecure node are public, so it may until the catalog says otherwise.
+    pub fn may_monitor(&self) -> bool {
+        self.role.as_ref().is_none_or(Login::may_monitor)
+    }
 }
 
 struct Session {
@@ -124,7 +162,7 @@ impl Logins {
             }
             let Some(role) = role else { return false };
             let has_same_password = viewer.role.as_ref().is_none_or(|known| known.verifier == role.verifier);
-            (viewer.may_monitor, viewer.role) = (role.may_monitor(), Some(role.clone()));
+            viewer.role = Some(role.clone());
             has_same_password
         });
     }
@@ -139,7 +177,7 @@ mod tests {
     }
 
     fn log_in(logins: &Logins, user: &str) -> String {
-        let viewer = Viewer { user: user.into(), may_monitor: true, has_credentials: true, certificate: None, role: Some(role("a", true)) };
+        let viewer = Viewer { user: user.into(), credential: Credential::Password, certificate: None, role: Some(role("a", true)) };
         logins.open(viewer).unwrap()
     }
 
@@ -150,7 +188,7 @@ mod tests {
         logins.apply_role("demoted", Some(&role("a", false)), Instant::now());
         logins.apply_role("dropped", None, Instant::now());
         logins.apply_role("changed", Some(&role("b", true)), Instant::now());
-        assert!(!logins.find(&demoted).unwrap().may_monitor);
+        assert!(!logins.find(&demoted).unwrap().may_monitor());
         assert!(logins.find(&dropped).is_none() && logins.find(&changed).is_none() && logins.find("").is_none());
     }
 

@@ -1,17 +1,18 @@
 //! The web console: five pages for operators, served from the binary on the HTTP port under `/console/`.
 //!
 //! ```text
-//!   routes     the HTTP API
-//!   guard      TLS, host names, cross-site requests and response headers
-//!   assets     the pages' files, embedded in the binary
-//!   logins     who is logged in, by session token
-//!   queries    the fixed SQL statements behind the pages
-//!   sql        runs one of them as the logged-in role
-//!   sampler    turns this node's metrics into one sample every five seconds
-//!   history    the last hour of samples
-//!   monitor    exchanges reports and samples with the other nodes
-//!   overview   the cluster as the health page shows it
-//!   problems   a sentence for each problem in an overview
+//!   routes           the HTTP API
+//!   guard            TLS, host names, cross-site requests and response headers
+//!   assets           the pages' files, embedded in the binary
+//!   authentication   checks a login
+//!   logins           who is logged in, by session token
+//!   queries          the fixed SQL statements behind the pages
+//!   sql              runs one of them as the logged-in role
+//!   sampler          turns this node's metrics into one sample every five seconds
+//!   history          the last hour of samples
+//!   monitor          exchanges reports and samples with the other nodes
+//!   overview         the cluster as the health page shows it
+//!   problems         a sentence for each problem in an overview
 //! ```
 //!
 //! **Rights.** Statements, sessions, tables and ranges come from SQL that runs as the logged-in role, so the role's privileges apply unchanged.
@@ -20,6 +21,7 @@
 //! **Without a majority** the overview and the history still work: they read memory and ask peers with a deadline, and never read the catalog.
 
 mod assets;
+mod authentication;
 mod guard;
 mod history;
 mod logins;
@@ -34,36 +36,22 @@ mod sql;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
-use futures::future::BoxFuture;
 use meridian_replication::transport::{Handler, Transport};
 
+pub(crate) use self::authentication::Authenticator;
 use self::logins::Logins;
 pub(crate) use self::monitor::MESSAGE_TAG;
 use self::monitor::Monitor;
+pub(crate) use self::sql::APPLICATION;
 use self::sql::SqlRunner;
 use crate::audit::AuditLog;
 use crate::auth::LoginPolicy;
 use crate::http::NodeStatus;
-use crate::http::login::{Claim, Refusal};
 use crate::node::Node;
 use crate::wire::listener::SqlListener;
 
 /// The console's path on the HTTP port.
 pub(crate) const PATH: &str = "/console/";
-
-/// A role whose credentials were accepted.
-pub(crate) struct Authenticated {
-    pub user: String,
-    /// The role is a superuser or a member of `pg_monitor`.
-    pub may_monitor: bool,
-    /// The authentication method, for the audit log.
-    pub method: &'static str,
-}
-
-/// Checks credentials as the HTTP port's `Judge` does, but also accepts ordinary roles. Audits failures.
-pub(crate) trait Authenticator: Send + Sync + 'static {
-    fn authenticate(&self, claim: Claim, from: IpAddr) -> BoxFuture<'_, Result<Authenticated, Refusal>>;
-}
 
 /// What the console needs from the node's process.
 pub(crate) struct Config {

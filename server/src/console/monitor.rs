@@ -13,7 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use meridian_replication::api::NodeId;
+use meridian_replication::api::{NodeId, RangeHost as _};
 use meridian_replication::registry::Health;
 use meridian_replication::transport::{Handler, Service, TrafficClass, Transport};
 use meridian_storage::Version;
@@ -47,6 +47,10 @@ pub(super) struct Report {
     /// Connection problems that an operator has to fix.
     pub troubles: Vec<String>,
     pub gauges: Gauges,
+    /// Other nodes take this node's leases because its disk is stalled or slow.
+    pub disk_impaired: bool,
+    /// The duration of the latest sync of the log, also while it has not returned.
+    pub latest_sync_ms: f64,
     /// Of the ranges that the node leads, those with too few replicas.
     pub ranges_underreplicated: u64,
     /// Those with too many replicas, or in the middle of a membership change.
@@ -161,6 +165,9 @@ impl Monitor {
             not_ready: self.status.not_ready(),
             troubles: self.transport.troubles(),
             gauges,
+            // These two come from the store, since the sampler may block on a stalled disk.
+            disk_impaired: self.node.store.has_impaired_disk(self.node.id()),
+            latest_sync_ms: self.node.store.sync_latency().as_secs_f64() * 1000.0,
             ranges_underreplicated: placement.under_replicated,
             ranges_moving: placement.changing.max(placement.over_replicated),
             ranges_misplaced: placement.misplaced,

@@ -13,6 +13,8 @@ use crate::node::Node;
 
 /// A sample older than this no longer describes the present.
 const SAMPLE_AGE_MAX_SECONDS: u64 = 3 * SAMPLE_SECONDS;
+/// A sync that takes this long is shown at once. The mean covers only syncs that have returned.
+const STALLED_SYNC_MS: f64 = 1000.0;
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Overview {
@@ -51,6 +53,7 @@ pub(super) struct NodeView {
     pub statements_per_second: Option<f64>,
     pub errors_per_second: Option<f64>,
     pub p99_ms: Option<f64>,
+    /// The mean duration of recent syncs, or that of the latest one if the disk is impaired or stalls.
     pub sync_ms: Option<f64>,
     /// `None` for a node that is not up, and for peers before cluster version 8.
     pub report: Option<Report>,
@@ -96,6 +99,8 @@ impl NodeView {
         };
         let is_up = reachability == Reachability::Up;
         let sample = observed.history.newest().filter(|sample| is_up && now.saturating_sub(sample.time) <= SAMPLE_AGE_MAX_SECONDS);
+        let report = observed.report.as_ref().filter(|_| is_up).map(|(report, _)| report.clone());
+        let stalled = report.as_ref().filter(|report| report.disk_impaired || report.latest_sync_ms >= STALLED_SYNC_MS);
         NodeView {
             id: member.id.0,
             region: member.locality.tier("region").map(str::to_owned),
@@ -109,8 +114,8 @@ impl NodeView {
             statements_per_second: sample.map(|sample| sample.statements_per_second),
             errors_per_second: sample.map(|sample| sample.errors_per_second),
             p99_ms: sample.and_then(|sample| sample.statement_latencies.quantile_ms(0.99)),
-            sync_ms: sample.and_then(|sample| sample.sync_ms),
-            report: observed.report.as_ref().filter(|_| is_up).map(|(report, _)| report.clone()),
+            sync_ms: stalled.map(|report| report.latest_sync_ms).or(sample.and_then(|sample| sample.sync_ms)),
+            report,
         }
     }
 }

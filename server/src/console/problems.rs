@@ -45,12 +45,14 @@ pub(super) fn find(overview: &Overview) -> Vec<Problem> {
             problems.push(Problem { severity, node: Some(node.id), text: format!("{name} {predicate}."), advice });
         };
         of_membership(node, &mut add);
-        of_samples(node, &mut add);
+        of_disk(node, &mut add);
+        of_errors(node, &mut add);
         if let Some(report) = &node.report {
             of_readiness(node, report, &mut add);
             of_resources(report, &mut add);
         }
     }
+    problems.extend(leaderless_ranges(overview));
     problems.extend(of_ranges(overview));
     problems.sort_by_key(|problem| problem.severity);
     problems
@@ -95,11 +97,35 @@ fn of_membership(node: &NodeView, add: &mut Add<'_>) {
     }
 }
 
-fn of_samples(node: &NodeView, add: &mut Add<'_>) {
-    if let Some(ms) = node.sync_ms.filter(|ms| *ms >= SLOW_SYNC_MS) {
-        let advice = "Commits that need this node wait for its disk. Check the device and what else uses it, or drain the node.";
-        add(Severity::Warning, format!("has a slow disk: a sync takes {ms:.0} ms on average"), advice);
+fn of_disk(node: &NodeView, add: &mut Add<'_>) {
+    let is_impaired = node.report.as_ref().is_some_and(|report| report.disk_impaired);
+    let slow = node.sync_ms.filter(|ms| *ms >= SLOW_SYNC_MS).map(|ms| match ms < 2000.0 {
+        true => format!("has a slow disk: a sync takes {ms:.0} ms"),
+        false => format!("has a stalled disk: a sync has taken {:.0} s", ms / 1000.0),
+    });
+    match (slow, is_impaired) {
+        (Some(predicate), true) => add(
+            Severity::Critical,
+            predicate,
+            "The node is not ready, and other nodes take its leases. Check the device and what else uses it. The node returns by itself.",
+        ),
+        (Some(predicate), false) => add(
+            Severity::Warning,
+            predicate,
+            "Commits that need this node wait for its disk. Check the device and what else uses it, or drain the node.",
+        ),
+        (None, true) => {
+            add(
+                Severity::Warning,
+                "is recovering from a slow disk".into(),
+                "It is ready again once its syncs have stayed fast for a while.",
+            );
+        }
+        (None, false) => {}
     }
+}
+
+fn of_errors(node: &NodeView, add: &mut Add<'_>) {
     if let (Some(errors), Some(statements)) = (node.errors_per_second, node.statements_per_second)
         && errors >= 1.0
         && errors >= ERROR_SHARE_MAX * statements
@@ -111,8 +137,8 @@ fn of_samples(node: &NodeView, add: &mut Add<'_>) {
 
 fn of_readiness(node: &NodeView, report: &Report, add: &mut Add<'_>) {
     match &report.not_ready {
-        // The reason includes the connection troubles.
-        Some(reason) if matches!(node.duty, Duty::Serving | Duty::Leaving) => {
+        // The reason includes the connection troubles. An impaired disk has a sentence of its own.
+        Some(reason) if !report.disk_impaired && matches!(node.duty, Duty::Serving | Duty::Leaving) => {
             add(Severity::Critical, format!("is not ready: {reason}"), "Load balancers that check /health/ready send it no clients.");
         }
         _ => {
@@ -146,6 +172,17 @@ fn of_resources(report: &Report, add: &mut Add<'_>) {
     }
 }
 
+fn leaderless_ranges(overview: &Overview) -> Option<Problem> {
+    // Several nodes count the same range, so the largest count is a lower bound.
+    let most = overview.nodes.iter().filter_map(|node| node.report.as_ref()).map(|report| report.gauges.ranges_leaderless).max()?;
+    (most > 0).then(|| Problem {
+        severity: Severity::Critical,
+        node: None,
+        text: format!("There is no leader for at least {}.", count(most, "range")),
+        advice: "Statements that need them wait. A majority of their replicas is down or cut off: bring those nodes back.",
+    })
+}
+
 fn of_ranges(overview: &Overview) -> Vec<Problem> {
     let total = |field: fn(&Report) -> u64| -> u64 {
         overview.nodes.iter().filter_map(|node| node.report.as_ref()).map(field).fold(0, u64::saturating_add)
@@ -153,8 +190,8 @@ fn of_ranges(overview: &Overview) -> Vec<Problem> {
     let findings = [
         (
             total(|report| report.ranges_underreplicated),
-            "Too few replicas are live",
-            "They tolerate fewer failures until the missing nodes return or other nodes get the replicas.",
+            "Too few replicas are on healthy nodes",
+            "They tolerate fewer failures until those nodes recover or other nodes get the replicas.",
         ),
         (
             total(|report| report.ranges_misplaced),
@@ -196,8 +233,18 @@ mod tests {
         assert!(sentences(vec![up(1), NodeView { sync_ms: Some(4.0), ..up(2) }]).is_empty());
         assert_eq!(
             sentences(vec![up(1), NodeView { sync_ms: Some(702.4), ..up(2) }, down(3, Reachability::Unreachable)]),
-            ["Node 3 at db3:26357 is not responding.", "Node 2 (eu) has a slow disk: a sync takes 702 ms on average."]
+            ["Node 3 at db3:26357 is not responding.", "Node 2 (eu) has a slow disk: a sync takes 702 ms."]
         );
+    }
+
+    #[test]
+    fn an_impaired_disk_is_one_problem() {
+        let impaired = |ms: f64| {
+            let report = Report { disk_impaired: true, not_ready: Some("the disk is stalled or slow".into()), ..Report::default() };
+            sentences(vec![NodeView { sync_ms: Some(ms), report: Some(report), ..up(1) }])
+        };
+        assert_eq!(impaired(12_000.0), ["Node 1 (eu) has a stalled disk: a sync has taken 12 s."]);
+        assert_eq!(impaired(2.0), ["Node 1 (eu) is recovering from a slow disk."]);
     }
 
     #[test]

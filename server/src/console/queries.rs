@@ -19,22 +19,21 @@ pub(super) enum Query {
     Databases,
     Regions,
     Tables,
+    LargeTables,
     TableSizes,
     TableDefinition { schema: String, table: String },
     TableRanges { schema: String, table: String },
     Ranges,
     HotRanges,
-    IndexProgress,
-    CopyProgress,
-    AnalyzeProgress,
+    Progress,
 }
 
 const STATEMENTS: &str = "\
 SELECT s.userid::text || '/' || s.dbid::text || '/' || s.queryid::text AS id, r.rolname AS role, d.datname AS database, s.query, s.calls,
-       s.total_exec_time, s.mean_exec_time, s.rows, s.p50_exec_time, s.p99_exec_time, s.errors, s.retries, s.region_round_trips,
-       s.contention_time, s.plan
+       s.total_exec_time + s.error_time AS total_time, s.mean_exec_time, s.rows, s.p50_exec_time, s.p99_exec_time, s.errors,
+       s.retries, s.region_round_trips, s.contention_time, s.plan
 FROM meridian_statement_statistics s LEFT JOIN pg_roles r ON r.oid = s.userid LEFT JOIN pg_database d ON d.oid = s.dbid
-WHERE s.queryid IS NOT NULL ORDER BY s.total_exec_time DESC";
+WHERE s.queryid IS NOT NULL ORDER BY total_time DESC";
 
 const SESSIONS: &str = "\
 SELECT pid, usename AS role, datname AS database, application_name AS application, host(client_addr) AS client, state, wait_event_type,
@@ -60,6 +59,19 @@ WHERE c.relkind IN ('r', 'p', 'm') AND n.nspname NOT IN ('pg_catalog', 'informat
   AND (has_table_privilege(c.oid, 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE') OR has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE'))
 ORDER BY c.reltuples DESC, n.nspname, c.relname";
 
+/// The tables for which a full scan is worth a warning, named as in a plan.
+const LARGE_TABLES: &str = "\
+SELECT quote_ident(relname) AS name, max(reltuples)::float8 AS estimated_rows FROM pg_class
+WHERE relkind IN ('r', 'p', 'm') AND reltuples >= 1000 GROUP BY 1 ORDER BY 2 DESC";
+
+/// An index build counts rows in the `blocks` columns while it reads, and in the `tuples` columns while it writes.
+const PROGRESS: &str = "\
+SELECT pid, phase, CASE WHEN tuples_total > 0 THEN tuples_done ELSE blocks_done END AS done,
+       CASE WHEN tuples_total > 0 THEN tuples_total ELSE blocks_total END AS total FROM pg_stat_progress_create_index
+UNION ALL SELECT pid, 'rewriting the table', heap_tuples_scanned, heap_blks_total FROM pg_stat_progress_cluster
+UNION ALL SELECT pid, phase, sample_blks_scanned, sample_blks_total FROM pg_stat_progress_analyze
+UNION ALL SELECT pid, 'copying', tuples_processed, 0 FROM pg_stat_progress_copy";
+
 impl Query {
     pub fn sql(&self) -> String {
         match self {
@@ -71,6 +83,7 @@ impl Query {
             Query::Databases => DATABASES.into(),
             Query::Regions => "SHOW REGIONS FROM CLUSTER".into(),
             Query::Tables => TABLES.into(),
+            Query::LargeTables => LARGE_TABLES.into(),
             Query::TableSizes => {
                 format!("SELECT id, pg_total_relation_size(id) AS bytes FROM ({TABLES} LIMIT {TABLES_MEASURED_MAX}) AS largest")
             }
@@ -78,15 +91,9 @@ impl Query {
             Query::TableRanges { schema, table } => format!("SHOW RANGES FROM TABLE {}.{}", quoted(schema), quoted(table)),
             Query::Ranges => "SHOW RANGES".into(),
             Query::HotRanges => "SHOW HOT RANGES".into(),
-            Query::IndexProgress => progress("create_index", "p.command, p.phase, p.tuples_done AS done, p.tuples_total AS total"),
-            Query::CopyProgress => progress("copy", "p.command, p.tuples_processed AS done"),
-            Query::AnalyzeProgress => progress("analyze", "'ANALYZE' AS command, p.phase"),
+            Query::Progress => PROGRESS.into(),
         }
     }
-}
-
-fn progress(view: &str, columns: &str) -> String {
-    format!("SELECT p.pid, c.relname AS table_name, {columns} FROM pg_stat_progress_{view} p LEFT JOIN pg_class c ON c.oid = p.relid")
 }
 
 fn quoted(identifier: &str) -> String {

@@ -24,19 +24,18 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::authentication::authenticate;
 use super::guard::{self, SESSION_HEADER};
-use super::logins::{Viewer, read_role};
+use super::logins::Viewer;
 use super::overview::Overview;
 use super::queries::Query;
-use super::{Authenticated, Console, PATH, Running, assets, problems, sql};
+use super::{Config, Console, PATH, Running, assets, problems, sql};
 use crate::audit::Attempt;
 use crate::http::login::{self, Claim, Refusal};
 use crate::http::port::Caller;
 
 /// The largest request body.
 const BODY_BYTES_MAX: usize = 16 << 10;
-/// The longest role name, as in PostgreSQL.
-const ROLE_NAME_BYTES_MAX: usize = 63;
 
 pub(super) fn router(console: Arc<Console>) -> Router {
     let to_console = || get(|| async { Redirect::temporary(PATH) });
@@ -68,6 +67,15 @@ impl From<SqlError> for ApiError {
     fn from(error: SqlError) -> Self {
         let is_refusal = matches!(error.code, SqlState::INSUFFICIENT_PRIVILEGE | SqlState::INVALID_AUTHORIZATION);
         ApiError(if is_refusal { StatusCode::FORBIDDEN } else { StatusCode::SERVICE_UNAVAILABLE }, error.message, Some(error.code))
+    }
+}
+
+impl From<Refusal> for ApiError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::NotNow => error(StatusCode::SERVICE_UNAVAILABLE, "this node cannot check logins now: its catalog is unavailable"),
+            Refusal::Wrong | Refusal::NotAllowed => error(StatusCode::UNAUTHORIZED, "wrong role name or password"),
+        }
     }
 }
 
@@ -104,7 +112,7 @@ impl Console {
 
     /// The running node, if the request comes from a role that may monitor it.
     fn for_monitor(&self, headers: &HeaderMap) -> Result<&Running, ApiError> {
-        if !self.viewer(headers)?.may_monitor {
+        if !self.viewer(headers)?.may_monitor() {
             return Err(error(StatusCode::FORBIDDEN, "node health is for superusers and members of pg_monitor"));
         }
         self.running()
@@ -113,10 +121,11 @@ impl Console {
 
 async fn session(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
     let viewer = console.logins.find(token(&headers)).map(|viewer| {
-        let superuser = viewer.role.is_some_and(|role| role.superuser);
-        json!({"user": viewer.user, "may_monitor": viewer.may_monitor, "superuser": superuser})
+        let superuser = viewer.role.as_ref().is_some_and(|role| role.superuser);
+        json!({"user": viewer.user, "may_monitor": viewer.may_monitor(), "superuser": superuser})
     });
-    respond(&json!({"viewer": viewer, "insecure": console.config.insecure, "asks_password": console.config.policy.asks()}))
+    let Config { insecure, policy, .. } = &console.config;
+    respond(&json!({"viewer": viewer, "insecure": insecure, "asks_password": policy.asks(), "accepts_tokens": policy.has_tokens()}))
 }
 
 /// Without a user, the request's client certificate or `Authorization` header logs in.
@@ -134,31 +143,15 @@ async fn log_in(
     body: Bytes,
 ) -> ApiResult {
     let (request, running) = (parse::<LoginRequest>(&body)?, console.running()?);
-    let refused = || error(StatusCode::UNAUTHORIZED, "wrong user name or password");
-    let is_trusted = console.config.insecure && (request.password.is_empty() || !console.config.policy.asks());
     let claim = match request.user {
-        Some(user) if user.len() > ROLE_NAME_BYTES_MAX => return Err(refused()),
         Some(user) => Claim::Password { user, password: request.password },
-        None => implicit_claim(&caller, &headers).ok_or_else(refused)?,
+        None => implicit_claim(&caller, &headers).ok_or(Refusal::Wrong)?,
     };
-    let Authenticated { user, may_monitor, method } = match claim {
-        // The metrics of an insecure node are public, so the role may monitor until the catalog says otherwise.
-        Claim::Password { user, .. } if is_trusted => Authenticated { user, may_monitor: true, method: "trust" },
-        claim => console.config.authenticator.authenticate(claim, caller.from.ip()).await.map_err(|refusal| match refusal {
-            Refusal::NotNow => error(StatusCode::SERVICE_UNAVAILABLE, "this node cannot check logins now: its catalog is unavailable"),
-            _ => refused(),
-        })?,
-    };
-    let attempt =
-        Attempt { user: user.clone(), database: String::new(), address: caller.from.to_string(), application: sql::APPLICATION.into() };
-    let role = match read_role(&running.node.database, &user).await {
-        Some(None) => return Err(error(StatusCode::UNAUTHORIZED, format!("role \"{user}\" does not exist or may not log in"))),
-        role => role.flatten(),
-    };
-    let may_monitor = role.as_ref().map_or(may_monitor, |role| role.may_monitor());
-    let viewer = Viewer { user, may_monitor, has_credentials: method != "trust", certificate: caller.certificate, role };
+    let viewer = authenticate(&console.config, &running.node.database, &caller, claim).await?;
+    let (user, method) = (viewer.user.clone(), viewer.credential.method());
     let token = console.logins.open(viewer).ok_or_else(|| error(StatusCode::SERVICE_UNAVAILABLE, "too many console sessions"))?;
     if let Some(audit) = &console.config.audit {
+        let attempt = Attempt { user, database: String::new(), address: caller.from.to_string(), application: sql::APPLICATION.into() };
         audit.login(&attempt, Ok((method, 0))).await;
     }
     Ok(respond(&json!({"token": token})))

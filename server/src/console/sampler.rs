@@ -25,6 +25,8 @@ pub(super) struct Gauges {
     pub disk_free_bytes: Option<u64>,
     pub clock_error_micros: u64,
     pub certificate_expiry_seconds: Option<u64>,
+    /// Replicas that knew of no live leader in the last two readings. A failover ends sooner.
+    pub ranges_leaderless: u64,
 }
 
 /// All metrics at one moment.
@@ -47,7 +49,7 @@ pub(super) async fn run(status: Arc<dyn NodeStatus>, clock: Clock, record: impl 
         // The storage engine's metrics can block while the disk stalls.
         let read = move || Reading { metrics: status.metrics(), histograms: status.histograms(), at: Instant::now() };
         if let Ok(reading) = tokio::task::spawn_blocking(read).await {
-            record(reading.gauges(), previous.as_ref().map(|previous| reading.since(previous, time)));
+            record(reading.gauges(previous.as_ref()), previous.as_ref().map(|previous| reading.since(previous, time)));
             previous = Some(reading);
         }
         let now = unix_time(&clock);
@@ -66,7 +68,7 @@ impl Reading {
         self.histograms.iter().find(|histogram| histogram.name == name)
     }
 
-    fn gauges(&self) -> Gauges {
+    fn gauges(&self, previous: Option<&Reading>) -> Gauges {
         let value = |name: &str| self.value(name).unwrap_or(0);
         Gauges {
             connections: value("sql_connections"),
@@ -77,6 +79,7 @@ impl Reading {
             disk_free_bytes: self.value("storage_free_bytes"),
             clock_error_micros: value("clock_error_micros"),
             certificate_expiry_seconds: self.value("certificate_expiry_seconds"),
+            ranges_leaderless: value("ranges_leaderless").min(previous.and_then(|before| before.value("ranges_leaderless")).unwrap_or(0)),
         }
     }
 

@@ -17,13 +17,13 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::logins::Viewer;
+use crate::auth::LoginPolicy;
 use crate::auth::rules::LoginAttempt;
-use crate::auth::{LoginPolicy, RequiredAuth};
 use crate::http::port::Caller;
 use crate::wire::listener::SqlListener;
 
 /// The `application_name` of the console's sessions.
-pub(super) const APPLICATION: &str = "meridian console";
+pub(crate) const APPLICATION: &str = "meridian console";
 /// Queries that run at once, for monitoring roles and for the others separately. Further ones wait.
 const CONCURRENT_QUERIES_MAX: usize = 4;
 /// How long opening a session may take.
@@ -54,7 +54,7 @@ impl SqlRunner {
 
     /// Runs `sql` in `database`, or in the first database that the role may connect to.
     pub async fn run(&self, viewer: &Viewer, caller: &Caller, database: Option<String>, sql: String) -> Result<Rows> {
-        let permits = if viewer.may_monitor { &self.monitor_permits } else { &self.other_permits };
+        let permits = if viewer.may_monitor() { &self.monitor_permits } else { &self.other_permits };
         let work = async {
             let permit = permits.clone().acquire_owned().await.map_err(|_| unavailable())?;
             let candidates = self.allowed_databases(viewer, caller, database)?;
@@ -101,8 +101,9 @@ impl SqlRunner {
         let (from, to, encrypted) = (caller.from.ip(), self.listen_ip, caller.encrypted);
         let attempt = LoginAttempt { user: &viewer.user, database, from, to, encrypted, roles };
         let required = self.policy.required_auth(&attempt, viewer.certificate.clone().map(Ok).as_ref())?;
-        if required != RequiredAuth::Trust && !viewer.has_credentials {
-            return Err(SqlError::new(SqlState::INVALID_AUTHORIZATION, "the login rules require a password: log in again with one"));
+        if !viewer.credential.satisfies(required) {
+            let message = format!("the login rules require the method \"{}\" for database \"{database}\": log in again", required.method());
+            return Err(SqlError::new(SqlState::INVALID_AUTHORIZATION, message));
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use meridian_sql::error::{SqlError, SqlState};
 use super::ServeOptions;
 use super::pages::Administrators;
 use crate::audit::Attempt;
-use crate::console::{Authenticated, Authenticator, Config, Console};
+use crate::console::{APPLICATION, Authenticator, Config, Console};
 use crate::http::login::{Claim, Refusal};
 
 /// `listen_ip`: where the HTTP port listens.
@@ -33,26 +33,20 @@ pub(super) fn open(options: &ServeOptions, administrators: Arc<Administrators>, 
 }
 
 impl Authenticator for Administrators {
-    fn authenticate(&self, claim: Claim, from: IpAddr) -> BoxFuture<'_, Result<Authenticated, Refusal>> {
+    fn authenticate(&self, claim: Claim, from: IpAddr) -> BoxFuture<'_, Result<(), Refusal>> {
         async move {
-            let (user, password, method) = match claim {
-                Claim::Certificate { user } => (user, None, "cert"),
-                Claim::Password { user, password } => (user, Some(password), "password"),
+            let (user, password) = match claim {
+                Claim::Certificate { user } => (user, None),
+                Claim::Password { user, password } => (user, Some(password)),
             };
-            let may_monitor = match self.look_at(&user, password, from).await {
-                Ok(()) => true,
-                Err(Refusal::NotAllowed) => false,
-                Err(Refusal::NotNow) => return Err(Refusal::NotNow),
-                Err(refusal) => {
-                    if let Some(audit) = &self.security.audit {
-                        let attempt = Attempt { user, database: String::new(), address: from.to_string(), application: "http".into() };
-                        let error = SqlError::new(SqlState::INVALID_AUTHORIZATION, "console login failed");
-                        audit.login(&attempt, Err(&error)).await;
-                    }
-                    return Err(refusal);
-                }
-            };
-            Ok(Authenticated { user, may_monitor, method })
+            let outcome = self.look_at(&user, password, from).await;
+            if let (Err(Refusal::Wrong), Some(audit)) = (outcome, &self.security.audit) {
+                let attempt = Attempt { user, database: String::new(), address: from.to_string(), application: APPLICATION.into() };
+                let error = SqlError::new(SqlState::INVALID_AUTHORIZATION, "console login failed");
+                audit.login(&attempt, Err(&error)).await;
+            }
+            // The console admits roles that are no administrators.
+            if outcome == Err(Refusal::NotAllowed) { Ok(()) } else { outcome }
         }
         .boxed()
     }

@@ -14,8 +14,12 @@ use serde_json::{Value, json};
 pub const LONG: Duration = Duration::from_secs(90);
 /// The key of an element reference in WebDriver.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
-const FLAGS: &str = "--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update \
-                     --disable-sync --disable-dev-shm-usage --no-proxy-server --window-size=1400,1000";
+/// Chromium's sandbox runs neither as root nor in most containers, and the browser loads only the console.
+const FLAGS: &str = "--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --no-first-run --window-size=1400,1000";
+/// No telemetry, crash reports, updates or other background requests.
+const OFFLINE_FLAGS: &str = "--disable-background-networking --disable-component-update --disable-sync --disable-breakpad \
+                             --disable-domain-reliability --disable-client-side-phishing-detection --disable-extensions --disable-quic \
+                             --no-pings --no-proxy-server";
 
 /// One HTTP request to a loopback port. `headers`: complete lines, including `Host`. Returns status, response headers and body.
 pub fn http(port: u16, method: &str, path: &str, headers: &str, body: &str) -> Result<(u16, String, String)> {
@@ -50,17 +54,14 @@ pub struct Browser {
 impl Browser {
     /// Starts ChromeDriver on `port`, and Chromium with its profile under `dir`.
     pub fn start(dir: &Path, port: u16) -> Result<Browser> {
-        let mut flags: Vec<String> = FLAGS.split_whitespace().map(str::to_owned).collect();
+        let mut flags: Vec<String> = FLAGS.split_whitespace().chain(OFFLINE_FLAGS.split_whitespace()).map(str::to_owned).collect();
         flags.push(format!("--user-data-dir={}", dir.join("profile").display()));
         // The browser must not look up any name on the network.
         flags.push("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1".into());
-        if Command::new("id").arg("-u").output()?.stdout == b"0\n" {
-            flags.push("--no-sandbox".into());
-        }
         let capabilities = json!({
             "acceptInsecureCerts": true,
             "goog:loggingPrefs": {"browser": "SEVERE"},
-            "goog:chromeOptions": {"binary": on_path("chromium")?, "args": flags},
+            "goog:chromeOptions": {"binary": on_path("chromium")?, "args": flags, "prefs": {"credentials_enable_service": false}},
         });
         let mut command = Command::new(on_path("chromedriver")?);
         command.arg(format!("--port={port}")).env("HOME", dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());

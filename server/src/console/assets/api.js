@@ -1,7 +1,7 @@
 // The client of the console's HTTP API, and the types of its answers.
 
 /** @typedef {{user: string, may_monitor: boolean, superuser: boolean}} Viewer */
-/** @typedef {{viewer: Viewer | null, insecure: boolean, asks_password: boolean}} SessionState */
+/** @typedef {{viewer: Viewer | null, insecure: boolean, asks_password: boolean, accepts_tokens: boolean}} SessionState */
 /** @typedef {"critical" | "warning" | "notice"} Severity */
 /** @typedef {{severity: Severity, text: string, advice: string, node?: number | null, code?: string, link?: string}} Problem */
 /** @typedef {{connections: number, memory_bytes: number, memory_budget_bytes: number, disk_free_bytes: number | null}} Gauges */

@@ -1,5 +1,6 @@
 // Problems that show in SQL statistics: blocking transactions, forgotten transactions and missing indexes.
 
+import { ApiError, query } from "./api.js";
 import { count, milliseconds, nodeOfSession, number, seconds, shorten } from "./format.js";
 import { allWaiters, waitTrees } from "./wait-graph.js";
 
@@ -74,38 +75,69 @@ function idleProblem(session) {
 }
 
 /**
- * The sequential scans of a plan that discard rows by a filter.
+ * The scans of a plan that read a whole table or index and discard rows by a filter.
  * @param {string | null} plan The text of EXPLAIN.
  * @returns {{table: string, filter: string}[]}
  */
 export function filteredScans(plan) {
   return (plan ?? "").split(/\n\s*->\s+/).flatMap((step) => {
-    const table = /^\s*Seq Scan on ((?:"(?:[^"]|"")*"|[^\s"])+)/.exec(step)?.[1];
+    const table = /^\s*(?:Seq Scan|Index (?:Only )?Scan(?: Backward)? using .+?) on ((?:"(?:[^"]|"")*"|[^\s"])+)/.exec(step)?.[1];
     const filter = /\n\s*Filter: (.*)/.exec(step)?.[1];
-    return table && filter ? [{ table, filter }] : [];
+    return table && filter && !/\n\s*Index Cond: /.test(step) ? [{ table, filter }] : [];
   });
 }
 
 /**
+ * The statements that probably lack an index. Asks for the size of their tables, since a scan of a small table is no problem.
  * @param {Row[]} statements
- * @returns {Problem[]}
+ * @returns {Promise<Problem[]>}
  */
-export function statementProblems(statements) {
-  const total = statements.reduce((sum, statement) => sum + statement.total_exec_time, 0);
-  return statements.flatMap((statement) => {
-    // Time spent waiting for locks is not the scan's.
-    const workMs = statement.total_exec_time - (statement.contention_time ?? 0);
-    const [scan] = filteredScans(statement.plan);
-    const rowsPerCall = statement.rows / statement.calls;
-    const isCostly = statement.calls >= SCAN.callsMin && workMs / statement.calls >= SCAN.meanMsMin && workMs >= SCAN.shareMin * total;
-    if (!scan || !isCostly || rowsPerCall > SCAN.rowsPerCallMax) return [];
-    const cost = `${milliseconds(statement.mean_exec_time)} per call, ${number(Math.round((100 * statement.total_exec_time) / total))}% of all statement time`;
-    return {
-      severity: "warning",
-      text: `An index is probably missing on table ${scan.table}: a statement reads the whole table for ${count(Math.round(rowsPerCall), "row")}.`,
-      code: shorten(statement.query, STATEMENT_LENGTH_MAX),
-      advice: `It takes ${cost}. No index is used for the condition ${shorten(scan.filter, 120)}.`,
-      link: `#statements/${statement.id}`,
-    };
+export async function statementProblems(statements) {
+  // Time spent waiting for locks is not the scan's.
+  const workMs = (/** @type {Row} */ statement) => Math.max(0, statement.total_time - statement.contention_time);
+  const totalWorkMs = statements.reduce((sum, statement) => sum + workMs(statement), 0);
+  const suspects = statements.filter((statement) => {
+    const runs = statement.calls + statement.errors;
+    const isCostly = runs >= SCAN.callsMin && workMs(statement) / runs >= SCAN.meanMsMin && workMs(statement) >= SCAN.shareMin * totalWorkMs;
+    return isCostly && statement.database && statement.rows / runs <= SCAN.rowsPerCallMax && filteredScans(statement.plan).length > 0;
   });
+  const problems = suspects.map(async (statement) => {
+    const sizes = await largeTables(statement.database);
+    const scan = filteredScans(statement.plan).find(({ table }) => sizes.has(table));
+    return scan ? [scanProblem(statement, scan, sizes.get(scan.table), workMs(statement) / totalWorkMs)] : [];
+  });
+  return (await Promise.all(problems)).flat();
+}
+
+/**
+ * The estimated rows of a database's large tables, by name. Empty if the role may not connect to it.
+ * @param {string} database
+ * @returns {Promise<Map<string, number>>}
+ */
+async function largeTables(database) {
+  try {
+    return new Map((await query("large_tables", { database })).rows.map((row) => [row.name, row.estimated_rows]));
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 403) return new Map();
+    throw error;
+  }
+}
+
+/**
+ * @param {Row} statement
+ * @param {{table: string, filter: string}} scan
+ * @param {number | undefined} tableRows
+ * @param {number} share Of the time of all statements, without lock waits.
+ * @returns {Problem}
+ */
+function scanProblem(statement, scan, tableRows, share) {
+  const runs = statement.calls + statement.errors;
+  const [returned, cost] = [count(Math.round(statement.rows / runs), "row"), milliseconds(statement.total_time / runs)];
+  return {
+    severity: "warning",
+    text: `An index is probably missing on table ${scan.table}: a statement scans about ${number(tableRows)} rows to return ${returned}.`,
+    code: shorten(statement.query, STATEMENT_LENGTH_MAX),
+    advice: `It takes ${cost} per call and ${Math.round(100 * share)}% of all statement time. No index serves the condition ${shorten(scan.filter, 120)}.`,
+    link: `#statements/${statement.id}`,
+  };
 }

@@ -7,7 +7,7 @@ import { html, update } from "./dom.js";
  * @param {import("./api.js").SessionState} state
  * @param {() => void} done Called after a successful login.
  */
-export function loginForm({ insecure, asks_password }, done) {
+export function loginForm({ insecure, asks_password, accepts_tokens }, done) {
   const user = html("input", { name: "user", autocomplete: "username", autocapitalize: "none", required: true, autofocus: true });
   const password = html("input", { name: "password", type: "password", autocomplete: "current-password" });
   const message = html("p", { class: "error", role: "alert", hidden: true });
@@ -34,7 +34,8 @@ export function loginForm({ insecure, asks_password }, done) {
     html("h1", {}, "Log in"),
     html("p", { class: "muted" }, "Use a SQL role. The console shows what that role may query.", insecure && " This node runs with --insecure."),
     html("label", {}, "Role", user),
-    asks_password && html("label", {}, "Password", password),
+    asks_password && html("label", {}, accepts_tokens ? "Password or token" : "Password", password),
+    asks_password && accepts_tokens && html("p", { class: "muted" }, "To log in with a JSON Web Token (JWT), paste it as the password."),
     message,
     button,
   );

@@ -56,7 +56,7 @@ export function healthPage(context) {
   summary.set("nodes", []);
   root.append(summary.element);
   for (const [source, find] of Object.entries({ sessions: sessionProblems, statements: statementProblems })) {
-    const refresh = async () => summary.set(source, find((await query(source)).rows));
+    const refresh = async () => summary.set(source, await find((await query(source)).rows));
     poll(signal, SQL_PAUSE_MS, refresh, (error) => summary.set(source, [uncheckedProblem(error)]));
   }
   if (viewer.may_monitor) showNodes(context, summary);

@@ -32,10 +32,9 @@ export function jobsPage({ root, viewer, signal }) {
 /** The active sessions that do long work, each with its row of a progress view. */
 async function runningWork() {
   const { rows } = await query("sessions");
-  const active = rows.filter((session) => session.state === "active" && session.application !== "meridian console");
+  const active = rows.filter((session) => session.state === "active");
   if (active.length === 0) return [];
-  const views = await Promise.all(["index_progress", "copy_progress", "analyze_progress"].map((name) => query(name)));
-  const progress = new Map(views.flatMap((view) => view.rows).map((row) => [row.pid, row]));
+  const progress = new Map((await query("progress")).rows.map((row) => [row.pid, row]));
   return active
     .filter((session) => progress.has(session.pid) || MAINTENANCE.test(session.query) || session.statement_seconds >= LONG_STATEMENT_SECONDS)
     .map((session) => ({ ...session, ...progress.get(session.pid) }));

@@ -16,6 +16,8 @@ const PAUSE_MS = 1500;
 /** The graph shows this many waiters of one session. */
 const WAITERS_SHOWN_MAX = 10;
 const SESSIONS_SHOWN_MAX = 200;
+/** The graph names the awaited locks in this many databases. */
+const LOCK_DATABASES_MAX = 4;
 
 /** @param {import("../panel.js").PageContext} context */
 export function sessionsPage({ root, signal }) {
@@ -28,7 +30,7 @@ export function sessionsPage({ root, signal }) {
   async function refresh() {
     const { rows } = await query("sessions");
     const trees = waitTrees(rows);
-    const locks = trees.length > 0 ? (await query("locks")).rows : [];
+    const locks = await awaitedLocks(trees.flatMap(allWaiters));
     const problems = sessionProblems(rows).map((problem) => ({ ...problem, code: undefined, link: undefined }));
     const drawn = html("ul", { class: "wait-graph" }, trees.map((tree) => treeItem(tree, locks, actions)));
     graph.show(problemList(problems), trees.length > 0 ? drawn : note("No session is waiting for a lock."));
@@ -42,6 +44,21 @@ export function sessionsPage({ root, signal }) {
   }
 
   poll(signal, PAUSE_MS, refresh, (error) => [graph, list].forEach((panel) => panel.fail(error)));
+}
+
+/**
+ * The locks that these sessions wait for. Only a query in a table's own database can name the table.
+ * @param {Row[]} waiters
+ * @returns {Promise<Row[]>}
+ */
+async function awaitedLocks(waiters) {
+  const databases = [...new Set(waiters.map((waiter) => waiter.database))].slice(0, LOCK_DATABASES_MAX);
+  const results = await Promise.allSettled(databases.map((database) => query("locks", { database })));
+  return results.flatMap((result) => {
+    if (result.status === "rejected") return [];
+    const { database, rows } = result.value;
+    return rows.filter((lock) => waiters.some((waiter) => waiter.pid === lock.pid && waiter.database === database));
+  });
 }
 
 /**
