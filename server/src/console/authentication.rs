@@ -4,11 +4,10 @@ use std::net::IpAddr;
 
 use futures::future::BoxFuture;
 use meridian_sql::session::Database;
-use meridian_sql::session::login::Login;
 
 use super::Config;
 use super::logins::{Credential, Viewer, read_role};
-use crate::auth::LoginPolicy;
+use crate::auth::jwt;
 use crate::http::login::{Claim, Refusal};
 use crate::http::port::Caller;
 
@@ -34,17 +33,12 @@ pub(super) async fn authenticate(config: &Config, database: &Database, caller: &
         config.authenticator.authenticate(claim.clone(), caller.from.ip()).await?;
     }
     let role = known.map(|role| role.ok_or(Refusal::Wrong)).transpose()?;
-    let credential = match (&claim, &role) {
-        (Claim::Password { password, .. }, _) if is_trusted(password) => Credential::None,
-        (_, None) => return Err(Refusal::NotNow),
-        (Claim::Certificate { .. }, _) => Credential::Certificate,
-        (Claim::Password { password, .. }, Some(role)) => password_or_token(&config.policy, user, role, password).await,
+    let credential = match &claim {
+        Claim::Password { password, .. } if is_trusted(password) => Credential::None,
+        _ if role.is_none() => return Err(Refusal::NotNow),
+        Claim::Password { password, .. } if config.policy.has_tokens() && jwt::is_token(password) => Credential::Token,
+        Claim::Password { .. } => Credential::Password,
+        Claim::Certificate { .. } => Credential::Certificate,
     };
     Ok(Viewer { user: user.clone(), credential, certificate: caller.certificate.clone(), role })
-}
-
-/// Tells which of the two an accepted secret is.
-async fn password_or_token(policy: &LoginPolicy, user: &str, role: &Login, secret: &str) -> Credential {
-    let has_token_form = secret.split('.').count() == 3;
-    if has_token_form && policy.accepts_token(secret, user, &role.roles).await { Credential::Token } else { Credential::Password }
 }
