@@ -35,6 +35,16 @@ select indexrelname, idx_scan from pg_stat_user_indexes where relname = 'probed'
 select pg_stat_reset(), pg_stat_clear_snapshot();
 select sum(seq_scan + n_tup_ins) from pg_stat_user_tables where relname in ('parent', 'child', 'probed');
 
+-- Utility statements find a name with a double quote in it.
+create schema "a""b";
+create table "a""b"."c""d" (k int);
+begin;
+lock table "a""b"."c""d";
+commit;
+analyze "a""b"."c""d";
+select pg_stat_force_next_flush();
+select analyze_count from pg_stat_user_tables where relname = 'c"d';
+
 set log_min_duration_statement = 1500;
 show log_min_duration_statement;
 set log_min_duration_statement = -2;

@@ -403,7 +403,7 @@ impl Session {
             txn.deferred.set_all(deferred);
         }
         for name in names {
-            let wanted = name.0.last().map(|p| p.to_string().trim_matches('"').to_owned()).unwrap_or_default();
+            let wanted = name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()).unwrap_or_default();
             let schemas = match name.0.iter().rev().nth(1).and_then(|part| part.as_ident()) {
                 Some(schema) => vec![schema.value.clone()],
                 None => path.clone(),
@@ -455,7 +455,7 @@ impl Session {
         let catalog = self.catalog().await?;
         let (table, wanted) = match index {
             Some(IndexName::Itself) => {
-                let name = relation.0.last().map(|p| p.to_string().trim_matches('"').to_owned()).unwrap_or_default();
+                let name = relation.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()).unwrap_or_default();
                 let owner = catalog
                     .relations
                     .values()

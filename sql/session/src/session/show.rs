@@ -479,7 +479,7 @@ impl Session {
     }
 
     fn relation_in(&self, catalog: &CatalogSnapshot, name: &ast::ObjectName) -> Result<Arc<RelationDescriptor>> {
-        let parts: Vec<String> = name.0.iter().map(|p| p.to_string().trim_matches('"').to_owned()).collect();
+        let parts: Vec<String> = name.0.iter().filter_map(|part| part.as_ident()).map(|ident| ident.value.clone()).collect();
         let (schema, last) = match parts.as_slice() {
             [last] => (None, last),
             [schema, last] | [_, schema, last] => (Some(schema.as_str()), last),
