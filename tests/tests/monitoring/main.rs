@@ -1,8 +1,9 @@
-//! Metrics, alert rules, the dashboard and traces, against real nodes, Debian's Prometheus and a mock collector.
+//! Metrics, alert rules, the dashboard, traces and `SHOW CREATE TABLE`, against real nodes, Debian's Prometheus and a mock collector.
 
 mod collector;
 mod metrics;
 mod prometheus;
+mod show_create;
 mod traces;
 
 use std::path::Path;

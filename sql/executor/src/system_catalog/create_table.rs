@@ -2,7 +2,7 @@
 
 use super::Lookup;
 use super::definitions::{constraint_definition, index_definition};
-use super::view::{Class, View, constraints, shown_columns, shown_indexes};
+use super::view::{Class, Constraint, View, constraints, shown_columns, shown_indexes};
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::{Zone, locality_words, zone_words};
@@ -24,6 +24,9 @@ impl Lookup {
         }
         for index in shown_indexes(table).filter(|index| index.constraint.is_none() && index.state == IndexState::Public) {
             after.extend(index_definition(view, relation, table, index, 0, false));
+        }
+        for constraint in own_constraints(view, stored, table).filter(|constraint| is_added_later(constraint, stored)) {
+            after.push(format!("ALTER TABLE {name} ADD {}", constraint_clause(view, table, constraint)));
         }
         if let Some((of, bound)) = stored.partition.as_ref().zip(view.partition_bound(stored.id)) {
             after.push(format!("ALTER TABLE {} ATTACH PARTITION {name} {bound}", name_of(view, view.catalog.relations.get(&of.parent)?)));
@@ -47,19 +50,60 @@ fn name_of(view: &View, relation: &RelationDescriptor) -> String {
     if view.is_temporary(relation) { quote_ident(&relation.name) } else { view.qualified_name(&Class::Relation(relation)) }
 }
 
+/// The tables that `INHERITS` names.
+fn parents<'v>(view: &'v View, stored: &'v RelationDescriptor) -> impl Iterator<Item = &'v RelationDescriptor> {
+    stored.parents.iter().filter_map(|parent| view.catalog.relations.get(parent)).map(|parent| &**parent)
+}
+
+/// Whether `INHERITS` gives the table this column exactly as it is.
+fn is_inherited(view: &View, stored: &RelationDescriptor, table: &TableDescriptor, column: &ColumnDescriptor) -> bool {
+    let has_same = |parent: &TableDescriptor| {
+        let theirs = parent.columns.iter().find(|theirs| theirs.name == column.name);
+        theirs.is_some_and(|theirs| column_definition(view, parent, theirs) == column_definition(view, table, column))
+    };
+    !column.declared && parents(view, stored).filter_map(RelationDescriptor::table).any(has_same)
+}
+
+/// The constraints of a table, without the checks that it inherits.
+fn own_constraints<'v>(view: &'v View, stored: &'v RelationDescriptor, table: &'v TableDescriptor) -> impl Iterator<Item = Constraint<'v>> {
+    let passes_on = |parent: &RelationDescriptor, name: &str| {
+        let mut checks = parent.table().into_iter().flat_map(|table| &table.checks);
+        checks.any(|check| check.name == name && !parent.private_checks.contains(&check.oid))
+    };
+    constraints(table).filter(move |constraint| match constraint {
+        Constraint::Check(check) => !parents(view, stored).any(|parent| passes_on(parent, &check.name)),
+        _ => true,
+    })
+}
+
+/// `CREATE TABLE` ignores `NOT VALID`, and a foreign key to the table itself may need one of its indexes.
+fn is_added_later(constraint: &Constraint<'_>, stored: &RelationDescriptor) -> bool {
+    match constraint {
+        Constraint::Key(..) => false,
+        Constraint::Check(check) => !check.validated,
+        Constraint::Foreign(key) => !key.validated || key.referenced_table == stored.id,
+    }
+}
+
+fn constraint_clause(view: &View, table: &TableDescriptor, constraint: Constraint<'_>) -> String {
+    format!("CONSTRAINT {} {}", quote_ident(constraint.name()), constraint_definition(view, table, constraint, false))
+}
+
 /// `table` and `columns` are as the system catalog shows them, without the hidden number of the partition or region.
 fn create_table(view: &View, stored: &RelationDescriptor, table: &TableDescriptor, columns: &[ColumnDescriptor]) -> String {
-    let keys =
-        constraints(table).map(|key| format!("CONSTRAINT {} {}", quote_ident(key.name()), constraint_definition(view, table, key, false)));
-    let lines: Vec<String> = columns.iter().map(|column| column_definition(view, table, column)).chain(keys).collect();
+    let columns = columns.iter().filter(|column| !is_inherited(view, stored, table, column));
+    let constraints = own_constraints(view, stored, table).filter(|constraint| !is_added_later(constraint, stored));
+    let lines: Vec<String> = columns
+        .map(|column| column_definition(view, table, column))
+        .chain(constraints.map(|constraint| constraint_clause(view, table, constraint)))
+        .collect();
     let persistence = match (view.is_temporary(stored), stored.unlogged) {
         (true, _) => "TEMPORARY ",
         (false, true) => "UNLOGGED ",
         (false, false) => "",
     };
     let mut text = format!("CREATE {persistence}TABLE {} (\n    {}\n)", name_of(view, stored), lines.join(",\n    "));
-    let parents = stored.parents.iter().filter_map(|parent| view.catalog.relations.get(parent));
-    let parents: Vec<String> = parents.map(|parent| name_of(view, parent)).collect();
+    let parents: Vec<String> = parents(view, stored).map(|parent| name_of(view, parent)).collect();
     if !parents.is_empty() {
         text += &format!(" INHERITS ({})", parents.join(", "));
     }
