@@ -2,9 +2,10 @@
 //!
 //! Each replica records a `raft.log_sync` span from the moment that it has such an entry until the entry is durable there. The leader
 //! names the sampled entries in the `context` field of `MsgAppend`, as pairs of an index (8 bytes, big-endian) and a span context. Raft
-//! does not use that field in this message, so older releases ignore it. Nothing of a trace is stored in the log.
+//! does not use that field in this message. It is filled from cluster version 8. Nothing of a trace is stored in the log.
 
 use meridian_clock::trace::{self, Parent, Span, SpanContext, SpanKind};
+use meridian_storage::Version;
 use raft::prelude::{Message, MessageType};
 
 use super::replica::{Effects, Replica};
@@ -53,6 +54,9 @@ impl Replica {
     /// Names the sampled entries of an outgoing message.
     pub(super) fn attach_span_contexts(&self, message: &mut Message) {
         if self.sampled_entries.is_empty() || message.get_msg_type() != MessageType::MsgAppend {
+            return;
+        }
+        if !self.ctx.transport.version().allows(Version::GATEWAY_LEASES) {
             return;
         }
         let carried = message.index + 1..=message.index + message.entries.len() as u64;

@@ -88,7 +88,7 @@ impl Links {
 
     /// Calls `node` itself and remembers whether it answered.
     pub(super) async fn call(self: &Arc<Self>, node: NodeId, body: Bytes, timeout: Duration) -> Result<Bytes, TransportError> {
-        let (mut span, body) = super::spans::call(node, body);
+        let (mut span, body) = super::spans::call(&*self.transport, node, body);
         let outcome = self.transport.call(node, TrafficClass::Kv, Service::Kv, body, timeout).await;
         if outcome.is_err() {
             span.set_failed();

@@ -1,17 +1,19 @@
 //! Trace spans of KV requests.
 //!
-//! A sampled call carries its span context behind the encoded `Envelope`. The decoder of older releases ignores trailing bytes.
+//! A sampled call carries its span context behind the encoded `Envelope`, from cluster version 8.
 
 use bytes::Bytes;
 use meridian_clock::trace::{Parent, Span, SpanContext, SpanKind};
 use meridian_replication::api::{NodeId, RangeId};
+use meridian_replication::transport::Transport;
+use meridian_storage::Version;
 
 use crate::request::Request;
 
 /// The span of a call to `node`, and the body to send.
-pub(super) fn call(node: NodeId, body: Bytes) -> (Span, Bytes) {
+pub(super) fn call(transport: &dyn Transport, node: NodeId, body: Bytes) -> (Span, Bytes) {
     let span = Span::child("kv.call", SpanKind::Client).with_number("meridian.peer.id", node.0.into());
-    let body = match span.as_parent() {
+    let body = match span.as_parent().filter(|_| transport.version().allows(Version::GATEWAY_LEASES)) {
         Some(parent) => [&body[..], &parent.context().to_bytes()[..]].concat().into(),
         None => body,
     };
