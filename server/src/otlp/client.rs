@@ -1,14 +1,14 @@
-//! The HTTP client for one collector.
+//! The URL of a collector, and the request that sends spans to it.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use meridian_replication::transport::grpc::provider;
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use prost::Message as _;
 use ureq::Agent;
 use ureq::http::Uri;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+
+use crate::http_client;
 
 /// The limit for one request, from the name look-up to the end of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,16 +36,8 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    /// The client talks to `url` alone: it uses no proxy and follows no redirect. For HTTPS it trusts the host's certificate authorities.
-    pub(super) fn new(url: &str) -> Result<Self> {
-        let mut roots = Vec::new();
-        if url.starts_with("https:") {
-            roots.extend(rustls_native_certs::load_native_certs().certs.iter().map(|der| Certificate::from_der(der.as_ref()).to_owned()));
-            ensure!(!roots.is_empty(), "--otlp-endpoint uses HTTPS, but this host trusts no certificate authority: set SSL_CERT_FILE");
-        }
-        let tls = TlsConfig::builder().root_certs(RootCerts::from(roots)).unversioned_rustls_crypto_provider(provider()).build();
-        let config = Agent::config_builder().timeout_global(Some(REQUEST_TIMEOUT)).proxy(None).max_redirects(0).tls_config(tls).build();
-        Ok(Collector { agent: config.into(), url: url.to_owned() })
+    pub(super) fn new(url: &str) -> Self {
+        Collector { agent: http_client::agent(REQUEST_TIMEOUT), url: url.to_owned() }
     }
 
     /// Sends spans, and returns how many of them the collector rejected.

@@ -91,7 +91,7 @@ pub(crate) fn start(flags: &TraceFlags, transport: Arc<dyn Transport>, locality:
     let Some(endpoint) = &flags.otlp_endpoint else { return Ok(None) };
     let (spans, queued) = mpsc::sync_channel(QUEUE_SPANS_MAX);
     let ((stop, stopped), (running, ended)) = (mpsc::sync_channel(1), mpsc::sync_channel::<()>(0));
-    let worker = Worker { collector: Collector::new(endpoint)?, transport, locality: locality.clone(), warned: None };
+    let worker = Worker { collector: Collector::new(endpoint), transport, locality: locality.clone(), warned: None };
     let thread = std::thread::Builder::new().name("otlp-export".into()).spawn(move || {
         worker.run(&queued, &stopped);
         drop(running);
