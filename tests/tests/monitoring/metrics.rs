@@ -66,13 +66,14 @@ fn histograms_measure_statements_commits_and_syncs() -> Result<()> {
     assert_eq!(client.outcome(&extended.concat())?.code, "");
     assert_eq!(client.outcome(&wire::query(b"SELECT 1 / 0"))?.code, "22012");
     assert_eq!(client.outcome(&wire::query(b"DO $$ BEGIN RAISE disk_full; END $$"))?.code, "53100");
+    assert_eq!(client.outcome(&wire::query(b"DO $$ BEGIN RAISE configuration_limit_exceeded; END $$"))?.code, "53400");
 
     let growth = |at: usize| sample(&server, series[at]).map(|now| now - before[at]);
-    assert_eq!(growth(0)?, 8.0);
-    assert!(growth(1)? <= 7.0 && growth(2)? >= 0.3, "the sleep is a slow statement");
+    assert_eq!(growth(0)?, 9.0);
+    assert!(growth(1)? <= 8.0 && growth(2)? >= 0.3, "the sleep is a slow statement");
     assert_eq!(growth(3)?, 3.0, "only transactions that write");
     assert!(growth(4)? >= 3.0);
-    assert_eq!(growth(5)?, 1.0, "a division by zero is the client's error");
+    assert_eq!(growth(5)?, 1.0, "a division by zero and a configured limit are not the server's errors");
 
     let age = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64() - sample(&server, "process_start_time_seconds")?;
     assert!((-2.0..600.0).contains(&age), "{age}");

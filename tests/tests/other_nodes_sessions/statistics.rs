@@ -54,6 +54,9 @@ fn statements_of_all_nodes_add_up(reader: &mut Client) -> Result<()> {
     until(reader, &of_statement("calls, errors", "SELECT $1 / (v - v) FROM counted WHERE k = $2"), "0 2")?;
     until(reader, "SELECT concat_ws(' ', idx_scan, n_tup_ins) FROM pg_stat_user_tables WHERE relname = 'counted'", "12 3000")?;
 
+    ok(reader, "CREATE PROCEDURE nothing(int) LANGUAGE plpgsql AS 'BEGIN PERFORM 1; END'; CALL nothing(1)")?;
+    until(reader, &of_statement("calls, rows, plan IS NULL", "CALL nothing($1)"), "1 0 t")?;
+
     ensure!(sqlstate(reader, "SELECT * FROM pg_stat_statements")? == "42P01");
     ok(reader, "CREATE EXTENSION pg_stat_statements")?;
     let calls = format!("SELECT coalesce(sum(calls), 0) FROM public.pg_stat_statements WHERE query = '{text}'");
@@ -82,6 +85,8 @@ fn other_roles_see_no_texts(reader: &mut Client) -> Result<()> {
         FROM meridian_statement_statistics WHERE userid <> 'onlooker'::regrole";
     until(&mut onlooker, others, "<insufficient privilege> 0 f")?;
     until(&mut onlooker, "SELECT count(queryid) > 0 FROM pg_stat_statements WHERE userid = 'onlooker'::regrole", "t")?;
+    ensure!(sqlstate(&mut onlooker, "SELECT max(v) FROM counted")? == "42501");
+    until(&mut onlooker, &of_statement("errors, plan IS NULL", "SELECT max(v) FROM counted"), "1 t")?;
     for reset in ["SELECT pg_stat_statements_reset()", "SELECT pg_stat_reset()"] {
         ensure!(sqlstate(&mut onlooker, reset)? == "42501", "{reset}");
     }

@@ -3,6 +3,7 @@
 //! The leaseholder measures each wait and reports it to the waiter's coordinator when it ends. The figure is for monitoring only. It is lost if its message
 //! is lost or late, or if two waiting attempts share a slot.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use meridian_storage::Version;
@@ -20,28 +21,41 @@ const REMOTE_WAIT_MIN: Duration = Duration::from_millis(1);
 
 /// Waiting time that the attempts have not collected yet. Each slot has its own lock.
 #[derive(Debug)]
-pub(crate) struct LockWaits(Box<[Mutex<(AttemptId, Duration)>]>);
+pub(crate) struct LockWaits {
+    slots: Box<[Mutex<(AttemptId, Duration)>]>,
+    /// Whether a slot holds any time; written under its lock. An attempt that has not waited only reads this, and writes no shared memory.
+    is_filled: Box<[AtomicBool]>,
+}
 
 impl Default for LockWaits {
     fn default() -> Self {
-        LockWaits((0..SLOTS).map(|_| Mutex::default()).collect())
+        LockWaits { slots: (0..SLOTS).map(|_| Mutex::default()).collect(), is_filled: (0..SLOTS).map(|_| AtomicBool::default()).collect() }
     }
 }
 
-impl LockWaits {
-    fn slot(&self, attempt: AttemptId) -> &Mutex<(AttemptId, Duration)> {
-        &self.0[(attempt.0 % SLOTS as u128) as usize]
-    }
+fn slot_of(attempt: AttemptId) -> usize {
+    (attempt.0 % SLOTS as u128) as usize
+}
 
+impl LockWaits {
     pub(crate) fn add(&self, attempt: AttemptId, time: Duration) {
-        let mut slot = self.slot(attempt).lock();
+        let mut slot = self.slots[slot_of(attempt)].lock();
         *slot = (attempt, if slot.0 == attempt { slot.1.saturating_add(time) } else { time });
+        self.is_filled[slot_of(attempt)].store(true, Relaxed);
     }
 
     /// The time that `attempt` has waited since the last call.
     pub(crate) fn take(&self, attempt: AttemptId) -> Duration {
-        let mut slot = self.slot(attempt).lock();
-        if slot.0 == attempt { std::mem::take(&mut slot.1) } else { Duration::ZERO }
+        let is_filled = &self.is_filled[slot_of(attempt)];
+        if !is_filled.load(Relaxed) {
+            return Duration::ZERO;
+        }
+        let mut slot = self.slots[slot_of(attempt)].lock();
+        if slot.0 != attempt {
+            return Duration::ZERO;
+        }
+        is_filled.store(false, Relaxed);
+        std::mem::take(&mut slot.1)
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::{heavy, trace};
+use tokio::time::Instant;
 
 use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
 use super::filled_in::{contained, with_values};
@@ -407,9 +408,9 @@ impl Session {
         // Only a span needs the text.
         let statement = if trace::is_enabled() { self.portals.get(name).and_then(|portal| portal.parsed.clone()) } else { None };
         let sql = statement.as_ref().and_then(|statement| statement.parsed.as_ref()).map_or("", |parsed| &**parsed.source.text());
-        let observation = self.observe_statement(sql);
-        let outcome = own::within(&types, pin!(observation.span.scope(pin!(self.execute_message(name, max_rows, last, sink))))).await;
-        self.end_observation(observation, sql, outcome.as_ref().err());
+        let span = self.statement_span(sql);
+        let outcome = own::within(&types, pin!(span.scope(pin!(self.execute_message(name, max_rows, last, sink))))).await;
+        self.record_outcome(span, sql, outcome.as_ref().err());
         outcome
     }
 
@@ -418,8 +419,7 @@ impl Session {
         let Some(statement) = portal.parsed.clone() else {
             self.begin_activity("");
             let outcome = Box::pin(self.execute_cursor(name, max_rows, sink)).await;
-            self.end_measuring("", outcome.as_ref().err());
-            self.end_activity(outcome.as_ref().err());
+            self.end_message("", outcome.as_ref().err());
             return outcome;
         };
         let Some(parsed) = &statement.parsed else {
@@ -432,8 +432,7 @@ impl Session {
         let outcome =
             if self.env.routines.notices.is_empty() { outcome } else { Box::pin(self.send_queued_notices(sink)).await.and(outcome) };
         let outcome = outcome.map_err(|e| self.explain_commit_error(e));
-        self.end_measuring(parsed.source.text(), outcome.as_ref().err());
-        self.end_activity(outcome.as_ref().err());
+        self.end_message(parsed.source.text(), outcome.as_ref().err());
         outcome
     }
 
@@ -592,12 +591,12 @@ impl Session {
         if self.txn.as_ref().is_some_and(|t| !t.explicit) {
             self.cancel.reset();
             self.cancel.set_deadline(None);
-            let span = self.observe_statement("").span;
+            let span = self.statement_span("");
             outcome = span.scope(pin!(self.commit())).await;
             self.record_outcome(span, "COMMIT", outcome.as_ref().err());
             // The waits of this commit belong to no statement, and must not count for the next one.
-            self.end_measuring("", None);
-            self.end_activity(outcome.as_ref().err());
+            self.discard_measurements();
+            self.end_activity(outcome.as_ref().err(), Instant::now());
         }
         heavy::leave();
         outcome
@@ -607,7 +606,7 @@ impl Session {
     pub async fn extended_failed(&mut self) {
         self.statement_failed().await;
         self.forget_trace_outside_transaction();
-        self.show_idle();
+        self.show_idle(Instant::now());
         heavy::leave();
     }
 }

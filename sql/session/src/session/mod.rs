@@ -357,7 +357,8 @@ impl Session {
         SqlCounters::add(&self.db.counters.statements);
         self.cancel.reset();
         self.env.routines.forget_calls();
-        self.begin_measuring();
+        let started = Instant::now();
+        self.begin_measuring(started);
         self.start_timeout();
         self.env.statement_micros = self.env.now_micros(&self.db);
         let now = self.env.statement_micros;
@@ -368,25 +369,25 @@ impl Session {
                 entry.query = Arc::from(text);
             }
             (entry.active, entry.transaction_started) = (true, Some(transaction));
-            entry.changed = Instant::now();
+            entry.changed = started;
         }
     }
 
     /// A statement has ended.
-    fn end_activity(&mut self, failed: Option<&SqlError>) {
+    fn end_activity(&mut self, failed: Option<&SqlError>, now: Instant) {
         heavy::leave();
         if let Some(error) = failed {
             self.db.counters.shown_to_client(error);
         }
-        self.show_idle();
+        self.show_idle(now);
     }
 
     /// Lets others see how the session stands between two statements.
-    fn show_idle(&self) {
+    fn show_idle(&self, now: Instant) {
         let transaction = self.txn.as_ref().map(|txn| txn.start_micros);
         if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
             (entry.active, entry.transaction_started, entry.failed) = (false, transaction, self.status() == TransactionStatus::Failed);
-            entry.changed = Instant::now();
+            entry.changed = now;
         }
     }
 

@@ -319,7 +319,7 @@ pub(super) fn next(text: &str) -> (Kind, usize) {
     let byte = |at: usize| bytes.get(at).copied().unwrap_or(0);
     let run = |from: usize, goes_on: fn(u8) -> bool| bytes[from..].iter().position(|b| !goes_on(*b)).map_or(bytes.len(), |n| from + n);
     match (byte(0), byte(1)) {
-        (b'-', b'-') => (Kind::Blank, run(0, |b| b != b'\n')),
+        (b'-', b'-') => (Kind::Blank, run(0, |b| b != b'\n' && b != b'\r')),
         (b'/', b'*') => (Kind::Blank, comment(bytes)),
         (b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c, _) => (Kind::Blank, run(0, |b| b.is_ascii_whitespace() || b == 0x0b)),
         (b'\'', _) => quoted(bytes, 0, false),

@@ -19,9 +19,9 @@ impl Session {
     /// A Query message: any number of statements, in one implicit transaction unless they say otherwise.
     pub async fn simple_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         let types = self.env.types.clone();
-        let observation = self.observe_statement(sql);
-        let outcome = own::within(&types, pin!(observation.span.scope(pin!(self.query_message(sql, sink))))).await;
-        self.end_observation(observation, sql, outcome.as_ref().err());
+        let span = self.statement_span(sql);
+        let outcome = own::within(&types, pin!(span.scope(pin!(self.query_message(sql, sink))))).await;
+        self.record_outcome(span, sql, outcome.as_ref().err());
         outcome
     }
 
@@ -39,8 +39,7 @@ impl Session {
         if outcome.is_err() {
             Box::pin(self.statement_failed()).await;
         }
-        self.end_measuring(sql, outcome.as_ref().err());
-        self.end_activity(outcome.as_ref().err());
+        self.end_message(sql, outcome.as_ref().err());
         outcome
     }
 

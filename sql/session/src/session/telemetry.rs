@@ -21,12 +21,6 @@ pub struct ServiceLevels {
     pub server_errors: AtomicU64,
 }
 
-/// A statement in progress.
-pub(super) struct Observation {
-    started: Instant,
-    pub span: Span,
-}
-
 /// A commit in progress.
 pub(super) struct CommitObservation {
     /// `None` if the transaction has only read: such a commit is not recorded.
@@ -51,21 +45,22 @@ impl CommitObservation {
 }
 
 impl Session {
-    /// Begins to observe a statement. One without a `traceparent` inherits the last one of its transaction: instrumented clients send
+    /// Begins the span of a statement. One without a `traceparent` inherits the last one of its transaction: instrumented clients send
     /// `COMMIT` without a comment, and the writes happen then.
-    pub(super) fn observe_statement(&mut self, sql: &str) -> Observation {
-        let mut span = Span::NONE;
-        if trace::is_enabled() {
-            self.trace_parent = sql_comment::trace_parent(sql).or(self.trace_parent);
-            span = Span::statement("SQL", self.trace_parent);
+    pub(super) fn statement_span(&mut self, sql: &str) -> Span {
+        if !trace::is_enabled() {
+            return Span::NONE;
         }
-        Observation { started: Instant::now(), span }
+        self.trace_parent = sql_comment::trace_parent(sql).or(self.trace_parent);
+        Span::statement("SQL", self.trace_parent)
     }
 
-    /// Records a statement that has ended.
-    pub(super) fn end_observation(&mut self, observation: Observation, sql: &str, error: Option<&SqlError>) {
-        self.db.service_levels.statements.record(observation.started.elapsed());
-        self.record_outcome(observation.span, sql, error);
+    /// A Query or Execute message has ended. The histogram, the statistics and `pg_stat_activity` share one reading of the clock.
+    pub(super) fn end_message(&mut self, source: &str, error: Option<&SqlError>) {
+        let now = Instant::now();
+        self.db.service_levels.statements.record(now.duration_since(self.env.functions.statistics.message_started));
+        self.end_measuring(source, error, now);
+        self.end_activity(error, now);
     }
 
     pub(super) fn count_server_error(&self, error: Option<&SqlError>) {
@@ -105,8 +100,12 @@ impl Session {
     }
 }
 
-/// Insufficient resources, unavailable data, an unknown commit outcome, and system and internal errors.
+/// Insufficient resources, unavailable data, an unknown commit outcome, and system and internal errors. A limit that an operator has set for a role
+/// or a session (`53400`) is no fault of the database.
 fn is_server_error(code: SqlState) -> bool {
+    if code == SqlState::CONFIGURATION_LIMIT_EXCEEDED {
+        return false;
+    }
     matches!(code, SqlState::CANNOT_CONNECT_NOW | SqlState::STATEMENT_COMPLETION_UNKNOWN)
         || ["53", "58", "XX"].iter().any(|class| code.as_str().starts_with(class))
 }

@@ -60,7 +60,9 @@ type Outputs = Option<(Arc<[Field]>, Vec<Datum>)>;
 impl Session {
     /// Runs a CALL and answers for it.
     pub(super) async fn call_statement(&mut self, query: &Parsed, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
-        if let Some((fields, datums)) = self.run_until_done(Program::Call(query), alone, sink).await? {
+        let outputs = self.run_until_done(Program::Call(query), alone, sink).await;
+        self.note_call();
+        if let Some((fields, datums)) = outputs? {
             sink.begin(&fields).await?;
             self.give(&RowBatch { width: datums.len(), len: 1, datums }, sink).await?;
         }

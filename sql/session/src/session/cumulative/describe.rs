@@ -25,7 +25,7 @@ pub struct PlanIdentity(OnceLock<(i64, u64)>);
 /// The query id of a statement, and the shape of its plan if it has one.
 pub(super) fn identify(text: &str, planned: Option<&Planned>) -> (i64, Option<u64>) {
     let Some(planned) = planned else { return (normalize::query_id(text), None) };
-    let compute = || (normalize::query_id(text), with_enough_stack(text, planned, || shape_of(&planned.prepared.plan)));
+    let compute = || (normalize::query_id(text), shape_of(&planned.prepared.plan));
     let (query_id, shape) = *planned.identity.0.get_or_init(compute);
     (query_id, Some(shape))
 }
@@ -61,6 +61,11 @@ impl Description {
         let plan = planned.filter(|_| text.len() <= HASHED_BYTES_MAX);
         let plan = plan.map(|planned| with_enough_stack(text, planned, || plan_text(&planned.prepared.plan, session)));
         Description { text: normalize::cut(&normalize::normalized(text), TEXT_BYTES_MAX).to_owned(), plan, shape }
+    }
+
+    /// Whether it describes an execution with a plan of this shape. Every description fits an execution without a plan.
+    pub(super) fn fits(&self, shape: Option<u64>) -> bool {
+        shape.is_none() || self.shape == shape
     }
 }
 

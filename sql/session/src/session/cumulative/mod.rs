@@ -11,8 +11,8 @@
 //!   cluster     asks the other nodes for their reports, and has them reset
 //!   progress    shows a long command while it runs
 //! ```
-//! A repeated statement takes no lock that another session takes, and allocates only when its time falls into a new bucket of its histogram. Nothing is stored:
-//! a node that restarts begins at zero.
+//! A repeated statement with a cached plan does not hash its text, reads no clock of its own, and takes only the locks of its slot. It allocates only after a
+//! drain, or when its time falls into a new bucket of its histogram. Nothing is stored: a node that restarts begins at zero.
 
 mod cluster;
 mod describe;

@@ -201,6 +201,11 @@ impl NodeStatistics {
         self.totals.lock().statements.get(key).map(|entry| entry.description.clone())
     }
 
+    /// Adds executions of a statement to the totals.
+    pub(super) fn add_statement(&self, key: StatementKey, entry: Entry) {
+        self.totals.lock().add_statement(key, entry);
+    }
+
     /// Counts a run of the automatic `ANALYZE`.
     pub fn count_auto_analyze(&self, database: Oid, table: Oid) {
         self.totals.lock().accesses.entry((database, table, TableAccess::AutoAnalyze)).or_default().add(&AccessCounts::ONCE);

@@ -216,6 +216,7 @@ mod tests {
                 "select a, b from t group by 1, 2 order by 2 desc, f(1, 2) limit 3",
                 "select a, b from t group by 1, 2 order by 2 desc, f($1, $2) limit $3",
             ),
+            ("select --\r'a\nsecret'", "select  \r$1"),
             ("alter role r password 'secret'", "alter role r password $1"),
             ("select E'a'\n'b\\' secret '", "select $1\n$2"),
         ] {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::describe::{Description, identify};
-use super::node::{Entry, Slot};
+use super::node::{Entry, Pending, Slot};
 use crate::catalog::descriptor::Oid;
 use crate::error::{SqlError, SqlState};
 use crate::exec::SpillArea;
@@ -18,7 +18,7 @@ use crate::functions::SessionView;
 use crate::session::extended::Statement;
 use crate::session::plan_cache::Planned;
 use crate::session::{Database, Session, redact};
-use crate::system_catalog::report::{StatementCounts, StatementKey, nanos};
+use crate::system_catalog::report::{StatementKey, nanos};
 
 /// Different statements that a session counts by itself before it drains its slot.
 const PENDING_STATEMENTS_MAX: usize = 256;
@@ -51,20 +51,49 @@ struct Execution {
     temp_bytes: u64,
 }
 
+/// How an execution has ended.
+struct Outcome<'e> {
+    nanos: u64,
+    /// The time for which its transaction block was idle before it.
+    idle_nanos: u64,
+    /// When its message began, in microseconds since 2000-01-01 UTC.
+    started_micros: i64,
+    error: Option<&'e SqlError>,
+}
+
+impl Outcome<'_> {
+    fn failed_with(&self, code: SqlState) -> bool {
+        self.error.is_some_and(|error| error.code == code)
+    }
+}
+
 impl Execution {
-    fn add_to(&self, counts: &mut StatementCounts, elapsed: u64, has_failed: bool) {
-        if has_failed {
+    fn add_to_statement(&self, entry: &mut Entry, outcome: &Outcome<'_>) {
+        let counts = &mut entry.counts;
+        if outcome.error.is_some() {
             counts.errors += 1;
-            counts.error_nanos += elapsed;
+            counts.error_nanos += outcome.nanos;
         } else if self.is_resumed {
-            counts.total_nanos += elapsed;
+            counts.total_nanos += outcome.nanos;
         } else {
-            counts.add_call(elapsed);
+            counts.add_call(outcome.nanos);
         }
-        counts.rows += if has_failed { 0 } else { self.rows };
+        counts.rows += if outcome.error.is_some() { 0 } else { self.rows };
         counts.retries += self.retries;
         counts.region_round_trips += self.region_round_trips;
         counts.contention_nanos = counts.contention_nanos.saturating_add(nanos(self.contention));
+        counts.temp_bytes += self.temp_bytes;
+        entry.last_micros = outcome.started_micros;
+    }
+
+    /// Also drops the reports that the statement has read.
+    fn add_to_database(&self, pending: &mut Pending, outcome: &Outcome<'_>) {
+        pending.snapshots.clear();
+        let counts = &mut pending.database;
+        counts.active_nanos += outcome.nanos;
+        counts.idle_in_transaction_nanos += outcome.idle_nanos;
+        counts.deadlocks += self.deadlocks + u64::from(outcome.failed_with(SqlState::DEADLOCK_DETECTED));
+        counts.temp_files += self.temp_files;
         counts.temp_bytes += self.temp_bytes;
     }
 }
@@ -85,6 +114,8 @@ pub struct SessionStatistics {
     pub(super) slot: Arc<Slot>,
     /// `log_min_duration_statement`; `None`: off.
     pub log_min_duration: Option<Duration>,
+    /// When the client's current or last message began to run.
+    pub message_started: Instant,
     current: Execution,
     /// The trips between regions that are already counted of the open transaction.
     trips_counted: u32,
@@ -106,6 +137,7 @@ impl SessionStatistics {
             db: db.clone(),
             slot: db.roster.statistics.open_slot(pid, role, database),
             log_min_duration: None,
+            message_started: Instant::now(),
             current: Execution::default(),
             trips_counted: 0,
             idle_in_transaction_since: None,
@@ -141,40 +173,53 @@ impl SessionStatistics {
         self.current.is_resumed = true;
     }
 
-    /// Adds an execution that has ended to the slot.
-    fn record(&mut self, ended: &Execution, text: &str, (elapsed, has_failed): (u64, bool), view: &SessionView, started_micros: i64) {
-        let planned = ended.planned.as_deref();
+    /// The execution that has ended, with its waits for locks.
+    fn take_execution(&mut self) -> Execution {
+        let mut ended = std::mem::take(&mut self.current);
+        // Most statements have not waited, and a load is cheaper than a swap.
+        if self.slot.lock_wait_nanos.load(Ordering::Relaxed) > 0 {
+            let waited = Duration::from_nanos(self.slot.lock_wait_nanos.swap(0, Ordering::Relaxed));
+            ended.contention = ended.contention.saturating_add(waited);
+        }
+        ended
+    }
+
+    /// Counts an execution that has ended, and returns its query id.
+    fn record(&mut self, ended: &Execution, text: &str, outcome: &Outcome<'_>, view: &SessionView) -> i64 {
+        // As with EXPLAIN, a role does not see the plan of a statement that it may not run.
+        let planned = ended.planned.as_deref().filter(|_| !outcome.failed_with(SqlState::INSUFFICIENT_PRIVILEGE));
         let (query_id, shape) = identify(text, planned);
         let key = StatementKey { role: ended.role, database: self.slot.database, query_id };
-        let add = |entry: &mut Entry| {
-            ended.add_to(&mut entry.counts, elapsed, has_failed);
-            entry.last_micros = started_micros;
-        };
-        let fits = |description: &Description| shape.is_none() || description.shape == shape;
-        let is_current = |entry: &Entry| fits(&entry.description) || entry.replanned.is_some_and(|at| at.elapsed() < REPLAN_INTERVAL);
-        if let Some(entry) = self.slot.pending.lock().statements.get_mut(&key).filter(|entry| is_current(entry)) {
-            return add(entry);
+        let is_current = |entry: &Entry| entry.description.fits(shape) || entry.replanned.is_some_and(|at| at.elapsed() < REPLAN_INTERVAL);
+        let mut pending = self.slot.pending.lock();
+        ended.add_to_database(&mut pending, outcome);
+        if let Some(entry) = pending.statements.get_mut(&key).filter(|entry| is_current(entry)) {
+            ended.add_to_statement(entry, outcome);
+            return query_id;
         }
-        let known = self.db.roster.statistics.description(&key).filter(|description| fits(description));
-        let description = known.unwrap_or_else(|| Arc::new(Description::new(text, planned, shape, view)));
+        let is_in_slot = pending.statements.contains_key(&key);
+        drop(pending);
+        let node = &self.db.roster.statistics;
+        let describe = || Arc::new(Description::new(text, planned, shape, view));
+        let description = match node.description(&key) {
+            Some(known) if known.fits(shape) => known,
+            // A new statement goes straight to the totals, so that all sessions share one copy of its text and plan.
+            None if !is_in_slot => {
+                let mut entry = Entry::new(describe());
+                ended.add_to_statement(&mut entry, outcome);
+                node.add_statement(key, entry);
+                return query_id;
+            }
+            _ => describe(),
+        };
         let mut pending = self.slot.pending.lock();
         let replace = |entry: &mut Entry| (entry.description, entry.replanned) = (description.clone(), Some(Instant::now()));
-        add(pending.statements.entry(key).and_modify(replace).or_insert_with(|| Entry::new(description.clone())));
+        let entry = pending.statements.entry(key).and_modify(replace).or_insert_with(|| Entry::new(description.clone()));
+        ended.add_to_statement(entry, outcome);
         if pending.statements.len() >= PENDING_STATEMENTS_MAX {
             self.statements_since_drain = DRAIN_EVERY;
         }
-    }
-
-    /// Adds an execution that has ended to the counters of its database.
-    fn count_for_database(&mut self, ended: &Execution, started: Instant, elapsed: u64) {
-        let mut pending = self.slot.pending.lock();
-        pending.snapshots.clear();
-        let counts = &mut pending.database;
-        counts.active_nanos += elapsed;
-        counts.idle_in_transaction_nanos += self.idle_in_transaction_since.map_or(0, |since| nanos(started.duration_since(since)));
-        counts.deadlocks += ended.deadlocks;
-        counts.temp_files += ended.temp_files;
-        counts.temp_bytes += ended.temp_bytes;
+        query_id
     }
 
     fn drain_if_due(&mut self) {
@@ -188,16 +233,18 @@ impl SessionStatistics {
 
 impl Session {
     /// A message of the client begins to run. Trips and waits of its Parse and Bind count for it.
-    pub(in crate::session) fn begin_measuring(&mut self) {
-        let current = &mut self.env.functions.statistics.current;
-        (current.started, current.role) = (Some(Instant::now()), self.env.role);
+    pub(in crate::session) fn begin_measuring(&mut self, now: Instant) {
+        let statistics = &mut self.env.functions.statistics;
+        (statistics.message_started, statistics.current.started, statistics.current.role) = (now, Some(now), self.env.role);
     }
 
     /// The next statement of the message begins, and the one before it has succeeded.
     pub(in crate::session) fn measure_statement(&mut self, parsed: &Parsed) {
         if self.env.functions.statistics.current.range.is_some() {
-            self.end_measuring(parsed.source.text(), None);
-            self.begin_measuring();
+            let now = Instant::now();
+            self.end_measuring(parsed.source.text(), None, now);
+            let current = &mut self.env.functions.statistics.current;
+            (current.started, current.role) = (Some(now), self.env.role);
         }
         self.env.functions.statistics.current.range = Some(parsed.range.clone());
     }
@@ -217,6 +264,11 @@ impl Session {
         self.top_level().into_iter().for_each(|current| current.prepared = Some(statement.clone()));
     }
 
+    /// The statement is `CALL`. The plan and the row of the query that has computed its arguments are not its own.
+    pub(in crate::session) fn note_call(&mut self) {
+        self.top_level().into_iter().for_each(|current| (current.planned, current.rows) = (None, 0));
+    }
+
     /// The statement has returned or changed so many rows.
     pub(in crate::session) fn note_rows(&mut self, rows: u64) {
         self.top_level().into_iter().for_each(|current| current.rows = rows);
@@ -231,32 +283,35 @@ impl Session {
         statistics.current.contention = statistics.current.contention.saturating_add(txn.kv.take_contention_time());
     }
 
-    /// The last statement of a message has ended. `source` is the client's whole text.
-    pub(in crate::session) fn end_measuring(&mut self, source: &str, error: Option<&SqlError>) {
+    /// Forgets the waits that were measured outside a statement.
+    pub(in crate::session) fn discard_measurements(&mut self) {
+        self.env.functions.statistics.take_execution();
+    }
+
+    /// A statement has ended at `now`. `source` is the client's whole text.
+    pub(in crate::session) fn end_measuring(&mut self, source: &str, error: Option<&SqlError>, now: Instant) {
         self.collect_waits(false);
-        let (statistics, now) = (&mut self.env.functions.statistics, Instant::now());
-        let mut ended = std::mem::take(&mut statistics.current);
+        let statistics = &mut self.env.functions.statistics;
+        let ended = statistics.take_execution();
         let Some(started) = ended.started else { return };
         let elapsed = now.duration_since(started);
-        ended.contention =
-            ended.contention.saturating_add(Duration::from_nanos(statistics.slot.lock_wait_nanos.swap(0, Ordering::Relaxed)));
-        ended.deadlocks += u64::from(error.is_some_and(|error| error.code == SqlState::DEADLOCK_DETECTED));
-        statistics.count_for_database(&ended, started, nanos(elapsed));
+        let idle_nanos = statistics.idle_in_transaction_since.map_or(0, |since| nanos(started.duration_since(since)));
+        let outcome = Outcome { nanos: nanos(elapsed), idle_nanos, started_micros: self.env.statement_micros, error };
         statistics.idle_in_transaction_since = self.txn.as_ref().is_some_and(|txn| txn.explicit).then_some(now);
         // A text that does not parse may be anything, a password too.
         if ended.range.is_none() && ended.planned.is_none() {
-            return;
+            return ended.add_to_database(&mut statistics.slot.pending.lock(), &outcome);
         }
         let sent = ended.range.clone().and_then(|range| source.get(range)).unwrap_or(source);
         let text = ended.prepared.as_ref().and_then(|statement| statement.parsed.as_ref()).map_or(sent, Parsed::text);
-        statistics.record(&ended, text, (nanos(elapsed), error.is_some()), &self.env.view, self.env.statement_micros);
+        let query_id = statistics.record(&ended, text, &outcome, &self.env.view);
         statistics.drain_if_due();
         if statistics.log_min_duration.is_some_and(|threshold| elapsed >= threshold) {
-            self.log_slow_statement(&ended, (sent, identify(text, ended.planned.as_deref()).0), elapsed, error);
+            self.log_slow_statement(&ended, (sent, query_id), elapsed, error);
         }
     }
 
-    /// Names and the text are quoted and escaped, so they cannot forge a line of the log.
+    /// Names and the text are JSON strings in the log, so they cannot forge a line.
     fn log_slow_statement(&self, ended: &Execution, (text, query_id): (&str, i64), elapsed: Duration, error: Option<&SqlError>) {
         tracing::info!(
             duration_ms = elapsed.as_micros() as f64 / 1e3,
@@ -266,10 +321,10 @@ impl Session {
             region_round_trips = ended.region_round_trips,
             sqlstate = error.map_or("00000", |error| error.code.as_str()),
             pid = self.pid,
-            user = ?self.env.view.session_user,
-            database = ?self.env.view.database,
+            user = %self.env.view.session_user,
+            database = %self.env.view.database,
             query_id,
-            statement = ?redact::shown(text, LOGGED_BYTES_MAX),
+            statement = %redact::shown(text, LOGGED_BYTES_MAX),
             "slow statement"
         );
     }
