@@ -144,6 +144,15 @@ groups:
           summary: "Log syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }}."
           runbook: "Check the device and its I/O limits. Drain the node if the disk is failing."
 
+      - alert: MeridianDiskImpaired
+        expr: meridian_disk_impaired > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is stalled or slow, and other nodes take its leases."
+          runbook: "Read /health/ready of the node and the kernel's log, and check the device. The node comes back by itself. Stop no other node meanwhile."
+
       - alert: MeridianWriteStalls
         expr: rate(meridian_storage_write_stall_seconds_total[5m]) > 0.1
         for: 10m

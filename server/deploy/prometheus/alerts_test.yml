@@ -179,6 +179,23 @@ tests:
           - {labels: '{alertname="MeridianSlowDisk"}', value: 1}
           - {labels: '{alertname="MeridianWriteStalls"}', value: 1}
 
+  - name: the disk stalls for a moment, and later for minutes
+    interval: 1m
+    input_series:
+      - series: 'meridian_disk_impaired{job="meridian", instance="a"}'
+        values: 0 1 0 0 1 1 1 0
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="MeridianDiskImpaired"}', value: 1}
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+
   - name: the disk fills up
     interval: 1m
     input_series:
