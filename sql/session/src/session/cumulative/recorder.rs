@@ -264,6 +264,11 @@ impl Session {
         self.top_level().into_iter().for_each(|current| current.prepared = Some(statement.clone()));
     }
 
+    /// The statement is `CALL`. The plan and the row of the query that has computed its arguments are not its own.
+    pub(in crate::session) fn note_call(&mut self) {
+        self.top_level().into_iter().for_each(|current| (current.planned, current.rows) = (None, 0));
+    }
+
     /// The statement has returned or changed so many rows.
     pub(in crate::session) fn note_rows(&mut self, rows: u64) {
         self.top_level().into_iter().for_each(|current| current.rows = rows);
