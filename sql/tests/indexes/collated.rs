@@ -31,11 +31,12 @@ fn ranges_prefixes_and_pages_read_the_index() {
             let plan = plan(&mut client, &format!("select id, w from word {clauses}")).await;
             assert!(plan.contains(condition) && !plan.contains("Sort"), "{clauses}:\n{plan}");
         }
-        // Byte order needs an index of its own.
+        // The index does not give byte order, and a prefix that is not ASCII needs an index of its own.
         let by_bytes = "select w from word order by w collate \"C\" limit 5";
         assert!(plan(&mut client, by_bytes).await.contains("Sort"));
         client.all("create index on word (w text_pattern_ops)").await;
-        assert!(!plan(&mut client, by_bytes).await.contains("Sort"));
+        let by_prefix = plan(&mut client, "select w from word where w like 'äb%'").await;
+        assert!(by_prefix.contains("word_w_idx") && by_prefix.contains("Index Cond: (w >= 'äb'"), "{by_prefix}");
         // An index follows the collation of its column.
         client.all("alter table word alter w type text collate \"sv-x-icu\"").await;
         assert!(!plan(&mut client, "select w from word order by w limit 5").await.contains("Sort"));
