@@ -88,8 +88,9 @@ async fn only_a_current_token_of_the_issuer_for_this_audience_counts() {
     let symmetric = Signer { id: "shared", key: EncodingKey::from_secret(&[7; 32]).unwrap(), algorithm: Algorithm::HS256 };
     let issuer = Issuer::start(&[&signer, &symmetric]);
     assert_eq!(issuer.verifier.identities(&signer.token(json!({}))).await.unwrap(), ["app"]);
-    let several = signer.token(json!({"sub": ["a", "b"], "aud": ["other", "meridian"]}));
-    assert_eq!(issuer.verifier.identities(&several).await.unwrap(), ["a", "b"]);
+    let several = signer.token(json!({"aud": ["other", "meridian"]}));
+    assert_eq!(issuer.verifier.identities(&several).await.unwrap(), ["app"]);
+    assert_eq!(issuer.verifier.claim_values(&json!({"sub": ["a", "b"]})).unwrap(), ["a", "b"]);
 
     let now = jsonwebtoken::get_current_timestamp();
     for changes in [
