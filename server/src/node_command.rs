@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use meridian_replication::api::NodeId;
+use meridian_replication::registry::RegistryError;
 use meridian_replication::registry::{Duty, Health, Member, Order, manage};
+use meridian_replication::transport::TransportError;
 use meridian_replication::transport::grpc::GrpcTransport;
 use tokio::time::Instant;
 
@@ -16,6 +18,8 @@ use crate::upgrade::Asked;
 const LOOK: Duration = Duration::from_secs(1);
 /// A node that is asked may fail to answer for so long before the command gives up.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+/// An unanswered first order is repeated this long: just after a node has died, the asked node waits for leases to move.
+const FIRST_ANSWER_LIMIT: Duration = Duration::from_secs(15);
 
 /// What can be done with nodes.
 #[derive(clap::Subcommand, Debug)]
@@ -72,6 +76,10 @@ pub async fn run(command: NodeCommand) -> Result<()> {
     asking.until_done(order, &nodes).await
 }
 
+fn is_unanswered(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(RegistryError::Peer { error: TransportError::NoAnswer(_), .. }))
+}
+
 /// The way to the node that is asked.
 struct Asking<'a> {
     host: &'a str,
@@ -98,6 +106,7 @@ impl<'a> Asking<'a> {
     /// Gives an order again and again until it is carried out, and says how far it is.
     async fn until_done(&self, order: Order, nodes: &[NodeId]) -> Result<()> {
         let (mut said, mut heard) = (vec![String::new(); nodes.len()], None);
+        let began = Instant::now();
         loop {
             // Somebody may have thought better of it meanwhile.
             if order == Order::Leave
@@ -112,6 +121,10 @@ impl<'a> Asking<'a> {
                 // The first answer is the one that refuses; later the node that is asked may be away for a moment.
                 (Err(error), Some(at)) if Instant::now().saturating_duration_since(at) < SILENCE_LIMIT => {
                     tracing::debug!("{error:#}");
+                    tokio::time::sleep(LOOK).await;
+                    continue;
+                }
+                (Err(error), None) if is_unanswered(&error) && began.elapsed() < FIRST_ANSWER_LIMIT => {
                     tokio::time::sleep(LOOK).await;
                     continue;
                 }
