@@ -35,14 +35,16 @@ SELECT s.userid::text || '/' || s.dbid::text || '/' || s.queryid::text AS id, r.
 FROM meridian_statement_statistics s LEFT JOIN pg_roles r ON r.oid = s.userid LEFT JOIN pg_database d ON d.oid = s.dbid
 WHERE s.queryid IS NOT NULL ORDER BY total_time DESC";
 
+/// Each call of `pg_blocking_pids` asks all nodes, so only the five oldest waiters get one. Otherwise a long queue would exceed the timeout.
 const SESSIONS: &str = "\
 SELECT pid, usename AS role, datname AS database, application_name AS application, host(client_addr) AS client, state, wait_event_type,
        wait_event, query,
        extract(epoch FROM now() - xact_start)::float8 AS transaction_seconds,
        extract(epoch FROM now() - query_start)::float8 AS statement_seconds,
        extract(epoch FROM now() - state_change)::float8 AS state_seconds,
-       CASE WHEN wait_event_type = 'Lock' THEN array_to_string(pg_blocking_pids(pid), ',') END AS blocked_by
-FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND state IS DISTINCT FROM 'idle' ORDER BY xact_start NULLS LAST, pid";
+       CASE WHEN wait_event_type = 'Lock' AND place <= 5 THEN array_to_string(pg_blocking_pids(pid), ',') END AS blocked_by
+FROM (SELECT *, row_number() OVER (PARTITION BY wait_event_type ORDER BY query_start, pid) AS place FROM pg_stat_activity) AS activity
+WHERE pid <> pg_backend_pid() AND state IS DISTINCT FROM 'idle' ORDER BY xact_start NULLS LAST, pid";
 
 const LOCKS: &str = "\
 SELECT l.pid, l.locktype, l.mode, l.virtualxid AS key, c.relname AS table_name

@@ -29,7 +29,11 @@ export function sessionProblems(sessions) {
   const forgotten = sessions.filter(
     (session) => isIdleInTransaction(session) && session.state_seconds >= IDLE_SECONDS_MIN && !trees.some((tree) => tree.session === session),
   );
-  return [...blocking, ...forgotten.slice(0, 3).map(idleProblem)];
+  const untraced = sessions.filter((session) => session.wait_event_type === "Lock" && session.blocked_by == null).length;
+  const advice = "Blockers are looked up only for the sessions that have waited longest.";
+  /** @type {Problem[]} */
+  const further = untraced > 0 && blocking.length > 0 ? [{ severity: "notice", text: `Locks also hold up ${count(untraced, "further session")}.`, advice }] : [];
+  return [...blocking, ...further, ...forgotten.slice(0, 3).map(idleProblem)];
 }
 
 /** @param {Row} session */

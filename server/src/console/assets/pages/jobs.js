@@ -40,6 +40,12 @@ async function runningWork() {
     .map((session) => ({ ...session, ...progress.get(session.pid) }));
 }
 
+/** @param {Row} row */
+function phase(row) {
+  if (row.wait_event_type !== "Lock") return row.phase ?? "running";
+  return html("a", { href: "#sessions" }, row.blocked_by ? `blocked by ${row.blocked_by}` : "waiting for a lock");
+}
+
 /** @param {Row[]} rows */
 function workTable(rows) {
   /** @type {(row: Row) => string} */
@@ -49,7 +55,7 @@ function workTable(rows) {
     { title: "Statement", kind: "wide", cell: (row) => html("code", { title: row.query }, row.query) },
     { title: "Node", cell: (row) => nodeOfSession(row.pid) },
     { title: "Role", cell: (row) => row.role },
-    { title: "Phase", cell: (row) => (row.blocked_by ? html("a", { href: "#sessions" }, `blocked by ${row.blocked_by}`) : (row.phase ?? "running")) },
+    { title: "Phase", cell: phase },
     { title: "Running for", kind: "number", cell: (row) => seconds(row.statement_seconds) },
     { title: "Progress", kind: "number", cell: done },
     { title: "", kind: "bar", cell: (row) => row.total > 0 && bar(row.done, row.total) },
