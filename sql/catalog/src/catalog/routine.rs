@@ -79,6 +79,9 @@ pub struct Routine {
     pub grants: Grants,
     /// `COMMENT ON`.
     pub comment: Option<String>,
+    /// The schema that it was created in, if it is kept in the session's temporary schema because it depends on a temporary object.
+    #[serde(skip)]
+    pub declared_schema: Option<Oid>,
 }
 
 /// How a routine is called.
@@ -233,6 +236,7 @@ impl Routine {
             },
             grants: Grants::Standard,
             comment: None,
+            declared_schema: None,
         }
     }
 
@@ -322,6 +326,12 @@ impl CatalogSnapshot {
     /// The routines of a name in a schema.
     pub fn routines_named(&self, schema: Oid, name: &str) -> &[Arc<Routine>] {
         self.routines.named(schema, name).map_or(&[], |overloads| &overloads.routines)
+    }
+
+    /// The routines that a name finds in a schema: its own, and the temporary ones that were created there.
+    pub fn routines_found(&self, schema: Oid, name: &str) -> impl Iterator<Item = &Arc<Routine>> + use<'_> {
+        let temporary = self.temporary().schema().map_or(&[][..], |own| self.routines_named(own.id, name));
+        self.routines_named(schema, name).iter().chain(temporary.iter().filter(move |routine| routine.declared_schema == Some(schema)))
     }
 
     /// The routines of all databases.

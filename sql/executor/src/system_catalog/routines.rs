@@ -47,7 +47,7 @@ impl View {
     fn routines_in_path<'v>(&'v self, name: &'v str) -> impl Iterator<Item = &'v Routine> {
         let searched = self.search_path.iter().filter(|schema| !schema.starts_with("pg_temp"));
         let schemas = searched.filter_map(|schema| self.catalog.schema_named(self.database, schema));
-        schemas.flat_map(move |schema| self.catalog.routines_named(schema, name)).map(Arc::as_ref)
+        schemas.flat_map(move |schema| self.catalog.routines_found(schema, name)).map(Arc::as_ref)
     }
 
     /// Whether its name and input types find it.
@@ -108,7 +108,7 @@ impl View {
             [name] if hiding_functions_named(name).iter().any(|def| !has_types || def.args == types) => return None,
             [name] => self.routines_in_path(name).filter(|routine| self.is_routine_visible(routine)).collect(),
             [.., schema, name] => {
-                self.catalog.routines_named(self.catalog.schema_named(self.database, schema)?, name).iter().map(Arc::as_ref).collect()
+                self.catalog.routines_found(self.catalog.schema_named(self.database, schema)?, name).map(Arc::as_ref).collect()
             }
             [] => return None,
         };

@@ -5,6 +5,7 @@ use super::column::view_column;
 use super::rename::stored_query;
 use super::table::columns_and_query;
 use crate::catalog::descriptor::*;
+use crate::catalog::routine;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateView, Parameter, Persistence, Refresh};
 use crate::functions::quote_ident;
@@ -15,7 +16,8 @@ impl DdlRun<'_> {
         let shape = self.analyzer.query(self.changes.snapshot(), &create.query)?;
         let collations = self.analyzer.collations(self.changes.snapshot(), &create.query)?;
         let temporary = |id: &Oid| self.catalog().relations.get(id).is_some_and(|r| self.is_temporary(r));
-        let over_temporary = shape.depends_on.iter().any(temporary);
+        let is_temporary_routine = |id: Oid| self.catalog().routine(id).is_some_and(|routine| routine.declared_schema.is_some());
+        let over_temporary = shape.depends_on.iter().any(temporary) || routine::pinned_in(&shape.text).any(is_temporary_routine);
         if over_temporary && !create.temporary {
             let message = format!("view \"{}\" will be a temporary view", self.split_name(&create.name)?.1);
             self.notice(SqlState::SUCCESS, message);

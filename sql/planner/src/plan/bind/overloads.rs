@@ -122,10 +122,10 @@ impl Binder<'_> {
         for (position, schema) in schemas.into_iter().enumerate() {
             let is_skipped = schema == "pg_catalog" || (parts.len() == 1 && schema.starts_with("pg_temp"));
             let Some(schema) = catalog.schema_named(self.cx.database, schema).filter(|_| !is_skipped) else { continue };
-            let found = catalog.routines_named(schema, last);
+            let found: Vec<_> = catalog.routines_found(schema, last).collect();
             let rights = self.cx.role.filter(|_| !found.is_empty()).map(|role| Rights::new(catalog, self.cx.database, role));
             match rights.map_or(Ok(()), |rights| rights.use_schema(schema)) {
-                Ok(()) => routines.extend(found.iter().map(|routine| (position, routine.clone()))),
+                Ok(()) => routines.extend(found.into_iter().map(|routine| (position, routine.clone()))),
                 Err(error) if parts.len() > 1 => return Err(error),
                 Err(_) => {}
             }

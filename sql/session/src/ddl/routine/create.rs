@@ -167,6 +167,7 @@ impl DdlRun<'_> {
             options,
             grants: self.initial_grants(ObjectKind::Function, schema),
             comment: None,
+            declared_schema: None,
         })
     }
 
@@ -200,9 +201,10 @@ impl DdlRun<'_> {
     /// Adds the routine, or replaces the one with its input types. Returns its OID.
     pub(super) async fn store_routine(&mut self, mut routine: Routine, or_replace: bool) -> Result<u32> {
         routine.types().try_for_each(|ty| self.may_use(ty))?;
-        self.refuse_temporary_parts(&routine)?;
-        let overloads = self.catalog().routines_named(routine.schema, &routine.name);
-        match overloads.iter().find(|old| old.input_types() == routine.input_types()).cloned() {
+        let types = routine.input_types();
+        let old = self.catalog().routines_found(routine.schema, &routine.name).find(|old| old.input_types() == types).cloned();
+        self.keep_with_temporary_parts(&mut routine, old.as_deref().filter(|_| or_replace))?;
+        match old {
             None => routine.id = routine::FIRST_OID + self.store.allocate_oid().await?,
             Some(old) if or_replace => {
                 self.must_own_routine(&old)?;
@@ -217,21 +219,6 @@ impl DdlRun<'_> {
         let id = routine.id;
         self.put_routine(routine).await?;
         Ok(id)
-    }
-
-    /// A shared routine must not depend on an object that ends with this session.
-    fn refuse_temporary_parts(&self, routine: &Routine) -> Result<()> {
-        let catalog = self.catalog();
-        let Some(temporary) = catalog.temporary().schema().filter(|own| own.id != routine.schema) else { return Ok(()) };
-        let is_read = |relation: &u32| routine.definitions().any(|text| text.contains(&format!("\"@{relation}\"")));
-        let is_row = |relation: &u32| routine.types().any(|ty| ty.element().unwrap_or(ty) == DataType(*relation));
-        let has_type = routine.types().filter_map(|ty| catalog.own_type(ty.element().unwrap_or(ty))).any(|ty| ty.schema == temporary.id);
-        let calls =
-            routine.called_routines().into_iter().filter_map(|oid| catalog.routine(oid)).any(|called| called.schema == temporary.id);
-        if has_type || calls || catalog.temporary().relations().iter().any(|relation| is_read(relation) || is_row(relation)) {
-            return Err(SqlError::unsupported("a function that depends on a temporary object").hint("Create it in schema pg_temp."));
-        }
-        Ok(())
     }
 
     /// Stored calls must keep their meaning.

@@ -11,6 +11,7 @@ mod create;
 mod remove;
 mod standard_body;
 mod stored_results;
+mod temporary;
 
 use std::sync::Arc;
 
@@ -128,7 +129,7 @@ impl DdlRun<'_> {
             }
         };
         let mut found: Vec<Arc<Routine>> = vec![];
-        for routine in schemas.into_iter().flat_map(|schema| self.catalog().routines_named(schema, &last)) {
+        for routine in schemas.into_iter().flat_map(|schema| self.catalog().routines_found(schema, &last)) {
             if found.iter().all(|earlier| earlier.input_types() != routine.input_types()) {
                 found.push(routine.clone());
             }
