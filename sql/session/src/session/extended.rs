@@ -244,8 +244,8 @@ impl Session {
             // One that does not exist (yet) has no columns to tell of: the error is EXECUTE's own.
             let fields = match self.statement_named(name) {
                 Ok(target) => match &target.parsed {
-                    Some(_) if target.literals.has_catalog_values() => self.planned(&target).await?.fields.clone(),
-                    Some(inner) if plannable(inner) => self.plan(inner, &target.declared, true).await?.fields.clone(),
+                    Some(_) if target.literals.has_catalog_values() => self.planned(&target).await?.written_fields(),
+                    Some(inner) if plannable(inner) => self.plan(inner, &target.declared, true).await?.written_fields(),
                     _ => None,
                 },
                 Err(_) => None,
@@ -280,7 +280,7 @@ impl Session {
                 self.check_usable()?;
                 let statement = self.statement_named(name)?;
                 match &statement.parsed {
-                    Some(inner) if plannable(inner) => Ok(self.planned(&statement).await?.fields.clone()),
+                    Some(inner) if plannable(inner) => Ok(self.planned(&statement).await?.written_fields()),
                     _ => Ok(None),
                 }
             }

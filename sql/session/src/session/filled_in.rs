@@ -9,10 +9,10 @@ use super::Session;
 use super::extended::plannable;
 use crate::catalog::types::references::lasting_text;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::{Ast, CreateTableAs, Ddl, Declare, Parsed, Statement, parse_expression, quote_identifier};
+use crate::front::{Ast, CreateTableAs, Ddl, Declare, Parsed, Statement, parse_expression};
 use crate::functions::quote_literal;
 use crate::plan::bind::name_of;
-use crate::types::{DataType, Datum, NO_TYPMOD, format_type};
+use crate::types::{DataType, Datum, NO_TYPMOD, format_typed};
 
 /// The value of a parameter or variable, and how that is declared.
 pub(super) struct Argument {
@@ -22,12 +22,7 @@ pub(super) struct Argument {
     pub collation: Option<String>,
 }
 
-/// A copy of a query with a value in the place of every expression that `value` has one for.
-fn filled_in(query: &Parsed, value: impl Fn(&ast::Expr) -> Option<Argument>) -> Result<Parsed> {
-    rewritten(query, |tree| fill(tree, value))
-}
-
-/// The same for variables, which give their names to the output columns that they stand in.
+/// A copy of a query with a value in the place of every variable or parameter that `value` has one for. The output columns keep their names.
 pub(super) fn with_variables(query: &Parsed, value: impl Fn(&ast::Expr) -> Option<Argument>) -> Result<Parsed> {
     rewritten(query, |tree| {
         let _ = VisitMut::visit(tree, &mut KeepNames(&|expr| value(expr).is_some()));
@@ -72,8 +67,8 @@ impl VisitorMut for KeepNames<'_> {
         for item in &mut select.projection {
             if let ast::SelectItem::UnnamedExpr(expr) = &*item
                 && ast::visit_expressions(expr, find).is_break()
-                && let Some((name, _)) = name_of(expr)
             {
+                let name = name_of(expr).map_or_else(|| "?column?".to_owned(), |name| name.0);
                 *item = ast::SelectItem::ExprWithAlias { expr: expr.clone(), alias: ast::Ident::with_quote('"', name) };
             }
         }
@@ -84,8 +79,8 @@ impl VisitorMut for KeepNames<'_> {
 /// A constant in parentheses, so that a subscript or a field can follow it.
 fn literal(Argument { value, ty, typmod, collation }: &Argument) -> Result<ast::Expr> {
     let text = if value.is_null() { "NULL".to_owned() } else { quote_literal(&lasting_text(value, *ty)) };
-    let collate = collation.as_ref().map(|name| format!(" COLLATE {}", quote_identifier(name))).unwrap_or_default();
-    parse_expression(&format!("(CAST({text} AS {}){collate})", format_type(*ty, *typmod))).map(|parsed| parsed.1)
+    let collate = collation.as_ref().map(|name| format!(" COLLATE {}", ast::Ident::with_quote('"', name))).unwrap_or_default();
+    parse_expression(&format!("(CAST({text} AS {}){collate})", format_typed(*ty, *typmod))).map(|parsed| parsed.1)
 }
 
 /// The value of a parameter, if the expression is one.
@@ -117,7 +112,7 @@ pub(super) fn query_within(parsed: &Parsed) -> Option<&Parsed> {
 /// The whole statement with values for the parameters of what it contains. `None`: it has none.
 pub(super) fn with_values(parsed: &Parsed, types: &[DataType], values: &[Datum]) -> Result<Option<Parsed>> {
     let Some(inner) = contained(parsed) else { return Ok(None) };
-    let inner = filled_in(inner, |expr| parameter(expr, types, values))?;
+    let inner = with_variables(inner, |expr| parameter(expr, types, values))?;
     let statement = match &parsed.statement {
         Statement::Declare(declare) => Statement::Declare(Declare { query: Box::new(inner), ..declare.clone() }),
         Statement::Call(_) => Statement::Call(Box::new(inner)),
@@ -147,7 +142,7 @@ impl Session {
         };
         let planned = self.planned(&statement).await?;
         let values = self.arguments(name, &planned, args).await?;
-        let query = filled_in(parsed, |expr| parameter(expr, &planned.parameters, &values))?;
+        let query = with_variables(parsed, |expr| parameter(expr, &planned.parameters, &values))?;
         Ok(Some(of_query(create, query)))
     }
 }

@@ -63,6 +63,7 @@ mod ddl_retry;
 mod environment;
 mod error_redaction;
 mod event_triggers;
+mod execute_arguments;
 mod explain;
 mod extended;
 mod extras;

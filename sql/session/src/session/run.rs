@@ -734,7 +734,14 @@ pub(super) fn fields_of(prepared: &Prepared) -> Arc<[Field]> {
     fields.into()
 }
 
-/// The same as Describe of a statement shows them.
+impl Planned {
+    /// The result columns of `EXECUTE`, which describes the statement as it is written.
+    pub(super) fn written_fields(&self) -> Option<Arc<[Field]>> {
+        self.fields.as_ref().map(|_| written_fields(&self.prepared).into())
+    }
+}
+
+/// Result columns as Describe of a statement shows them.
 pub(super) fn written_fields(prepared: &Prepared) -> Vec<Field> {
     let field = |c: &plan::node::OutputColumn| Field {
         name: c.name.clone(),

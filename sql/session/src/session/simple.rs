@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sqlparser::ast::{Expr, Value};
 
-use super::api::{Format, ResultSink};
+use super::api::ResultSink;
 use super::extended::{Statement, plannable};
 use super::plan_cache::{Found, Planned};
 use super::run::{Commit, Ran, tag};
@@ -311,7 +311,7 @@ impl Session {
         self.enter_past(parsed, false).await?;
         let mut planned = self.planned(&statement).await?;
         let values = self.arguments(name, &planned, args).await?;
-        let fields = planned.fields.clone().map(|f| f.iter().map(|x| super::api::Field { format: Format::Text, ..x.clone() }).collect());
+        let fields = planned.written_fields();
         let values: Arc<[Datum]> = Arc::from(values);
         loop {
             let other = self.fitting(&planned, parsed, &statement.declared, &values).await?;
@@ -336,9 +336,7 @@ impl Session {
                 values.push(value);
                 continue;
             }
-            let ty_name = crate::types::format_type(*ty, NO_TYPMOD);
-            let rows = self.internal(&format!("SELECT ({expr})::{ty_name}"), Some(self.env.role)).await?;
-            values.push(rows.into_iter().next().and_then(|r| r.into_iter().next()).unwrap_or(Datum::Null));
+            values.push(self.argument_value(expr, *ty).await?);
         }
         Ok(values)
     }
@@ -365,7 +363,7 @@ impl Session {
 fn literal(expr: &Expr, ty: DataType, io: Io<'_>) -> Option<Datum> {
     let Expr::Value(literal) = expr else { return None };
     let text = match &literal.value {
-        Value::Null => return Some(Datum::Null),
+        Value::Null if !ty.is_domain() => return Some(Datum::Null),
         Value::SingleQuotedString(text) if !ty.is_own() && !ty.element().unwrap_or(ty).is_reg() => text,
         Value::Number(text, _)
             if matches!(ty, DataType::INT2 | DataType::INT4 | DataType::INT8) && text.bytes().all(|b| b.is_ascii_digit()) =>
