@@ -738,7 +738,10 @@ fn in_steps(ddl: &Ddl) -> Option<Vec<Ddl>> {
 impl DdlRun<'_> {
     async fn carry_out(&mut self, change: Change<'_>) -> Result<String> {
         match change {
-            Change::Statement(ddl) => return Box::pin(self.execute(ddl)).await,
+            Change::Statement(ddl) => {
+                let tag = Box::pin(self.execute(ddl)).await?;
+                return self.refuse_permanent_callers().map(|()| tag);
+            }
             Change::Adopt { table, scratch } => {
                 self.adopt(table, scratch)?;
                 Box::pin(self.settle_partitions(table)).await?;

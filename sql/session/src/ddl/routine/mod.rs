@@ -237,8 +237,10 @@ impl DdlRun<'_> {
         self.rights().create_in(routine.schema)?;
         let is_same = |other: &Arc<Routine>| other.input_types() == routine.input_types();
         let stays = matches!(action, RoutineAction::Schema(_)) && routine.schema == before.0;
-        if !stays && self.catalog().routines_named(routine.schema, &routine.name).iter().any(is_same) {
-            let (shown, schema) = (shown_with(&routine.name, &routine.input_types()), self.schema_name(routine.schema));
+        let declared = routine.declared_schema.unwrap_or(routine.schema);
+        if !stays && [declared, routine.schema].into_iter().any(|schema| self.catalog().routines_found(schema, &routine.name).any(is_same))
+        {
+            let (shown, schema) = (shown_with(&routine.name, &routine.input_types()), self.schema_name(declared));
             return Err(SqlError::new(SqlState::of("42723"), format!("function {shown} already exists in schema \"{schema}\"")));
         }
         Ok(())
