@@ -29,3 +29,5 @@ select a from (select a, (select logged(7)) from t) s order by 1;
 select calls();
 select logged(a) from t order by a offset 2 limit 1 for update;
 select calls();
+select a from (select a, logged(a) from t) s;
+select calls();

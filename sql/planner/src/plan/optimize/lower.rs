@@ -114,13 +114,14 @@ impl<'a> Lowerer<'a> {
         if phys.layout == ids {
             return phys.plan;
         }
-        // Two projections in a row are one, unless a volatile value is picked twice.
+        // Two projections in a row are one, unless a volatile value is picked twice or not at all.
         let Phys { plan, layout, .. } = phys;
         let place = |id: &ColId| layout.iter().position(|c| c == id);
         let repeats_volatile = |exprs: &[Expr]| {
             ids.iter().enumerate().any(|(at, id)| place(id).is_some_and(|n| volatile(&exprs[n])) && ids[..at].contains(id))
         };
-        if matches!(&plan.node, Node::Project { exprs, .. } if !repeats_volatile(exprs))
+        let drops_effects = |exprs: &[Expr]| layout.iter().zip(exprs).any(|(id, e)| has_effects(e) && !ids.contains(id));
+        if matches!(&plan.node, Node::Project { exprs, .. } if !repeats_volatile(exprs) && !drops_effects(exprs))
             && let Node::Project { input, exprs } = plan.node
         {
             let exprs = ids.iter().filter_map(|id| place(id).map(|n| exprs[n].clone())).collect();
