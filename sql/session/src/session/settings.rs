@@ -740,14 +740,14 @@ fn normalise(def: &Setting, value: &str) -> Result<String> {
             Ok(show_blocks(blocks))
         }
         Kind::Enum(words) => {
-            let lower = value.to_ascii_lowercase();
-            if words.contains(&lower.as_str()) {
-                return Ok(lower);
-            }
             if def.name == "default_text_search_config"
                 && let Some(name) = crate::types::other::language::configuration_setting(value)
             {
                 return Ok(name);
+            }
+            let lower = value.to_ascii_lowercase();
+            if words.contains(&lower.as_str()) {
+                return Ok(lower);
             }
             if lower == "debug" && words.contains(&"debug2") {
                 return Ok("debug2".into());

@@ -321,6 +321,8 @@ pub fn format_type(ty: DataType, typmod: i32) -> String {
         DataType::TIMESTAMPTZ => precision(" with time zone", "timestamp"),
         DataType::INTERVAL => format!("interval{}", super::interval::typmod_suffix(typmod)),
         DataType::ANY => "\"any\"".into(),
+        // The search path can find a user's type first.
+        _ if super::own::find_type(None, info.name).is_some_and(|found| found.is_own()) => format!("pg_catalog.{}", info.name),
         _ => info.name.into(),
     }
 }
