@@ -18,3 +18,4 @@ create view compared as select name operator(pg_catalog.=) other as exact, name 
 select * from compared;
 create table copied as select 'a'::citext operator(pg_catalog.=) 'A' as exact, not 'a'::citext operator(public.=) 'A' as different;
 select * from copied;
+select ('a'::citext, 1) operator(pg_catalog.=) ('A'::citext, 1), ('a'::citext, 1) = ('A'::citext, 1);

@@ -234,8 +234,8 @@ fn in_out(value: Datum, cast: &Cast, typmod: i32, explicit: bool, io: &Io<'_>) -
             written.as_str()
         }
     };
-    if cast.to == DataType::INTERVAL {
-        // Interval input reads fields by its modifier (`interval '1' year`).
+    if (cast.from, cast.to) == (DataType::UNKNOWN, DataType::INTERVAL) {
+        // The fields of the modifier decide how a literal is read (`interval '1' year`). A text is read first and cut afterwards.
         return parse_with(cast.to, typmod, text, io);
     }
     let parsed = parse_with(cast.to, NO_TYPMOD, text, io)?;
@@ -343,6 +343,7 @@ fn convert(value: Datum, from: DataType, to: DataType, io: &Io<'_>) -> Result<Da
             super::write_binary(&value, from, &mut bytes);
             Datum::Bytea(bytes.into())
         }
+        Datum::Int2(n) if to.is_oid_like() => Datum::Oid(i32::from(n) as u32),
         Datum::Int2(n) => integer(to, i64::from(n))?,
         Datum::Int4(n) => integer(to, i64::from(n))?,
         Datum::Int8(n) => integer(to, n)?,

@@ -164,7 +164,7 @@ pub(super) fn parse_with(ty: DataType, typmod: i32, text: &str, io: &Io<'_>) -> 
         DataType::FLOAT8 => Datum::Float8(float::parse_f64(text)?),
         DataType::FLOAT4 => Datum::Float4(float::parse_f32(text)?),
         DataType::NUMERIC => Datum::Numeric(Arc::new(parse_number(text, io, Numeric::parse)?)),
-        DataType::CHAR_INTERNAL => Datum::Char(text.bytes().next().unwrap_or(0)),
+        DataType::CHAR_INTERNAL => Datum::Char(single_byte(text)),
         DataType::BYTEA => Datum::Bytea(bytes::parse_bytea(text)?.into()),
         DataType::DATE => Datum::Date(datetime::parse_date(text, io)?),
         DataType::TIME => Datum::Time(datetime::parse_time(text, io)?),
@@ -313,6 +313,15 @@ pub fn type_by_name(text: &str) -> Option<DataType> {
         _ => lower,
     };
     hiding_type(&bare).or_else(|| DataType::from_name(&bare)).or_else(|| own_by_name(&bare))
+}
+
+/// The value of a `"char"`: the first byte of the text, or the byte of an octal escape such as `\377`.
+fn single_byte(text: &str) -> u8 {
+    match *text.as_bytes() {
+        [b'\\', high @ b'0'..=b'7', middle @ b'0'..=b'7', low @ b'0'..=b'7'] => ((high & 3) << 6) | ((middle & 7) << 3) | (low & 7),
+        [first, ..] => first,
+        [] => 0,
+    }
 }
 
 /// The user's type that an unqualified name finds before a built-in one. Keywords always mean built-in types.

@@ -247,7 +247,12 @@ impl Binder<'_> {
         let (text, at) = (self.cast(name, DataType::TEXT, -1, span)?, once.share(at));
         let inside = vec![self.operator(">=", at.clone(), number(0), span, span)?, self.operator("<", at.clone(), number(64), span, span)?];
         let from = self.operator("+", at, number(1), span, span)?;
-        let byte = self.call_bound("substr", vec![text, from, number(1)], span)?;
+        // The format `escape` leads to the bytes and back with immutable functions, and `"char"` reads its octal form.
+        let string = |text: &str| Expr::Const { value: Datum::text(text), ty: DataType::TEXT };
+        let escaped = self.call_bound("replace", vec![text, string("\\"), string("\\\\")], span)?;
+        let bytes = self.call_bound("decode", vec![escaped, string("escape")], span)?;
+        let byte = self.call_bound("substr", vec![bytes, from, number(1)], span)?;
+        let byte = self.call_bound("encode", vec![byte, string("escape")], span)?;
         let branches = vec![(Expr::And(inside), self.cast(byte, DataType::CHAR_INTERNAL, -1, span)?)];
         Ok(once.around(Expr::Case { branches, otherwise: None, ty: DataType::CHAR_INTERNAL }))
     }

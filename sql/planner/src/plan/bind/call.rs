@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Span;
 
 use super::arguments::Args;
 use super::expr::call_expr;
-use super::overloads::Candidates;
+use super::overloads::{Candidates, Given};
 use super::scope::{PendingWindow, Scope, SetCall, idents, name_span};
 use super::special::in_pg_catalog;
 use super::whole_row::RecordFields;
@@ -109,7 +109,7 @@ impl Binder<'_> {
                 outcome => return outcome,
             }
         }
-        if matches!(built_in, Some(Kind::Aggregate | Kind::Window)) {
+        if matches!(built_in, Some(Kind::Aggregate | Kind::Window)) && !self.is_overridden(candidates, f, span)? {
             match self.built_in_function(f) {
                 Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => {}
                 outcome => return outcome,
@@ -128,6 +128,31 @@ impl Binder<'_> {
         }
         let bound = self.in_order(name, bound, &args, span)?;
         self.call_variadic(name, bound, args.variadic, span)
+    }
+
+    /// Whether a user's routine fits a call better than the built-in aggregate or window function of its name.
+    fn is_overridden(&mut self, candidates: &Candidates, f: &ast::Function, span: Span) -> Result<bool> {
+        let args = self.arguments(f, span)?;
+        if args.star || !f.within_group.is_empty() {
+            return Ok(false);
+        }
+        let given = Given { types: self.types_of(&args.exprs)?, names: &args.names, variadic: args.variadic };
+        Ok(matches!(self.choose(candidates, &given, "function", span), Ok(Some(_))))
+    }
+
+    /// The types of expressions that will be bound again. The calls in them are not left in the scopes.
+    fn types_of(&mut self, exprs: &[&ast::Expr]) -> Result<Vec<DataType>> {
+        let state = |s: &Scope| ([s.aggregates.len(), s.grouping.len(), s.windows.len(), s.sets.len()], s.written_subqueries.clone());
+        let before: Vec<_> = self.scopes.iter().map(state).collect();
+        let types = exprs.iter().map(|e| Ok(self.expr(e)?.ty())).collect();
+        for (scope, ([aggregates, groupings, windows, sets], subqueries)) in self.scopes.iter_mut().zip(before) {
+            scope.aggregates.truncate(aggregates);
+            scope.grouping.truncate(groupings);
+            scope.windows.truncate(windows);
+            scope.sets.truncate(sets);
+            scope.written_subqueries = subqueries;
+        }
+        types
     }
 
     fn built_in_function(&mut self, f: &ast::Function) -> Result<Expr> {
@@ -360,7 +385,11 @@ impl Binder<'_> {
     pub(super) fn argument_of(&mut self, function: &FunctionDef, arg: Expr, ty: DataType, span: Span) -> Result<Expr> {
         // PostgreSQL defines these by a cast to `text`.
         let casts_to_text = matches!(function.name, "textanycat" | "anytextcat" | "quote_literal" | "quote_nullable");
-        if casts_to_text && ty != DataType::TEXT && self.user_cast(arg.ty(), DataType::TEXT).is_some() {
+        // Unlike its output function, the cast of an `inet` always shows the length of the mask.
+        if casts_to_text
+            && ty != DataType::TEXT
+            && (arg.ty().base() == DataType::INET || self.user_cast(arg.ty(), DataType::TEXT).is_some())
+        {
             return self.cast(arg, DataType::TEXT, -1, span);
         }
         let arg = self.with_field_modifiers(function, arg);
@@ -835,7 +864,8 @@ impl Binder<'_> {
 
 /// Whether the last argument is an array whose elements are known only when the call runs, and there is a function for that.
 fn is_spread_later(of_array: &str, args: &[Expr]) -> bool {
-    let computed = |last: &Expr| last.ty().element().is_some() && !matches!(last, Expr::Array { nested: false, .. });
+    let is_listed = |last: &Expr| matches!(last, Expr::Array { nested: false, elements, .. } if !elements.is_empty());
+    let computed = |last: &Expr| last.ty().element().is_some() && !is_listed(last);
     args.last().is_some_and(computed) && functions_named(of_array).iter().any(|function| function.args.len() == args.len())
 }
 

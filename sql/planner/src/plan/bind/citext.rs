@@ -24,7 +24,19 @@ impl Binder<'_> {
         self.coerce(value, DataType::TEXT, Span::empty())
     }
 
-    /// The same for the array of `ANY` or `ALL`.
+    /// Both operands. Two row constructors are compared field by field.
+    pub(super) fn operands_of(&mut self, operator: &BinaryOperator, left: Expr, right: Expr) -> Result<(Expr, Expr)> {
+        let compares_fields = matches!((&left, &right), (Expr::Row { .. }, Expr::Row { .. }));
+        let mut converted = |value: Expr| match value {
+            Expr::Row { fields } if compares_fields => {
+                fields.into_iter().map(|field| self.operand_of(operator, field)).collect::<Result<_>>().map(|fields| Expr::Row { fields })
+            }
+            value => self.operand_of(operator, value),
+        };
+        Ok((converted(left)?, converted(right)?))
+    }
+
+    /// The array of `ANY` or `ALL` as an operand.
     pub(super) fn array_operand_of(&mut self, operator: &BinaryOperator, array: Expr) -> Result<Expr> {
         if array.ty().stored().element() != Some(DataType::CITEXT) || !excludes_citext(operator) {
             return Ok(array);

@@ -60,7 +60,7 @@ fn is_sort_or_distinct(rel: &Rel) -> bool {
 fn admits_a_row(limit: &Expr) -> bool {
     match limit {
         Expr::Const { value, .. } => matches!(value, Datum::Null | Datum::Int4(1..) | Datum::Int8(1..)),
-        Expr::Cast { input, .. } => admits_a_row(input),
+        Expr::Cast { input, from: DataType::INT4, to: DataType::INT8, .. } => admits_a_row(input),
         _ => false,
     }
 }

@@ -245,7 +245,7 @@ impl Binder<'_> {
         // Left-deep chains (`a + b + c …`) are walked in a loop by recursion on the left only: depth is counted there.
         let l = self.expr(left)?;
         let r = self.expr(right)?;
-        let (l, r) = (self.operand_of(op, l)?, self.operand_of(op, r)?);
+        let (l, r) = self.operands_of(op, l, r)?;
         let (l, r) = self.citext_operands(&name, l, r)?;
         self.operator(&name, l, r, left.span(), right.span())
     }

@@ -262,6 +262,11 @@ impl Binder<'_> {
         let mut having = having;
         let mut direct = std::mem::take(&mut self.scope()?.direct_arguments);
         direct.iter_mut().try_for_each(|argument| self.regroup(argument, &mut grouping, &local))?;
+        // A direct argument is computed from the input rows, which do not show what a grouping set leaves out.
+        let varies_by_set = |id: &ColId| grouping.is_left_out_of_a_set(*id) || marks.iter().any(|mark| mark.0 == *id);
+        if direct.iter().any(|argument| columns(argument, &self.subqueries).iter().any(varies_by_set)) {
+            return Err(SqlError::unsupported("a direct argument of an ordered-set aggregate that depends on the grouping set"));
+        }
         for (item, id) in &grouping.items {
             items[*item].expr = self.column_expr(*id);
         }
@@ -410,6 +415,12 @@ impl Binder<'_> {
 }
 
 impl Grouping {
+    /// Whether a group, or the column of FROM that it is, becomes NULL in some grouping set.
+    fn is_left_out_of_a_set(&self, id: ColId) -> bool {
+        let at = self.groups.iter().position(|group| group.0 == id || column(group) == Some(id));
+        at.is_some_and(|at| self.sets.iter().any(|set| !set.contains(&at)))
+    }
+
     fn add_to_all_sets(&mut self, id: ColId, expr: Expr) {
         self.sets.iter_mut().for_each(|set| set.push(self.groups.len()));
         self.groups.push((id, expr));

@@ -107,6 +107,10 @@ impl Binder<'_> {
         if nested_calls(f) > NESTED_CALLS_MAX {
             return self.fail(span, SqlState::STATEMENT_TOO_COMPLEX, "hypothetical-set aggregates are nested too deeply");
         }
+        if self.scopes.last().is_some_and(|scope| scope.has_grouping_sets) {
+            let direct = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
+            self.scope()?.direct_arguments.extend(direct);
+        }
         let filter = if f.filter.is_some() { "\"f 0\"" } else { "true" };
         let value = formula(name, &f.within_group, filter);
         // The arguments stand outside the counts too: there, only grouped columns may.

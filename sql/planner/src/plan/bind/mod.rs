@@ -256,8 +256,8 @@ pub struct Binder<'a> {
     pub(super) system_rows: FxHashMap<ColId, system_columns::SystemRow>,
     /// The statement names a `ctid`.
     pub(super) has_ctid: bool,
-    /// The name of the first column of the subquery that was bound last.
-    pub(super) subquery_column: Option<String>,
+    /// What the stars of subqueries stand for, for the names of output columns.
+    pub(super) star_names: names::StarNames,
     /// See [`Asked::untracked_xmin`].
     pub(super) untracked_xmin: Vec<Oid>,
     /// The table that UPDATE or DELETE has found last.
@@ -333,7 +333,7 @@ impl<'a> Binder<'a> {
             unlisted: FxHashMap::default(),
             system_rows: FxHashMap::default(),
             has_ctid: false,
-            subquery_column: None,
+            star_names: names::StarNames::new(),
             untracked_xmin: Vec::new(),
             changed: None,
             heir: None,

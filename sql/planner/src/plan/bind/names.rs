@@ -1,13 +1,29 @@
 //! The names PostgreSQL gives to output columns without one.
 
-use sqlparser::ast::{self, SelectItem};
+use std::collections::BTreeMap;
+
+use sqlparser::ast::{self, SelectItem, Spanned};
+use sqlparser::tokenizer::Location;
 
 use super::scope::idents;
 use crate::grammar::ast_extensions::json::JsonForm;
 
+/// The name of the first column of each select list that begins with a star, by the position of that item. Only binding finds them.
+pub(super) type StarNames = BTreeMap<Location, String>;
+
 /// A name for an expression and how good it is (PostgreSQL's FigureColname).
 pub fn name_of(e: &ast::Expr) -> Option<(String, u8)> {
+    name_with_stars(e, &StarNames::new())
+}
+
+/// The name of the output column of an expression that has been bound.
+pub(super) fn column_name(e: &ast::Expr, stars: &StarNames) -> String {
+    name_with_stars(e, stars).map_or_else(|| "?column?".to_owned(), |name| name.0)
+}
+
+fn name_with_stars(e: &ast::Expr, stars: &StarNames) -> Option<(String, u8)> {
     use ast::Expr as E;
+    let name_of = |e: &ast::Expr| name_with_stars(e, stars);
     let strong = |s: &str| Some((s.to_owned(), 2));
     match e {
         E::Identifier(i) => strong(&i.value),
@@ -51,29 +67,30 @@ pub fn name_of(e: &ast::Expr) -> Option<(String, u8)> {
         E::Floor { .. } => strong("floor"),
         E::AtTimeZone { .. } => strong("timezone"),
         E::BinaryOp { op: ast::BinaryOperator::Overlaps, .. } => strong("overlaps"),
-        E::IsNormalized { .. } => strong("is_normalized"),
-        E::Subquery(q) => subquery_name(&q.body),
+        E::IsNormalized { negated: false, .. } => strong("is_normalized"),
+        E::Subquery(q) => subquery_name(&q.body, stars),
         _ => None,
     }
 }
 
-fn subquery_name(body: &ast::SetExpr) -> Option<(String, u8)> {
+fn subquery_name(body: &ast::SetExpr, stars: &StarNames) -> Option<(String, u8)> {
     match body {
         ast::SetExpr::Select(s) => match s.projection.first() {
             Some(SelectItem::ExprWithAlias { alias, .. }) => Some((alias.value.clone(), 2)),
             // The name that its column has there, whatever that is worth.
-            Some(SelectItem::UnnamedExpr(e)) => Some((name_of(e).map_or_else(|| "?column?".to_owned(), |n| n.0), 2)),
-            _ => None,
+            Some(SelectItem::UnnamedExpr(e)) => Some((column_name(e, stars), 2)),
+            Some(star) => Some((stars.get(&star.span().start)?.clone(), 2)),
+            None => None,
         },
-        ast::SetExpr::Query(q) => subquery_name(&q.body),
-        ast::SetExpr::SetOperation { left, .. } => subquery_name(left),
+        ast::SetExpr::Query(q) => subquery_name(&q.body, stars),
+        ast::SetExpr::SetOperation { left, .. } => subquery_name(left, stars),
         ast::SetExpr::Values(_) => Some(("column1".into(), 2)),
         _ => None,
     }
 }
 
 fn type_column_name(ty: &ast::DataType) -> Option<String> {
-    let (resolved, _) = super::types::resolve(ty).ok()?;
+    let (resolved, _) = super::types::resolve_written(ty).ok()?;
     let element = resolved.element().filter(|_| !resolved.is_vector()).unwrap_or(resolved);
     if element.is_own() {
         return crate::types::split_name(&element.name())?.pop();

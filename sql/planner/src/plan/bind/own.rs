@@ -98,7 +98,7 @@ impl Binder<'_> {
         Ok(composite(out, to))
     }
 
-    /// A whole row as a value of another composite type: the row of a subquery by position, that of a child table by name.
+    /// A whole row as a value of another composite type: the row of a subquery by position, that of a child table or a partition by name.
     pub(super) fn converted_row(&mut self, row: &Expr, to: DataType, context: CastContext, span: Span) -> Result<Option<Expr>> {
         let Some(RowParts { missing, mut fields }) = row_parts(row) else { return Ok(None) };
         match (row.ty().own_kind(), to.own_kind()) {
@@ -117,7 +117,11 @@ impl Binder<'_> {
 
     fn descends_from(&self, child: u32, parent: u32) -> bool {
         let heirs = self.cx.catalog.relations.get(&parent).map_or(&[][..], |parent| &parent.heirs[..]);
-        heirs.iter().any(|heir| *heir == child || self.descends_from(child, *heir))
+        let partition_of = self.cx.catalog.relations.get(&child).and_then(|child| child.partition.as_ref());
+        match partition_of {
+            Some(of) => of.parent == parent || self.descends_from(of.parent, parent),
+            None => heirs.iter().any(|heir| *heir == child || self.descends_from(child, *heir)),
+        }
     }
 
     /// A field of a composite value; None if there is no such field.

@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::scope::ScopeCol;
+use super::whole_row::unless_missing;
 use crate::error::Result;
 use crate::functions::ORDINALITY;
 use crate::functions::resolve::resolve_function;
@@ -31,7 +32,10 @@ impl Binder<'_> {
         };
         let array = self.coerce(array, json, span)?;
         let element = self.call_bound(elements, vec![array], span)?;
-        self.call_bound(record, vec![base, element], span).map(Ok)
+        // A longer set beside this one pads the elements with NULL, for which the function would return `base`.
+        let is_padded = Expr::IsNull { input: Box::new(element.clone()), negated: false };
+        let row = self.call_bound(record, vec![base, element], span)?;
+        Ok(Ok(unless_missing(Some(is_padded), row)))
     }
 
     /// The same in FROM: the relation, its column and that of WITH ORDINALITY.

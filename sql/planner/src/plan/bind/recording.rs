@@ -11,7 +11,7 @@ use sqlparser::ast::{self, AccessExpr, Ident, ObjectName, SelectItem, SelectItem
 use sqlparser::tokenizer::{Location, Span};
 
 use super::Binder;
-use super::names::name_of;
+use super::names::{StarNames, column_name};
 use super::recorded_rows::{Conversion, RecordedRows};
 use super::recorded_targets::{name_results, pin_target};
 use super::scope::{Found, RelEntry, RelKind, ScopeCol, idents, name_span};
@@ -56,6 +56,7 @@ pub(crate) struct Recording {
     pub extension_calls: Option<super::extension_calls::ExtensionCalls>,
     /// The columns of each `*` and `t.*`.
     stars: BTreeMap<Location, Vec<Reference>>,
+    pub(super) star_names: StarNames,
     /// The columns of each NATURAL join.
     natural: BTreeMap<Location, Vec<String>>,
     /// The relation that qualifies a column reference, with the column's name.
@@ -259,7 +260,7 @@ impl Recording {
 
     /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the form that cluster version 7 reads.
     pub(super) fn write(&self, tree: &mut impl VisitMut, cx: &PlanContext<'_>, pins: bool) {
-        self.user_objects.write(tree);
+        self.user_objects.write(tree, &self.star_names);
         let _ = tree.visit(&mut Writer { recording: self, catalog: cx.catalog, pins, conversions: Vec::new() });
         references::store_as(tree, &self.literals, cx.session, pins);
         changes::prepare_for_printing(tree);
@@ -323,7 +324,7 @@ impl ast::VisitorMut for Writer<'_> {
     fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<()> {
         self.conversions.push(self.recording.rows.conversion(expr).filter(|_| self.pins));
         if let ast::Expr::CompoundIdentifier(parts) = expr
-            && parts.last().is_some_and(|name| self.recording.calls_as_columns.contains(&name.span.start))
+            && self.is_call(parts)
             && let Some(call) = super::function_notation::call_of(parts)
         {
             *expr = ast::Expr::Function(call);
@@ -354,6 +355,11 @@ impl ast::VisitorMut for Writer<'_> {
 }
 
 impl Writer<'_> {
+    /// Whether a qualified name `t.f` stands for the call `f(t)`.
+    fn is_call(&self, parts: &[Ident]) -> bool {
+        parts.last().is_some_and(|name| self.recording.calls_as_columns.contains(&name.span.start))
+    }
+
     fn target_of(&self, statement: &mut ast::Statement) -> Option<Oid> {
         let (name, _) = changes::target(statement).filter(|_| self.pins)?;
         *self.recording.named_at.get(&name_span(name).start)?
@@ -410,9 +416,10 @@ impl Writer<'_> {
     /// Expands a star. Names a computed column, since the name that is derived from its syntax may be that of a type or a field.
     fn select_items(&self, item: SelectItem) -> Vec<SelectItem> {
         let expanded = match &item {
-            SelectItem::UnnamedExpr(ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_)) => None,
+            SelectItem::UnnamedExpr(ast::Expr::Identifier(_)) => None,
+            SelectItem::UnnamedExpr(ast::Expr::CompoundIdentifier(parts)) if !self.is_call(parts) => None,
             SelectItem::UnnamedExpr(expr) => {
-                let alias = identifier(&name_of(expr).map_or_else(|| "?column?".into(), |name| name.0));
+                let alias = identifier(&column_name(expr, &self.recording.star_names));
                 let SelectItem::UnnamedExpr(expr) = item else { return vec![item] };
                 return vec![SelectItem::ExprWithAlias { expr, alias }];
             }

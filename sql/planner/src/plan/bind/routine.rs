@@ -322,7 +322,9 @@ fn collecting_call(f: &ast::Function, args: &Args<'_>) -> ast::Function {
     let name = |parts: &[&str]| ast::ObjectName::from(parts.iter().map(|part| ast::Ident::new(*part)).collect::<Vec<_>>());
     let argument = |value: ast::Expr| ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(value));
     let list = |args: Vec<ast::FunctionArg>| ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] };
-    let fields = ast::FunctionArguments::List(list(args.exprs.iter().map(|value| argument((*value).clone())).collect()));
+    // In parentheses `t.*` stays one value.
+    let field = |value: &&ast::Expr| argument(ast::Expr::Nested(Box::new((*value).clone())));
+    let fields = ast::FunctionArguments::List(list(args.exprs.iter().map(field).collect()));
     let row = ast::Expr::Function(ast::Function { name: name(&["row"]), args: fields, filter: None, over: None, ..f.clone() });
     let mut collected = list(vec![argument(row.clone())]);
     if let ast::FunctionArguments::List(written) = &f.args {

@@ -145,6 +145,7 @@ impl Binder<'_> {
         }
         self.scope()?.has_grouping_sets = super::group::has_sets(&s.group_by);
         let mut items = self.select_list(&s.projection)?;
+        self.note_star_name(&s.projection, &items);
         if resolve || matches!(s.distinct, Some(Distinct::Distinct)) {
             for item in &mut items {
                 let e = std::mem::replace(&mut item.expr, Self::null(DataType::TEXT));
@@ -311,7 +312,7 @@ impl Binder<'_> {
             output.push((id, item.name.clone()));
         }
         let visible = exprs.len();
-        let (keys, on) = self.sort_columns(&select, &output, &local, &mut exprs)?;
+        let (mut keys, on) = self.sort_columns(&select, &output, &local, &mut exprs)?;
         let mut used = ColSet::default();
         let computed_late = late.iter().map(|(_, e)| e).chain(select.sets.iter().flat_map(|set| &set.2));
         computed_late.for_each(|e| columns_of(e, &self.subqueries, &mut used));
@@ -339,6 +340,8 @@ impl Binder<'_> {
             late.iter_mut().for_each(|(id, e)| *e = self.column_expr(*id));
             rel = Rel::Project { input: Box::new(rel), exprs };
         }
+        // Rows tie by ORDER BY alone, without the keys that DISTINCT ON has added.
+        keys.truncate(select.order.len());
         rel = limit(rel, tail, keys)?;
         if cols.len() > visible || !late.is_empty() {
             let kept = cols[..visible].iter().map(|c| (*c, self.column_expr(*c))).chain(late).collect();
@@ -441,7 +444,7 @@ impl Binder<'_> {
                 _ if is_row_key(item) => {}
                 SelectItem::UnnamedExpr(e) => {
                     let expr = self.item_value(e, &items)?;
-                    let name = self.column_name(e);
+                    let name = names::column_name(e, &self.star_names);
                     items.push(Item { expr, name });
                 }
                 SelectItem::ExprWithAlias { expr: e, alias } => {
@@ -524,13 +527,17 @@ impl Binder<'_> {
         Ok((exprs, output))
     }
 
-    /// The name PostgreSQL gives an unnamed output column, which has just been bound.
-    fn column_name(&self, e: &ast::Expr) -> String {
-        // Only binding tells what a `*` stands for.
-        if let (ast::Expr::Subquery(_), None, Some(name)) = (super::row_subquery::bare(e), names::name_of(e), &self.subquery_column) {
-            return name.clone();
+    /// Notes the name of the first column of a select list that begins with a star.
+    fn note_star_name(&mut self, projection: &[SelectItem], items: &[Item]) {
+        let (Some(star @ (SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..))), Some(first)) = (projection.first(), items.first())
+        else {
+            return;
+        };
+        let at = star.span().start;
+        self.star_names.insert(at, first.name.clone());
+        if let Some(recording) = self.recorder() {
+            recording.star_names.insert(at, first.name.clone());
         }
-        names::name_of(e).map_or_else(|| "?column?".to_owned(), |n| n.0)
     }
 
     fn order_by(&mut self, keys: &[&ast::OrderByExpr], items: &[Item]) -> Result<Vec<OrderKey>> {

@@ -373,9 +373,10 @@ impl Binder<'_> {
         let first = items.first()?.0.ty();
         let common = select_common_type(&[&[left.ty()][..], &constants].concat(), "IN").ok();
         let keeps_types = constants.len() < 2 || common == Some(first);
-        // A volatile left side runs again for each such item.
+        // A volatile left side runs again for each such item, and a grouping set can replace each such comparison by NULL.
+        let is_each_seen = volatile(left) || self.scopes.last().is_some_and(|scope| scope.has_grouping_sets);
         let (count, element) =
-            if keeps_types && !volatile(left) && constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
+            if keeps_types && !is_each_seen && constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
                 (items.len(), first)
             } else {
                 (constants.len(), common?)
@@ -514,7 +515,6 @@ impl Binder<'_> {
     pub(super) fn subquery(&mut self, query: &ast::Query) -> Result<(usize, Vec<ColId>)> {
         let (rel, output) = self.query(query)?;
         let cols: Vec<ColId> = output.iter().map(|o| o.0).collect();
-        self.subquery_column = output.into_iter().next().map(|o| o.1);
         let free = rel.free(&self.subqueries);
         self.subqueries.push(Subquery { rel, cols: cols.clone(), free });
         Ok((self.subqueries.len() - 1, cols))

@@ -4,6 +4,7 @@ use sqlparser::ast::{self, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::arguments::Args;
 use super::call::{in_information_schema, is_in_schema, is_syntax, set_columns};
 use super::from::FromItem;
 use super::records::{self, Defined};
@@ -465,9 +466,30 @@ impl Binder<'_> {
         span: Span,
     ) -> Result<FromItem> {
         let bound: Vec<Expr> = self.in_function_arguments(|b| arrays.iter().map(|e| b.expr(e)).collect())?;
-        if bound.len() == 1 {
-            return self.function_rel("unnest", bound, false, ordinality, alias, span);
+        if bound.len() != 1 {
+            return self.side_by_side(unnested(bound), ordinality, alias, span);
         }
-        self.side_by_side(unnested(bound), ordinality, alias, span)
+        let Some(mut call) = self.unnest_of_user(&bound, span)? else {
+            return self.function_rel("unnest", bound, false, ordinality, alias, span);
+        };
+        let columns = alias.map_or(&[][..], |a| &a.columns);
+        let defined: Vec<Defined<'_>> = columns.iter().filter_map(|c| Some((&c.name, c.data_type.as_ref()?))).collect();
+        self.define_columns(&mut call, &defined, span)?;
+        let alias = alias.filter(|a| !a.name.value.is_empty());
+        let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
+        self.named_item(item, alias)
+    }
+
+    /// The call of a user's function named `unnest`, if that fits best.
+    fn unnest_of_user(&mut self, bound: &[Expr], span: Span) -> Result<Option<Call>> {
+        let name = ast::ObjectName::from(vec![ast::Ident::new("unnest")]);
+        let Some(candidates) = (if self.is_client_text() { self.candidates(&name)? } else { None }) else { return Ok(None) };
+        let call = self.routine_call(&candidates, &Args::default(), bound, span)?;
+        // This syntax has no name that the stored text could replace by an OID.
+        if call.is_some() && self.recording.is_some() {
+            let error = SqlError::unsupported("a user's function named unnest in FROM of a stored definition");
+            return Err(self.at(span, error.hint("Qualify its name with the schema.")));
+        }
+        Ok(call)
     }
 }

@@ -13,6 +13,7 @@ use sqlparser::tokenizer::{Location, Span};
 use super::Binder;
 use super::arguments::Args;
 use super::expr::call_expr;
+use super::names::{StarNames, column_name};
 use super::overloads::Candidates;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned::user_objects::{PINNED_BODY, Pin, unwrap, wrap};
@@ -76,15 +77,16 @@ fn place(e: &ast::Expr) -> (Location, Location) {
 
 impl RecordedObjects {
     /// Lists them in the syntax that was bound.
-    pub(super) fn write(&self, tree: &mut impl VisitMut) {
+    pub(super) fn write(&self, tree: &mut impl VisitMut, star_names: &StarNames) {
         if !self.0.is_empty() {
-            let _ = tree.visit(&mut Writer { recorded: self, pending: vec![] });
+            let _ = tree.visit(&mut Writer { recorded: self, star_names, pending: vec![] });
         }
     }
 }
 
 struct Writer<'r> {
     recorded: &'r RecordedObjects,
+    star_names: &'r StarNames,
     /// For each expression that is being visited. It is looked up before its operands change.
     pending: Vec<Option<&'r Vec<Pin>>>,
 }
@@ -98,7 +100,7 @@ impl ast::VisitorMut for Writer<'_> {
             if let SelectItem::UnnamedExpr(expr) = item
                 && !matches!(expr, ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_))
             {
-                let alias = identifier(&super::name_of(expr).map_or_else(|| "?column?".into(), |name| name.0));
+                let alias = identifier(&column_name(expr, self.star_names));
                 *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
             }
         }

@@ -148,7 +148,13 @@ impl Machine {
                 ),
             },
         };
-        let Some((columns, row)) = row else { return Ok(Datum::Null) };
+        let Some((columns, row)) = row else {
+            return match returns {
+                // A set has no NULL rows, only rows of NULLs.
+                Returns::Row(fields, _) if is_next => row_value(returns, fields, vec![Datum::Null; fields.len()], host),
+                _ => Ok(Datum::Null),
+            };
+        };
         match returns {
             Returns::Trigger(fields) => {
                 check_structure(&columns, fields, "returned row structure does not match the structure of the triggering table")?;

@@ -154,19 +154,14 @@ pub fn write_timetz(out: &mut String, micros: i64, zone: i32) {
 /// One timestamp; `zone`: offset east and abbreviation for `timestamptz`. `t_separator`: between date and time in ISO style.
 fn timestamp_in(out: &mut String, local: i64, zone: Option<(i32, &str)>, style: DateStyle, order: DateOrder, t_separator: char) {
     let civil = Civil::of(local);
-    // Styles other than ISO name the zone when they can.
-    let name_zone = |out: &mut String, glue: bool| {
-        if let Some((east, name)) = zone {
-            if style == DateStyle::Iso || name.is_empty() || !name.bytes().all(|b| b.is_ascii_alphabetic()) {
-                if glue && style != DateStyle::Iso && style == DateStyle::Postgres {
-                    out.push(' ');
-                }
-                offset(out, east);
-            } else {
-                out.push(' ');
-                out.push_str(name);
-            }
+    // Styles other than ISO show the abbreviation, also a numeric one such as `+0545`.
+    let name_zone = |out: &mut String| match zone {
+        Some((east, _)) if style == DateStyle::Iso => offset(out, east),
+        Some((_, name)) => {
+            out.push(' ');
+            out.push_str(name);
         }
+        None => {}
     };
     if style == DateStyle::Postgres {
         let days = local.div_euclid(MICROS_PER_DAY);
@@ -186,12 +181,12 @@ fn timestamp_in(out: &mut String, local: i64, zone: Option<(i32, &str)>, style: 
         clock(out, civil.micros);
         out.push(' ');
         pad(out, era(civil.year).0, 4);
-        name_zone(out, true);
+        name_zone(out);
     } else {
         date_fields(out, civil.year, civil.month, civil.day, style, order);
         out.push(if style == DateStyle::Iso { t_separator } else { ' ' });
         clock(out, civil.micros);
-        name_zone(out, false);
+        name_zone(out);
     }
     if civil.year <= 0 {
         out.push_str(" BC");
