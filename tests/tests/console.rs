@@ -74,7 +74,8 @@ fn a_missing_index_is_named(browser: &Browser, client: &mut Client) -> Result<()
     });
     waited.with_context(|| browser.text().unwrap_or_default())?;
     browser.click("Details")?;
-    browser.wait_for(&["Total time", "Seq Scan on orders", r#"INSERT INTO "<script>""#])?;
+    let text = browser.wait_for(&["Total time", "Seq Scan on orders", r#"INSERT INTO "<script>""#])?;
+    ensure!(!text.contains("meridian_statement_statistics"), "the console counts its own queries: {text}");
     ensure_no_injected_elements(browser)
 }
 

@@ -65,7 +65,7 @@ impl SqlRunner {
                 let opening = open_first(database, user, from, candidates, pid);
                 let (mut session, database) = timeout(OPEN_TIMEOUT, opening).await.map_err(|_| unavailable())??;
                 let mut rows = Rows { database, ..Rows::default() };
-                let outcome = Box::pin(session.simple_query(&sql, &mut rows)).await;
+                let outcome = Box::pin(session.monitoring_query(&sql, &mut rows)).await;
                 session.close().await;
                 outcome.map(|()| rows)
             }));

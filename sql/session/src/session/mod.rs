@@ -163,6 +163,8 @@ pub struct Session {
     open_changes: Vec<audit::OpenChange>,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
+    /// The running statement is a [`Session::monitoring_query`].
+    is_monitoring: bool,
     /// The last `traceparent` that the client sent in the current transaction.
     trace_parent: Option<meridian_clock::trace::TraceParent>,
     /// `deadlock_timeout` as the key-value layer knows it.
@@ -261,6 +263,7 @@ impl Session {
             portals: BTreeMap::new(),
             cancel,
             in_pipeline: false,
+            is_monitoring: false,
             trace_parent: None,
             deadlock_timeout: DEADLOCK_TIMEOUT,
             transactions,
@@ -355,11 +358,13 @@ impl Session {
     fn begin_activity(&mut self, text: &str) {
         #[cfg(debug_assertions)]
         meridian_clock::polls::working_on(&redact::shown(text, 800));
-        SqlCounters::add(&self.db.counters.statements);
         self.cancel.reset();
         self.env.routines.forget_calls();
         let started = Instant::now();
-        self.begin_measuring(started);
+        if !self.is_monitoring {
+            SqlCounters::add(&self.db.counters.statements);
+            self.begin_measuring(started);
+        }
         self.start_timeout();
         self.env.statement_micros = self.env.now_micros(&self.db);
         let now = self.env.statement_micros;
@@ -377,7 +382,7 @@ impl Session {
     /// A statement has ended.
     fn end_activity(&mut self, failed: Option<&SqlError>, now: Instant) {
         heavy::leave();
-        if let Some(error) = failed {
+        if let Some(error) = failed.filter(|_| !self.is_monitoring) {
             self.db.counters.shown_to_client(error);
         }
         self.show_idle(now);

@@ -25,6 +25,16 @@ impl Session {
         outcome
     }
 
+    /// Runs one statement for the node's web console. It is left out of the statement statistics and the metrics of statements, errors and
+    /// latency, which the console shows.
+    pub async fn monitoring_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
+        let types = self.env.types.clone();
+        self.is_monitoring = true;
+        let outcome = own::within(&types, pin!(self.query_message(sql, sink))).await;
+        self.is_monitoring = false;
+        outcome
+    }
+
     async fn query_message(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         // PostgreSQL: a simple query drops the unnamed statement and portal.
         self.statements.remove("");
