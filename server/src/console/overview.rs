@@ -82,7 +82,7 @@ impl Overview {
         let round_trips = region_round_trips(&nodes);
         // The page shows round trips by region; those between all pairs of nodes would be most of the response.
         nodes.iter_mut().filter_map(|view| view.report.as_mut()).for_each(|report| report.round_trips_ms.clear());
-        let (active_version, newest_version) = (node.registry.version().get().0.into(), Version::newest().0.into());
+        let (active_version, newest_version) = (node.registry.version().get().0, Version::newest().0);
         Overview { here: node.id().0, active_version, newest_version, nodes, round_trips }
     }
 }
