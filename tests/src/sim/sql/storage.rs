@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use meridian_clock::Rng;
 use meridian_replication::api::RangeAdmin as _;
-use meridian_sql::catalog::descriptor::{IndexState, Oid};
-use meridian_sql::catalog::keys;
+use meridian_sql::catalog::descriptor::{IndexState, Oid, RelationDescriptor};
+use meridian_sql::catalog::{keys, partition};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Kv as _, KvError, KvTxn, Scan, TxnOptions};
@@ -54,10 +54,17 @@ fn indexes(process: &Process) -> Vec<Index> {
             storage: table.storage_id,
             id: index.id,
             primary: index.id == table.primary.id,
-            covers: (!index.inverted).then(|| index.predicate.clone().unwrap_or_else(|| "true".into())),
+            covers: (!index.inverted).then(|| index.predicate.as_ref().map_or_else(|| "true".into(), |text| by_table_oid(relation, text))),
         }));
     }
     all
+}
+
+/// The predicate of one partition's index names a hidden column. SQL finds the partition by `tableoid`, which [`difference`] reads as `leaf`.
+fn by_table_oid(relation: &RelationDescriptor, predicate: &str) -> String {
+    let Some(partitioned) = &relation.partitioned else { return predicate.to_owned() };
+    let cases: Vec<String> = partitioned.leaves().iter().map(|(number, part)| format!("WHEN {} THEN {number}", part.relation)).collect();
+    predicate.replace(&format!("\"{}\"", partition::number_name()), &format!("(CASE leaf {} END)", cases.join(" ")))
 }
 
 /// The start of an index, or a place within it.
@@ -114,7 +121,8 @@ pub async fn count_entries(process: &Process, connection: &mut Connection) -> Re
 
 async fn difference(process: &Process, connection: &mut Connection, index: &Index) -> Result<Option<String>, String> {
     let Index { table, name, covers: Some(covers), .. } = index else { return Ok(None) };
-    let query = format!("WITH whole AS MATERIALIZED (SELECT * FROM {table}) SELECT * FROM whole WHERE {covers}");
+    let leaf = if covers.contains("CASE leaf") { ", tableoid::int8 AS leaf" } else { "" };
+    let query = format!("WITH whole AS MATERIALIZED (SELECT *{leaf} FROM {table}) SELECT * FROM whole WHERE {covers}");
     let rows = connection.run(&query).await.map_err(|error| format!("{query}: {error}"))?.rows.len();
     let mut txn = process.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
     let found = entries(txn.as_mut(), index.span()).await;
