@@ -118,7 +118,7 @@ fn lost_spans_are_counted_and_statements_go_on() -> Result<()> {
     let (scratch, collector) = (Scratch::new("trace-loss")?, Collector::start(port(947))?);
     let server = Server::start_ready(traced(ServerOptions::single(scratch.path(), port(945)), &collector, "0"))?;
     let mut client = Raw::connect(port(945))?;
-    run(&mut client, "CREATE TABLE t (k int PRIMARY KEY)")?;
+    run(&mut client, "CREATE TABLE t (k int)")?;
     let dropped_at_least = |count: f64| wait_until("spans are dropped", DEADLINE, || sample(&server, DROPPED).is_ok_and(|n| n >= count));
     for (mode, dropped) in [(Mode::Unavailable, 1.0), (Mode::RejectOne, 2.0)] {
         collector.set_mode(mode);
@@ -128,9 +128,10 @@ fn lost_spans_are_counted_and_statements_go_on() -> Result<()> {
     assert_eq!((sample(&server, DROPPED)?, sample(&server, "meridian_trace_spans_exported_total")?), (2.0, 0.0));
 
     collector.set_mode(Mode::Accept);
-    let many_reads =
-        |trace: &str| format!("DO $$ BEGIN FOR i IN 1..1200 LOOP PERFORM FROM t WHERE k = i; END LOOP; END $$ {}", comment(trace, "01"));
-    run(&mut client, &many_reads(&trace_id(2)))?;
+    let many_commits = |trace: &str| {
+        format!("DO $$ BEGIN FOR i IN 1..300 LOOP INSERT INTO t VALUES (i); COMMIT; END LOOP; END $$ {}", comment(trace, "01"))
+    };
+    run(&mut client, &many_commits(&trace_id(2)))?;
     let spans = collector.wait_for(&trace_id(2), |spans| !named(spans, "DO").is_empty())?;
     assert_eq!(spans.len(), 1000, "the limit for one statement, with its own span");
     assert!(collector.spans().iter().all(|span| span.trace == trace_id(2)), "at a ratio of 0 nothing else is sampled");
@@ -138,7 +139,7 @@ fn lost_spans_are_counted_and_statements_go_on() -> Result<()> {
     collector.set_mode(Mode::Silent);
     let (before, over_limit) = (sample(&server, DROPPED)?, sample(&server, DROPPED)? - 2.0);
     for _ in 0..6 {
-        run(&mut client, &many_reads(&trace_id(3)))?;
+        run(&mut client, &many_commits(&trace_id(3)))?;
     }
     // The queue and the batch in progress hold 4,352 of 6,000 spans.
     assert!(sample(&server, DROPPED)? - before - 6.0 * over_limit >= 1000.0);
