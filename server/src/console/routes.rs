@@ -2,8 +2,8 @@
 //!
 //! | under `/console/api/` | for | |
 //! |---|---|---|
-//! | `GET session` | everybody | who is logged in, and whether a login needs a password |
-//! | `POST login`, `POST logout` | everybody | |
+//! | `GET session` | any client | who is logged in, and whether a login needs a password |
+//! | `POST login`, `POST logout` | any client | |
 //! | `POST query` | logged-in roles | one of `queries::Query`, run as the role |
 //! | `GET overview`, `GET history`, `GET upgrade` | superusers, `pg_monitor` | |
 

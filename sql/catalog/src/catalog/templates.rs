@@ -1,7 +1,7 @@
 //! The databases `template0` and `template1`.
 //!
 //! Tools connect to `template1` to create databases and roles. CREATE DATABASE copies nothing, so both templates must stay empty: then a
-//! new database is what a copy of them would be. Nobody can connect to `template0`.
+//! new database is what a copy of them would be. `template0` refuses connections.
 
 use meridian_storage::Version;
 use meridian_txn::api::{KvTxn, TxnOptions};

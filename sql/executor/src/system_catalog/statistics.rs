@@ -1,6 +1,6 @@
 //! Statistics views: `pg_stat…`, `pg_statio…`.
 //!
-//! They show rows at the last ANALYZE and when it was, and sessions; `cumulative` adds the counters of all nodes. Counters that nobody keeps are zero, as after a reset, and
+//! They show rows at the last ANALYZE and when it was, and sessions; `cumulative` adds the counters of all nodes. Counters that no node keeps are zero, as after a reset, and
 //! times that nobody noted are NULL.
 
 use std::sync::Arc;
