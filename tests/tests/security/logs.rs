@@ -78,7 +78,8 @@ fn a_node_whose_log_is_not_read_serves_and_counts_the_dropped_lines() -> Result<
     // Each statement is a line of several kilobytes.
     let mut client = Client::connect(sql, "root", "defaultdb")?;
     client.simple("SET log_min_duration_statement = 0")?;
-    let (long, dropped) = (format!("SELECT /* {} */ 1", "x".repeat(8000)), || metric(http, "meridian_log_dropped_lines_total ").unwrap_or(0));
+    let (long, dropped) =
+        (format!("SELECT /* {} */ 1", "x".repeat(8000)), || metric(http, "meridian_log_dropped_lines_total ").unwrap_or(0));
     wait_until("dropped lines", SOON * 4, || {
         (0..100).for_each(|_| assert!(client.simple(&long).is_ok()));
         dropped() > 0
