@@ -27,6 +27,9 @@ prepare folded as select coalesce(null, v), case when true then n end from code 
 execute folded;
 create table folded_copy as execute folded;
 select format_type(atttypid, atttypmod) from pg_attribute where attrelid = 'folded_copy'::regclass and attnum > 0 order by attnum;
+create table limited_copy as select coalesce(null, v) from code order by id + 1 limit 3;
+create table nested_copy as select x from (select coalesce(null, v) x, id from code order by id) s;
+select format_type(atttypid, atttypmod) from pg_attribute where attrelid in ('limited_copy'::regclass, 'nested_copy'::regclass) and attnum > 0 order by 1;
 
 -- Parameters and variables in CREATE TABLE AS keep their names and collations.
 prepare nameless (text) as select $1;

@@ -4,6 +4,8 @@
 //! PostgreSQL describes the rows of a running query by its plan, and so does `CREATE TABLE AS`. Views and prepared statements are described
 //! as they are written ([`super::modifier`]).
 
+use sqlparser::ast;
+
 use super::PlanContext;
 use super::bind::{Bound, Finished};
 use super::expr::Expr;
@@ -14,14 +16,24 @@ use super::optimize::fold::fold;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// The output columns that have a modifier only after folding: position and modifier.
-pub(super) fn of_output(bound: &Bound, finished: &Finished, cx: &PlanContext<'_>) -> Vec<(usize, i32)> {
+pub(super) fn of_output(statement: &ast::Statement, bound: &Bound, finished: &Finished, cx: &PlanContext<'_>) -> Vec<(usize, i32)> {
+    let rel = with_sort_columns(statement, &bound.rel);
     let written = Modifiers { cols: &finished.cols, subqueries: &finished.subqueries };
     let gained = |(at, (id, _)): (usize, &(ColId, String))| {
         let col = &finished.cols[*id];
         let may_gain = col.typmod == NO_TYPMOD && takes_modifier(col.ty);
-        may_gain.then(|| (at, Folded { written, cx }.of_column(&bound.rel, *id))).filter(|(_, typmod)| *typmod != NO_TYPMOD)
+        may_gain.then(|| (at, Folded { written, cx }.of_column(rel, *id))).filter(|(_, typmod)| *typmod != NO_TYPMOD)
     };
     bound.output.iter().enumerate().filter_map(gained).collect()
+}
+
+/// The query below the projection that removes the columns which only its own ORDER BY needs.
+fn with_sort_columns<'a>(statement: &ast::Statement, rel: &'a Rel) -> &'a Rel {
+    let is_kept = |(id, value): &(ColId, Expr)| matches!(value, Expr::Column { ordinal, .. } if ordinal == id);
+    match (statement, rel) {
+        (ast::Statement::Query(query), Rel::Project { input, exprs }) if query.order_by.is_some() && exprs.iter().all(is_kept) => input,
+        _ => rel,
+    }
 }
 
 fn takes_modifier(ty: DataType) -> bool {

@@ -164,7 +164,7 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
         let returns_rows = bound.returns_rows;
         let relations = finished.relations.clone();
         finished.asked.object_locks = object_locks::for_statement(cx.catalog, &finished.asked.lock_targets);
-        finished.asked.folded_modifiers = folded_modifier::of_output(&bound, &finished, cx);
+        finished.asked.folded_modifiers = folded_modifier::of_output(ast, &bound, &finished, cx);
         if finished.asked.has_collations && collation::has_collatable_output(&bound, &finished.cols) {
             finished.asked.output_collations = if finished.asked.omits_collate {
                 let options = bind::Options { explicit_collations: true, ..bind::Options::default() };
@@ -201,7 +201,7 @@ pub fn folded_modifiers(parsed: &Parsed, cx: &PlanContext<'_>) -> Result<Vec<(us
     let Statement::Query { ast, .. } = &parsed.statement else { return Ok(Vec::new()) };
     crate::front::with_stack(parsed.depth, || {
         let (bound, finished) = bind::statement(parsed, ast, cx, &mut Vec::new(), bind::Options { is_stored: true, ..Default::default() })?;
-        Ok(folded_modifier::of_output(&bound, &finished, cx))
+        Ok(folded_modifier::of_output(ast, &bound, &finished, cx))
     })
 }
 
