@@ -48,4 +48,7 @@ select analyze_count from pg_stat_user_tables where relname = 'c"d';
 set log_min_duration_statement = 1500;
 show log_min_duration_statement;
 set log_min_duration_statement = -2;
+set work_mem = 1;
+set temp_buffers = 1;
+set log_temp_files = -5;
 reset log_min_duration_statement;

@@ -665,7 +665,8 @@ fn normalise(def: &Setting, value: &str) -> Result<String> {
         if (low..=high).contains(&number) {
             Ok(())
         } else {
-            let message = format!("{number} is outside the valid range for parameter \"{}\" ({low} .. {high})", def.name);
+            let unit = state::unit(def).map(|unit| format!(" {unit}")).unwrap_or_default();
+            let message = format!("{number}{unit} is outside the valid range for parameter \"{}\" ({low} .. {high})", def.name);
             Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message))
         }
     };
