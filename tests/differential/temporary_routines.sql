@@ -25,16 +25,15 @@ create function becomes_plain() returns int return (select count(*) from scratch
 create or replace function becomes_plain() returns int return 8;
 drop table scratch;
 
-begin;
-create table lasting (n int default public.from_scratch());
-rollback;
-begin;
-create or replace function plain() returns int return (select max(a) from scratch);
-rollback;
-
 discard temp;
 select from_scratch();
 select * from over_function;
 select proname from pg_proc where proname in ('doubled', 'from_scratch', 'plain', 'becomes_plain') order by 1;
 -- session: other
 select doubled(1), plain(), becomes_plain();
+
+-- Permanent objects that would depend on a temporary table.
+create temp table scratch (a int);
+create function from_scratch() returns int return (select max(a) from scratch);
+create table lasting (n int default public.from_scratch());
+create or replace function plain() returns int return (select max(a) from scratch);
