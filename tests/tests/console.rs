@@ -108,7 +108,7 @@ fn a_blocking_transaction_is_named_and_terminated(browser: &Browser) -> Result<(
 
 fn the_data_page_shows_tables_and_ranges(browser: &Browser) -> Result<()> {
     browser.click("Data")?;
-    browser.wait_for(&["public.<script>", "public.orders", " KiB", "Hot ranges", "Node 3"])?;
+    browser.wait_for(&["public.<script>", "public.orders", "1 MiB", "Hot ranges", "Node 3"])?;
     browser.click("<script>")?;
     browser.wait_for(&["CREATE TABLE", r#""<img src=x>" integer"#, "Replicas"])?;
     ensure_no_injected_elements(browser)
