@@ -139,3 +139,12 @@ create table tallied (n tally, list tally[]);
 insert into tallied select g % 2, array[g % 2] from generate_series(1, 21) g;
 analyze tallied;
 select attname, n_distinct, most_common_vals::text, length(most_common_vals::text) from pg_stats where tablename = 'tallied' order by 1;
+
+-- Concatenation and EXECUTE … USING keep a domain.
+create domain above_zero as int check (value > 0);
+select pg_typeof(array[1]::above_zero[] || '{2}'), pg_typeof('{2}' || array[1]::above_zero[]), pg_typeof(array[1]::above_zero[] || 1::above_zero);
+select pg_typeof(array[1]::above_zero[] || 1), pg_typeof(1::above_zero || array[1]), pg_typeof(array[1]::above_zero[] || array[2]);
+select array[1]::above_zero[] || '{-2}';
+select array[1]::above_zero[] || -2, 3::above_zero || array[1]::above_zero[], (array[1]::above_zero[] || '{2}')[2] + 1;
+create function passed_on(n above_zero, out name text, out next int) language plpgsql as $$ begin execute 'select pg_typeof($1)::text, $1 - 5' into name, next using n; end $$;
+select * from passed_on(1);

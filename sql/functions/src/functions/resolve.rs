@@ -177,6 +177,7 @@ pub fn cast_by_function_name(name: &str, args: &[DataType]) -> Option<DataType> 
 /// `42883` and `42725`, as for functions.
 pub fn resolve_operator(name: &str, left: Option<DataType>, right: DataType) -> Result<ResolvedOperator> {
     let name = if name == "!=" { "<>" } else { name };
+    let written: Vec<DataType> = left.into_iter().chain([right]).collect();
     let (left, right) = (left.map(DataType::stored), right.stored());
     let args: Vec<DataType> = left.into_iter().chain([right]).collect();
     let candidates: Vec<Candidate<&'static OperatorDef>> = operators_named(name)
@@ -216,6 +217,12 @@ pub fn resolve_operator(name: &str, left: Option<DataType>, right: DataType) -> 
         },
     };
     let params: Vec<DataType> = operator.left.into_iter().chain([operator.right]).collect();
+    // The concatenation of arrays keeps their domain, as `array_cat` does.
+    if operator.result == DataType::ANYCOMPATIBLEARRAY
+        && let Ok(call) = finish(operator.function, &params, &written, false)
+    {
+        return Ok(ResolvedOperator { operator, call });
+    }
     let mut call = finish(operator.function, &params, &args, false)?;
     if is_polymorphic(operator.result) {
         call.returns = solve_polymorphic(&args, &params, operator.result)?.1;

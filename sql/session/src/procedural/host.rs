@@ -101,6 +101,10 @@ pub trait Host {
     async fn rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows>;
     /// The same with a text that the block has made.
     async fn rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows>;
+    /// The domain of an expression that has been evaluated, if it has one. [`Self::value`] returns the base type.
+    fn domain_of(&self, _sql: SqlId) -> Option<DataType> {
+        None
+    }
     /// The collations of the columns of the rows that it has answered last.
     fn column_collations(&self) -> FieldCollations {
         FieldCollations::OfTypes

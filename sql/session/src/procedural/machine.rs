@@ -267,8 +267,12 @@ impl Machine {
         }
         let text = host.text(&text);
         let mut values = Vec::with_capacity(using.len());
-        for value in using {
-            values.push(host.value(*value, &self.frame).await?);
+        for expression in using {
+            let typed = host.value(*expression, &self.frame).await?;
+            values.push(match host.domain_of(*expression) {
+                Some(domain) => Typed::new(typed.value, domain),
+                None => typed,
+            });
         }
         Ok((text, values))
     }

@@ -403,6 +403,11 @@ impl Host for BlockHost<'_> {
         }
     }
 
+    fn domain_of(&self, sql: SqlId) -> Option<DataType> {
+        let ready = self.pieces[sql.0].ready.as_ref()?;
+        Some(ready.planned.prepared.plan.columns.first()?.ty).filter(|ty| ty.is_domain())
+    }
+
     fn column_collations(&self) -> FieldCollations {
         match self.last.as_ref().map(|asked| &asked.output_collations).filter(|columns| !columns.is_empty()) {
             Some(columns) => FieldCollations::Listed(columns.iter().map(|column| column.name.clone()).collect()),
