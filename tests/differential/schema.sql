@@ -377,3 +377,15 @@ grant nonsense on secret to reader_of_secrets;
 alter default privileges in schema public grant select on tables to reader_of_secrets;
 select has_table_privilege('reader_of_secrets', 'secret', 'select');
 drop table secret;
+
+-- A foreign key depends on the oldest unique index that serves it.
+create table twice_unique (a int);
+create unique index twice_first on twice_unique (a);
+create table refers_once (a int references twice_unique (a));
+create unique index twice_second on twice_unique (a);
+alter table twice_unique add constraint twice_third unique (a);
+drop index twice_first;
+drop index twice_second;
+alter table twice_unique drop constraint twice_third;
+insert into refers_once values (1);
+drop index twice_first;

@@ -429,11 +429,15 @@ impl DdlRun<'_> {
         let (Ok(child), Ok(parent)) = (self.current(other), self.current(target)) else {
             return self.drop_keys(other, target, cascade, what, &same);
         };
-        // As in PostgreSQL, a key to a partition depends on the oldest index of that partition that serves it.
+        // As in PostgreSQL, a key depends on the oldest index that serves it. A key without a column list depends on the primary key.
+        let drops_primary = parent.table().is_some_and(|table| table.primary.oid == dropped);
+        let is_older = |index: &IndexDescriptor| index.oid < dropped && index.state == IndexState::Public && index.deferrable.is_none();
         let is_served = |key: &&ForeignKeyDescriptor| {
             let partition = self.catalog().relations.get(&child.referenced_by_key(key)).and_then(|relation| relation.partition.as_ref());
-            let dropped = partition.and_then(|of| of.indexes.get(&dropped)).map_or(Oid::MAX, |own| own.oid);
-            usable_indexes(&child, key, &parent).iter().any(|index| index.only.is_some() && index.oid < dropped)
+            let usable = usable_indexes(&child, key, &parent);
+            let Some(partition) = partition else { return !drops_primary && usable.into_iter().any(is_older) };
+            let dropped = partition.indexes.get(&dropped).map_or(Oid::MAX, |own| own.oid);
+            usable.iter().any(|index| index.only.is_some() && index.oid < dropped)
         };
         let served: Vec<Oid> =
             child.table().into_iter().flat_map(|table| &table.foreign_keys).filter(is_served).map(|key| key.oid).collect();
