@@ -52,3 +52,9 @@ set work_mem = 1;
 set temp_buffers = 1;
 set log_temp_files = -5;
 reset log_min_duration_statement;
+
+-- vacuumdb names every system catalog.
+vacuum (analyze) pg_catalog.pg_class;
+vacuum information_schema.sql_parts;
+analyze pg_type;
+analyze pg_catalog.no_such_catalog;

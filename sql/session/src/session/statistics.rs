@@ -11,6 +11,7 @@ use crate::catalog::descriptor::{RelationDescriptor, TableDescriptor};
 use crate::catalog::locality::is_confined;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::TableStatistics;
+use crate::catalog::system_18;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::monitor::{AccessCounts, LongCommand, TableAccess};
 use crate::front::AnalyzedTable;
@@ -32,6 +33,15 @@ fn check_columns(relation: &RelationDescriptor, names: &[String]) -> Result<()> 
     Ok(())
 }
 
+fn is_system_relation(name: &ast::ObjectName) -> bool {
+    let parts: Vec<&str> = name.0.iter().filter_map(|part| Some(part.as_ident()?.value.as_str())).collect();
+    match parts[..] {
+        [relation] => system_18::find("pg_catalog", relation).is_some(),
+        [.., schema, relation] => system_18::find(schema, relation).is_some(),
+        [] => false,
+    }
+}
+
 impl Session {
     /// VACUUM: versions are collected by every node on its own; statistics are what is left to do.
     pub(super) async fn vacuum(&mut self, analyze: bool, tables: &[AnalyzedTable], alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
@@ -46,7 +56,7 @@ impl Session {
             self.gather_statistics(tables, "vacuum", sink).await?;
         } else {
             for table in tables {
-                self.relation(&table.name).await?;
+                self.stored_relation(&table.name).await?;
             }
         }
         sink.complete("VACUUM").await
@@ -80,6 +90,14 @@ impl Session {
         sink.complete("ANALYZE").await
     }
 
+    /// The relation of this name. `None`: a system catalog, which is computed when it is read and has no rows to vacuum or analyze.
+    async fn stored_relation(&mut self, name: &ast::ObjectName) -> Result<Option<Arc<RelationDescriptor>>> {
+        match self.relation(name).await {
+            Err(error) if error.code == SqlState::UNDEFINED_TABLE && is_system_relation(name) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
     async fn gather_statistics(&mut self, tables: &[AnalyzedTable], word: &str, sink: &mut dyn ResultSink) -> Result<()> {
         let catalog = self.catalog().await?;
         let mut wanted: Vec<Arc<RelationDescriptor>> = if tables.is_empty() {
@@ -87,7 +105,7 @@ impl Session {
         } else {
             let mut found = vec![];
             for table in tables {
-                let relation = self.relation(&table.name).await?;
+                let Some(relation) = self.stored_relation(&table.name).await? else { continue };
                 check_columns(&relation, &table.columns)?;
                 found.push(relation);
             }
