@@ -18,8 +18,9 @@ impl Lookup {
         let (name, columns) = (name_of(view, relation), shown_columns(relation));
         let (mut before, mut after) = (vec![], vec![]);
         for column in columns.iter().filter(|column| column.identity.is_none()) {
-            let Some((sequence, options)) = owned_sequence(view, column) else { continue };
-            before.push(format!("CREATE SEQUENCE {} AS {} {}", sequence, format_type(options.ty, NO_TYPMOD), sequence_options(options)));
+            let Some((owned, options)) = owned_sequence(view, column) else { continue };
+            let (sequence, ty) = (name_of(view, owned), format_type(options.ty, NO_TYPMOD));
+            before.push(format!("CREATE {}SEQUENCE {sequence} AS {ty} {}", persistence(view, owned), sequence_options(options)));
             after.push(format!("ALTER SEQUENCE {sequence} OWNED BY {name}.{}", quote_ident(&column.name)));
         }
         for index in shown_indexes(table).filter(|index| index.constraint.is_none() && index.state == IndexState::Public) {
@@ -48,6 +49,14 @@ impl Lookup {
 
 fn name_of(view: &View, relation: &RelationDescriptor) -> String {
     if view.is_temporary(relation) { quote_ident(&relation.name) } else { view.qualified_name(&Class::Relation(relation)) }
+}
+
+fn persistence(view: &View, relation: &RelationDescriptor) -> &'static str {
+    match (view.is_temporary(relation), relation.unlogged) {
+        (true, _) => "TEMPORARY ",
+        (false, true) => "UNLOGGED ",
+        (false, false) => "",
+    }
 }
 
 /// The tables that `INHERITS` names.
@@ -97,12 +106,7 @@ fn create_table(view: &View, stored: &RelationDescriptor, table: &TableDescripto
         .map(|column| column_definition(view, table, column))
         .chain(constraints.map(|constraint| constraint_clause(view, table, constraint)))
         .collect();
-    let persistence = match (view.is_temporary(stored), stored.unlogged) {
-        (true, _) => "TEMPORARY ",
-        (false, true) => "UNLOGGED ",
-        (false, false) => "",
-    };
-    let mut text = format!("CREATE {persistence}TABLE {} (\n    {}\n)", name_of(view, stored), lines.join(",\n    "));
+    let mut text = format!("CREATE {}TABLE {} (\n    {}\n)", persistence(view, stored), name_of(view, stored), lines.join(",\n    "));
     let parents: Vec<String> = parents(view, stored).map(|parent| name_of(view, parent)).collect();
     if !parents.is_empty() {
         text += &format!(" INHERITS ({})", parents.join(", "));
@@ -142,11 +146,11 @@ fn column_definition(view: &View, table: &TableDescriptor, column: &ColumnDescri
     if column.not_null { text + " NOT NULL" } else { text }
 }
 
-/// The name and options of the sequence that a column owns.
-fn owned_sequence<'v>(view: &'v View, column: &ColumnDescriptor) -> Option<(String, &'v SequenceDescriptor)> {
+/// The sequence that a column owns, and its options.
+fn owned_sequence<'v>(view: &'v View, column: &ColumnDescriptor) -> Option<(&'v RelationDescriptor, &'v SequenceDescriptor)> {
     let relation = view.catalog.relations.get(&column.owned_sequence?)?;
     let RelationKind::Sequence(options) = &relation.kind else { return None };
-    Some((name_of(view, relation), options))
+    Some((relation, options))
 }
 
 fn sequence_options(sequence: &SequenceDescriptor) -> String {
