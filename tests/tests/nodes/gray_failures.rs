@@ -112,7 +112,9 @@ fn a_node_joins_although_each_lookup_takes_five_seconds() -> Result<()> {
     options.env = vec![preload_host_faults(scratch.path())?, ("SLOW_NAME".into(), "localhost".into())];
     let mut second = Server::start(options)?;
 
-    found(std::slice::from_mut(&mut first), &rpc_address(ports[0]))?;
+    let (founded, said) = meridian(&["init", "--host", &rpc_address(ports[0])])?;
+    ensure!(founded, "{said}");
+    first.wait_ready(SOON)?;
     second.wait_ready(SOON)?;
     sql(&second, "CREATE TABLE t (id int PRIMARY KEY)")?;
     wait_until("a warning names the cause", SOON, || has_logged(&second, "WARN", "resolving the name is slow"))?;
