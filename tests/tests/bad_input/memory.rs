@@ -1,7 +1,7 @@
 //! Oversized statements and many hungry sessions on a node with the smallest memory budget.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use meridian_tests::differential::client::Client;
@@ -155,12 +155,21 @@ fn sessions_share_the_budget() -> Result<()> {
         expect(&mut sessions[0], hold, "10000")?;
         let report = "SELECT count(DISTINCT a) FROM t";
         expect(&mut client, "SET statement_timeout = '100ms'", "")?;
-        expect(&mut client, report, "57014")?;
+        // On a busy machine the statement can time out before it reaches the queue.
+        let deadline = Instant::now() + Duration::from_secs(20);
+        let waits_before = figure("sql_memory_waits_total")?;
+        while figure("sql_memory_waits_total")? == waits_before {
+            ensure!(Instant::now() < deadline, "no statement has queued");
+            expect(&mut client, report, "57014")?;
+        }
+        let waits_before = figure("sql_memory_waits_total")?;
         expect(&mut sessions[1], "SELECT 1", "1")?;
         std::thread::scope(|scope| {
             let (holder, others) = sessions.split_at_mut(1);
             let waiter = scope.spawn(|| expect(&mut others[0], report, "121"));
-            wait_until("a statement queues", Duration::from_secs(20), || figure("sql_memory_waits_total").is_ok_and(|waits| waits >= 2))?;
+            wait_until("a statement queues", Duration::from_secs(20), || {
+                figure("sql_memory_waits_total").is_ok_and(|waits| waits > waits_before)
+            })?;
             expect(&mut holder[0], "ROLLBACK", "")?;
             waiter.join().map_err(|_| anyhow::anyhow!("the waiting thread panicked"))?
         })?;
