@@ -41,6 +41,10 @@ fn limits_reach_open_sessions_at_another_gateway() {
             clients[at % 6].unnamed("select 1").await.unwrap();
         }
         assert!(began.elapsed().abs_diff(Duration::from_secs(3)) <= Duration::from_millis(300), "{:?}", began.elapsed());
+
+        let began = Instant::now();
+        clients[0].all(&"select 1;".repeat(30)).await;
+        assert!(began.elapsed().abs_diff(Duration::from_secs(3)) <= Duration::from_millis(300), "one message: {:?}", began.elapsed());
     });
 }
 
@@ -66,7 +70,7 @@ fn a_role_cannot_lift_its_own_limit() {
 }
 
 #[test]
-fn a_lock_holder_can_commit_past_the_limit_and_other_waits_are_bounded() {
+fn a_lock_holder_goes_on_past_the_limit_and_other_waits_are_bounded() {
     simulated(async {
         let gateways = Gateways::start(3).await;
         let mut root = gateways.client(0).await;
@@ -78,9 +82,10 @@ fn a_lock_holder_can_commit_past_the_limit_and_other_waits_are_bounded() {
         let others = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             assert_eq!(sqlstate(&mut third, "select 1").await, "53400");
-            holder.all("commit").await;
+            holder.all("update t set n = n + 1").await;
+            holder.all("commit /* traceparent='none' */").await;
         };
         tokio::join!(blocked.all("update t set n = n + 1"), others);
-        assert_eq!(third.run("select n from t").await.unwrap(), [["2"]]);
+        assert_eq!(third.run("select n from t").await.unwrap(), [["3"]]);
     });
 }

@@ -1,8 +1,8 @@
 //! Limits by role on how many statements run at once on this node, and on how many start in a second.
 //!
 //! The limits are stored settings (`ALTER ROLE … SET`). A session reads them from the node's newest catalog, so a change reaches open connections. A
-//! statement over a limit waits in the role's queue, in order of arrival. The wait is bounded, because the statements that run may be waiting for a lock of
-//! the waiter's transaction. For the same reason `COMMIT` and `ROLLBACK` never wait.
+//! statement over a limit waits in the role's queue, in order of arrival. A session that holds locks is exempt from the concurrency limit, because the
+//! statements that run may be waiting for it. `COMMIT` and `ROLLBACK` are exempt from both limits.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::Session;
+use super::redact::{self, Kind};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
@@ -58,28 +59,38 @@ impl RoleQueues {
 
 #[derive(Debug, Default)]
 struct RoleQueue {
-    /// When the next statement would start at an even rate. The head of the queue holds the lock, which is fair.
-    next_start: tokio::sync::Mutex<Option<Instant>>,
+    /// The head of the queue for the concurrency limit holds this lock, which is fair.
+    head: tokio::sync::Mutex<()>,
     running: AtomicU32,
     finished: Notify,
+    /// When the next statement would start at an even rate. The head of the queue for the rate limit holds the lock.
+    next_start: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl RoleQueue {
     async fn enter(self: Arc<Self>, limits: Limits) -> Permit {
-        let mut next_start = self.next_start.lock().await;
-        while limits.concurrency > 0 && self.running.load(Ordering::Acquire) >= limits.concurrency {
+        let head = if limits.concurrency > 0 { Some(self.head.lock().await) } else { None };
+        while head.is_some() && self.running.load(Ordering::Acquire) >= limits.concurrency {
             self.finished.notified().await;
         }
-        if limits.rate > 0 {
-            let now = Instant::now();
-            let start = next_start.map_or(now, |start| start.max(now));
-            if start > now + BURST {
-                tokio::time::sleep_until(start - BURST).await;
-            }
-            *next_start = Some(start + Duration::from_secs(1) / limits.rate);
-        }
         self.running.fetch_add(1, Ordering::AcqRel);
-        Permit(self.clone())
+        let permit = Permit(self.clone());
+        drop(head);
+        self.pace(limits.rate).await;
+        permit
+    }
+
+    async fn pace(&self, rate: u32) {
+        if rate == 0 {
+            return;
+        }
+        let mut next_start = self.next_start.lock().await;
+        let now = Instant::now();
+        let start = next_start.map_or(now, |start| start.max(now));
+        if start > now + BURST {
+            tokio::time::sleep_until(start - BURST).await;
+        }
+        *next_start = Some(start + Duration::from_secs(1) / rate);
     }
 }
 
@@ -140,16 +151,33 @@ impl Session {
             self.limits.limited = (limits != Limits::default()).then(|| (limits, self.db.role_queues.of(self.limits.role)));
             self.limits.read_from = Arc::downgrade(&catalog);
         }
-        match self.limits.limited.clone() {
-            Some((limits, queue)) if !ends_transaction(text) => Box::pin(self.wait_in(queue, limits)).await.map(Some),
-            _ => Ok(None),
-        }
+        let Some((limits, queue)) = self.limits_for(text) else { return Ok(None) };
+        let applied = if self.holds_locks() { Limits { concurrency: 0, ..limits } } else { limits };
+        Box::pin(self.wait_for_limit(queue.enter(applied), limits)).await.map(Some)
     }
 
-    async fn wait_in(&mut self, queue: Arc<RoleQueue>, limits: Limits) -> Result<Permit> {
-        let mut entering = std::pin::pin!(queue.enter(limits));
-        if let std::task::Poll::Ready(permit) = futures::poll!(entering.as_mut()) {
-            return Ok(permit);
+    /// Waits until the role's rate lets a further statement of the same message start.
+    ///
+    /// # Errors
+    /// As for [`Self::enter_role_limits`].
+    pub(super) async fn await_role_rate(&mut self, text: &str) -> Result<()> {
+        let Some((limits, queue)) = self.limits_for(text) else { return Ok(()) };
+        Box::pin(self.wait_for_limit(queue.pace(limits.rate), limits)).await
+    }
+
+    fn limits_for(&self, text: &str) -> Option<(Limits, Arc<RoleQueue>)> {
+        self.limits.limited.clone().filter(|_| !ends_transaction(text))
+    }
+
+    /// A statement that writes or locks rows takes a table lock first.
+    fn holds_locks(&self) -> bool {
+        self.txn.as_ref().is_some_and(|txn| txn.locks.count() > 0 || txn.kv.has_writes()) || self.env.functions.advisory.any()
+    }
+
+    async fn wait_for_limit<T>(&mut self, entering: impl Future<Output = T>, limits: Limits) -> Result<T> {
+        let mut entering = std::pin::pin!(entering);
+        if let std::task::Poll::Ready(entered) = futures::poll!(entering.as_mut()) {
+            return Ok(entered);
         }
         self.db.role_queues.waits.fetch_add(1, Ordering::Relaxed);
         let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::RoleLimit);
@@ -162,12 +190,17 @@ impl Session {
     }
 }
 
-/// Whether the text is nothing but a `COMMIT` or a `ROLLBACK`.
-fn ends_transaction(text: &str) -> bool {
-    let mut words = text.trim_end().trim_end_matches(';').split_whitespace();
-    let is_one_of = |word: &str, keywords: &[&str]| keywords.iter().any(|keyword| word.eq_ignore_ascii_case(keyword));
-    words.next().is_some_and(|word| is_one_of(word, &["commit", "end", "rollback", "abort"]))
-        && words.all(|word| is_one_of(word, &["work", "transaction"]))
+/// Whether the text is a single `COMMIT` or `ROLLBACK`, with any clauses and comments.
+fn ends_transaction(mut text: &str) -> bool {
+    let tokens = std::iter::from_fn(|| {
+        let (kind, length) = (!text.is_empty()).then(|| redact::next(text))?;
+        let (token, rest) = text.split_at(length);
+        text = rest;
+        Some((kind, token))
+    });
+    let mut tokens = tokens.filter(|(kind, _)| *kind != Kind::Blank).map(|(_, token)| token);
+    let is_keyword = |word: &str| ["commit", "end", "rollback", "abort"].iter().any(|keyword| word.eq_ignore_ascii_case(keyword));
+    tokens.next().is_some_and(is_keyword) && tokens.skip_while(|token| *token != ";").all(|token| token == ";")
 }
 
 #[cfg(test)]
@@ -196,7 +229,11 @@ mod tests {
 
     #[test]
     fn only_the_end_of_a_transaction_skips_the_queue() {
-        assert!(["COMMIT", " rollback work ;\n", "END;"].into_iter().all(ends_transaction));
+        assert!(
+            ["COMMIT", " rollback work ;\n", "END;", "/* a; */ ROLLBACK TO s", "COMMIT /* b */ AND CHAIN; -- c"]
+                .into_iter()
+                .all(ends_transaction)
+        );
         assert!(!["COMMIT; SELECT 1", "commit;select(1)", "SELECT 1", ""].into_iter().any(ends_transaction));
     }
 }

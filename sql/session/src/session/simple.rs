@@ -88,6 +88,7 @@ impl Session {
             if at > 0 {
                 // PostgreSQL: `statement_timeout` is for each statement of a query string.
                 self.start_timeout();
+                self.await_role_rate(parsed.text()).await?;
             }
             self.measure_statement(parsed);
             self.run_statement(parsed, statements.len() == 1, sink).await?;
