@@ -1,17 +1,19 @@
 //! Every mechanism of the protocol taken out, and noticed: what the simulator does not find missing, it does not prove present.
 //!
 //! Each control names the faults and the workload shape in which its absence shows soonest; seeds run from 1 until one of them finds something wrong. The
-//! figures in `docs/verification.md` are what `cargo test --test controls -- --nocapture` prints. The model (`tests/model`) has switches of the same names.
+//! figures in `docs/verification.md` are what `scripts/verify controls` prints. The model (`tests/model`) has switches of the same names.
 #![cfg(debug_assertions)]
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use meridian_clock::controls::Control;
 use meridian_tests::sim::{Fault, Level, Overrides, Plan, run, watch_panics};
 
 /// Seeds after which an absence counts as unnoticed, unless `MERIDIAN_SEEDS` says otherwise.
 const SEEDS_MAX: u64 = 200;
+
+/// The first seeds that notice, where that is not 1. Without `MERIDIAN_CONTROL` the search begins there, so an outdated one only costs time.
+const RECORDED_SEEDS: &[(Control, u64)] = &[];
 
 /// How to see that a mechanism is gone.
 struct Case {
@@ -140,47 +142,41 @@ fn passes_otherwise(case: &Case, seed: u64) -> bool {
     run(Plan::with(seed, Overrides { controls: Vec::new(), ..case.overrides.clone() }), false).wrong.is_empty()
 }
 
-/// The first seed that finds something wrong, and what.
-fn first_found(case: &Case, seeds: u64) -> Option<(u64, String)> {
-    let (next, found, enough) = (AtomicU64::new(1), Mutex::new(None::<(u64, String)>), AtomicBool::new(false));
-    std::thread::scope(|scope| {
-        for _ in 0..2 {
-            scope.spawn(|| {
-                while !enough.load(Ordering::Relaxed) {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > seeds {
-                        return;
-                    }
-                    let report = run(Plan::with(seed, case.overrides.clone()), false);
-                    if let Some(what) = report.wrong.first().filter(|_| !case.overrides.sql || passes_otherwise(case, seed)) {
-                        enough.store(true, Ordering::Relaxed);
-                        let mut found = found.lock().unwrap();
-                        if found.as_ref().is_none_or(|(other, _)| seed < *other) {
-                            *found = Some((seed, what.lines().next().unwrap_or_default().chars().take(110).collect()));
-                        }
-                    }
-                }
-            });
-        }
-    });
-    found.into_inner().unwrap()
+/// What a seed finds wrong, if that is due to the missing mechanism.
+fn finding(case: &Case, seed: u64) -> Option<String> {
+    let report = run(Plan::with(seed, case.overrides.clone()), false);
+    let what = report.wrong.first().filter(|_| !case.overrides.sql || passes_otherwise(case, seed))?;
+    Some(what.lines().next().unwrap_or_default().chars().take(110).collect())
+}
+
+/// Searches the seeds up to `seeds`, `first` before all others, and prints the one that notices.
+fn is_noticed(case: &Case, first: u64, seeds: u64) -> bool {
+    let mut order = [first].into_iter().chain((1..=seeds).filter(|seed| *seed != first));
+    let Some((seed, what)) = order.find_map(|seed| Some((seed, finding(case, seed)?))) else { return false };
+    println!("{:<16} seed {seed:>3} {}: {what}", format!("{:?}", case.control), case.overrides);
+    true
 }
 
 #[test]
 fn every_mechanism_is_missed_when_it_is_gone() {
     watch_panics();
     // The name of one, or `all`, as without it.
-    let asked = std::env::var("MERIDIAN_CONTROL").ok().filter(|name| name != "all");
+    let named = std::env::var("MERIDIAN_CONTROL").ok();
+    let asked = named.clone().filter(|name| name != "all");
+    let first_seed = |control: Control| {
+        let recorded = RECORDED_SEEDS.iter().find(|(of, _)| *of == control && named.is_none());
+        recorded.map_or(1, |(_, seed)| *seed)
+    };
     let wanted = |control: Control| asked.as_deref().is_none_or(|name| Control::named(name) == Some(control));
     let seeds = std::env::var("MERIDIAN_SEEDS").map_or(SEEDS_MAX, |n| n.parse().expect("MERIDIAN_SEEDS is a number"));
-    let mut unnoticed = Vec::new();
     let cases: Vec<Case> = cases().into_iter().chain(sql_cases()).collect();
-    for case in cases.iter().filter(|case| wanted(case.control) && (cfg!(feature = "sql") || !case.overrides.sql)) {
-        match first_found(case, seeds) {
-            Some((seed, what)) => println!("{:<16} seed {seed:>3} {}: {what}", format!("{:?}", case.control), case.overrides),
-            None => unnoticed.push(case.control),
-        }
-    }
+    // The slowest cases stand last.
+    let queue = Mutex::new(cases.iter().rev().filter(|case| wanted(case.control) && (cfg!(feature = "sql") || !case.overrides.sql)));
+    let work = || -> Vec<Control> {
+        let taken = std::iter::from_fn(|| queue.lock().unwrap().next());
+        taken.filter(|case| !is_noticed(case, first_seed(case.control), seeds)).map(|case| case.control).collect()
+    };
+    let unnoticed = std::thread::scope(|scope| [scope.spawn(work), scope.spawn(work)].map(|worker| worker.join().unwrap()).concat());
     assert!(unnoticed.is_empty(), "{seeds} seeds found nothing without {unnoticed:?}");
     let is_tested = |control: &Control| cases.iter().any(|case| case.control == *control);
     let missing: Vec<Control> = Control::ALL.into_iter().filter(|control| !is_tested(control)).collect();
