@@ -39,7 +39,9 @@ impl Scenario for PartitionReferences {
         schema.extend([
             "CREATE UNIQUE INDEX ON referenced_1 (id)".into(),
             format!("CREATE TABLE referring (id int PRIMARY KEY, parent int REFERENCES referenced_1 (id) ON DELETE {})", self.on_delete),
-            format!("INSERT INTO referenced SELECT g, 1 FROM generate_series(0, {}) g", PARENTS - 1),
+            format!("INSERT INTO referenced SELECT g, 1 FROM generate_series(0, {PARENTS}) g"),
+            // No client changes the last parent, so a child exists at the end of every run.
+            format!("INSERT INTO referring VALUES (-1, {PARENTS})"),
             "CREATE TABLE recorded_table (token int)".into(),
             RECORD_TABLE.into(),
             "CREATE EVENT TRIGGER record_table ON ddl_command_end WHEN TAG IN ('CREATE TABLE AS') EXECUTE FUNCTION record_table()".into(),
