@@ -31,12 +31,14 @@ fn ranges_prefixes_and_pages_read_the_index() {
             let plan = plan(&mut client, &format!("select id, w from word {clauses}")).await;
             assert!(plan.contains(condition) && !plan.contains("Sort"), "{clauses}:\n{plan}");
         }
-        // The index does not give byte order, and a prefix that is not ASCII needs an index of its own.
+        // The index does not give byte order. A pattern index serves a prefix by its bytes.
         let by_bytes = "select w from word order by w collate \"C\" limit 5";
         assert!(plan(&mut client, by_bytes).await.contains("Sort"));
         client.all("create index on word (w text_pattern_ops)").await;
+        client.all("begin; drop index by_word").await;
         let by_prefix = plan(&mut client, "select w from word where w like 'äb%'").await;
         assert!(by_prefix.contains("word_w_idx") && by_prefix.contains("Index Cond: (w >= 'äb'"), "{by_prefix}");
+        client.all("rollback").await;
         // An index follows the collation of its column.
         client.all("alter table word alter w type text collate \"sv-x-icu\"").await;
         assert!(!plan(&mut client, "select w from word order by w limit 5").await.contains("Sort"));
