@@ -149,10 +149,10 @@ fn sessions_share_the_budget() -> Result<()> {
         sessions.iter_mut().try_for_each(|session| expect(session, "ROLLBACK", ""))?;
         expect(&mut client, "SELECT count(*) FROM t", "121")?;
 
-        // A set of 36 MB that cannot spill: new statements queue, can be cancelled there, and go on when it is released.
-        let hold =
-            "BEGIN; DECLARE c NO SCROLL CURSOR FOR SELECT octet_length(unnest(array_fill(repeat('x', 10000), ARRAY[3700]))); FETCH c";
-        expect(&mut sessions[0], hold, "10000")?;
+        // A set that cannot spill takes 11/12 of the limit: new statements queue, can be cancelled there, and go on when it is released.
+        let texts = figure("sql_memory_limit_bytes")? / 12 * 11 / 10_000;
+        let set = format!("SELECT octet_length(unnest(array_fill(repeat('x', 10000), ARRAY[{texts}])))");
+        expect(&mut sessions[0], &format!("BEGIN; DECLARE c NO SCROLL CURSOR FOR {set}; FETCH c"), "10000")?;
         let report = "SELECT count(DISTINCT a) FROM t";
         expect(&mut client, "SET statement_timeout = '100ms'", "")?;
         // On a busy machine the statement can time out before it reaches the queue.
