@@ -12,8 +12,20 @@ use meridian_tests::sim::{Fault, Level, Overrides, Plan, run, watch_panics};
 /// Seeds after which an absence counts as unnoticed, unless `MERIDIAN_SEEDS` says otherwise.
 const SEEDS_MAX: u64 = 200;
 
-/// The first seeds that notice, where that is not 1. Without `MERIDIAN_CONTROL` the search begins there, so an outdated one only costs time.
-const RECORDED_SEEDS: &[(Control, u64)] = &[];
+/// Late first seeds from `docs/verification.md`. Without `MERIDIAN_CONTROL` the search begins there, so an outdated one only costs time.
+const RECORDED_SEEDS: &[(Control, u64)] = &[
+    (Control::LockValidation, 4),
+    (Control::RecoveryCas, 8),
+    (Control::Prevention, 5),
+    (Control::SeenVersions, 4),
+    (Control::LowWater, 4),
+    (Control::ClosedTimestamp, 5),
+    (Control::GatewayLease, 4),
+    (Control::ConstraintPointReads, 16),
+    (Control::IndexEntryOwner, 4),
+    (Control::ExclusionClaims, 5),
+    (Control::NotificationLoss, 12),
+];
 
 /// How to see that a mechanism is gone.
 struct Case {
