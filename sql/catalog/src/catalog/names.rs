@@ -1,9 +1,10 @@
 //! Names that PostgreSQL makes up for objects, and names in expressions that the catalog stores as text.
 
-use sqlparser::ast::{self, Expr};
+use sqlparser::ast::Expr;
 
 use super::descriptor::ColumnDescriptor;
 use crate::front::{MAX_IDENTIFIER, parse_expression};
+use crate::grammar::walk;
 
 /// PostgreSQL's `makeObjectName`: the longer of the first two parts is cut until all fits.
 pub fn object_name(first: &str, second: &str, label: &str) -> String {
@@ -28,7 +29,7 @@ fn cut(text: &str, mut bytes: usize) -> &str {
 pub fn columns_used(text: &str, columns: &[ColumnDescriptor]) -> Vec<u32> {
     let mut names: Vec<String> = vec![];
     if let Ok((_, expr)) = parse_expression(text) {
-        let _ = ast::visit_expressions(&expr, |e: &Expr| {
+        let _ = walk::visit_expressions(&expr, |e: &Expr| {
             match e {
                 Expr::Identifier(name) => names.push(name.value.clone()),
                 Expr::CompoundIdentifier(parts) => names.extend(parts.last().map(|p| p.value.clone())),

@@ -3,6 +3,7 @@
 //! A row trigger of a partitioned table is cloned to each of its partitions, as in PostgreSQL: a row fires the triggers of the partition that holds it.
 //! `UPDATE OF` and `WHEN` name columns by name, like the other expressions of a table, and a rename rewrites them.
 
+use crate::grammar::walk;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -170,7 +171,7 @@ pub struct RowReference {
 /// The references to `OLD` and `NEW` in a condition.
 pub fn row_references(condition: &ast::Expr) -> Vec<RowReference> {
     let mut found = Vec::new();
-    let _ = ast::visit_expressions(condition, |expr| {
+    let _ = walk::visit_expressions(condition, |expr| {
         let (row, column) = match expr {
             ast::Expr::Identifier(row) => (Some(row), None),
             ast::Expr::CompoundIdentifier(parts) => (parts.first(), parts.get(1)),

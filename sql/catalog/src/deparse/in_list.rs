@@ -10,6 +10,7 @@ use sqlparser::ast::{self, Expr};
 use super::typing::is_untyped;
 use super::{Binding, Printed, Printer, column_parts, operator_name, string_of};
 use crate::functions::resolve_operator;
+use crate::grammar::walk;
 use crate::types::{DataType, NO_TYPMOD, format_typed};
 
 impl Printer<'_> {
@@ -70,7 +71,7 @@ impl Printer<'_> {
     /// Whether an item has columns of the innermost query. `None`: it has a subquery, or a name that may belong to an outer query.
     fn has_own_columns(&self, item: &Expr) -> Option<bool> {
         let mut found = false;
-        let walk = ast::visit_expressions(item, |expr| {
+        let walk = walk::visit_expressions(item, |expr| {
             let is_array_query = matches!(expr, Expr::Function(call) if matches!(call.args, ast::FunctionArguments::Subquery(_)));
             let is_in_query = matches!(expr, Expr::In { target: ast::InTarget::Subquery(_), .. });
             if is_array_query || is_in_query || matches!(expr, Expr::Subquery(_) | Expr::Exists { .. } | Expr::QualifiedWildcard(..)) {

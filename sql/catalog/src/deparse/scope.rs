@@ -2,11 +2,12 @@
 
 use std::ops::{ControlFlow, Range};
 
-use sqlparser::ast::{self, Expr, Ident, VisitMut};
+use sqlparser::ast::{Expr, Ident, VisitMut};
 
 use crate::catalog::descriptor::MARKER;
 use crate::catalog::pinned::named::numbered;
 use crate::catalog::pinned::{PinnedRelation, each_factor, identifier};
+use crate::grammar::walk;
 use crate::types::DataType;
 
 /// The relations of a query, and the query around it.
@@ -88,7 +89,7 @@ impl ScopeRelation {
             is_shadowed |= PinnedRelation::of(factor).is_some_and(|inner| inner.name == self.name);
         });
         let shown = |name: &Ident| self.columns.iter().find(|column| column.name == name.value).map(|column| identifier(&column.shown));
-        let _ = ast::visit_expressions_mut(tree, |expr| {
+        let _ = walk::visit_expressions_mut(tree, |expr| {
             match expr {
                 // Within a subquery, stored text qualifies the columns of the query around it.
                 Expr::Identifier(name) if !has_relations => *name = shown(name).unwrap_or_else(|| name.clone()),

@@ -22,6 +22,7 @@ use sqlparser::ast::{self, Expr, Ident, ObjectName, TableFactor, VisitMut};
 use super::sql_json::{JsonWriter, sort_keys};
 use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{Cycle, FrameEnd, Locking, MarkValues, Sample, Search, SearchOrder, Strength};
+use crate::grammar::walk;
 
 /// Deletes the character before it from the printed text. It removes a keyword that sqlparser prints before an identifier. No name or
 /// literal contains it.
@@ -29,7 +30,7 @@ const BACKSPACE: char = '\0';
 
 /// The text of a tree in PostgreSQL's syntax. Afterwards the tree can only be printed.
 pub fn standard_sql(tree: &mut (impl VisitMut + Display)) -> String {
-    let _ = tree.visit(&mut Standardizer);
+    let _ = walk::visit_mut(tree, &mut Standardizer);
     let mut text = String::new();
     for c in tree.to_string().chars() {
         if c == BACKSPACE {

@@ -12,6 +12,7 @@ use crate::catalog::routine::Body;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::{TypeDescriptor, TypeKind};
 use crate::error::Result;
+use crate::grammar::walk;
 
 impl DdlRun<'_> {
     /// Applies `change` to every definition in the database whose text contains `needle`.
@@ -103,7 +104,7 @@ impl DdlRun<'_> {
             }
         }
         self.rewrite_definitions("COLLATE", &|tree| {
-            let _ = ast::visit_expressions_mut(tree, |expr| {
+            let _ = walk::visit_expressions_mut(tree, |expr| {
                 for collation in collations_in(expr).into_iter().filter(|collation| is_named(collation, old)) {
                     *collation = ObjectName::from(vec![pinned::identifier(new)]);
                 }
@@ -165,7 +166,7 @@ pub(super) fn uses_collation(definition: Definition, text: &str, name: &str) -> 
     let mut found = false;
     if text.contains("COLLATE") {
         let _ = pinned::rewritten(definition, text, |tree| {
-            let _ = ast::visit_expressions_mut(tree, |expr| {
+            let _ = walk::visit_expressions_mut(tree, |expr| {
                 found |= collations_in(expr).iter().any(|collation| is_named(collation, name));
                 ControlFlow::<()>::Continue(())
             });

@@ -11,7 +11,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Ident, ObjectNamePart, TableFactor, VisitMut};
+use sqlparser::ast::{self, Ident, ObjectNamePart, TableFactor};
 
 use super::DdlRun;
 use super::alter::not_a_table;
@@ -23,6 +23,7 @@ use crate::catalog::partition::each_part;
 use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Statement;
+use crate::grammar::walk;
 
 /// A relation as stored queries name it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -232,7 +233,7 @@ pub(super) fn with_column_renamed(text: &str, old: &str, new: &str) -> Result<St
             (*ident, met) = (identifier(new), true);
         }
     };
-    let _: ControlFlow<()> = ast::visit_expressions_mut(&mut expr, |e| {
+    let _: ControlFlow<()> = walk::visit_expressions_mut(&mut expr, |e| {
         match e {
             ast::Expr::Identifier(ident) => rename(ident),
             ast::Expr::CompoundIdentifier(parts) => parts.last_mut().into_iter().for_each(&mut rename),
@@ -255,7 +256,7 @@ fn adapt(text: &str, relation: &StoredName, change: &Change<'_>) -> Result<Strin
     crate::front::with_stack(parsed.depth, || {
         let mut copy = (**tree).clone();
         let mut adapter = Adapter { relation, change, met: false };
-        let _ = VisitMut::visit(&mut copy, &mut adapter);
+        let _ = walk::visit_mut(&mut copy, &mut adapter);
         Ok(if adapter.met { copy.to_string() } else { text.to_owned() })
     })
 }
@@ -286,7 +287,7 @@ fn names_places(text: &str, relation: &StoredName) -> bool {
     let Statement::Query { ast: tree, .. } = &parsed.statement else { return false };
     crate::front::with_stack(parsed.depth, || {
         let mut found = Joins(relation, false);
-        let _ = ast::Visit::visit(&**tree, &mut found);
+        let _ = walk::visit(&**tree, &mut found);
         found.1
     })
 }

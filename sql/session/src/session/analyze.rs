@@ -24,6 +24,7 @@ use crate::exec::{SystemTables, TableExpressions};
 use crate::front::{BorderChange, IndexName, Parsed, Source};
 use crate::functions::{CatalogLookup, EvalContext, SessionView, Volatility};
 use crate::grammar::ast_extensions::json::JsonForm;
+use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::bind::stored::{self, Purpose};
 use crate::plan::bind::table_expressions::{CollationEffect, bind_computed, bind_condition, bind_predicate, collation_effect};
@@ -215,7 +216,7 @@ fn name_sequences(expr: &mut ast::Expr, catalog: &CatalogSnapshot, find: &dyn Fn
         let name = format!("{}.{}", quote(&schema.name), quote(&relation.name));
         Some(crate::front::parse_expression(&sequence_text(&name)).ok()?.1)
     };
-    let _: std::ops::ControlFlow<()> = ast::visit_expressions_mut(expr, |e| {
+    let _: std::ops::ControlFlow<()> = walk::visit_expressions_mut(expr, |e| {
         if let ast::Expr::Function(call) = e
             && matches!(call.name.0.last().and_then(|p| p.as_ident()).map(|i| i.value.as_str()), Some("nextval" | "currval" | "setval"))
             && let ast::FunctionArguments::List(list) = &mut call.args
@@ -238,7 +239,7 @@ fn name_sequences(expr: &mut ast::Expr, catalog: &CatalogSnapshot, find: &dyn Fn
 /// An expression over one table, with its columns named alone: `t.a`, as some tools write it, is `a`.
 fn unqualified(expr: &ast::Expr, table: &str) -> ast::Expr {
     let mut out = expr.clone();
-    let _: std::ops::ControlFlow<()> = ast::visit_expressions_mut(&mut out, |e| {
+    let _: std::ops::ControlFlow<()> = walk::visit_expressions_mut(&mut out, |e| {
         if let ast::Expr::CompoundIdentifier(parts) = e
             && let [.., owner, column] = &parts[..]
             && owner.value == table

@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Value, VisitMut, VisitorMut};
+use sqlparser::ast::{self, Value, VisitorMut};
 
 use super::Session;
 use super::extended::plannable;
@@ -11,6 +11,7 @@ use crate::catalog::types::references::lasting_text;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Ast, CreateTableAs, Ddl, Declare, Parsed, Statement, parse_expression};
 use crate::functions::quote_literal;
+use crate::grammar::walk;
 use crate::plan::bind::name_of;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_typed};
 
@@ -25,7 +26,7 @@ pub(super) struct Argument {
 /// A copy of a query with a value in the place of every variable or parameter that `value` has one for. The output columns keep their names.
 pub(super) fn with_variables(query: &Parsed, value: impl Fn(&ast::Expr) -> Option<Argument>) -> Result<Parsed> {
     rewritten(query, |tree| {
-        let _ = VisitMut::visit(tree, &mut KeepNames(&|expr| value(expr).is_some()));
+        let _ = walk::visit_mut(tree, &mut KeepNames(&|expr| value(expr).is_some()));
         fill(tree, &value)
     })
 }
@@ -45,7 +46,7 @@ fn rewritten(query: &Parsed, edit: impl FnOnce(&mut ast::Statement) -> Result<()
 }
 
 fn fill(tree: &mut ast::Statement, value: impl Fn(&ast::Expr) -> Option<Argument>) -> Result<()> {
-    let filled = ast::visit_expressions_mut(tree, |expr| match value(expr).map(|argument| literal(&argument)) {
+    let filled = walk::visit_expressions_mut(tree, |expr| match value(expr).map(|argument| literal(&argument)) {
         None => ControlFlow::Continue(()),
         Some(Ok(literal)) => {
             *expr = literal;
@@ -66,7 +67,7 @@ impl VisitorMut for KeepNames<'_> {
         let find = |expr: &ast::Expr| if (self.0)(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
         for item in &mut select.projection {
             if let ast::SelectItem::UnnamedExpr(expr) = &*item
-                && ast::visit_expressions(expr, find).is_break()
+                && walk::visit_expressions(expr, find).is_break()
             {
                 let name = name_of(expr).map_or_else(|| "?column?".to_owned(), |name| name.0);
                 *item = ast::SelectItem::ExprWithAlias { expr: expr.clone(), alias: ast::Ident::with_quote('"', name) };

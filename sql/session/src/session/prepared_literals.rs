@@ -18,6 +18,7 @@ use crate::catalog::types::references::{TypedLiteral, is_read_by_settings};
 use crate::error::Result;
 use crate::front::{Ast, Parsed, Statement};
 use crate::functions::SessionView;
+use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::bind::stored;
 use crate::types::{DataType, to_text};
@@ -159,7 +160,7 @@ fn with_texts(parsed: &Parsed, texts: &[(Location, String)]) -> Option<Parsed> {
     let texts: BTreeMap<Location, &String> = texts.iter().rev().map(|(at, text)| (*at, text)).collect();
     let rewritten = |tree: &ast::Statement| {
         let mut copy = tree.clone();
-        let _ = ast::visit_expressions_mut(&mut copy, |expr| {
+        let _ = walk::visit_expressions_mut(&mut copy, |expr| {
             if let Expr::Value(value) | Expr::TypedString(ast::TypedString { value, .. }) = expr
                 && let Some(text) = texts.get(&value.span.start)
             {

@@ -18,6 +18,7 @@ use crate::ddl::{Job, command_tag};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::trigger::fire_truncate;
 use crate::front::Ddl;
+use crate::grammar::walk;
 
 /// Adds a relation, then its partitions and, unless `only`, its inheritance children.
 fn add_with_descendants(catalog: &CatalogSnapshot, id: Oid, only: bool, found: &mut Vec<Oid>) {
@@ -45,7 +46,7 @@ impl Session {
             _ => false,
         };
         let find = |name: &sqlparser::ast::ObjectName| if is_transition(name) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
-        if crate::front::with_stack(create.query.depth, || sqlparser::ast::visit_relations(&**query, find)).is_break() {
+        if crate::front::with_stack(create.query.depth, || walk::visit_relations(&**query, find)).is_break() {
             return Err(
                 SqlError::unsupported("CREATE TABLE AS over a transition table").hint("Create the table, then use INSERT ... SELECT.")
             );

@@ -13,6 +13,7 @@
 //!   dml          INSERT, UPDATE, DELETE; merge: MERGE
 //!   template     a text without its literals: what plans are found by
 //!   ast_extensions   typed nodes for the syntax that sqlparser's tree has no place for
+//!   walk         visitors over the trees
 //! ```
 //! The parser is written by hand, top down, with one token of lookahead nearly everywhere; nothing is read twice, so its time grows with the
 //! text alone. It builds sqlparser's tree, which the binder reads. `docs/decisions/0009-grammar.md` has the reasons.
@@ -40,6 +41,7 @@ mod special;
 mod sql_json;
 pub mod template;
 mod types;
+pub mod walk;
 mod window;
 mod with;
 

@@ -16,12 +16,13 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::{field_name, field_reference};
 use crate::grammar::ast_extensions::{Arbiter, ArbiterKey, AssignmentPath, ReturningAliases, Step};
+use crate::grammar::walk;
 use crate::types::DataType;
 use crate::types::own::attributes;
 
 /// Calls `visit` with every statement of a tree, those in WITH included.
 pub fn each_statement(tree: &mut impl VisitMut, mut visit: impl FnMut(&mut Statement)) {
-    let _ = ast::visit_statements_mut(tree, |statement| {
+    let _ = walk::visit_statements_mut(tree, |statement| {
         visit(statement);
         ControlFlow::<()>::Continue(())
     });
@@ -154,7 +155,7 @@ pub fn each_bare_column(statement: &mut Statement, visit: impl Fn(&mut Ident)) {
     }
     if let Some(ConflictTarget::Columns { columns, predicate }) = conflict_target(statement) {
         columns.iter_mut().for_each(&visit);
-        let _ = ast::visit_expressions_mut(predicate, |expr| {
+        let _ = walk::visit_expressions_mut(predicate, |expr| {
             if let Expr::Identifier(column) = expr {
                 visit(column);
             }
@@ -180,7 +181,7 @@ pub fn name_targets(tree: &mut impl VisitMut, catalog: &CatalogSnapshot) {
     if !has_target {
         return;
     }
-    let _ = ast::visit_expressions_mut(tree, |expr| {
+    let _ = walk::visit_expressions_mut(tree, |expr| {
         if let Expr::CompoundIdentifier(parts) = expr {
             parts.last_mut().into_iter().for_each(present);
         }

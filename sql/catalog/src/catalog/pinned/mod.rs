@@ -35,6 +35,7 @@ use super::types::references;
 use crate::error::{Result, SqlError};
 use crate::front::{Statement, parse_expression, parse_one, with_stack};
 use crate::functions::quote_ident;
+use crate::grammar::walk;
 use crate::types::DataType;
 pub use definitions::{Definition, definitions, each_definition, has_in_query_or_condition};
 
@@ -174,6 +175,7 @@ pub enum Tree {
     Expression(Box<ast::Expr>),
 }
 
+#[expect(clippy::disallowed_methods, reason = "a part of the walk, which `grammar::walk` starts")]
 impl VisitMut for Tree {
     fn visit<V: ast::VisitorMut>(&mut self, visitor: &mut V) -> ControlFlow<V::Break> {
         match self {
@@ -219,7 +221,7 @@ pub fn each_factor(tree: &mut impl VisitMut, visit: impl FnMut(&mut TableFactor)
             ControlFlow::Continue(())
         }
     }
-    let _ = tree.visit(&mut Factors(visit));
+    let _ = walk::visit_mut(tree, &mut Factors(visit));
 }
 
 /// The relations that a definition pins.

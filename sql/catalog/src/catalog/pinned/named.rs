@@ -20,15 +20,16 @@ use crate::catalog::partition::as_table;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system_18;
 use crate::front::{Statement, parse_one};
+use crate::grammar::walk;
 
 /// Replaces the pinned relations of a tree by their present names.
 pub fn name_relations(tree: &mut impl VisitMut, catalog: &CatalogSnapshot) {
     changes::name_targets(tree, catalog);
     let mut names = Names::default();
-    let _ = tree.visit(&mut names);
+    let _ = walk::visit_mut(tree, &mut names);
     let mut naming = Naming { catalog, names, aliased: BTreeSet::new() };
-    let _ = tree.visit(&mut naming);
-    let _ = ast::visit_expressions_mut(tree, |expr| {
+    let _ = walk::visit_mut(tree, &mut naming);
+    let _ = walk::visit_expressions_mut(tree, |expr| {
         if let Expr::CompoundIdentifier(parts) = expr
             && let [.., schema, table, column] = &parts[..]
             && naming.aliased.contains(&(schema.value.clone(), table.value.clone()))

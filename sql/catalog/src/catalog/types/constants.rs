@@ -9,6 +9,7 @@ use sqlparser::ast::{self, Expr, Value, VisitMut};
 
 use super::references::{lasting_text, referenced, string};
 use crate::front::parse_expression;
+use crate::grammar::walk;
 use crate::types::own::{Seen, attributes, within_now};
 use crate::types::{DataType, NO_TYPMOD, parse_text};
 use crate::value::neutral_session;
@@ -24,7 +25,7 @@ pub struct TypeChange {
 impl TypeChange {
     /// Rewrites the constants under the casts of a definition.
     pub fn follow_casts(&self, tree: &mut impl VisitMut) {
-        let _ = ast::visit_expressions_mut(tree, |expr| {
+        let _ = walk::visit_expressions_mut(tree, |expr| {
             if let Expr::Cast { expr: value, data_type: ast::DataType::Custom(name, _), .. } = expr
                 && let Some(ty) = name.0.first().and_then(|part| referenced(&part.as_ident()?.value))
             {

@@ -28,6 +28,7 @@ use crate::catalog::pinned::{each_factor, identifier};
 use crate::catalog::routine;
 use crate::error::Result;
 use crate::functions::{SessionView, functions_named};
+use crate::grammar::walk;
 use crate::types::own::{self, KnowsTypes, Label, Seen, Shape, within_now};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, enums, format_typed, parse_text, to_text};
 use crate::value::neutral_session;
@@ -182,7 +183,7 @@ impl<'a> Literals<'a> {
     }
 
     fn rewrite(&self, tree: &mut impl VisitMut) {
-        let _ = ast::visit_expressions_mut(tree, |expr| {
+        let _ = walk::visit_expressions_mut(tree, |expr| {
             crate::catalog::extension::unqualify(expr);
             definition_list(expr).iter_mut().for_each(|column| pin_type(&mut column.data_type));
             if let Some(stored) = self.expression(expr) {
@@ -322,7 +323,7 @@ pub fn show(tree: &mut impl VisitMut) {
 
 /// The same; `object_text` prints a value whose text depends on the session: on its search path, time zone or output styles.
 pub fn show_with(tree: &mut impl VisitMut, object_text: &dyn Fn(&Datum, DataType) -> String) {
-    let _ = ast::visit_expressions_mut(tree, |expr| {
+    let _ = walk::visit_expressions_mut(tree, |expr| {
         definition_list(expr).iter_mut().for_each(|column| _ = show_type(&mut column.data_type));
         match expr {
             Expr::Cast { expr: inner, data_type, .. } => {

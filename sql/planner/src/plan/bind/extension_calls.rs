@@ -16,6 +16,7 @@ use crate::catalog::pinned::each_factor;
 use crate::error::{Result, SqlError};
 use crate::front::{self, Statement};
 use crate::functions::functions_named;
+use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::expr::{Expr, SubqueryKind};
 
@@ -53,7 +54,7 @@ impl ExtensionCalls {
 
     /// Writes the schemas into the tree of the same text.
     pub fn qualify(&self, tree: &mut impl VisitMut) {
-        let _ = ast::visit_expressions_mut(tree, |expr| {
+        let _ = walk::visit_expressions_mut(tree, |expr| {
             let schema = if self.schemas.is_empty() || !may_call(expr) { None } else { self.schemas.get(&place(expr)) };
             if let ast::Expr::Function(call) = expr {
                 qualify_function(&mut call.name, schema);

@@ -14,6 +14,7 @@ use super::arguments::Args;
 use super::sort_operator::{is_descending, sort_operator};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::parse_expression;
+use crate::grammar::walk;
 use crate::plan::expr::Expr;
 
 /// The places of an argument and of a key in a text that is parsed without them.
@@ -28,7 +29,7 @@ pub(super) fn with_parts(text: &str, part: impl Fn(&str, usize) -> Option<ast::E
         let (what, at) = ident.value.split_once(' ')?;
         part(what, at.parse().ok()?)
     };
-    let _ = ast::visit_expressions_mut(&mut tree, |e| {
+    let _ = walk::visit_expressions_mut(&mut tree, |e| {
         if let ast::Expr::Identifier(ident) = e
             && ident.quote_style.is_some()
             && let Some(part) = part(ident)
@@ -77,7 +78,7 @@ const NESTED_CALLS_MAX: usize = 2;
 
 fn nested_calls(f: &ast::Function) -> usize {
     let mut count = 0;
-    let _: ControlFlow<()> = ast::visit_expressions(f, |e| {
+    let _: ControlFlow<()> = walk::visit_expressions(f, |e| {
         let is_call = matches!(e, ast::Expr::Function(inner) if !inner.within_group.is_empty() && is_hypothetical(&inner.name.to_string()));
         count += usize::from(is_call);
         ControlFlow::Continue(())

@@ -11,6 +11,7 @@ use super::scope::{CteEntry, Scope};
 use super::whole_row::RecordFields;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::select_common_type;
+use crate::grammar::walk;
 use crate::plan::Command;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -601,7 +602,7 @@ fn same_types(a: &RecordFields, b: &RecordFields) -> bool {
 
 /// Whether a query reads the relation `name` of the scope around it.
 fn refers_to(query: &Query, name: &str) -> bool {
-    ast::Visit::visit(query, &mut References { name, hidden: 0 }).is_break()
+    walk::visit(query, &mut References { name, hidden: 0 }).is_break()
 }
 
 struct References<'n> {

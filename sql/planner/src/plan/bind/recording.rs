@@ -22,6 +22,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::{self, TypedLiteral};
 use crate::deparse::column_parts;
 use crate::grammar::ast_extensions::ReturningAliases;
+use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::logical::ColId;
 use crate::types::own::attributes;
@@ -261,7 +262,7 @@ impl Recording {
     /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the form that cluster version 7 reads.
     pub(super) fn write(&self, tree: &mut impl VisitMut, cx: &PlanContext<'_>, pins: bool) {
         self.user_objects.write(tree, &self.star_names);
-        let _ = tree.visit(&mut Writer { recording: self, catalog: cx.catalog, pins, conversions: Vec::new() });
+        let _ = walk::visit_mut(tree, &mut Writer { recording: self, catalog: cx.catalog, pins, conversions: Vec::new() });
         references::store_as(tree, &self.literals, cx.session, pins);
         changes::prepare_for_printing(tree);
     }

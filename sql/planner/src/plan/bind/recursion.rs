@@ -1,5 +1,6 @@
 //! What queries of WITH RECURSIVE may name: others in any order, themselves once, in the recursive term, and nowhere that would need all their rows.
 
+use crate::grammar::walk;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -48,7 +49,7 @@ impl Visitor for References<'_> {
 
 /// The first reference to `name` in a part of a query.
 fn reference(part: &impl Visit, name: &str) -> Option<Span> {
-    let found = ast::visit_relations(part, |relation| match &relation.0[..] {
+    let found = walk::visit_relations(part, |relation| match &relation.0[..] {
         [ast::ObjectNamePart::Identifier(ident)] if ident.value == name => ControlFlow::Break(ident.span),
         _ => ControlFlow::Continue(()),
     });
@@ -62,7 +63,7 @@ fn reference(part: &impl Visit, name: &str) -> Option<Span> {
 pub(super) fn in_order(tables: &[ast::Cte]) -> Result<Vec<&ast::Cte>, Span> {
     let names = |cte: &ast::Cte| {
         let mut names = BTreeSet::new();
-        let _ = ast::visit_relations(&cte.query, |relation| {
+        let _ = walk::visit_relations(&cte.query, |relation| {
             if let [ast::ObjectNamePart::Identifier(ident)] = &relation.0[..] {
                 names.insert(ident.value.clone());
             }
@@ -101,7 +102,7 @@ pub(super) fn refused(base: &SetExpr, step: &SetExpr, name: &str) -> Option<Refu
         return Some((span, "within its non-recursive term"));
     }
     let mut references = References { name, exprs: 0, found: 0 };
-    let refused = step.visit(&mut references).break_value();
+    let refused = walk::visit(step, &mut references).break_value();
     refused.or_else(|| in_set(step, name).map(|span| (span, "within an outer join")).or_else(|| in_except(step, name)))
 }
 

@@ -10,6 +10,7 @@ use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor};
 use crate::catalog::trigger::row_columns;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Source;
+use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::expr::Expr;
 use crate::plan::logical::{Rel, any};
@@ -65,7 +66,7 @@ fn bind(
 }
 
 fn first_subquery(condition: &ast::Expr) -> Option<sqlparser::tokenizer::Span> {
-    let found = ast::visit_expressions(condition, |part| match part {
+    let found = walk::visit_expressions(condition, |part| match part {
         ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::In { target: ast::InTarget::Subquery(_), .. } => {
             std::ops::ControlFlow::Break(part.span())
         }

@@ -24,6 +24,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::{has_user_casts, with_user_casts};
 use crate::functions::{FunctionBody, function_by_oid};
 use crate::grammar::ast_extensions::ExprNode;
+use crate::grammar::walk;
 use crate::plan::expr::Expr;
 use crate::types::DataType;
 
@@ -79,7 +80,7 @@ impl RecordedObjects {
     /// Lists them in the syntax that was bound.
     pub(super) fn write(&self, tree: &mut impl VisitMut, star_names: &StarNames) {
         if !self.0.is_empty() {
-            let _ = tree.visit(&mut Writer { recorded: self, star_names, pending: vec![] });
+            let _ = walk::visit_mut(tree, &mut Writer { recorded: self, star_names, pending: vec![] });
         }
     }
 }
@@ -141,7 +142,7 @@ impl<'a> Binder<'a> {
     /// Binds a statement with `bind`, among the objects that its clauses see.
     pub(super) fn at_statement<T>(&mut self, statement: &ast::Statement, bind: fn(&mut Self, &ast::Statement) -> T) -> T {
         let is_pinned = |name: &ast::ObjectName| relation_oid(name).map_or(ControlFlow::Continue(()), ControlFlow::Break);
-        self.site.is_stored = self.source.text().starts_with(PINNED_BODY) || ast::visit_relations(statement, is_pinned).is_break();
+        self.site.is_stored = self.source.text().starts_with(PINNED_BODY) || walk::visit_relations(statement, is_pinned).is_break();
         self.among_casts(|binder| bind(binder, statement))
     }
 

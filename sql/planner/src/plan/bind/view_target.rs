@@ -29,6 +29,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Source, Statement};
 use crate::functions::{FunctionBody, functions_named};
 use crate::grammar::ast_extensions::json::JsonForm;
+use crate::grammar::walk;
 use crate::plan::asked::PlaceId;
 use crate::plan::expr::Expr;
 use crate::plan::logical::ColId;
@@ -525,7 +526,7 @@ fn combines_rows(catalog: &CatalogSnapshot, item: &impl ast::Visit) -> Option<&'
             }
         }
     }
-    ast::Visit::visit(item, &mut Calls { catalog, subqueries: 0 }).break_value()
+    walk::visit(item, &mut Calls { catalog, subqueries: 0 }).break_value()
 }
 
 /// What a view shows of the one relation whose rows it stands for.

@@ -14,6 +14,7 @@ use crate::ddl::DdlRun;
 use crate::ddl::remove::dependents;
 use crate::ddl::rename::{names_column, with_column_renamed};
 use crate::error::{Result, SqlError, SqlState};
+use crate::grammar::walk;
 use crate::rights::Policy;
 
 /// A policy and its table.
@@ -32,7 +33,7 @@ fn follows_renames(policy: &Policy) -> bool {
 /// Whether a condition has a name without a relation before it.
 fn has_bare_name(text: &str, name: &str) -> bool {
     let Ok((_, condition)) = crate::front::parse_expression(text) else { return false };
-    let found = ast::visit_expressions(&condition, |expr| match expr {
+    let found = walk::visit_expressions(&condition, |expr| match expr {
         ast::Expr::Identifier(bare) if bare.value == name => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     });

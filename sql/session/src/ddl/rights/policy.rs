@@ -17,6 +17,7 @@ use crate::front::Statement;
 use crate::front::statement::PolicyDefinition;
 use crate::functions::{FunctionBody, functions_named};
 use crate::grammar::ast_extensions::json::JsonForm;
+use crate::grammar::walk;
 use crate::rights::check::not_owner;
 use crate::rights::{PUBLIC, Policy, PolicyCommand};
 use crate::types::DataType;
@@ -228,7 +229,7 @@ fn refuse_aggregates(condition: &ast::Expr) -> Result<()> {
     if has_subquery(condition) {
         return Ok(());
     }
-    let found = ast::visit_expressions(condition, |e| {
+    let found = walk::visit_expressions(condition, |e| {
         let ast::Expr::Function(call) = e else { return ControlFlow::Continue(()) };
         let name = call.name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.as_str()).unwrap_or_default();
         match functions_named(name).first().map(|f| f.body) {
@@ -248,7 +249,7 @@ fn refuse_aggregates(condition: &ast::Expr) -> Result<()> {
 }
 
 fn has_subquery(condition: &ast::Expr) -> bool {
-    ast::visit_expressions(condition, |e| match e {
+    walk::visit_expressions(condition, |e| match e {
         ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::In { target: ast::InTarget::Subquery(_), .. } => {
             ControlFlow::Break(())
         }

@@ -14,6 +14,7 @@ use crate::front::variables::{Conflict, Field, Kind, Named, Names, Sight, Variab
 use crate::front::{Parsed, Statement, parse_expression, parse_one};
 use crate::functions::quote_ident;
 use crate::grammar::ast_extensions::MergeOverriding;
+use crate::grammar::walk;
 use crate::types::own::attributes;
 use crate::types::{DataType, NO_TYPMOD};
 
@@ -151,7 +152,7 @@ impl DdlRun<'_> {
         let text = pinned::rewritten(Definition::Query, &text, |tree| {
             let mut has_target = false;
             changes::each_statement(tree, |statement| has_target |= changes::target(statement).is_some());
-            let _ = ast::VisitMut::visit(tree, &mut Numbering { routine, found: &found, has_target });
+            let _ = walk::visit_mut(tree, &mut Numbering { routine, found: &found, has_target });
         })?;
         let variables = Variables::of_parameters(&routine.name, routine.inputs().map(|input| (input.name.as_str(), input.ty)));
         Ok(pin(&parsed(&text)?, Arc::new(variables))?.text)

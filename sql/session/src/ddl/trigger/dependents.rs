@@ -10,6 +10,7 @@ use crate::catalog::trigger::Trigger;
 use crate::ddl::DdlRun;
 use crate::ddl::remove::dependents;
 use crate::error::{Result, SqlError, SqlState};
+use crate::grammar::walk;
 
 /// A trigger that depends on something.
 pub(in crate::ddl) struct DependentTrigger {
@@ -94,7 +95,7 @@ impl DdlRun<'_> {
 /// A bare `old` or `new` is a row here, and never a column.
 fn with_column_renamed(condition: &str, old: &str, new: &str) -> Result<String> {
     pinned::rewritten(Definition::Condition, condition, |tree| {
-        let _ = ast::visit_expressions_mut(tree, |expr| {
+        let _ = walk::visit_expressions_mut(tree, |expr| {
             if let ast::Expr::CompoundIdentifier(parts) = expr
                 && let Some(column) = parts.get_mut(1).filter(|column| column.value == old)
             {

@@ -11,6 +11,7 @@ use crate::ddl::names::{object_name, quote};
 use crate::ddl::{DdlRun, Job, JobError};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{DomainClause, Persistence, TypeAction};
+use crate::grammar::walk;
 use crate::types::own::OwnKind;
 
 impl DdlRun<'_> {
@@ -179,7 +180,7 @@ impl DdlRun<'_> {
 /// The condition on a domain's value as one on a column.
 fn on_column(condition: &str, column: &str) -> Result<String> {
     let (_, mut expr) = crate::front::parse_expression(condition)?;
-    let _ = ast::visit_expressions_mut(&mut expr, |expr| {
+    let _ = walk::visit_expressions_mut(&mut expr, |expr| {
         if let ast::Expr::Identifier(name) = expr
             && name.value == "value"
         {

@@ -18,6 +18,7 @@ use crate::exec::monitor::WaitEvent;
 use crate::exec::subquery::eval_suspending;
 use crate::exec::{ExecContext, sequence};
 use crate::front::{self, Copy};
+use crate::grammar::walk;
 use crate::plan::eval::eval;
 use crate::plan::expr::Expr;
 use crate::plan::logical::any;
@@ -265,7 +266,7 @@ fn at_subquery(error: SqlError, source: &front::Source, expr: &ast::Expr) -> Sql
     if error.code != SqlState::FEATURE_NOT_SUPPORTED || error.more.as_ref().is_some_and(|more| more.position.is_some()) {
         return error;
     }
-    let place = ast::visit_expressions(expr, |part| match part {
+    let place = walk::visit_expressions(expr, |part| match part {
         ast::Expr::In { expr, target: ast::InTarget::Subquery(_), .. } => ControlFlow::Break(source.position_after(expr.span())),
         ast::Expr::Subquery(_) | ast::Expr::Exists { .. } => ControlFlow::Break(source.position(part.span().start)),
         _ => ControlFlow::Continue(()),

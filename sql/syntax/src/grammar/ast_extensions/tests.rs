@@ -7,6 +7,7 @@ use sqlparser::ast::{self, ColumnDef, DataType, SetExpr, Statement, TableFactor,
 use super::*;
 use crate::grammar::names::object;
 use crate::grammar::tests::parsed;
+use crate::grammar::walk;
 
 const SPAN: Span = Span::empty();
 
@@ -23,7 +24,7 @@ fn query(sql: &str) -> ast::Query {
 
 fn expressions(tree: &impl Visit) -> Vec<Expr> {
     let mut found = Vec::new();
-    let _: ControlFlow<()> = ast::visit_expressions(tree, |expr| {
+    let _: ControlFlow<()> = walk::visit_expressions(tree, |expr| {
         found.push(expr.clone());
         ControlFlow::Continue(())
     });
