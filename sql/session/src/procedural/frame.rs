@@ -157,6 +157,13 @@ impl Frame {
         if target.field.is_none() && value.is_null() {
             self.check_not_null(target.slot)?;
         }
+        // The usual assignment changes nothing but the value.
+        if let Held::Value(held) = &mut self.held[target.slot]
+            && held.value.size() == value.size()
+        {
+            held.value = value;
+            return Ok(());
+        }
         let new = match (&self.held[target.slot], &target.field) {
             (Held::Value(typed), _) => Held::Value(Typed { value, ..*typed }),
             (Held::Row(Some(fields), values), Some(name)) => {

@@ -93,6 +93,10 @@ impl Rows {
 pub trait Host {
     /// The value of an expression.
     async fn value(&mut self, sql: SqlId, frame: &Frame) -> Result<Typed>;
+    /// The same, if the host can compute it at once: it has done so before, and has run no statement since.
+    fn ready_value(&mut self, _sql: SqlId, _frame: &Frame) -> Option<Result<Typed>> {
+        None
+    }
     /// Runs a query to the row of this number, and keeps as many rows; 0: to its end, and keeps none. What changes rows runs to its end, and two are kept.
     async fn run(&mut self, sql: SqlId, frame: &Frame, rows_max: u64) -> Result<Outcome>;
     /// The same with a text that the block has made, and values for `$1`, `$2`, ….

@@ -5,6 +5,7 @@
 
 mod cursors;
 mod results;
+mod simple_steps;
 
 use std::sync::Arc;
 
@@ -100,12 +101,26 @@ async fn run_steps(code: Arc<Code>, name: Arc<str>, arguments: Vec<Typed>, resul
     machine.frame.set_found(false);
     let mut steps = 0u32;
     loop {
-        steps = steps.wrapping_add(1);
-        host.call_stack().into_iter().for_each(|stack| stack.reach(machine.at));
-        let go_on = if steps.is_multiple_of(STEPS_APART) { host.go_on().await } else { cancel::check() };
-        let outcome = match go_on {
-            Ok(()) => machine.step(host).await,
-            Err(error) => Err(error),
+        let go_on = if steps >= STEPS_APART {
+            steps = 0;
+            host.go_on().await
+        } else {
+            cancel::check()
+        };
+        let outcome = match go_on.and_then(|()| machine.run_simple_steps(STEPS_APART - steps, host)) {
+            Ok(0) => {
+                steps += 1;
+                host.call_stack().into_iter().for_each(|stack| stack.reach(machine.at));
+                machine.step(host).await
+            }
+            Ok(ran) => {
+                steps += ran;
+                Ok(Flow::On)
+            }
+            Err(error) => {
+                steps += 1;
+                Err(error)
+            }
         };
         for warning in std::mem::take(&mut machine.frame.warnings) {
             host.say("WARNING", warning).await?;
@@ -141,10 +156,7 @@ impl Machine {
                 // A field that is not there is found before the value is looked at.
                 self.frame.wanted(target).map_err(|error| host.within(error, *value))?;
                 let given = host.value(*value, &self.frame).await?;
-                // PostgreSQL finds a constant that does not fit when it plans the assignment.
-                let is_literal = given.ty == DataType::UNKNOWN;
-                let assigned = values::assign_computed(&mut self.frame, target, given, host);
-                assigned.map_err(|error| if is_of_data(&error) { host.of_constant(error, *value, is_literal) } else { error })?;
+                self.assign(target, given, *value, host)?;
             }
             Step::Copy { slot, from } => match self.frame.row(*from) {
                 Some((fields, row)) => {
@@ -194,7 +206,7 @@ impl Machine {
             Step::Through { cursor, query, scroll, .. } => self.begin_cursor(*cursor, *query, *scroll, host).await?,
             Step::Next { end } => {
                 let over_cursor = matches!(self.stack.last(), Some(Entry::Cursor { .. }));
-                let goes_on = if over_cursor { self.next_of_cursor(host).await? } else { self.next_round(host)? };
+                let goes_on = if over_cursor { self.next_of_cursor(host).await? } else { self.next_round(&code, host)? };
                 if !goes_on {
                     next = *end;
                 }
@@ -242,8 +254,15 @@ impl Machine {
 
     async fn holds(&mut self, condition: SqlId, host: &mut impl Host) -> Result<bool> {
         let value = host.value(condition, &self.frame).await?;
-        let holds = host.convert(value, DataType::BOOL, -1)?;
-        Ok(matches!(holds, Datum::Bool(true)))
+        is_true(value, host)
+    }
+
+    /// Assigns `given`, the value of the expression `sql`.
+    fn assign(&mut self, target: &Target, given: Typed, sql: SqlId, host: &impl Host) -> Result<()> {
+        // PostgreSQL finds a constant that does not fit when it plans the assignment.
+        let is_literal = given.ty == DataType::UNKNOWN;
+        let assigned = values::assign_computed(&mut self.frame, target, given, host);
+        assigned.map_err(|error| if is_of_data(&error) { host.of_constant(error, sql, is_literal) } else { error })
     }
 
     async fn declare(&mut self, slot: usize, value: Option<SqlId>, host: &mut impl Host) -> Result<()> {
@@ -371,8 +390,7 @@ impl Machine {
     }
 
     /// Begins the next round of the innermost loop. `false`: there is none, and the loop is over.
-    fn next_round(&mut self, host: &impl Host) -> Result<bool> {
-        let code = self.code.clone();
+    fn next_round(&mut self, code: &Code, host: &impl Host) -> Result<bool> {
         let goes_on = match self.stack.last_mut() {
             Some(Entry::Count { slot, next, last, by, looped }) => {
                 let within = i32::try_from(*next).is_ok() && if *by > 0 { *next <= *last } else { *next >= *last };
@@ -474,6 +492,10 @@ impl Machine {
         self.at = goal;
         Ok(())
     }
+}
+
+fn is_true(value: Typed, host: &impl Host) -> Result<bool> {
+    Ok(matches!(host.convert(value, DataType::BOOL, -1)?, Datum::Bool(true)))
 }
 
 /// A variable as what is assigned to.

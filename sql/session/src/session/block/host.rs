@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use smallvec::SmallVec;
 use sqlparser::ast;
 
 use super::is_conflict;
@@ -35,6 +36,7 @@ use crate::session::plan_cache::Planned;
 use crate::session::routine::{Control, ProcedureCall};
 use crate::session::run::{Commit, Ran as Run, not_in_stable_function};
 use crate::session::transaction::{BeginOptions, GUARD};
+use crate::system_catalog::Lookup;
 use crate::types::casts::{Cast, CastContext, CastMethod, cast_with, find_cast};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, own, to_text};
 
@@ -65,6 +67,14 @@ struct Ready {
     alone: Option<Expr>,
 }
 
+/// Expressions whose plan and privileges were checked after the last statement. Only a statement can change what they rest on: the catalog, the
+/// settings, the role or the transaction.
+struct Checked {
+    lookup: Arc<Lookup>,
+    /// By [`SqlId`].
+    pieces: SmallVec<[bool; 32]>,
+}
+
 /// The session while it runs a block.
 pub(in crate::session) struct BlockHost<'a> {
     pub session: &'a mut Session,
@@ -80,6 +90,7 @@ pub(in crate::session) struct BlockHost<'a> {
     pub outer_cursors: Vec<String>,
     /// What is known of the statement whose rows or value it has answered last; `None` if that had no plan.
     pub(super) last: Option<Arc<Asked>>,
+    checked: Option<Checked>,
 }
 
 impl<'a> BlockHost<'a> {
@@ -95,6 +106,7 @@ impl<'a> BlockHost<'a> {
             again,
             outer_cursors: vec![],
             last: None,
+            checked: None,
         }
     }
 
@@ -110,6 +122,7 @@ impl<'a> BlockHost<'a> {
         {
             return Ok(());
         }
+        self.checked = None;
         let variables = Arc::new(
             variables_of(&self.names, piece.sql.sight, self.conflict, frame).with_transition(self.session.env.routines.transition.clone()),
         );
@@ -135,6 +148,7 @@ impl<'a> BlockHost<'a> {
     async fn run_piece(&mut self, id: SqlId, frame: &Frame, wanted: Wanted, rows_max: u64) -> Result<Done> {
         // An error within a loop's query is told as one of the loop.
         let of_loop = matches!(wanted, Wanted::All(..));
+        self.checked = None;
         loop {
             self.session.look_anew();
             self.plan(id, frame).await?;
@@ -159,15 +173,24 @@ impl<'a> BlockHost<'a> {
 
     /// The value of an expression that is computed on the spot. `None`: it is none of these.
     fn compute(&mut self, id: SqlId, frame: &Frame) -> Option<Result<Typed>> {
-        let piece = &self.pieces[id.0];
-        let ready = piece.ready.as_ref()?;
-        let (expr, field) = (ready.alone.as_ref()?, ready.planned.fields.as_ref()?.first()?);
+        let ready = self.pieces[id.0].ready.as_ref().filter(|ready| ready.alone.is_some())?;
         if let Err(error) = self.session.may_run(&ready.planned.prepared) {
             return Some(Err(error));
         }
         self.session.rely_on(&ready.planned.relies_on, false);
-        let params: Vec<Datum> = ready.used.iter().map(|used| frame.used(*used)).collect();
-        let value = self.session.computed(expr, &params);
+        let new = || Checked { lookup: self.session.present_lookup(), pieces: SmallVec::from_elem(false, self.pieces.len()) };
+        self.checked.get_or_insert_with(new).pieces[id.0] = ready.planned.prepared.cacheable;
+        self.compute_checked(id, frame)
+    }
+
+    /// The same once the plan and the privileges are checked.
+    fn compute_checked(&mut self, id: SqlId, frame: &Frame) -> Option<Result<Typed>> {
+        let piece = &self.pieces[id.0];
+        let ready = piece.ready.as_ref()?;
+        let (expr, field) = (ready.alone.as_ref()?, ready.planned.fields.as_ref()?.first()?);
+        let mut params: SmallVec<[Datum; 4]> = SmallVec::new();
+        ready.used.iter().for_each(|used| params.push(frame.used(*used)));
+        let value = self.session.computed_with(&self.checked.as_ref()?.lookup, expr, &params);
         if field.ty == DataType::RECORD {
             self.last = Some(ready.planned.prepared.asked.clone());
         }
@@ -218,7 +241,7 @@ impl<'a> BlockHost<'a> {
             return Err(not_in_stable_function(&tag));
         }
         self.session.refuse_if_restricted(parsed)?;
-        self.last = None;
+        (self.last, self.checked) = (None, None);
         let before = self.session.catalog().await?;
         let mut inner = Inner::new(&mut *self.client, wanted);
         let outcome = Box::pin(self.session.run_statement(parsed, false, &mut inner)).await;
@@ -234,6 +257,7 @@ impl<'a> BlockHost<'a> {
 
     /// Runs a text; answers with how its last statement ended.
     async fn run_any_text(&mut self, text: &str, values: &[Typed], wanted: &Wanted, rows_max: u64) -> Result<Option<Done>> {
+        self.checked = None;
         let statements = front::parse_in_routine(text).map_err(|error| in_text(error, text))?;
         statements.iter().try_for_each(|parsed| refuse(parsed, false))?;
         self.session.env.routines.stack.run(Some(format!("SQL statement \"{text}\"")));
@@ -344,6 +368,12 @@ impl Host for BlockHost<'_> {
         }
         let value = done.first.into_iter().flatten().next().unwrap_or(Datum::Null);
         Ok(Typed { value, ty: column.ty, typmod: column.typmod })
+    }
+
+    fn ready_value(&mut self, sql: SqlId, frame: &Frame) -> Option<Result<Typed>> {
+        let ready = self.pieces[sql.0].ready.as_ref()?;
+        let is_ready = self.checked.as_ref()?.pieces[sql.0] && ready.kinds.iter().all(|(slot, kind)| frame.is_still(*slot, kind));
+        if is_ready { self.compute_checked(sql, frame) } else { None }
     }
 
     async fn run(&mut self, sql: SqlId, frame: &Frame, rows_max: u64) -> Result<Outcome> {
@@ -459,14 +489,17 @@ impl Host for BlockHost<'_> {
     }
 
     async fn open(&mut self, name: Option<&str>, sql: SqlId, frame: &Frame, scroll: Option<bool>) -> Result<String> {
+        self.checked = None;
         self.open_piece(name, sql, frame, scroll).await
     }
 
     async fn open_text(&mut self, name: Option<&str>, text: &str, values: &[Typed], scroll: Option<bool>) -> Result<String> {
+        self.checked = None;
         self.open_made(name, text, values, scroll).await.map_err(|error| in_text(error, text))
     }
 
     async fn fetch(&mut self, cursor: &str, direction: FetchDirection, moves: bool) -> Result<Outcome> {
+        self.checked = None;
         self.fetch_row(cursor, direction, moves).await
     }
 
@@ -474,6 +507,7 @@ impl Host for BlockHost<'_> {
         self.close_cursor(cursor)
     }
 
+    #[inline]
     fn convert(&self, given: Typed, to: DataType, typmod: i32) -> Result<Datum> {
         self.session.converted(given, to, typmod)
     }
@@ -515,6 +549,7 @@ impl Host for BlockHost<'_> {
     }
 
     async fn roll_back(&mut self) -> Result<()> {
+        self.checked = None;
         self.session.rollback_to(GUARD).await?;
         self.session.release(GUARD)
     }
@@ -541,6 +576,7 @@ impl Host for BlockHost<'_> {
             let message = "cannot perform transaction commands inside a cursor loop that is not read-only";
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
+        self.checked = None;
         for cursor in around.cursors.iter().chain(&self.outer_cursors) {
             self.session.hold_cursor(cursor).await?;
         }
@@ -612,11 +648,12 @@ impl Session {
     }
 
     /// A value as one of another type.
+    #[inline]
     pub(in crate::session) fn converted(&self, given: Typed, to: DataType, typmod: i32) -> Result<Datum> {
-        let Typed { value, ty, .. } = given;
-        if ty == to && typmod == NO_TYPMOD && !to.is_domain() {
-            return Ok(value);
-        }
+        if given.ty == to && typmod == NO_TYPMOD && !to.is_domain() { Ok(given.value) } else { self.cast_to(given, to, typmod) }
+    }
+
+    fn cast_to(&self, Typed { value, ty, .. }: Typed, to: DataType, typmod: i32) -> Result<Datum> {
         let (base, base_typmod) = if to.is_domain() { to.base_with(NO_TYPMOD) } else { (to, typmod) };
         let converted = if value.is_null() {
             value
@@ -670,23 +707,29 @@ impl Session {
 
     /// The value of an expression over no row.
     pub(in crate::session) fn computed(&mut self, expr: &Expr, params: &[Datum]) -> Result<Datum> {
-        let catalog = self.txn.as_ref().and_then(|txn| txn.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
-        let lookup = self.lookup(&catalog);
+        self.computed_with(&self.present_lookup(), expr, params)
+    }
+
+    /// The names of the running statement's catalog.
+    fn present_lookup(&self) -> Arc<Lookup> {
+        self.lookup(&self.txn.as_ref().and_then(|txn| txn.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest()))
+    }
+
+    fn computed_with(&mut self, lookup: &Lookup, expr: &Expr, params: &[Datum]) -> Result<Datum> {
         let env = &mut self.env;
         let functions = EvalContext {
             transaction_micros: self.txn.as_ref().map_or(env.statement_micros, |txn| txn.start_micros),
             statement_micros: env.statement_micros,
             session: &env.view,
             rng: &mut env.rng,
-            catalog: &*lookup,
+            catalog: lookup,
         };
         eval(expr, &[], &mut EvalCx::new(functions, params, &[]))
     }
 
     /// Reads or writes values as the running statement does.
     fn with_io<T>(&self, work: impl FnOnce(&Io<'_>) -> T) -> T {
-        let catalog = self.txn.as_ref().and_then(|txn| txn.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
-        let lookup = self.lookup(&catalog);
+        let lookup = self.present_lookup();
         work(&Io { session: &self.env.view, now: self.txn.as_ref().map(|txn| txn.start_micros), catalog: Some(&*lookup) })
     }
 }

@@ -1,0 +1,34 @@
+//! Steps that run no statement: jumps, rounds of loops, and conditions and assignments whose expression the host has ready.
+//!
+//! They need no future, so a loop of them runs as plain code.
+
+use super::{Entry, Machine, is_true};
+use crate::error::Result;
+use crate::procedural::code::Step;
+use crate::procedural::host::Host;
+
+impl Machine {
+    /// Runs up to `most` such steps, and returns how many it ran. After an error, the present step is the one that failed.
+    pub(super) fn run_simple_steps(&mut self, most: u32, host: &mut impl Host) -> Result<u32> {
+        let code = self.code.clone();
+        for ran in 0..most {
+            let (goes_on, otherwise) = match code.steps.get(self.at) {
+                Some(Step::Jump(to)) => (false, *to),
+                Some(Step::Unless { condition, to }) => match host.ready_value(*condition, &self.frame) {
+                    Some(value) => (is_true(value?, host)?, *to),
+                    None => return Ok(ran),
+                },
+                Some(Step::Assign { target, value }) if target.field.is_none() => match host.ready_value(*value, &self.frame) {
+                    Some(given) => (self.assign(target, given?, *value, host).map(|()| true)?, self.at),
+                    None => return Ok(ran),
+                },
+                Some(Step::Next { end }) if !matches!(self.stack.last(), Some(Entry::Cursor { .. })) => {
+                    (self.next_round(&code, host)?, *end)
+                }
+                _ => return Ok(ran),
+            };
+            self.at = if goes_on { self.at + 1 } else { otherwise };
+        }
+        Ok(most)
+    }
+}
