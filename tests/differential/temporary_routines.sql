@@ -37,3 +37,20 @@ create temp table scratch (a int);
 create function from_scratch() returns int return (select max(a) from scratch);
 create table lasting (n int default public.from_scratch());
 create or replace function plain() returns int return (select max(a) from scratch);
+
+-- They lose it with the temporary function.
+insert into scratch values (3);
+insert into lasting default values returning n;
+create function pg_temp.one() returns int language sql as 'select 1';
+create function pg_temp.nine() returns trigger language plpgsql as 'begin new.m := 9; return new; end';
+create type pg_temp.passing as enum ('a');
+create table calling (n int default pg_temp.one() check (n >= pg_temp.one()), m int);
+create trigger nine before insert on calling for each row execute function pg_temp.nine();
+insert into calling default values returning *;
+discard temp;
+select pg_temp.one();
+select 'a'::pg_temp.passing;
+-- session: third
+insert into lasting default values returning n;
+insert into calling default values returning *;
+insert into calling values (0) returning *;

@@ -152,6 +152,64 @@ fn a_declared_cursor_is_a_portal() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// A portal computes no rows ahead that a later SET would change.
+#[test]
+fn a_portal_sees_a_setting_that_changes_between_its_fetches() -> anyhow::Result<()> {
+    let node = Meridian::start()?;
+    let mut raw = Raw::connect(node.port)?;
+    let mut rows = |messages: &[Vec<u8>]| -> anyhow::Result<usize> {
+        let outcome = raw.outcome(&messages.concat())?;
+        assert_eq!(outcome.code, "", "{}", outcome.message);
+        Ok(outcome.rows)
+    };
+    rows(&[query(b"CREATE TABLE t AS SELECT generate_series(1, 100) AS n; SET my.least = 0")])?;
+    rows(&[query(b"BEGIN")])?;
+    let text = "SELECT n FROM t WHERE n > current_setting('my.least')::int";
+    assert_eq!(rows(&[parse("above", text), bind("p", "above", 0, &[]), execute("p", 2), sync()])?, 2);
+    rows(&[query(b"SET my.least = 90")])?;
+    assert_eq!(rows(&[execute("p", 0), sync()])?, 10);
+    Ok(())
+}
+
+#[test]
+fn callers_of_a_temporary_function_end_with_its_session() -> anyhow::Result<()> {
+    let node = Meridian::start()?;
+    let (mut owner, mut other) = (Session::open(&node)?, Session::open(&node)?);
+    owner.ok("CREATE FUNCTION pg_temp.one() RETURNS int LANGUAGE sql AS 'SELECT 1'")?;
+    owner.ok("CREATE TABLE t (n int DEFAULT pg_temp.one()); INSERT INTO t DEFAULT VALUES")?;
+    drop(owner);
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while let Err(error) = other.ok("INSERT INTO t DEFAULT VALUES") {
+        assert!(std::time::Instant::now() < deadline, "the default is still there: {error}");
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    Ok(())
+}
+
+/// The statements that `pg_dumpall --clean` writes for `template1`.
+#[test]
+fn a_template_is_dropped_and_created_again() -> anyhow::Result<()> {
+    let node = Meridian::start()?;
+    let mut raw = Raw::connect(node.port)?;
+    for (statement, code, rows) in [
+        ("DROP DATABASE template1", "42809", 0),
+        ("UPDATE pg_catalog.pg_database SET datistemplate = false WHERE datname = 'template1';", "", 0),
+        ("DROP DATABASE template1", "", 0),
+        ("CREATE DATABASE template1 WITH TEMPLATE = template0 ENCODING = 'UTF8' LOCALE_PROVIDER = libc LOCALE = 'en_US.UTF-8'", "", 0),
+        ("SELECT 1 FROM pg_database WHERE datistemplate", "", 1),
+        ("ALTER DATABASE template1 IS_TEMPLATE = true", "", 0),
+        ("DROP DATABASE template1", "42809", 0),
+        ("CREATE DATABASE inheriting", "", 0),
+        ("CREATE DATABASE plain TEMPLATE template0", "", 0),
+        ("SELECT 1 FROM pg_database WHERE datcollate = 'en_US.UTF-8'", "", 2),
+        ("ALTER DATABASE plain IS_TEMPLATE true", "0A000", 0),
+    ] {
+        let outcome = raw.outcome(&query(statement.as_bytes()))?;
+        assert_eq!((outcome.code.as_str(), outcome.rows), (code, rows), "{statement}: {}", outcome.message);
+    }
+    Ok(())
+}
+
 /// A query's portal does not see what its own or another transaction writes between Bind and Execute.
 #[test]
 fn a_portal_has_the_snapshot_of_its_bind() -> anyhow::Result<()> {

@@ -58,6 +58,9 @@ const LOCALE_FIELD: u32 = 20;
 /// The number of the field with a database's rule for `citext`, since [`Version::GATEWAY_LEASES`].
 const CITEXT_FOLDING_FIELD: u32 = 33;
 
+/// The field of a database that says that a template is no longer marked as one.
+const UNMARKED_TEMPLATE_FIELD: u32 = 34;
+
 /// The number of the field with the sort keys of a table's indexes by id, since [`sort_keys::SINCE`].
 const SORT_KEYS_FIELD: u32 = 70;
 
@@ -143,7 +146,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options, locale, has_simple_citext_folding, event_triggers }
+    transient { type_options, locale, has_simple_citext_folding, is_unmarked_template, event_triggers }
 }
 
 stored_form! {
@@ -417,6 +420,7 @@ impl Descriptor {
                 writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)?;
                 writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)?;
                 writer.field(Version::GATEWAY_LEASES, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
+                writer.field(super::templates::SINCE, UNMARKED_TEMPLATE_FIELD, &database.is_unmarked_template)?;
                 writer.field(super::event_trigger::SINCE, EVENT_TRIGGERS_FIELD, &database.event_triggers)
             }
             Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
@@ -447,6 +451,7 @@ impl Descriptor {
                 database.type_options = fields.take(OPTIONS_FIELD)?;
                 database.locale = fields.take(LOCALE_FIELD)?;
                 database.has_simple_citext_folding = fields.take(CITEXT_FOLDING_FIELD)?;
+                database.is_unmarked_template = fields.take(UNMARKED_TEMPLATE_FIELD)?;
                 database.event_triggers = fields.take(EVENT_TRIGGERS_FIELD)?;
             }
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),

@@ -81,6 +81,8 @@ pub struct DatabaseDescriptor {
     pub locale: Option<super::locale::DatabaseLocale>,
     /// `citext` folds cases character by character. False in a database created before cluster version 8, whose keys rely on the full mapping.
     pub has_simple_citext_folding: bool,
+    /// `IS_TEMPLATE false` of `template0` or `template1`, which can then be dropped.
+    pub is_unmarked_template: bool,
     /// `CREATE EVENT TRIGGER`
     pub event_triggers: Vec<super::event_trigger::EventTrigger>,
 }

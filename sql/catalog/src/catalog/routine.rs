@@ -16,6 +16,7 @@ use crate::functions::coerce::is_polymorphic;
 use crate::functions::{FunctionBody, FunctionDef, Volatility};
 use crate::privileges::Grants;
 use crate::types::DataType;
+use crate::types::release::Release;
 
 /// The cluster version from which routines can be created.
 pub const SINCE: Version = Version::GATEWAY_LEASES;
@@ -79,6 +80,8 @@ pub struct Routine {
     pub grants: Grants,
     /// `COMMENT ON`.
     pub comment: Option<String>,
+    /// Its body was written at `postgresql_version` 18.
+    pub is_of_18: bool,
     /// The schema that it was created in, if it is kept in the session's temporary schema because it depends on a temporary object.
     #[serde(skip)]
     pub declared_schema: Option<Oid>,
@@ -236,8 +239,14 @@ impl Routine {
             },
             grants: Grants::Standard,
             comment: None,
+            is_of_18: false,
             declared_schema: None,
         }
+    }
+
+    /// The release whose results an immutable routine gives in every session, because an index can store them.
+    pub fn fixed_release(&self) -> Option<Release> {
+        (self.volatility() == Volatility::Immutable).then_some(if self.is_of_18 { Release::Pg18 } else { Release::Pg15 })
     }
 
     /// The parameters that take values.

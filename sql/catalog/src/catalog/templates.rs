@@ -28,6 +28,18 @@ pub fn is_template(database: Oid) -> bool {
     TEMPLATES.iter().any(|template| template.0 == database)
 }
 
+/// The OIDs of the template with this name and of its schema `public`. A template that is dropped and created again gets them back.
+pub fn oids_of(name: &str) -> Option<(Oid, Oid)> {
+    TEMPLATES.iter().find(|template| template.1 == name).map(|template| (template.0, template.2))
+}
+
+impl DatabaseDescriptor {
+    /// `datistemplate`: it cannot be dropped.
+    pub fn is_marked_template(&self) -> bool {
+        is_template(self.id) && !self.is_unmarked_template
+    }
+}
+
 /// The descriptors of the templates whose names are `wanted`.
 pub(super) fn descriptors(wanted: impl Fn(&str) -> bool) -> Vec<Descriptor> {
     let item = |grantee, held| AclItem { grantee, grantor: ROOT_ROLE_OID, held, grantable: Privileges::NONE };

@@ -74,6 +74,16 @@ impl Temporary {
         })
     }
 
+    /// Whether there is no object.
+    pub fn is_empty(&self) -> bool {
+        self.objects.is_empty()
+    }
+
+    /// Whether there is a function or a procedure.
+    pub fn has_routines(&self) -> bool {
+        self.objects.keys().any(|(kind, _)| *kind == Kind::Routines)
+    }
+
     /// All relations.
     pub fn relations(&self) -> Vec<Oid> {
         self.objects.keys().filter(|(kind, _)| *kind == Kind::Relation).map(|(_, oid)| *oid).collect()

@@ -35,6 +35,7 @@ pub mod context;
 pub mod copy;
 pub mod dml;
 pub mod fk;
+mod json_casts;
 pub mod memory;
 pub mod monitor;
 pub mod program;
@@ -217,6 +218,7 @@ impl Execution {
         let in_use = cx.deferred.triggers.in_use.len();
         let result = self.step(cx).await;
         cx.deferred.triggers.in_use.truncate(in_use);
+        Reentry::end_watch(cx);
         cx.txn.require_unbroken_locks(false);
         std::mem::swap(&mut cx.state, &mut self.state);
         self.done = !matches!(result, Ok(Some(_))) || (self.finished.is_none() && self.root.exhausted());

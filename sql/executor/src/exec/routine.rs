@@ -79,15 +79,27 @@ async fn run(call: RoutineCall<'_>, cx: &mut ExecContext<'_>) -> Result<Returned
     returned
 }
 
-async fn run_function(args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Returned> {
+fn callee_of(args: &[Datum]) -> Result<(Callee, &[Datum])> {
     let parts = args.split_first().and_then(|(callee, args)| Some((Callee::of_value(callee)?, args)));
-    let (callee, args) = parts.ok_or_else(|| SqlError::internal("a call without its function"))?;
+    parts.ok_or_else(|| SqlError::internal("a call without its function"))
+}
+
+async fn run_function(args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Returned> {
+    let (callee, args) = callee_of(args)?;
     run(RoutineCall::Function(&callee, args), cx).await
 }
 
 /// Calls a function that returns one value. The first argument is the [`Callee`].
 pub async fn call(args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
-    match run_function(args, cx).await? {
+    let (callee, args) = callee_of(args)?;
+    match (callee.converts_parts, args) {
+        (Some(from), [value]) => Box::pin(super::json_casts::convert_parts(&callee, from, value, cx)).await,
+        _ => call_one(&callee, args, cx).await,
+    }
+}
+
+pub(super) async fn call_one(callee: &Callee, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+    match run(RoutineCall::Function(callee, args), cx).await? {
         Returned::Value(value) => Ok(value),
         Returned::Set(_) => Err(SqlError::internal("a set where one value was expected")),
     }

@@ -4,12 +4,11 @@
 use rustc_hash::FxHashMap;
 
 use super::sample::Sample;
-use crate::cancel;
 use crate::catalog::distribution::{Distribution, Value};
 use crate::catalog::snapshot::ColumnStatistics;
 use crate::error::Result;
 use crate::functions::resolve::resolve_operator;
-use crate::types::{DataType, Datum, compare_typed};
+use crate::types::{DataType, Datum, compare_typed, ordering};
 
 /// Bytes of common values and bounds that are kept of one column; beyond that there are fewer of them.
 const KEPT_BYTES: usize = 32 << 10;
@@ -81,7 +80,8 @@ pub(super) fn describe(sample: &Sample, at: usize, ty: DataType, target: usize) 
         let distinct = if values.is_empty() && wide == 0 { 0.0 } else { present_rows };
         return Ok((ColumnStatistics { distinct: distinct.round() as u64, null_share }, distribution));
     }
-    cancel::sort_by(&mut values, |a, b| compare_typed(ty, a.0, b.0))?;
+    let may_cycle = ordering::may_cycle(values.iter().map(|value| value.0));
+    ordering::sort_by(&mut values, may_cycle, |a, b| compare_typed(ty, a.0, b.0))?;
     let mut runs: Vec<Run> = Vec::new();
     let mut ids = vec![0u32; values.len()];
     for (place, (value, number)) in values.iter().enumerate() {

@@ -78,7 +78,7 @@ fn database(cx: &Cx<'_>, d: &DatabaseDescriptor) -> Row {
     let (limit, acl) = (d.connection_limit.unwrap_or(-1), cx.view.shown_acl(&d.grants, ObjectKind::Database, d.owner));
     let ((collate, ctype), icu) = (d.locale_names(), d.locale.as_ref().and_then(|locale| locale.icu.as_deref()));
     let (provider, icu) = icu.map_or(('c', Datum::Null), |icu| ('i', Datum::text(icu)));
-    let (is_template, is_open) = (crate::catalog::templates::is_template(d.id), d.id != crate::catalog::templates::TEMPLATE0_OID);
+    let (is_template, is_open) = (d.is_marked_template(), d.id != crate::catalog::templates::TEMPLATE0_OID);
     row![
         d.id,
         &d.name,

@@ -19,12 +19,43 @@ fn zone(name: &str) -> Result<Zone> {
 /// A zone as a call names it: an abbreviation is an offset, also where the database has a zone of that name.
 fn written(name: &str) -> &str {
     match name.to_ascii_uppercase().as_str() {
+        "EST" => "<EST>+05",
+        "MST" => "<MST>+07",
+        "HST" => "<HST>+10",
         "CET" => "<CET>-01",
         "MET" => "<MET>-01",
         "EET" => "<EET>-02",
         "WET" => "<WET>+00",
         _ => name,
     }
+}
+
+/// The zone that a call names in a session. At release 18 the abbreviations of the session's zone come first.
+fn zone_in(ctx: &EvalContext<'_>, name: &str) -> Result<Zone> {
+    own_abbreviation(ctx, name).map_or_else(|| zone(written(name)), Ok)
+}
+
+fn own_abbreviation(ctx: &EvalContext<'_>, name: &str) -> Option<Zone> {
+    let is_word = name.bytes().all(|byte| byte.is_ascii_alphabetic());
+    let applies = is_word && ctx.session.release() >= crate::types::release::Release::Pg18;
+    applies.then(|| dt::abbreviation_in(&ctx.session.timezone, &name.to_ascii_lowercase())).flatten()
+}
+
+/// `timestamp AT TIME ZONE name` in a session.
+pub(super) fn instant_at_zone(ctx: &mut EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
+    let t = timestamp(&x[1])?;
+    Ok(Datum::TimestampTz(if dt::is_finite(t) { dt::local_to_utc(t, &zone_in(ctx, text(&x[0])?)?)? } else { t }))
+}
+
+/// `timestamptz AT TIME ZONE name` in a session.
+pub(super) fn local_at_zone(ctx: &mut EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
+    let t = timestamp(&x[1])?;
+    Ok(Datum::Timestamp(if dt::is_finite(t) { dt::utc_to_local(t, &zone_in(ctx, text(&x[0])?)?)? } else { t }))
+}
+
+/// `date_trunc(unit, timestamptz, name)` in a session.
+pub(super) fn truncated_at_zone(ctx: &mut EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
+    dt::date_trunc_tz(text(&x[0])?, timestamp(&x[1])?, &zone_in(ctx, text(&x[2])?)?).map(Datum::TimestampTz)
 }
 
 /// [`written`], or `22023`.
@@ -341,7 +372,10 @@ pub(super) const FUNCTIONS: &[Entry] = &[
     s("make_time", |_, x| dt::make_time(i4(&x[0])?, i4(&x[1])?, f8(&x[2])?).map(Datum::Time)),
     s("make_timestamp", |_, x| made(x).map(Datum::Timestamp)),
     s("make_timestamptz", |c, x| dt::timestamp_to_timestamptz(made(x)?, &c.session.timezone).map(Datum::TimestampTz)),
-    s("make_timestamptz_at_timezone", |_, x| dt::local_to_utc(made(x)?, &dt::given_zone(text(&x[6])?)?).map(Datum::TimestampTz)),
+    s("make_timestamptz_at_timezone", |c, x| {
+        let name = text(&x[6])?;
+        dt::local_to_utc(made(x)?, &own_abbreviation(c, name).map_or_else(|| dt::given_zone(written(name)), Ok)?).map(Datum::TimestampTz)
+    }),
     s("make_interval", |_, x| {
         let n = |i: usize| x.get(i).map_or(Ok(0), i4);
         let seconds = x.get(6).map_or(Ok(0.0), f8)?;
@@ -358,7 +392,7 @@ pub(super) const FUNCTIONS: &[Entry] = &[
     s("timestamptz_zone", |_, x| dt::timestamptz_to_timestamp(timestamp(&x[1])?, written(text(&x[0])?)).map(Datum::Timestamp)),
     s("timestamp_izone", |_, x| shifted(x, -1).map(Datum::TimestampTz)),
     s("timestamptz_izone", |_, x| shifted(x, 1).map(Datum::Timestamp)),
-    s("timetz_zone", |c, x| zoned_time(c, &x[1], &zone(written(text(&x[0])?))?)),
+    s("timetz_zone", |c, x| zoned_time(c, &x[1], &zone_in(c, text(&x[0])?)?)),
     s("timestamp_at_local", |c, x| dt::timestamp_to_timestamptz(timestamp(&x[0])?, &c.session.timezone).map(Datum::TimestampTz)),
     s("timestamptz_at_local", |c, x| dt::timestamptz_to_timestamp(timestamp(&x[0])?, &c.session.timezone).map(Datum::Timestamp)),
     s("timetz_at_local", |c, x| zoned_time(c, &x[0], &session_zone(c)?)),

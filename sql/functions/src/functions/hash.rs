@@ -128,7 +128,10 @@ pub(super) fn value(ty: DataType, d: &Datum, seed: u64) -> Result<u64> {
             bytes(&data, seed)
         }
         Datum::Array(a) => list(1, &a.elements, &|_| a.element)?,
-        Datum::Record(fields) => list(0, fields, &|f| f.natural_type())?,
+        Datum::Record(fields) => {
+            let is_padded = |field: &Datum| fields.blank_padded().iter().any(|at| std::ptr::eq(fields.value_at(*at), field));
+            list(0, fields, &|field| if is_padded(field) { DataType::BPCHAR } else { field.natural_type() })?
+        }
         Datum::Other(o) => match &**o {
             Other::Inet(v) => {
                 let mut data = Vec::new();

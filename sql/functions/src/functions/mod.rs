@@ -29,6 +29,7 @@ mod money;
 mod network;
 mod numeric;
 pub mod order;
+pub mod ordered_set;
 mod partition;
 mod pg18;
 mod random;
@@ -68,7 +69,7 @@ pub use registry::{
 pub use resolve::{ResolvedCall, ResolvedOperator, cast_by_function_name, packed_type, resolve_function, resolve_operator};
 pub use search::token_dictionaries;
 pub use search::vector_of_texts;
-pub use sets::{LazyRows, ORDINALITY, lazy as lazy_rows};
+pub use sets::{EACH_ROW, ELEMENTS_WITH_BASE, LazyRows, ORDINALITY, lazy as lazy_rows};
 pub use strings::{quote_ident, quote_literal};
 pub use system::information_schema::TypeFacts;
 pub use system::{VERSION, count_row_ids_on_this_thread, version_text};

@@ -61,7 +61,7 @@ fn conformed(ty: DataType, value: &Datum) -> Datum {
     match (value, attributes(ty)) {
         (Datum::Record(row), Some(attributes)) => {
             let field = |(at, a): (usize, &Option<Attribute>)| a.as_ref().map_or(Datum::Null, |a| conformed(a.ty, row.value_at(at)));
-            Datum::Record(attributes.iter().enumerate().map(field).collect())
+            Datum::Record(Record::composite(attributes.iter().enumerate().map(field).collect(), &attributes))
         }
         (Datum::Array(array), _) => {
             let elements = array.elements.iter().map(|element| conformed(array.element, element)).collect();

@@ -131,6 +131,29 @@ pub static ORDINALITY: FunctionDef = FunctionDef {
     body: FunctionBody::Set { rows: |_, _, _| Ok(()), columns: &[] },
 };
 
+/// Its argument, which `ProjectSet` computes anew for each row of the sets beside it, and once more when they have ended. In no registry.
+pub static EACH_ROW: FunctionDef = FunctionDef { name: "each_row", args: &[DataType::ANY], returns: DataType::ANY, ..ORDINALITY };
+
+/// `(base, array)`: a pair of `base` and each element of a `json` or `jsonb` array, for `json_populate_recordset`. In no registry.
+pub static ELEMENTS_WITH_BASE: FunctionDef = FunctionDef {
+    name: "populate_recordset",
+    args: &[DataType::ANY, DataType::ANY],
+    returns: DataType::RECORD,
+    body: FunctionBody::Set { rows: elements_with_base, columns: &[] },
+    ..ORDINALITY
+};
+
+fn elements_with_base(ctx: &mut EvalContext<'_>, x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> Result<()> {
+    let name = if matches!(x[1], Datum::Jsonb(_)) { "jsonb_array_elements" } else { "json_array_elements" };
+    match super::functions_named(name).first().map(|elements| elements.body) {
+        _ if x[1].is_null() => Ok(()),
+        Some(FunctionBody::Set { rows, .. }) => {
+            rows(ctx, &x[1..], &mut |element| emit(vec![Datum::Record(std::iter::once(x[0].clone()).chain(element).collect())]))
+        }
+        _ => Err(crate::error::SqlError::internal(format!("no function {name}"))),
+    }
+}
+
 /// All of a series at once, for callers that take rows from a function whatever it is.
 fn all(rows: LazyRows, emit: &mut Emit<'_>) -> Result<()> {
     for value in rows {

@@ -68,6 +68,8 @@ pub struct Callee {
     pub columns: Vec<(String, DataType, i32)>,
     /// The collation of its arguments, which its variables take on; `None` for the default.
     pub collation: Option<Arc<str>>,
+    /// The routine is the cast of this type to `json`. The call takes a record or an array, and converts each part of it that has this type.
+    pub converts_parts: Option<DataType>,
 }
 
 fn record(fields: impl IntoIterator<Item = Datum>) -> Datum {
@@ -82,7 +84,15 @@ impl Callee {
             (if parameter.name.is_empty() { format!("column{number}") } else { parameter.name.clone() }, *ty, NO_TYPMOD)
         };
         let columns = if routine.returns == DataType::RECORD { outputs.zip(1..).map(column).collect() } else { vec![] };
-        Callee { routine: routine.id, name: routine.name.as_str().into(), returns, parameters, columns, collation: None }
+        Callee {
+            routine: routine.id,
+            name: routine.name.as_str().into(),
+            returns,
+            parameters,
+            columns,
+            collation: None,
+            converts_parts: None,
+        }
     }
 
     /// The first argument of the call.
@@ -91,15 +101,23 @@ impl Callee {
         let parameters = record(self.parameters.iter().map(|ty| Datum::Oid(ty.0)));
         let columns = record(self.columns.iter().map(column));
         let (name, collation) = (Datum::Text(self.name.clone()), self.collation.clone().map_or(Datum::Null, Datum::Text));
-        let value = record([Datum::Oid(self.routine), name, Datum::Oid(self.returns.0), parameters, columns, collation]);
+        let parts = self.converts_parts.map_or(Datum::Null, |ty| Datum::Oid(ty.0));
+        let value = record([Datum::Oid(self.routine), name, Datum::Oid(self.returns.0), parameters, columns, collation, parts]);
         Expr::Const { value, ty: DataType::RECORD }
     }
 
     /// Reads the value of that argument.
     pub fn of_value(value: &Datum) -> Option<Callee> {
         let Datum::Record(fields) = value else { return None };
-        let [Datum::Oid(routine), Datum::Text(name), Datum::Oid(returns), Datum::Record(parameters), Datum::Record(columns), collation] =
-            &fields[..]
+        let [
+            Datum::Oid(routine),
+            Datum::Text(name),
+            Datum::Oid(returns),
+            Datum::Record(parameters),
+            Datum::Record(columns),
+            collation,
+            parts,
+        ] = &fields[..]
         else {
             return None;
         };
@@ -119,6 +137,7 @@ impl Callee {
             parameters,
             columns,
             collation: collation.as_str().map(Arc::from),
+            converts_parts: parts.as_oid().map(DataType),
         })
     }
 

@@ -47,6 +47,7 @@ pub use rename::sequence_text;
 pub use rights::{SCRAM_ITERATIONS, md5_answer, scram_verifier};
 pub(crate) use rights::{condition_of_policy, query_of_policy};
 pub use sequence::may_stand_at;
+pub(crate) use types::conform::padded_columns;
 
 mod absent;
 mod advice;

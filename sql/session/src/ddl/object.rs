@@ -125,8 +125,12 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
         }
-        let locale = self.database_locale(options)?;
-        let (id, public) = (self.store.allocate_oid().await?, self.store.allocate_oid().await?);
+        let locale = self.database_locale(&self.with_template_locale(options))?;
+        let template = crate::catalog::templates::oids_of(name).filter(|(id, _)| self.is_dropped_template(*id));
+        let (id, public) = match template {
+            Some(oids) => oids,
+            None => (self.store.allocate_oid().await?, self.store.allocate_oid().await?),
+        };
         // Some node may know no privileges yet.
         let rights = self.catalog().forms.allows(Version::NEGOTIATED);
         let grants = if rights { Grants::Standard } else { Grants::Everybody };
@@ -138,6 +142,7 @@ impl DdlRun<'_> {
             comment: None,
             grants,
             has_simple_citext_folding: self.catalog().forms.allows(Version::GATEWAY_LEASES),
+            is_unmarked_template: template.is_some(),
             connection_limit,
             locale,
             ..DatabaseDescriptor::default()
@@ -162,7 +167,7 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::INVALID_CATALOG_NAME, message));
         };
-        if crate::catalog::templates::is_template(database.id) {
+        if database.is_marked_template() {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, "cannot drop a template database"));
         }
         if database.id == self.database {

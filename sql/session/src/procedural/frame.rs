@@ -232,7 +232,8 @@ impl Frame {
 pub fn whole(ty: Option<DataType>, values: &[Datum]) -> Datum {
     let Some(attributes) = ty.and_then(attributes) else { return Datum::Record(values.into()) };
     let mut values = values.iter().cloned();
-    Datum::Record(attributes.iter().map(|attribute| attribute.as_ref().and_then(|_| values.next()).unwrap_or(Datum::Null)).collect())
+    let fields = attributes.iter().map(|attribute| attribute.as_ref().and_then(|_| values.next()).unwrap_or(Datum::Null));
+    Datum::Record(crate::types::Record::composite(fields.collect(), &attributes))
 }
 
 fn empty(ty: &VariableType) -> Held {

@@ -69,7 +69,7 @@ pub(super) fn fields_of(row: &Typed) -> Option<(Arc<[Field]>, Vec<Datum>)> {
         }
         return Some((fields.into(), kept));
     }
-    let field = |at: usize| Field { name: values.name_at(at).to_string(), ty: values.type_at(at), typmod: NO_TYPMOD };
+    let field = |at: usize| Field { name: values.name_at(at).to_string(), ty: values.type_at(at), typmod: values.modifier_at(at) };
     Some(((0..values.len()).map(field).collect(), values.to_vec()))
 }
 

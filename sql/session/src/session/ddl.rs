@@ -154,7 +154,7 @@ impl Session {
         let current = catalog.databases.get(&self.database).is_some_and(|d| d.name == *name);
         // A role that may not drop the database ends nobody's session: the statement itself refuses it.
         let rights = Rights::new(&catalog, self.database, self.env.role);
-        let may_go = catalog.database_named(name).is_none_or(|d| rights.has(d.owner) && !crate::catalog::templates::is_template(d.id));
+        let may_go = catalog.database_named(name).is_none_or(|d| rights.has(d.owner) && !d.is_marked_template());
         if current || !may_go { Ok(()) } else { self.clear_database(name, force).await }
     }
 
@@ -636,6 +636,7 @@ impl Session {
             Step::Invalidate { table, index } => {
                 self.change_catalog(Change::Invalidate { table: *table, index: *index }).await.map(|_| None)
             }
+            Step::MarkPadded { table } => Box::pin(self.rewrite_padded(*table)).await.map(|()| None),
             Step::Pin(object) => self.change_catalog(Change::Pin(*object, self.env.view.clone())).await.map(|_| None),
         }
     }
@@ -643,6 +644,25 @@ impl Session {
     /// Pins the definitions of an object, in a transaction of its own.
     pub(super) async fn pin_definitions(&mut self, object: pin::Object) -> Result<()> {
         self.in_own_transaction(&Step::Pin(object)).await.map(|_| ())
+    }
+
+    /// Rewrites a table whose composite values may have unmarked trailing blanks, in a transaction of its own.
+    pub(super) async fn mark_padded_attributes(&mut self, table: Oid) -> Result<()> {
+        self.in_own_transaction(&Step::MarkPadded { table }).await.map(|_| ())
+    }
+
+    async fn rewrite_padded(&mut self, table: Oid) -> Result<()> {
+        // Without table locks the copy could miss a row.
+        if !self.transaction().leased {
+            return Err(super::catalog_view::snapshot_too_old());
+        }
+        self.transaction().ddl =
+            DdlLocking { tables: Some(LockMode::AccessExclusive), queueing: Queueing::Online, ..DdlLocking::default() };
+        let changed = self.change_catalog(Change::MarkPadded { table }).await?;
+        for job in changed.jobs {
+            self.job(job, Manner { locks: false, unread: false }).await?;
+        }
+        Ok(())
     }
 
     /// Closes an index to readers until it is rebuilt, in a transaction of its own.
@@ -655,7 +675,7 @@ impl Session {
         let mut tries = 0;
         loop {
             // Event triggers run at the session's isolation level.
-            if self.txn.is_none() && matches!(step, Step::Publish { watched: None, .. } | Step::Remove { .. }) {
+            if self.txn.is_none() && matches!(step, Step::Publish { watched: None, .. } | Step::Remove { .. } | Step::MarkPadded { .. }) {
                 let options = BeginOptions { level: Some("read committed"), read_only: Some(false), ..BeginOptions::default() };
                 self.txn = Some(self.new_transaction(false, &options));
             }
@@ -739,8 +759,7 @@ impl DdlRun<'_> {
     async fn carry_out(&mut self, change: Change<'_>) -> Result<String> {
         match change {
             Change::Statement(ddl) => {
-                let tag = Box::pin(self.execute(ddl)).await?;
-                return self.refuse_permanent_callers().map(|()| tag);
+                return Box::pin(self.execute(ddl)).await;
             }
             Change::Adopt { table, scratch } => {
                 self.adopt(table, scratch)?;
@@ -765,6 +784,8 @@ impl DdlRun<'_> {
             Change::Publish { table, index } => self.publish_index(table, index),
             Change::Invalidate { table, index } => self.invalidate_index(table, index),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
+            Change::MarkPadded { table } => Box::pin(self.conform_padded_columns(table)).await?,
+            Change::DiscardTemporary => Box::pin(self.discard_temporary_schema()).await?,
             Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
         }
         Ok(String::new())
@@ -799,6 +820,10 @@ pub(super) enum Change<'a> {
     RemoveUnfilled { table: Oid, index: u32 },
     /// A statement has named the `xmin` of a table. `initial`: that of its present rows.
     TrackXmin { table: Oid, initial: u32, writer: Option<u32> },
+    /// The composite values of a table get the marks of their trailing blanks.
+    MarkPadded { table: Oid },
+    /// All temporary objects go, and what depends on them.
+    DiscardTemporary,
     /// These go without a word, and what depends on them.
     Discard(Vec<Oid>),
     /// Pins the definitions of an earlier release, under these settings.
@@ -819,6 +844,8 @@ enum Step {
     Remove { table: Oid, index: u32 },
     /// Close the index to readers.
     Invalidate { table: Oid, index: u32 },
+    /// Mark the trailing blanks in the composite values of a table.
+    MarkPadded { table: Oid },
     /// Pin the definitions of an object.
     Pin(pin::Object),
 }

@@ -483,6 +483,9 @@ impl Session {
                 if portal.snapshot.is_some() {
                     self.transaction().portal_snapshot = Box::pin(self.snapshot_of(&mut portal)).await?;
                 }
+                if max_rows > 0 && !name.is_empty() {
+                    self.transaction().portal_follows_settings = true;
+                }
                 let ran = pin!(self.run_planned(fitting, params, fields.as_ref(), u64::from(max_rows), commit, sink)).await?;
                 match ran {
                     Ran::Outdated => planned = self.planned(statement).await?,

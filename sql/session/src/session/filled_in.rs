@@ -144,6 +144,21 @@ impl Session {
         let planned = self.planned(&statement).await?;
         let values = self.arguments(name, &planned, args).await?;
         let query = with_variables(parsed, |expr| parameter(expr, &planned.parameters, &values))?;
-        Ok(Some(of_query(create, query)))
+        if create.with_data {
+            return Ok(Some(of_query(create, query)));
+        }
+        // PostgreSQL starts a prepared query also for WITH NO DATA, so the table and the command tag are those of a query without rows.
+        Ok(Some(of_query(&CreateTableAs { with_data: true, ..(**create).clone() }, without_rows(&query)?)))
     }
+}
+
+/// The query with `LIMIT 0` in the place of its own limits.
+fn without_rows(query: &Parsed) -> Result<Parsed> {
+    let limit = Some(parse_expression("0")?.1);
+    rewritten(query, |tree| {
+        if let ast::Statement::Query(query) = tree {
+            (query.limit_clause, query.fetch) = (Some(ast::LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() }), None);
+        }
+        Ok(())
+    })
 }

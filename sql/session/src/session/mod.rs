@@ -347,6 +347,10 @@ impl Session {
     pub async fn close(&mut self) {
         self.portals.clear();
         self.abandon().await;
+        if self.temporary.has_routines() {
+            let _ = tokio::time::timeout(TEMPORARY_DROP_MAX, self.drop_callers_of_temporary_routines()).await;
+            self.abandon().await;
+        }
         self.env.functions.forget_locks();
         self.env.functions.notifications.close();
         let temporary = std::mem::take(&mut self.temporary);

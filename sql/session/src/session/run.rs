@@ -190,6 +190,7 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> Result<Ran> {
         let mut snapshot = self.txn.as_mut().and_then(|txn| txn.portal_snapshot.take());
+        let follows_settings = self.txn.as_mut().is_some_and(|txn| std::mem::take(&mut txn.portal_follows_settings));
         self.note_plan(planned);
         self.check_writable(&planned.prepared)?;
         if let Err(error) = self.may_run(&planned.prepared) {
@@ -234,6 +235,9 @@ impl Session {
             let locks = self.env.functions.advisory.mark();
             let notifications = self.env.functions.notifications.mark();
             let mut running = self.running(planned, false);
+            if follows_settings {
+                running.execution.follow_settings();
+            }
             (running.uses, running.view) = (None, snapshot.take().map(|snapshot| snapshot.view).or(self.env.routines.frozen));
             if let Some(fields) = fields {
                 sink.begin(fields).await?;

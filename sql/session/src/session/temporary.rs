@@ -1,7 +1,13 @@
 //! What becomes of temporary tables at the end of a transaction, and when the session throws them away.
 
+use futures::future::BoxFuture;
+use meridian_txn::api::LockMode;
+
 use super::Session;
 use super::ddl::Change;
+use super::ddl_locks::DdlLocking;
+use super::upkeep::Discard;
+use crate::cancel::CancelToken;
 use crate::catalog::descriptor::{OnCommit, RelationDescriptor};
 use crate::catalog::temporary::Temporary;
 use crate::ddl::quote;
@@ -42,10 +48,24 @@ impl Session {
 
     /// DISCARD TEMP
     pub(super) async fn discard_temporary(&mut self) -> Result<()> {
-        let all = self.temporary_now().relations();
-        if !all.is_empty() {
-            self.change_catalog(Change::Discard(all)).await?;
+        if !self.temporary_now().is_empty() {
+            let locking = DdlLocking { tables: Some(LockMode::AccessExclusive), ..DdlLocking::default() };
+            let around = std::mem::replace(&mut self.transaction().ddl, locking);
+            let outcome = self.change_catalog(Change::DiscardTemporary).await;
+            self.transaction().ddl = around;
+            outcome?;
         }
         Ok(())
+    }
+
+    /// Drops the defaults, triggers and other permanent objects that call the temporary routines of a session that ends.
+    pub(super) fn drop_callers_of_temporary_routines(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // The session's own token may be cancelled for good.
+            self.cancel = CancelToken::default();
+            if let Err(error) = self.simple_query("DISCARD TEMP", &mut Discard).await {
+                tracing::warn!(%error, "objects that call temporary functions of an ended session are still there");
+            }
+        })
     }
 }

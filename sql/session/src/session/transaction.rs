@@ -81,6 +81,8 @@ pub struct OpenTransaction {
     pub key_changes: KeyChanges,
     /// The snapshot of the portal that is about to run.
     pub portal_snapshot: Option<PortalSnapshot>,
+    /// The portal that is about to start can outlast other statements, which may change settings.
+    pub portal_follows_settings: bool,
     /// Statements that have been answered: while there is none the transaction can be run again inside the server.
     pub answered: u64,
     /// Reads in the past.
@@ -259,6 +261,7 @@ impl Session {
             deferred: DeferredChecks::default(),
             key_changes: KeyChanges::default(),
             portal_snapshot: None,
+            portal_follows_settings: false,
             answered: 0,
             in_the_past: as_of.is_some(),
             only_planned: false,

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use sqlparser::tokenizer::Location;
 
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::release::Release;
 use crate::types::{DataType, NO_TYPMOD, own};
 
 /// What a name stands for.
@@ -205,6 +206,8 @@ pub struct Variables {
     field_collations: Vec<FieldCollations>,
     /// What wins.
     pub conflict: Conflict,
+    /// The release whose results the statement gives, unless that is the session's.
+    pub fixed_release: Option<Release>,
     /// The transition tables in sight.
     transition: Option<Arc<TransitionNames>>,
     /// Names of cursors, by the variables that hold them.
@@ -218,7 +221,7 @@ impl Variables {
     /// Those in sight, as they are now.
     pub fn new(names: Arc<Names>, sight: Sight, kinds: Vec<(Arc<str>, Kind)>, conflict: Conflict, cursors: Vec<(usize, String)>) -> Self {
         let (used, places) = Default::default();
-        Variables { names, sight, kinds, field_collations: vec![], conflict, transition: None, cursors, used, places }
+        Variables { names, sight, kinds, field_collations: vec![], conflict, fixed_release: None, transition: None, cursors, used, places }
     }
 
     /// The same with the collations of the fields of records, by number.
@@ -237,6 +240,11 @@ impl Variables {
             kinds.push((Arc::from(name), Kind::Value(ty, NO_TYPMOD)));
         }
         Variables::new(Arc::new(names), sight, kinds, Conflict::Column, vec![])
+    }
+
+    /// The same in a routine that gives the results of this release in every session.
+    pub fn with_fixed_release(self, fixed_release: Option<Release>) -> Self {
+        Variables { fixed_release, ..self }
     }
 
     /// The same in a trigger function that has these transition tables.
@@ -329,6 +337,11 @@ impl Variables {
     /// Whether a variable with this name is in sight.
     pub fn declares(&self, name: &str) -> bool {
         self.names.find(self.sight, &[name]).is_some()
+    }
+
+    /// Whether a qualified name begins with a variable in sight.
+    pub fn declares_path(&self, names: &[&str]) -> bool {
+        names.len() > 1 && self.names.find(self.sight, names).is_some()
     }
 
     /// What the first names mean, and how many they are: the others lead on into the value.

@@ -186,7 +186,7 @@ pub fn cast_with(cast: &Cast, value: Datum, typmod: i32, explicit: bool, io: &Io
         CastMethod::Relabel => match value {
             Datum::Int4(n) if cast.to.is_oid_like() => Datum::Oid(n as u32),
             Datum::Oid(n) if cast.to == DataType::INT4 => Datum::Int4(n as i32),
-            Datum::Record(row) if cast.to != DataType::RECORD => Datum::Record(row.undescribed()),
+            Datum::Record(row) if cast.to != DataType::RECORD => Datum::Record(row.of_type(cast.to)),
             value => value,
         },
         CastMethod::Function => match other::from_integer(&value, cast.to, typmod) {

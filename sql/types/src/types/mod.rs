@@ -25,6 +25,7 @@ pub mod limits;
 mod name;
 pub mod number_syntax;
 pub mod numeric;
+pub mod ordering;
 pub mod other;
 pub mod own;
 pub mod range;

@@ -205,6 +205,13 @@ pub struct Attribute {
     pub typmod: i32,
 }
 
+impl Attribute {
+    /// Whether its values can be equal although their numbers of trailing blanks differ.
+    pub fn is_unsized_bpchar(&self) -> bool {
+        self.ty.base_with(self.typmod) == (DataType::BPCHAR, super::NO_TYPMOD)
+    }
+}
+
 /// A catalog, as a session sees it.
 pub trait KnowsTypes: Send + Sync {
     /// What it knows of a type.

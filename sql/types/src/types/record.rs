@@ -176,7 +176,7 @@ pub(super) fn parse(ty: DataType, text: &str, io: &Io<'_>) -> Result<Datum> {
     if skip(at + 1) != bytes.len() {
         return Err(malformed(text, "Junk after right parenthesis."));
     }
-    Ok(Datum::Record(values.into()))
+    Ok(Datum::Record(Record::composite(values, &attributes)))
 }
 
 /// Appends the number of fields, and each with its type and length.
@@ -222,5 +222,5 @@ pub(super) fn read_binary(ty: DataType, c: &mut Cursor<'_>) -> Result<Datum> {
             Err(_) => return Err(short()),
         });
     }
-    Ok(Datum::Record(values.into()))
+    Ok(Datum::Record(Record::composite(values, &attributes)))
 }

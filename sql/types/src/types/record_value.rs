@@ -2,12 +2,16 @@
 //!
 //! A value of a composite type holds only its fields: the catalog has their names and types. An anonymous `record` carries them itself, because
 //! one column of type `record` can hold rows of different shapes.
+//!
+//! Trailing blanks do not count in an attribute of type `bpchar` without a length. Keys and leaseholders have no catalog, so from cluster
+//! version 8 a composite value marks each such field that ends with a blank. A comparison ignores the blanks if either side has the mark.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
+use super::own::{self, Attribute};
 use super::{Array, DataType, Datum, NO_TYPMOD, compare_typed};
 
 /// The fields of a row. It dereferences to their values.
@@ -21,13 +25,47 @@ struct Fields {
     types: Box<[DataType]>,
     /// A `text[]` that all rows of a relation share; without it the names are `f1`, `f2`, …. If a field has a type modifier, a second row has those.
     names: Option<Arc<Array>>,
+    /// The positions of the marked fields of a composite value.
+    blank_padded: Box<[usize]>,
 }
 
 impl Record {
     /// An anonymous record. Untyped literals become `text`.
     pub fn anonymous(values: Vec<Datum>, types: impl IntoIterator<Item = DataType>, names: Option<Arc<Array>>) -> Record {
         let types = types.into_iter().map(|ty| if ty == DataType::UNKNOWN { DataType::TEXT } else { ty }).collect();
-        Record(Arc::new(Fields { values: values.into(), types, names }))
+        Record(Arc::new(Fields { values: values.into(), types, names, blank_padded: Box::default() }))
+    }
+
+    /// A value of the composite type that has these attributes.
+    pub fn composite(values: Vec<Datum>, attributes: &[Option<Attribute>]) -> Record {
+        let is_padded = |at: &usize| {
+            let has_blank = matches!(&values[*at], Datum::Text(text) if text.ends_with(' '));
+            has_blank && attributes.get(*at).and_then(Option::as_ref).is_some_and(Attribute::is_unsized_bpchar)
+        };
+        let mut padded: Vec<usize> = (0..values.len()).filter(is_padded).collect();
+        if !padded.is_empty() && own::seen().is_some_and(|catalog| !catalog.allows_newer_values()) {
+            padded.clear();
+        }
+        Record::with_blank_padded(values, padded)
+    }
+
+    /// A composite value whose fields at these positions are marked.
+    pub(super) fn with_blank_padded(values: Vec<Datum>, positions: Vec<usize>) -> Record {
+        Record(Arc::new(Fields { values: values.into(), types: Box::default(), names: None, blank_padded: positions.into() }))
+    }
+
+    /// The positions of the marked fields, whose trailing blanks do not count.
+    pub fn blank_padded(&self) -> &[usize] {
+        &self.0.blank_padded
+    }
+
+    /// The same values as a value of the composite type `ty`.
+    pub fn of_type(self, ty: DataType) -> Record {
+        let has_blank = self.iter().any(|value| matches!(value, Datum::Text(text) if text.ends_with(' ')));
+        match has_blank.then(|| own::attributes(ty)).flatten() {
+            Some(attributes) => Record::composite(self.to_vec(), &attributes),
+            None => self.undescribed(),
+        }
     }
 
     /// The `names` of records whose fields have these names and type modifiers.
@@ -84,7 +122,8 @@ impl Record {
     pub fn compare(&self, other: &Record) -> Ordering {
         let field = |index: usize| {
             let ty = self.0.types.get(index).or(other.0.types.get(index)).map_or(DataType::UNKNOWN, |ty| ty.base());
-            compare_typed(ty, self.value_at(index), other.value_at(index))
+            let is_padded = self.0.blank_padded.contains(&index) || other.0.blank_padded.contains(&index);
+            compare_typed(if is_padded { DataType::BPCHAR } else { ty }, self.value_at(index), other.value_at(index))
         };
         (0..self.len().max(other.len())).map(field).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     }
@@ -152,7 +191,7 @@ impl From<Box<[Datum]>> for Record {
 
 impl From<Vec<Datum>> for Record {
     fn from(values: Vec<Datum>) -> Record {
-        Record(Arc::new(Fields { values: values.into(), types: Box::default(), names: None }))
+        Record::with_blank_padded(values, Vec::new())
     }
 }
 

@@ -18,7 +18,7 @@ use crate::error::Result;
 use crate::exec::cancel;
 use crate::exec::memory::Reservation;
 use crate::exec::relational::sort::Order;
-use crate::types::Datum;
+use crate::types::{Datum, ordering};
 
 /// At least this many rows are sorted together, however little memory there is.
 const ROWS_MIN: usize = if cfg!(test) { 16 } else { 1024 };
@@ -132,8 +132,13 @@ fn sorted(orders: &[Order], keys: &[Arc<Column>], rows: usize) -> Result<Vec<u32
         let later = || keys.iter().zip(orders).skip(from).map(|(key, order)| compare(key, order, a.1 as usize, b.1 as usize));
         a.0.cmp(&b.0).then_with(|| later().find(|o| o.is_ne()).unwrap_or(Ordering::Equal))
     };
-    cancel::sort_by(&mut known, |a, b| both(rest, a, b))?;
-    cancel::sort_by(&mut absent, |a, b| both(1, a, b))?;
+    let may_cycle = keys.iter().any(|key| match &key.values {
+        Values::Coded { values, .. } => ordering::may_cycle(values.iter()),
+        Values::Datums(values) => ordering::may_cycle(values.iter()),
+        _ => false,
+    });
+    ordering::sort_by(&mut known, may_cycle, |a, b| both(rest, a, b))?;
+    ordering::sort_by(&mut absent, may_cycle, |a, b| both(1, a, b))?;
     let (before, behind) = if order.nulls_first { (absent, known) } else { (known, absent) };
     Ok(before.into_iter().chain(behind).map(|(_, row)| row).collect())
 }
@@ -249,7 +254,8 @@ fn ascending(value: f64) -> u64 {
 /// The place of each value among all of them, the same for equal ones.
 fn ranks(values: &[Datum], order: &Order) -> Vec<u64> {
     let mut sorted: Vec<usize> = (0..values.len()).collect();
-    sorted.sort_by(|a, b| order.compare(&values[*a], &values[*b]));
+    // The caller's next check reports a cancellation.
+    let _ = ordering::sort_by(&mut sorted, ordering::may_cycle(values), |a, b| order.compare(&values[*a], &values[*b]));
     let (mut ranks, mut rank) = (vec![0; values.len()], 0);
     for (at, value) in sorted.iter().enumerate() {
         if at > 0 && order.compare(&values[sorted[at - 1]], &values[*value]).is_ne() {

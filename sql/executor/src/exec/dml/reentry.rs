@@ -19,11 +19,12 @@ use smallvec::SmallVec;
 use super::checks::calls_functions;
 use super::index_calls::indexes_name_routines;
 use super::writer::TableWriter;
-use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::ExecContext;
+use crate::exec::fk::values_of;
 use crate::exec::trigger::TableInUse;
 use crate::exec::walk;
 use crate::functions::Volatility;
@@ -47,6 +48,31 @@ pub struct Reentry {
     pub(crate) is_draining: bool,
     /// The input of the `LockRows` that locks the rows which the writer is about to change, and the kind of change.
     pub(crate) target: Option<(usize, TriggerEvent)>,
+    /// The position of its own [`NestedChanges`], while it changes rows.
+    watch: Option<usize>,
+    /// It changes rows that exist.
+    changes_rows: bool,
+}
+
+/// The rows of a re-entrant statement's tables that nested statements have updated or deleted. The image of such a row can be the same as before.
+#[derive(Clone, Debug)]
+pub(crate) struct NestedChanges {
+    tables: SmallVec<[Oid; 2]>,
+    /// Tables and primary keys.
+    rows: imbl::OrdSet<(Oid, Vec<Datum>)>,
+}
+
+/// Notes an updated or deleted row for the outer statements that write its table.
+pub(crate) fn note_nested_change(relation: &RelationDescriptor, old: &[Datum], cx: &mut ExecContext<'_>) {
+    let outer = cx.deferred.triggers.nested_changes.iter_mut().take(cx.state.reentry.watch.unwrap_or(usize::MAX));
+    for changes in outer.filter(|changes| changes.tables.contains(&relation.id)) {
+        changes.rows.insert(identity(relation, old));
+    }
+}
+
+fn identity(relation: &RelationDescriptor, row: &[Datum]) -> (Oid, Vec<Datum>) {
+    let key = |table: &TableDescriptor| values_of(table, &table.primary.keys.iter().map(|key| key.column).collect::<Vec<_>>(), row);
+    (relation.id, relation.table().map(key).unwrap_or_default())
 }
 
 impl Reentry {
@@ -63,6 +89,7 @@ impl Reentry {
             }
             if let Some((table, events)) = target_of(node) {
                 found.tables.push(table.id);
+                found.changes_rows |= !matches!(node.node, Node::Insert(_));
                 found.calls_routines |= indexes_name_routines(table);
                 found.is_possible |= events.iter().any(|event| table.triggers.may_fire(*event));
             }
@@ -80,12 +107,25 @@ impl Reentry {
             let is_batched = !reentry.is_possible;
             cx.deferred.triggers.in_use.extend(reentry.tables.iter().map(|table| TableInUse { table: *table, is_batched }));
         }
+        if reentry.is_possible && reentry.changes_rows {
+            let watches = &mut cx.deferred.triggers.nested_changes;
+            watches.push(NestedChanges { tables: reentry.tables.clone(), rows: imbl::OrdSet::new() });
+            cx.state.reentry.watch = Some(watches.len() - 1);
+        }
         Ok(entered)
     }
 
     /// The statement has written its batches, so the triggers of its foreign key actions may write its tables. `entered` is from [`Self::enter`].
     pub(crate) fn end_batches(entered: usize, cx: &mut ExecContext<'_>) {
         cx.deferred.triggers.in_use.iter_mut().skip(entered).for_each(|used| used.is_batched = false);
+        Reentry::end_watch(cx);
+    }
+
+    /// The statement changes no more rows of its snapshot.
+    pub(crate) fn end_watch(cx: &mut ExecContext<'_>) {
+        if let Some(watch) = cx.state.reentry.watch.take() {
+            cx.deferred.triggers.nested_changes.truncate(watch);
+        }
     }
 }
 
@@ -163,14 +203,16 @@ pub(crate) fn refuse_if_batched(table: Oid, cx: &ExecContext<'_>) -> Result<()> 
     Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Declare the function VOLATILE."))
 }
 
-/// Q3: fails if the transaction's present version of a locked row is not `old`. Messages say that the row was to be `changed`.
+/// Q3: fails if a nested statement has changed the locked row `old`. Messages say that the row was to be `changed`.
 pub(super) fn must_be_unchanged(writer: &TableWriter, old: &[Datum], changed: &str, cx: &ExecContext<'_>) -> Result<()> {
     if cx.state.routine_calls == 0 || controls::off(Control::NestedWrites) {
         return Ok(());
     }
     let (key, primary) = (writer.primary_key(old)?, &writer.layouts[0]);
+    let nested = cx.state.reentry.watch.and_then(|watch| cx.deferred.triggers.nested_changes.get(watch));
     match cx.txn.own_write(&key) {
         None => Ok(()),
+        Some(_) if nested.is_some_and(|nested| nested.rows.contains(&identity(&writer.relation, old))) => Err(already_modified(changed)),
         // Both are encoded anew, since a stored row lacks the columns that were added later.
         Some(Some(value)) if primary.value(&writer.decode(&key, &value)?) == primary.value(old) => Ok(()),
         Some(_) => Err(already_modified(changed)),

@@ -2,8 +2,8 @@
 //!
 //! While a statement runs, its writes only leave notes: child rows whose parent must exist, parent keys that vanished. At the end of the
 //! statement the notes are worked off: actions (CASCADE, SET NULL, SET DEFAULT) first, round after round until they leave no more parent keys, then
-//! the checks. So rows of one statement may refer to each other in any order, as in PostgreSQL. A round whose rows have AFTER triggers is
-//! followed by its own checks, and takes turns with those triggers row by row. NO ACTION and RESTRICT are checked in the round of their parent.
+//! the checks. So rows of one statement may refer to each other in any order, as in PostgreSQL. The actions and checks of rows that have AFTER
+//! triggers take turns with those triggers row by row ([`in_turn`]). NO ACTION and RESTRICT are checked in the round of their parent.
 //!
 //! * A child's check is a batched locking read (`KEY SHARE`) of the parent's unique key: it sees everything written so far and keeps the parent
 //!   there until commit ([`parents`]).
@@ -17,6 +17,7 @@
 mod actions;
 mod children;
 pub mod exclude;
+mod in_turn;
 mod parents;
 mod partition;
 pub mod regional;
@@ -30,12 +31,15 @@ use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 use exclude::Excluding;
+pub(crate) use in_turn::ChecksInTurn;
+use in_turn::Turns;
 use parents::Parents;
 pub use parents::check_early;
 pub use unique::UniqueKey;
 
 use super::context::{ExecContext, table_of};
 use super::dml::describe::columns_text;
+use super::dml::reentry::note_nested_change;
 use super::eval::eval;
 use super::trigger::{self, TransactionTriggers};
 use super::value;
@@ -126,6 +130,7 @@ struct ParentChange {
 #[derive(Debug, Default)]
 pub struct StatementChecks {
     checks: Vec<Check>,
+    turns: Turns,
     parents: Parents,
     changes: Vec<ParentChange>,
     known: regional::Known,
@@ -139,6 +144,14 @@ impl StatementChecks {
     /// Whether the statement has left no work.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty() && self.checks.is_empty() && self.parents.is_empty()
+    }
+
+    /// The checks that have no turn yet follow this trigger event.
+    pub(crate) fn assign_turns(&mut self, event: i64) {
+        if !self.checks.is_empty() {
+            self.turns.assign(event, self.checks.len());
+        }
+        self.parents.assign_turns(event);
     }
 
     /// The actions of the row that was written last wait for this event of it.
@@ -262,10 +275,16 @@ impl DueChecks {
     }
 }
 
+/// The notes of another row begin. The events of the last one are all queued.
+fn begin_row(cx: &mut ExecContext<'_>) {
+    cx.state.checks.is_last_row_changed = false;
+    cx.state.checks.assign_turns(cx.state.triggers.queued_events());
+}
+
 /// Notes a new row.
 pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
-    cx.state.checks.is_last_row_changed = false;
+    begin_row(cx);
     let mut partitions = RowPartitions::default();
     for (index, key) in table.foreign_keys.iter().enumerate() {
         if partitions.has_key(relation, row, key) {
@@ -346,7 +365,8 @@ fn note_child(
 /// Notes a changed row.
 pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
-    cx.state.checks.is_last_row_changed = false;
+    begin_row(cx);
+    note_nested_change(relation, old, cx);
     let (mut before, mut after) = (RowPartitions::default(), RowPartitions::default());
     for (index, key) in table.foreign_keys.iter().enumerate() {
         if !after.has_key(relation, new, key) {
@@ -395,7 +415,8 @@ pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut E
     if let Some(log) = cx.functions.key_changes() {
         log.note(relation, old, None);
     }
-    cx.state.checks.is_last_row_changed = false;
+    begin_row(cx);
+    note_nested_change(relation, old, cx);
     if !table.referenced_by.is_empty() {
         note_parent(relation, keys_of(table, old), None, cx);
     }
@@ -488,7 +509,8 @@ impl Round {
 }
 
 /// Makes the checks that are noted so far, or hands them to the transaction.
-pub(crate) async fn run_checks(cx: &mut ExecContext<'_>) -> Result<()> {
+async fn run_checks(cx: &mut ExecContext<'_>) -> Result<()> {
+    cx.state.checks.turns = Turns::default();
     let (checks, mut parents) = (std::mem::take(&mut cx.state.checks.checks), std::mem::take(&mut cx.state.checks.parents));
     if checks.is_empty() && parents.is_empty() {
         return Ok(());

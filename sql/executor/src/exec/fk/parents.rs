@@ -8,7 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 
-use super::{BATCH_KEYS, ForeignKey, children, not_present, number_of_child, regional};
+use super::in_turn::Turns;
+use super::{BATCH_KEYS, Check, ForeignKey, children, not_present, number_of_child, regional};
 use crate::catalog::descriptor::{PARTITION_NUMBER, RelationDescriptor};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::referenced_index;
@@ -32,6 +33,7 @@ pub struct Parents(Vec<Wanted>);
 struct Wanted {
     key: ForeignKey,
     keys: KeyMap,
+    turns: Turns,
 }
 
 impl Parents {
@@ -45,10 +47,21 @@ impl Parents {
         let place = self.0.iter().position(|of| of.key.index == index && of.key.child.id == child.id);
         let place = place.unwrap_or_else(|| {
             let key = ForeignKey { child: child.clone(), index };
-            self.0.push(Wanted { key, keys: KeyMap::new(values.len()) });
+            self.0.push(Wanted { key, keys: KeyMap::new(values.len()), turns: Turns::default() });
             self.0.len() - 1
         });
         self.0[place].keys.insert(value::hash_row(values, 0), values);
+    }
+
+    /// The keys that have no turn yet follow this trigger event.
+    pub(super) fn assign_turns(&mut self, event: i64) {
+        self.0.iter_mut().for_each(|of| of.turns.assign(event, of.keys.len()));
+    }
+
+    /// Each key as a check, with the event that it follows.
+    pub(super) fn with_turns(self) -> Vec<(i64, Check)> {
+        let check = |of: &Wanted, n: usize| (of.turns.of(n), Check::ParentExists { key: of.key.clone(), values: of.keys.key(n).to_vec() });
+        self.0.iter().flat_map(|of| (0..of.keys.len()).map(move |n| check(of, n))).collect()
     }
 
     /// Takes out those of foreign keys that are put off: with their values.
@@ -59,7 +72,7 @@ impl Parents {
 
     /// Looks for all of them: `23503` for the first that is not there. `deferred`: rows may have gone since, and then nobody refers to it.
     pub async fn check(self, deferred: bool, cx: &mut ExecContext<'_>) -> Result<()> {
-        for Wanted { key, keys } in self.0 {
+        for Wanted { key, keys, .. } in self.0 {
             let missing = missing_among(&key, &keys, cx).await?;
             for n in missing {
                 let values = keys.key(n).to_vec();
@@ -77,7 +90,7 @@ impl Parents {
 /// Looks for the parents of what a load has written so far, if they are many. Unless it `copies`, its source must not see that: what would need plain reads waits for the end.
 pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
     for place in 0..cx.state.checks.parents.0.len() {
-        let Wanted { key, keys } = &cx.state.checks.parents.0[place];
+        let Wanted { key, keys, .. } = &cx.state.checks.parents.0[place];
         // A table that refers to itself may still get the parents.
         let own = key.descriptor()?.referenced_table == key.child.id;
         if keys.len() < REMEMBERED || own || key.has_period() || cx.deferred.puts_off(key.timing()) {
@@ -94,6 +107,7 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
             left.insert(value::hash_row(keys.key(n), 0), keys.key(n));
         }
         cx.state.checks.parents.0[place].keys = left;
+        cx.state.checks.parents.0[place].turns = Turns::default();
     }
     if copies { regional::check_early(REMEMBERED, cx).await } else { Ok(()) }
 }

@@ -185,6 +185,7 @@ pub(super) async fn check_early(few: usize, cx: &mut ExecContext<'_>) -> Result<
             other => checks.push(other),
         }
     }
+    cx.state.checks.turns = Default::default();
     check(&keys, cx).await
 }
 

@@ -166,7 +166,7 @@ fn wire_aggregate(groups: &[Expr], calls: &[AggregateCall], cx: &mut EvalCx<'_>,
     }
     for call in calls {
         // An aggregate's own volatility says nothing of its arguments, which are converted one by one.
-        if call.distinct || !call.order.is_empty() || !pushable(call.function.0, needs) {
+        if call.distinct || !call.order.is_empty() || !pushable(call.function.0, needs) || !wire::orders_alike(call.ty, needs) {
             return Ok(None);
         }
         let mut args = Vec::new();

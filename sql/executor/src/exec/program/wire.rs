@@ -21,6 +21,7 @@ use crate::functions::{FunctionDef, Volatility, extension_of};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::weight::is_heavy;
 use crate::types::case::has_ascii_letters;
+use crate::types::ordering::has_key_order;
 use crate::types::other::citext::CaseFolding;
 use crate::types::release::Release;
 use crate::types::{DataType, Datum};
@@ -121,6 +122,24 @@ pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
     }
 }
 
+/// Whether every leaseholder compares values of a type as this node does. Those of cluster version 7 compare their keys.
+pub fn orders_alike(ty: DataType, needs: &Needs) -> bool {
+    needs.active.allows(Version::GATEWAY_LEASES) || has_key_order(ty)
+}
+
+/// The type of the values that the top node of an expression compares.
+fn compared_type(expr: &Expr) -> Option<DataType> {
+    let compares =
+        |function: &FunctionRef| ["_eq", "_ne", "_lt", "_le", "_gt", "_ge", "cmp"].iter().any(|end| function.0.name.ends_with(end));
+    match expr {
+        Expr::Call { function, args, .. } if compares(function) => args.first().map(Expr::ty),
+        Expr::AnyAll { function, left, .. } if compares(function) => Some(left.ty()),
+        Expr::IsDistinct { left, .. } => Some(left.ty()),
+        Expr::MinMax { ty, .. } => Some(*ty),
+        _ => None,
+    }
+}
+
 /// Whether the database's `LC_CTYPE` decides what a function takes for letters: text search, trigrams and `like_regex`.
 fn follows_ctype(function: &FunctionDef) -> bool {
     use DataType as T;
@@ -157,7 +176,7 @@ fn computed(expr: &Expr, operands: &[WireExpr], cx: &mut EvalCx<'_>) -> Option<D
 
 /// Converts, replacing what depends on no row by its value.
 pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireExpr>> {
-    if super::text_search::needs_catalog(expr, cx.functions.session) {
+    if super::text_search::needs_catalog(expr, cx.functions.session) || compared_type(expr).is_some_and(|ty| !orders_alike(ty, needs)) {
         return Ok(None);
     }
     macro_rules! one {

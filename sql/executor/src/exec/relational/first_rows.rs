@@ -46,7 +46,8 @@ impl Kept {
                 let (a, b) = (rows.row(*a), rows.row(*b));
                 self.keys.iter().map(|(at, order)| order.compare(&a[*at], &b[*at])).find(|o| o.is_ne()).unwrap_or(std::cmp::Ordering::Equal)
             };
-            order.sort_by(compared);
+            // The caller's next check reports a cancellation.
+            let _ = crate::types::ordering::sort_by(&mut order, crate::types::ordering::may_cycle(&rows.datums), compared);
             let mut sorted = RowBatch::with_capacity(rows.width, self.most.min(rows.len));
             order.iter().take(self.most).for_each(|at| sorted.push(rows.row(*at)));
             *rows = sorted;

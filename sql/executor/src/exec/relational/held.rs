@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::sort::{Order, compare_orders};
 use crate::error::Result;
-use crate::exec::{cancel, value};
-use crate::types::{DataType, Datum};
+use crate::exec::value;
+use crate::types::{DataType, Datum, ordering};
 use crate::value::KeyMap;
 
 /// See above.
@@ -49,7 +49,7 @@ impl Rows {
     /// Gives the arguments in order; equal rows stay as they came.
     fn give(&self, orders: &[Order], give: &mut dyn FnMut(&[Datum]) -> Result<()>) -> Result<()> {
         let mut numbers: Vec<u32> = (0..(self.datums.len() / self.width) as u32).collect();
-        cancel::sort_by(&mut numbers, |a, b| compare_orders(orders, self.row(*a), self.row(*b)))?;
+        ordering::sort_by(&mut numbers, ordering::may_cycle(&self.datums), |a, b| compare_orders(orders, self.row(*a), self.row(*b)))?;
         numbers.into_iter().try_for_each(|number| give(&self.row(number)[orders.len()..]))
     }
 }
@@ -109,7 +109,8 @@ impl Held {
                 // PostgreSQL sorts to find duplicates, and the order shows in array_agg(DISTINCT …).
                 let mut numbers: Vec<u32> = (0..known.len() as u32).collect();
                 let key = |number: &u32| known.key(*number as usize);
-                cancel::sort_by(&mut numbers, |a, b| key(a).cmp(key(b)))?;
+                let may_cycle = ordering::may_cycle(numbers.iter().flat_map(key));
+                ordering::sort_by(&mut numbers, may_cycle, |a, b| key(a).cmp(key(b)))?;
                 numbers.iter().try_for_each(|number| give(key(number)))
             }
             Held::Last(_) => Ok(()),

@@ -15,7 +15,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::memory::Reservation;
 use crate::exec::spill::RowStore;
 use crate::exec::{Operator, sequence, subquery, walk};
-use crate::functions::{FunctionBody, FunctionDef, LazyRows, MERIDIAN_CHECK_OID, ORDINALITY, lazy_rows};
+use crate::functions::{EACH_ROW, FunctionBody, FunctionDef, LazyRows, MERIDIAN_CHECK_OID, ORDINALITY, lazy_rows};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, ProjectSetExpr};
 use crate::types::{Array, DataType, Datum, Record};
@@ -184,6 +184,10 @@ pub struct ProjectSet {
     /// The present input row, taken apart.
     expanding: Option<Expanding>,
     suspends: bool,
+    /// There is an [`EACH_ROW`] column.
+    repeats: bool,
+    /// The call of a set may have effects, which must follow those of the [`EACH_ROW`] columns of earlier rows.
+    has_effects: bool,
 }
 
 /// One input row's columns, as far as their sets have been read.
@@ -205,8 +209,8 @@ enum Column {
 }
 
 impl Expanding {
-    /// The next output row; `None` when every set is at its end.
-    fn next(&mut self) -> Result<Option<Vec<Datum>>> {
+    /// The next output row, and whether a set has a value in it.
+    fn next(&mut self) -> Result<(Vec<Datum>, bool)> {
         let mut any = std::mem::take(&mut self.once);
         self.given += 1;
         let mut row = Vec::with_capacity(self.columns.len());
@@ -219,7 +223,15 @@ impl Expanding {
             };
             row.push(value.unwrap_or(Datum::Null));
         }
-        Ok(any.then_some(row))
+        Ok((row, any))
+    }
+}
+
+/// The argument of an [`EACH_ROW`] column.
+fn repeated(expr: &ProjectSetExpr) -> Option<&Expr> {
+    match expr {
+        ProjectSetExpr::Set { function, args, .. } if std::ptr::eq(function.0, &EACH_ROW) => args.first(),
+        _ => None,
     }
 }
 
@@ -230,7 +242,30 @@ impl ProjectSet {
             ProjectSetExpr::Scalar(e) => walk::suspends(e),
             ProjectSetExpr::Set { args, .. } => walk::any_suspends(args),
         });
-        ProjectSet { input, current: None, expanding: None, suspends }
+        let repeats = exprs.iter().any(|expr| repeated(expr).is_some());
+        let has_effects = exprs.iter().filter(|expr| repeated(expr).is_none()).any(|expr| match expr {
+            ProjectSetExpr::Scalar(_) => false,
+            ProjectSetExpr::Set { function, args, .. } => crate::plan::routine::is_routine(function.0) || walk::any_suspends(args),
+        });
+        ProjectSet { input, current: None, expanding: None, suspends, repeats, has_effects }
+    }
+
+    /// Computes the [`EACH_ROW`] columns, and removes the rows at `ends`, which only stand for the ends of sets.
+    async fn fill_repeated(
+        suspends: bool,
+        exprs: &[ProjectSetExpr],
+        out: &mut RowBatch,
+        ends: &[usize],
+        cx: &mut ExecContext<'_>,
+    ) -> Result<()> {
+        // The columns of the input come first, so an output row can stand for its input row.
+        let (places, repeated): (Vec<usize>, Vec<&Expr>) = exprs.iter().enumerate().filter_map(|(at, e)| Some((at, repeated(e)?))).unzip();
+        let values = subquery::project(&repeated, suspends, out, cx).await?;
+        for (number, value) in values.datums.into_iter().enumerate() {
+            out.datums[number / places.len() * exprs.len() + places[number % places.len()]] = value;
+        }
+        out.retain(&(0..out.len).map(|at| ends.binary_search(&at).is_err()).collect::<Vec<_>>());
+        Ok(())
     }
 
     async fn expand(suspends: bool, exprs: &[ProjectSetExpr], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Expanding> {
@@ -244,6 +279,7 @@ impl ProjectSet {
                     columns.push(Column::Scalar(value.unwrap_or(Datum::Null)));
                 }
                 ProjectSetExpr::Set { function, .. } if std::ptr::eq(function.0, &ORDINALITY) => columns.push(Column::Ordinality),
+                ProjectSetExpr::Set { .. } if repeated(expr).is_some() => columns.push(Column::Scalar(Datum::Null)),
                 ProjectSetExpr::Set { function, args, .. } => {
                     let args: Vec<&Expr> = args.iter().collect();
                     let args = subquery::project(&args, suspends, &input, cx).await?.datums;
@@ -272,16 +308,41 @@ impl ProjectSet {
 impl Operator for ProjectSet {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let Node::ProjectSet { input, exprs } = &plan.node else { return Err(mismatch()) };
-        cx.cancel.go_on().await?;
-        let mut out = RowBatch::new(exprs.len());
-        while !out.is_full() {
+        loop {
+            cx.cancel.go_on().await?;
+            let (mut out, ends) = self.next_rows(input, exprs, cx).await?;
+            if out.is_empty() {
+                return Ok(None);
+            }
+            if self.repeats {
+                Self::fill_repeated(self.suspends, exprs, &mut out, &ends, cx).await?;
+            }
+            if !out.is_empty() {
+                return Ok(Some(out));
+            }
+        }
+    }
+}
+
+impl ProjectSet {
+    /// The next rows. With [`EACH_ROW`] columns, one more row follows the sets of each input row; the positions of those are returned too.
+    async fn next_rows(&mut self, input: &Plan, exprs: &[ProjectSetExpr], cx: &mut ExecContext<'_>) -> Result<(RowBatch, Vec<usize>)> {
+        let (mut out, mut ends) = (RowBatch::new(exprs.len()), Vec::new());
+        let rows_max = if self.repeats { cx.pace.wanted.max(1) } else { u64::MAX };
+        while !out.is_full() && ((out.len - ends.len()) as u64) < rows_max {
             if let Some(expanding) = &mut self.expanding {
-                match expanding.next()? {
-                    Some(row) => {
-                        out.push_owned(row);
-                        continue;
+                let (row, has_value) = expanding.next()?;
+                if has_value {
+                    out.push_owned(row);
+                    continue;
+                }
+                self.expanding = None;
+                if self.repeats {
+                    ends.push(out.len);
+                    out.push_owned(row);
+                    if self.has_effects || out.is_full() {
+                        break;
                     }
-                    None => self.expanding = None,
                 }
             }
             // A user's function may write, so it is not called for rows that are not wanted.
@@ -299,6 +360,6 @@ impl Operator for ProjectSet {
             self.expanding = Some(Self::expand(self.suspends, exprs, batch.row(at), cx).await?);
             self.current = Some((batch, at + 1));
         }
-        Ok((!out.is_empty()).then_some(out))
+        Ok((out, ends))
     }
 }

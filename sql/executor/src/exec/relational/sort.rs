@@ -23,10 +23,10 @@ use crate::exec::context::ExecContext;
 use crate::exec::memory::Reservation;
 use crate::exec::scan::bound::Bounded;
 use crate::exec::spill::{SpillReader, SpillWriter};
-use crate::exec::{Columnar, Operator, cancel, spill, subquery, value, walk};
+use crate::exec::{Columnar, Operator, spill, subquery, value, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, SortKey};
-use crate::types::{DataType, Datum};
+use crate::types::{DataType, Datum, ordering};
 
 /// Top-N is done in a heap up to this many rows; above, a full sort is cheaper.
 const TOP_ROWS_MAX: u64 = 100_000;
@@ -198,7 +198,8 @@ impl Sorter {
 
     fn sort_rows(&mut self) -> Result<()> {
         let (orders, rows) = (&self.orders, &mut self.rows);
-        cancel::sort_by(rows, |a, b| compare_orders(orders, a, b))
+        let may_cycle = ordering::may_cycle(rows.iter().flat_map(|row| row.iter().take(orders.len())));
+        ordering::sort_by(rows, may_cycle, |a, b| compare_orders(orders, a, b))
     }
 
     fn cut(&mut self, limit: usize) -> Result<()> {

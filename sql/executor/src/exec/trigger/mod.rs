@@ -70,6 +70,8 @@ pub struct TransactionTriggers {
     pub(crate) depth: i32,
     /// The tables that the running statements write.
     pub(crate) in_use: Vec<TableInUse>,
+    /// The rows that nested statements have changed, for each running statement that is still changing rows one by one.
+    pub(crate) nested_changes: Vec<super::dml::reentry::NestedChanges>,
     /// Those of the innermost running trigger.
     transition: TransitionTables,
     deferred: imbl::Vector<Arc<DeferredEvents>>,

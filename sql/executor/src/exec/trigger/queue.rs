@@ -2,8 +2,8 @@
 //!
 //! An event is a row of a log that spills. It names its relation and its trigger by OID, and has its own copies of `OLD` and `NEW`.
 //!
-//! In PostgreSQL foreign keys are triggers too, whose names begin with `RI_ConstraintTrigger`. The actions of a row run after its row triggers whose
-//! names sort before theirs, and before all others. The checks of new keys are made for all rows of one level at once. The rows that their actions change are the next level.
+//! In PostgreSQL foreign keys are triggers too, whose names begin with `RI_ConstraintTrigger`. The actions and checks of a row run after its row
+//! triggers whose names sort before theirs, and before all others. The rows that their actions change are the next level.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,8 +35,6 @@ pub(super) struct EventQueue {
     pub count: i64,
     /// The number of the last event of each statement trigger and generation. Foreign key actions and CTEs may queue several, and only that one fires.
     last: BTreeMap<(Oid, TriggerEvent, i64), i64>,
-    /// An event's trigger precedes the foreign keys.
-    has_early: bool,
 }
 
 /// Events of constraint triggers that one statement has deferred.
@@ -55,16 +53,8 @@ pub(super) struct DeferredEvents {
 struct Deferring {
     log: Option<RowLog>,
     relations: Vec<Oid>,
-}
-
-/// Which events of a log fire.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pass {
-    /// Those that precede the foreign keys.
-    Early,
-    /// All but those.
-    Late,
-    All,
+    /// The trigger of one of them precedes the foreign keys.
+    has_early: bool,
 }
 
 /// One run through event logs.
@@ -73,6 +63,8 @@ struct Dispatch {
     deferring: Deferring,
     /// The transaction commits, so no event is deferred again.
     is_commit: bool,
+    /// How many key checks the transaction had deferred before this level.
+    checks_before_level: Option<usize>,
 }
 
 fn precedes_foreign_keys(trigger: &Trigger) -> bool {
@@ -81,12 +73,13 @@ fn precedes_foreign_keys(trigger: &Trigger) -> bool {
 
 /// Queues an event whose trigger is due.
 pub(super) fn push(firing: &Firing<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
-    let new = || Box::new(EventQueue { log: None, count: 0, last: BTreeMap::new(), has_early: false });
+    let new = || Box::new(EventQueue { log: None, count: 0, last: BTreeMap::new() });
     let mut queue = cx.state.triggers.queue.take().unwrap_or_else(new);
     queue.count += 1;
     if precedes_foreign_keys(firing.trigger) {
-        queue.has_early = true;
         cx.state.checks.put_actions_after(queue.count);
+    } else {
+        cx.state.checks.assign_turns(queue.count - 1);
     }
     let generation = cx.state.triggers.transitions.generation(firing.relation.id, firing.event) as i64;
     if !firing.trigger.for_each_row {
@@ -121,8 +114,8 @@ async fn finish_levels(cx: &mut ExecContext<'_>) -> Result<()> {
     let mut dispatch = Dispatch::default();
     loop {
         let queue = cx.state.triggers.queue.as_mut();
-        match queue.and_then(|queue| Some((queue.log.take()?, std::mem::take(&mut queue.has_early)))) {
-            Some((log, has_early)) => dispatch.run_level(&log.finish()?, has_early, cx).await?,
+        match queue.and_then(|queue| queue.log.take()) {
+            Some(log) => dispatch.run_level(&log.finish()?, cx).await?,
             // No trigger can see the state in between, so the checks of new keys wait for the last action.
             None if cx.state.checks.has_actions() => fk::run_actions(cx).await?,
             None => break,
@@ -150,39 +143,25 @@ pub(crate) async fn fire_deferred(is_commit: bool, cx: &mut ExecContext<'_>) -> 
 }
 
 impl Dispatch {
-    /// Fires the events of one level, with one round of foreign key work in its place among them.
-    async fn run_level(&mut self, log: &BatchLog, has_early: bool, cx: &mut ExecContext<'_>) -> Result<()> {
-        let mut round = fk::Round::take(cx)?;
-        if !round.is_done() {
-            return self.run_with_actions(log, &mut round, has_early, cx).await;
-        }
-        let mut rest = Pass::All;
-        if has_early && !cx.state.checks.is_empty() {
-            self.run(log, Pass::Early, cx).await?;
-            self.finish(cx)?;
-            rest = Pass::Late;
-        }
-        fk::run_checks(cx).await?;
-        self.run(log, rest, cx).await?;
-        self.finish(cx)
-    }
-
-    /// The actions and the events take turns, so a trigger can still change the children of later rows.
-    async fn run_with_actions(&mut self, log: &BatchLog, round: &mut fk::Round, has_early: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+    /// Fires the events of one level. They take turns with the foreign key work of their rows, so a trigger can still change the children and
+    /// the parents of later rows.
+    async fn run_level(&mut self, log: &BatchLog, cx: &mut ExecContext<'_>) -> Result<()> {
+        self.checks_before_level = Some(cx.deferred.key_checks());
+        let (mut round, mut checks) = (fk::Round::take(cx)?, fk::ChecksInTurn::take(cx));
         for index in 0..log.len() {
             let Some(batch) = log.get(index)? else { break };
             for at in 0..batch.len {
                 cx.cancel.go_on().await?;
                 let Datum::Int8(number) = batch.row(at)[EVENT_NUMBER] else { return Err(SqlError::internal("a damaged trigger event")) };
                 round.run_before(number, cx).await?;
-                if round.is_done() && !has_early {
-                    fk::run_checks(cx).await?;
+                if round.is_done() {
+                    checks.make_before(number, cx).await?;
                 }
-                self.fire(batch.row(at), Pass::All, cx).await?;
+                self.fire(batch.row(at), cx).await?;
             }
         }
         round.run_before(i64::MAX, cx).await?;
-        fk::run_checks(cx).await?;
+        checks.make_before(i64::MAX, cx).await?;
         self.finish(cx)
     }
 
@@ -192,25 +171,25 @@ impl Dispatch {
         for events in deferred {
             checks.make_first(events.checks_before, cx).await?;
             let outer = std::mem::replace(&mut cx.state.routine_role, events.role);
-            let outcome = self.run(&events.log, Pass::All, cx).await.and_then(|()| self.finish(cx));
+            let outcome = self.run(&events.log, cx).await.and_then(|()| self.finish(cx));
             cx.state.routine_role = outer;
             outcome?;
         }
         checks.make_first(usize::MAX, cx).await
     }
 
-    async fn run(&mut self, log: &BatchLog, pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn run(&mut self, log: &BatchLog, cx: &mut ExecContext<'_>) -> Result<()> {
         for index in 0..log.len() {
             let Some(batch) = log.get(index)? else { break };
             for at in 0..batch.len {
                 cx.cancel.go_on().await?;
-                self.fire(batch.row(at), pass, cx).await?;
+                self.fire(batch.row(at), cx).await?;
             }
         }
         Ok(())
     }
 
-    async fn fire(&mut self, stored: &[Datum], pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn fire(&mut self, stored: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
         let [Datum::Oid(relation), Datum::Oid(trigger), Datum::Char(event), Datum::Int8(number), Datum::Int8(generation), old, new] =
             stored
         else {
@@ -221,11 +200,11 @@ impl Dispatch {
         let Some(relation) = cx.catalog.relations.get(relation).cloned() else { return Ok(()) };
         let Some(trigger) = relation.triggers.list.iter().find(|candidate| candidate.id == *trigger) else { return Ok(()) };
         let last = cx.state.triggers.queue.as_ref().and_then(|queue| queue.last.get(&(trigger.id, event, *generation)));
-        let is_superseded = last.is_some_and(|last| last != number);
-        if is_superseded || (pass != Pass::All && (pass == Pass::Early) != precedes_foreign_keys(trigger)) {
+        if last.is_some_and(|last| last != number) {
             return Ok(());
         }
         if !self.is_commit && trigger.constraint.as_ref().is_some_and(|constraint| cx.deferred.defers_trigger(constraint)) {
+            self.deferring.has_early |= precedes_foreign_keys(trigger);
             for id in relation.partition.iter().map(|of| of.table).chain([relation.id]) {
                 if !self.deferring.relations.contains(&id) {
                     self.deferring.relations.push(id);
@@ -243,10 +222,11 @@ impl Dispatch {
 
     /// Hands the events that were deferred to the transaction.
     fn finish(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
-        if let Deferring { log: Some(log), relations } = std::mem::take(&mut self.deferring) {
+        if let Deferring { log: Some(log), relations, has_early } = std::mem::take(&mut self.deferring) {
             let present = cx.catalog.role_named(&cx.session.user).map(|role| role.id);
             let role = cx.state.routine_role.or(present).filter(|_| cx.session.release() == Release::Pg18);
-            let events = DeferredEvents { log: log.finish()?, relations, checks_before: cx.deferred.key_checks(), role };
+            let checks_before = self.checks_before_level.filter(|_| has_early).unwrap_or(cx.deferred.key_checks());
+            let events = DeferredEvents { log: log.finish()?, relations, checks_before, role };
             cx.deferred.triggers.deferred.push_back(Arc::new(events));
         }
         Ok(())

@@ -165,6 +165,8 @@ enum OrderedSet {
     Continuous,
     Discrete,
     Mode,
+    /// All values, for a function that gets the direct arguments later.
+    All,
 }
 
 /// `percentile_cont`, `percentile_disc`, `mode`.
@@ -232,7 +234,7 @@ impl Ordered {
     }
     fn at(&self, fraction: &Datum) -> Result<Datum> {
         let n = self.items.len();
-        if n == 0 || matches!(fraction, Datum::Null) {
+        if matches!(fraction, Datum::Null) {
             return Ok(Datum::Null);
         }
         let p = f8(fraction)?;
@@ -241,6 +243,9 @@ impl Ordered {
                 SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
                 format!("percentile value {} is not between 0 and 1", crate::types::float::f64_to_text(p)),
             );
+        }
+        if n == 0 {
+            return Ok(Datum::Null);
         }
         if self.kind == OrderedSet::Discrete {
             let row = (p * n as f64).ceil() as usize;
@@ -253,6 +258,18 @@ impl Ordered {
         }
         interpolate(&self.items.get(lo), &self.items.get(hi), exact - exact.floor())
     }
+}
+
+/// The accumulator of [`crate::functions::ordered_set::COLLECTED`].
+pub(in crate::functions) fn collected_values(types: &[DataType]) -> Box<dyn Accumulator> {
+    Ordered::boxed(OrderedSet::All, types)
+}
+
+/// `percentile_cont` or `percentile_disc` of sorted values.
+pub(in crate::functions) fn percentile_of(is_continuous: bool, fraction: &Datum, values: &Array) -> Result<Datum> {
+    let kind = if is_continuous { OrderedSet::Continuous } else { OrderedSet::Discrete };
+    let items = Items::Others { values: values.elements.clone(), bytes: 0 };
+    Ordered { kind, fraction: fraction.clone(), element: values.element, items }.finish()
 }
 
 fn interpolate(lo: &Datum, hi: &Datum, part: f64) -> Result<Datum> {
@@ -287,6 +304,12 @@ impl Accumulator for Ordered {
         // The items came in the order of WITHIN GROUP, which may be a descending one.
         if self.kind == OrderedSet::Mode {
             return self.items.most_common(self.element.base());
+        }
+        if self.kind == OrderedSet::All {
+            let _claim = limits::reserve_array(self.items.len(), 0)?;
+            let elements: Vec<Datum> = (0..self.items.len()).map(|at| self.items.get(at)).collect();
+            let dims = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
+            return Ok(Datum::Array(Arc::new(Array { element: self.element, dims, elements })));
         }
         if let Datum::Array(fractions) = &self.fraction {
             if self.items.len() == 0 {

@@ -71,16 +71,17 @@ struct Moments {
 }
 
 impl Moments {
-    /// Adds a pair (`y` is 0 for one variable: its sums then stay 0).
-    fn add(&mut self, y: f64, x: f64) -> Result<()> {
-        let old = *self;
+    /// Adds a pair, or one variable without `y`.
+    fn add(&mut self, y: Option<f64>, x: f64) -> Result<()> {
+        let (old, is_pair, y) = (*self, y.is_some(), y.unwrap_or(0.0));
         self.n += 1.0;
         self.sx += x;
         self.sy += y;
         if old.n > 0.0 {
             let (tx, ty) = (x * self.n - self.sx, y * self.n - self.sy);
             let scale = 1.0 / (self.n * old.n);
-            self.sxx += tx * tx * scale;
+            // The two forms round differently, as in PostgreSQL.
+            self.sxx += if is_pair { tx * tx * scale } else { tx * tx / (self.n * old.n) };
             self.syy += ty * ty * scale;
             self.sxy += tx * ty * scale;
             let spilled = |sum: f64, squares: f64| sum.is_infinite() || squares.is_infinite();
@@ -153,8 +154,8 @@ impl Accumulator for MomentsOf {
             return Ok(());
         }
         match args {
-            [x] => self.moments.add(0.0, f8(x)?),
-            [y, x, ..] => self.moments.add(f8(y)?, f8(x)?),
+            [x] => self.moments.add(None, f8(x)?),
+            [y, x, ..] => self.moments.add(Some(f8(y)?), f8(x)?),
             [] => Ok(()),
         }
     }

@@ -14,6 +14,8 @@ mod sums;
 #[cfg(test)]
 mod tests;
 
+pub(super) use collect::{collected_values, percentile_of};
+
 use super::FunctionBody;
 use super::args::Entry;
 use crate::types::DataType;

@@ -47,7 +47,7 @@ fn populate(ctx: &EvalContext<'_>, ty: DataType, row: &Datum, changes: &Datum) -
     match (attributes(ty.base()), old) {
         (Some(attributes), _) => {
             let fields = attributes.iter().enumerate().map(|(at, a)| a.as_ref().map_or(Ok(Datum::Null), |a| field(at, a)));
-            let new = Datum::Record(fields.collect::<Result<Vec<_>>>()?.into());
+            let new = Datum::Record(Record::composite(fields.collect::<Result<_>>()?, &attributes));
             if ty.is_domain() { check(ty, &new).map(|()| new) } else { Ok(new) }
         }
         (None, Some(old)) => {

@@ -155,7 +155,7 @@ fn row(ty: DataType, from: Option<&[Datum]>, value: Value<'_>, io: Io<'_>) -> Re
         let e = SqlError::new(SqlState::DATATYPE_MISMATCH, "could not determine row type for result of json_populate_record");
         return Err(e.hint("Provide a non-null record argument, or call the function in the FROM clause using a column definition list."));
     };
-    Ok(Datum::Record(fields(&attributes, from, value, io)?.into()))
+    Ok(Datum::Record(Record::composite(fields(&attributes, from, value, io)?, &attributes)))
 }
 
 fn fields(attributes: &[Option<Attribute>], from: Option<&[Datum]>, value: Value<'_>, io: Io<'_>) -> Result<Vec<Datum>> {

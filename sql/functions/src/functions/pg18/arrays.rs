@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use rand::Rng;
 
-use crate::cancel::{self, Steps};
+use crate::cancel::Steps;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::EvalContext;
 use crate::functions::args::{array, boolean, i4, invalid};
 use crate::functions::order::require_order;
-use crate::types::{Array, Datum, compare_typed, limits};
+use crate::types::{Array, Datum, compare_typed, limits, ordering};
 
 fn item_count(given: &Array) -> usize {
     given.dims.first().map_or(0, |(length, _)| *length as usize)
@@ -51,7 +51,7 @@ pub(in crate::functions) fn sort(value: &Datum, keys: &Datum, options: &[Datum])
         by_nulls => by_nulls,
     };
     let mut items: Vec<usize> = (0..item_count(given)).collect();
-    cancel::sort_by(&mut items, |a, b| {
+    ordering::sort_by(&mut items, ordering::may_cycle(&keys.elements), |a, b| {
         item(keys, *a).iter().zip(item(keys, *b)).map(compare).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     })?;
     rearranged(given, &items, given.dims[0].1)

@@ -376,8 +376,8 @@ fn parse(x: &[Datum], emit: &mut Emit<'_>) -> Result<()> {
 
 /// Comparison operators.
 pub(super) const COMPARISON: &[Entry] = six! {
-    "tsvector_eq" "tsvector_ne" "tsvector_lt" "tsvector_le" "tsvector_gt" "tsvector_ge": |x| vector(&x[0])?.cmp(vector(&x[1])?);
-    "tsquery_eq" "tsquery_ne" "tsquery_lt" "tsquery_le" "tsquery_gt" "tsquery_ge": |x| query(&x[0])?.cmp(query(&x[1])?);
+    "tsvector_eq" "tsvector_ne" "tsvector_lt" "tsvector_le" "tsvector_gt" "tsvector_ge": |x| vector(&x[0])?.operator_order(vector(&x[1])?);
+    "tsquery_eq" "tsquery_ne" "tsquery_lt" "tsquery_le" "tsquery_gt" "tsquery_ge": |x| query(&x[0])?.operator_order(query(&x[1])?);
 };
 
 /// Making documents and queries, and looking for them.
@@ -412,8 +412,8 @@ pub(super) const ENTRIES: &[Entry] = &[
         let (document, asked) = (to_vector(config, text(&x[0])?)?, plain_query(config, text(&x[1])?, Join::And)?);
         Ok(Datum::Bool(query(&asked)?.matches(vector(&document)?)))
     }),
-    s("tsvector_cmp", |_, x| Ok(three_way(vector(&x[0])?.cmp(vector(&x[1])?)))),
-    s("tsquery_cmp", |_, x| Ok(three_way(query(&x[0])?.cmp(query(&x[1])?)))),
+    s("tsvector_cmp", |_, x| Ok(three_way(vector(&x[0])?.operator_order(vector(&x[1])?)))),
+    s("tsquery_cmp", |_, x| Ok(three_way(query(&x[0])?.operator_order(query(&x[1])?)))),
     s("tsquery_and", |_, x| joined(x, Join::And)),
     s("tsquery_or", |_, x| joined(x, Join::Or)),
     s("tsquery_phrase", |_, x| joined(x, Join::Phrase(1))),
@@ -446,7 +446,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                 whole = rewrite::rewrite(now, target, query(substitute)?.0.as_ref())?;
             }
         }
-        Ok(asked(TsQuery(whole)))
+        Ok(asked(TsQuery(whole.as_ref().map(rewrite::sorted).transpose()?)))
     }),
     s("tsquery_rewrite", |_, x| {
         let (Some(whole), Some(target)) = (&query(&x[0])?.0, &query(&x[1])?.0) else { return Ok(x[0].clone()) };

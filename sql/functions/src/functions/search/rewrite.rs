@@ -22,12 +22,6 @@ enum Node {
 #[derive(Clone)]
 struct Tree(Node);
 
-/// PostgreSQL's checksum of a word: the table of the reversed polynomial, used from the front.
-fn checksum(word: &str) -> i32 {
-    let entry = |n: u32| (0..8).fold(n, |c, _| if c & 1 == 1 { (c >> 1) ^ 0xEDB8_8320 } else { c >> 1 });
-    !word.bytes().fold(u32::MAX, |crc, b| entry((crc >> 24) ^ u32::from(b)) ^ (crc << 8)) as i32
-}
-
 impl Tree {
     fn of(query: &Query) -> Tree {
         Tree(match query {
@@ -83,7 +77,7 @@ impl Tree {
     /// PostgreSQL's order of the parts, which shows in what it writes.
     fn order(a: &Tree, b: &Tree) -> Ordering {
         let kind = |t: &Tree| match &t.0 {
-            Node::New(q) => kind_of(q),
+            Node::New(q) => q.kind_rank(),
             Node::Phrase(..) => 0,
             Node::Or(_) => 1,
             Node::And(_) => 2,
@@ -97,7 +91,7 @@ impl Tree {
         match (&a.0, &b.0) {
             (Node::New(q), _) => Tree::order(&Tree::of(q), b),
             (_, Node::New(q)) => Tree::order(a, &Tree::of(q)),
-            (Node::Term(s), Node::Term(t)) => checksum(&t.text).cmp(&checksum(&s.text)).then_with(|| s.text.cmp(&t.text)),
+            (Node::Term(s), Node::Term(t)) => s.order(t),
             _ => {
                 let (p, q) = (a.parts(), b.parts());
                 let mut each: Vec<Ordering> = p.iter().zip(q).map(|(x, y)| Tree::order(x, y)).collect();
@@ -153,14 +147,12 @@ impl Tree {
     }
 }
 
-fn kind_of(q: &Query) -> i32 {
-    match q {
-        Query::Phrase(..) => 0,
-        Query::Or(_) => 1,
-        Query::And(_) => 2,
-        Query::Not(_) => 3,
-        Query::Term(_) => 4,
+/// The query with its operands in PostgreSQL's order, as the form of `ts_rewrite` with a query of rules returns it.
+pub(super) fn sorted(query: &Query) -> Result<Query> {
+    if query.depth() > MAX_DEPTH {
+        return Err(limits::too_deep("tsquery", MAX_DEPTH));
     }
+    cancel::catch(|| Tree::of(query).into_query())
 }
 
 /// `ts_rewrite(query, target, substitute)`

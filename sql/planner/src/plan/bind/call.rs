@@ -236,6 +236,9 @@ impl Binder<'_> {
                 if let ("ts_rewrite", [_, Expr::Const { value: Datum::Text(rules), .. }]) = (name, &bound[..]) {
                     return self.rewritten_by(args.exprs[0], rules);
                 }
+                if let Some(value) = self.call_of_hiding_type(&parts, &bound, span)? {
+                    return Ok(value);
+                }
                 if functions_named(name).is_empty()
                     && let Some(range) = self.range_constructor(None, name, &bound, span)?
                 {
@@ -401,7 +404,7 @@ impl Binder<'_> {
             FunctionBody::Set { columns: [_, _, ..], .. } => (DataType::RECORD, Some(super::whole_row::fields_named(&set_columns(call)))),
             _ => (call.returns, None),
         };
-        self.set_column(FunctionRef(call.def), call.def.name, args, result, span)
+        self.set_column(FunctionRef(self.of_release(call.def, &args)), call.def.name, args, result, span)
     }
 
     /// The column that a set-returning call in a select list fills with values of a type, or with records of these fields.
@@ -429,7 +432,7 @@ impl Binder<'_> {
         }
         // The same call twice goes through its rows in step: GROUP BY and ORDER BY mean that of the select list.
         let is_same = |set: &&SetCall| {
-            set.1.0.oid == function.0.oid && set.2.len() == args.len() && set.2.iter().zip(&args).all(|(a, b)| same(a, b) && !volatile(a))
+            set.1 == function && set.2.len() == args.len() && set.2.iter().zip(&args).all(|(a, b)| same(a, b) && !volatile(a))
         };
         if let Some(id) = scope.sets.iter().find(is_same).map(|set| set.0) {
             return Ok(self.column_expr(id));
@@ -489,6 +492,9 @@ impl Binder<'_> {
     }
 
     fn aggregate_parts(&mut self, name: &str, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<AggregateCall> {
+        if let Some(call) = self.hypothetical_parts(name, f, args, span)? {
+            return Ok(call);
+        }
         let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
         let (name, bound) = self.chosen_aggregate(name, f, bound)?;
         let name = name.as_str();

@@ -274,6 +274,7 @@ impl Binder<'_> {
             }
         };
         self.has_case |= crate::plan::collation::classifies_letters(resolved.call.def.name);
+        let l = super::own::compared_with(l, r.ty(), resolved.call.def);
         let l = self.argument_of(resolved.call.def, l, resolved.call.arg_types[0], left)?;
         let args = vec![l, self.argument_of(resolved.call.def, r, resolved.call.arg_types[1], right)?];
         Ok(call_expr(self.of_release(resolved.call.def, &args), args, resolved.call.returns))

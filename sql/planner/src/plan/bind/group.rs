@@ -245,6 +245,7 @@ impl Binder<'_> {
             }
         }
         let local: ColSet = rel.outputs().into_iter().collect();
+        let mut second_steps = self.split_ordered_sets(&mut calls);
         calls.iter_mut().for_each(|(_, call)| self.share_sorted_arguments(&mut rel, call));
         // A filter is read twice: it also guards the arguments.
         calls.iter_mut().flat_map(|(_, call)| &mut call.filter).for_each(|filter| self.compute_if_volatile(&mut rel, filter));
@@ -274,6 +275,7 @@ impl Binder<'_> {
             let mut exprs: Vec<&mut Expr> = items.iter_mut().map(|i| &mut i.expr).collect();
             exprs.extend(keys.into_iter().filter_map(Key::own_expr));
             exprs.extend(having.as_mut());
+            exprs.extend(second_steps.iter_mut().map(|step| &mut step.1));
             for w in windows.iter_mut() {
                 exprs.extend(w.partition.iter_mut());
                 exprs.extend(w.order.iter_mut().map(|k| &mut k.expr));
@@ -294,6 +296,7 @@ impl Binder<'_> {
             let exprs = outputs.map(|(id, from)| (id, Expr::Column { ordinal: from, ty: self.cols[from].ty })).collect();
             rel = Rel::Project { input: Box::new(rel), exprs };
         }
+        let rel = self.with_second_steps(rel, second_steps);
         Ok(match having {
             Some(pred) => filter(rel, pred),
             None => rel,

@@ -108,6 +108,9 @@ impl Binder<'_> {
         if nested_calls(f) > NESTED_CALLS_MAX {
             return self.fail(span, SqlState::STATEMENT_TOO_COMPLEX, "hypothetical-set aggregates are nested too deeply");
         }
+        if self.has_volatile_part(f, args)? {
+            return self.aggregate_or_window(name, f, args, span);
+        }
         if self.scopes.last().is_some_and(|scope| scope.has_grouping_sets) {
             let direct = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
             self.scope()?.direct_arguments.extend(direct);

@@ -145,6 +145,7 @@ impl Binder<'_> {
         let mut inner = Binder::new(self.cx, &parsed.source, &mut params).with_variables(Some(variables.clone()));
         inner.inlining = self.inlining.iter().copied().chain([routine.id]).collect();
         (inner.inlinings_left, inner.options, inner.expr_depth) = (self.inlinings_left, self.options, self.expr_depth);
+        (inner.follows_release, inner.fixed_release) = (self.follows_release, routine.fixed_release().or(self.fixed_release));
         inner.finds_routines = matches!(routine.body, Body::Source(_)) && !self.options.is_persistent;
         let place = Some("an inlined function");
         inner.scopes.push(Scope { no_aggregates: place, no_windows: place, no_sets: place, ..Scope::default() });

@@ -1,7 +1,10 @@
 //! Users' casts to `json` in `to_json` and its relatives.
 //!
 //! Functions cannot call users' routines, so the binder converts the argument first: each part that has such a cast becomes a `json` value.
+//! Only the value of some anonymous records has the types of their fields. The executor finds the parts there ([`Callee::converts_parts`]).
 //! As in PostgreSQL the present casts count, also in a view. These functions are not immutable, so no index depends on them.
+
+use std::sync::Arc;
 
 use sqlparser::tokenizer::Span;
 
@@ -9,11 +12,13 @@ use super::Binder;
 use super::once::{Once, first_free_slot};
 use super::whole_row::{row_parts, unless_missing};
 use crate::catalog::descriptor::Oid;
+use crate::catalog::routine::Routine;
 use crate::error::Result;
 use crate::functions::records::RESHAPED_ARRAY;
-use crate::functions::{resolve_function, spread};
+use crate::functions::{function_by_oid, resolve_function, spread};
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::{Rel, Subquery, volatile};
+use crate::plan::routine::{self, Callee};
 use crate::types::own::attributes;
 use crate::types::{DataType, NO_TYPMOD};
 
@@ -54,10 +59,33 @@ impl Binder<'_> {
             }
             (_, Some(row)) => row.fields.iter().any(|(_, field)| self.needs_json_cast(field)),
             _ => {
-                self.contains_json_cast(value.ty())
+                self.has_unknown_fields(value)
+                    || self.contains_json_cast(value.ty())
                     || self.record_fields(value).is_some_and(|fields| fields.iter().any(|(_, ty)| self.contains_json_cast(*ty)))
             }
         }
+    }
+
+    /// Whether a value holds anonymous records whose fields are not known here.
+    fn has_unknown_fields(&self, value: &Expr) -> bool {
+        let is_anonymous = |ty: DataType| matches!(ty, DataType::RECORD | DataType::RECORD_ARRAY);
+        is_anonymous(value.ty()) && self.record_fields(value).is_none_or(|fields| fields.iter().any(|(_, ty)| is_anonymous(*ty)))
+    }
+
+    /// Such a value inside one call for each cast to `json` that the database has.
+    fn with_parts_converted(&mut self, mut value: Expr) -> Expr {
+        let catalog = self.cx.catalog;
+        let casts = catalog.user_objects_of(self.cx.database).iter().filter_map(|object| object.cast());
+        for cast in casts.filter(|cast| cast.to == DataType::JSON && !cast.from.is_domain()) {
+            let Some(function) = self.json_cast(cast.from) else { continue };
+            let built_in = || function_by_oid(function).map(|def| Arc::new(Routine::of_built_in(def)));
+            let Some(routine) = catalog.routine(function).cloned().or_else(built_in) else { continue };
+            self.asked.calls(function);
+            let callee = Callee { converts_parts: Some(cast.from), ..Callee::new(&routine, vec![cast.from], DataType::JSON) };
+            let (function, ty) = (routine::function(routine.volatility(), false), value.ty());
+            value = Expr::ExecutorCall { function, args: vec![callee.to_expr(), value], ty };
+        }
+        value
     }
 
     /// The arguments of a function that writes them as JSON, with users' casts applied.
@@ -81,6 +109,7 @@ impl Binder<'_> {
             Expr::Array { elements, element: DataType::RECORD, nested } => {
                 Ok(Expr::Array { elements: self.with_json_casts(elements, span)?, element: DataType::RECORD, nested })
             }
+            value if self.has_unknown_fields(&value) => Ok(self.with_parts_converted(value)),
             array if array.ty().base().is_array() => self.array_with_json_casts(array, span),
             value => {
                 let mut once = Once::among([&value]);

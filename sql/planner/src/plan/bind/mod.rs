@@ -16,6 +16,7 @@
 //!   access     arrays, rows, subscripts, fields; whole_row: the name of a relation as a value
 //!   call       function calls: scalar, aggregate, window, set-returning; arguments: named and variadic ones; hypothetical: ranks
 //!   function_notation   `t.f` for `f(t)`; json_casts: users' casts in `to_json`; release: results of PostgreSQL 18
+//!   ordered_set         direct arguments that are computed once for each group; set_neighbors: volatile items beside set-returning calls
 //!   routine    calls of users' functions; overloads: which one is meant; inline_function: simple ones as expressions
 //!   special    constructs with syntax of their own: EXTRACT, TRIM, IN, ANY, LIKE, rows, …
 //!   own        domains, composite values and their fields, constructors of ranges
@@ -59,6 +60,7 @@ mod merge;
 mod modify;
 mod names;
 mod once;
+mod ordered_set;
 mod overloads;
 mod own;
 mod part;
@@ -80,6 +82,7 @@ mod row_subquery;
 mod scope;
 mod search;
 mod select;
+mod set_neighbors;
 mod sort_operator;
 mod special;
 mod sql_json;
@@ -198,7 +201,8 @@ pub(super) fn statement(
     loop {
         let mut binder = Binder { options, ..Binder::new(cx, &parsed.source, params).with_variables(parsed.variables.clone()) };
         binder.finds_routines = cx.role.is_some() || options.is_stored;
-        binder.follows_release = cx.role.is_some() && parsed.variables.is_none();
+        binder.follows_release = cx.role.is_some();
+        binder.fixed_release = parsed.variables.as_ref().and_then(|variables| variables.fixed_release);
         let bound = binder.statement(tree)?;
         let (markers, collations) = (binder.wanted.row_markers, binder.wanted.explicit_collations && binder.is_collated());
         if !markers && !collations && !binder.wanted.row_modifiers {
@@ -291,6 +295,10 @@ pub struct Binder<'a> {
     pub(super) finds_routines: bool,
     /// Functions give the results of the session's `postgresql_version` (see `release`).
     pub(super) follows_release: bool,
+    /// They give those of this release instead, in the body of an immutable routine.
+    pub(super) fixed_release: Option<crate::types::release::Release>,
+    /// The type modifier of each parameter that stands for a variable.
+    pub(super) parameter_modifiers: Vec<i32>,
     /// The functions whose bodies are being inlined, and how many more calls may be.
     pub(super) inlining: Vec<Oid>,
     pub(super) inlinings_left: usize,
@@ -351,6 +359,8 @@ impl<'a> Binder<'a> {
             has_type_collations: false,
             finds_routines: true,
             follows_release: false,
+            fixed_release: None,
+            parameter_modifiers: Vec::new(),
             inlining: Vec::new(),
             user_objects: cx.catalog.user_objects_of(cx.database),
             site: Default::default(),
@@ -380,7 +390,8 @@ impl<'a> Binder<'a> {
                 if let Some(call) = routine::called_procedure(query) {
                     return self.procedure_call(call);
                 }
-                let (rel, output, command) = self.top_query(query)?;
+                let (mut rel, output, command) = self.top_query(query)?;
+                self.describe_rows_for_variables(&mut rel);
                 let returns_rows = command == Command::Select || !output.is_empty();
                 Ok(Bound { rel, output, command, returns_rows })
             }
@@ -481,7 +492,7 @@ impl<'a> Binder<'a> {
 
     /// A column for the values of an expression, with their modifier and, if they are records, their fields.
     pub(super) fn column_for(&mut self, name: impl Into<String>, value: &crate::plan::expr::Expr) -> ColId {
-        let id = self.column(name, value.ty(), self.modifiers().of(value));
+        let id = self.column(name, value.ty(), self.modifier_of(value));
         if let Some(fields) = self.record_fields(value) {
             self.records.insert(id, fields);
         }

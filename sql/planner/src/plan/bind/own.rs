@@ -11,7 +11,9 @@ use super::whole_row::{RowParts, row_parts, unless_missing};
 use crate::catalog::descriptor::ColumnDescriptor;
 use crate::catalog::types::references::referenced;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::registry::function_by_oid;
+use crate::functions::records::WITHOUT_DROPPED;
+use crate::functions::registry::{function_by_oid, functions_named};
+use crate::functions::{FunctionDef, resolve_function};
 use crate::plan::expr::{DomainChecks, Expr, FunctionRef};
 use crate::types::casts::CastContext;
 use crate::types::own::{Attribute, OwnKind, attributes, find_type};
@@ -172,6 +174,24 @@ impl Binder<'_> {
         composite(fields.collect(), composite_type)
     }
 
+    /// `text(x)` where the search path finds a user's type before the built-in one: a function that takes exactly this argument, else a cast
+    /// to the user's type, else another function. None if it is no such call.
+    pub(super) fn call_of_hiding_type(&mut self, name: &[&ast::Ident], args: &[Expr], span: Span) -> Result<Option<Expr>> {
+        let ([name], [arg], true) = (name, args, self.is_client_text()) else { return Ok(None) };
+        let name = name.value.as_str();
+        let has_namesake = !functions_named(name).is_empty() || DataType::from_call_name(name).is_some();
+        let is_exact = || functions_named(name).iter().any(|function| function.args == [arg.ty()]);
+        let Some(ty) = has_namesake.then(|| find_type(None, name)).flatten().filter(|ty| ty.is_own() && !ty.is_composite() && !is_exact())
+        else {
+            return Ok(None);
+        };
+        if let Some(value) = self.cast_by_name(arg, ty, span)? {
+            self.record_constructor(span, ty);
+            return Ok(Some(value));
+        }
+        resolve_function(name, &[arg.ty()], false).map(|_| None).map_err(|error| self.at(span, error))
+    }
+
     /// A call of the name of a user's type: a cast, or the constructor of a range or multirange type. None if it is no such name, or not called like one.
     pub(super) fn range_constructor(&mut self, schema: Option<&str>, name: &str, args: &[Expr], span: Span) -> Result<Option<Expr>> {
         let Some(ty) = referenced(name).or_else(|| find_type(schema, name)).filter(|ty| ty.is_own()) else { return Ok(None) };
@@ -197,6 +217,17 @@ impl Binder<'_> {
             all.push(self.coerce(arg.clone(), wanted, span)?);
         }
         Ok(Some(Expr::Call { function: constructor(RANGE_OF_TYPE)?, args: all, ty }))
+    }
+}
+
+/// The left operand of an operator. Compared with a value of another composite type, it carries its types: a `character` attribute may have
+/// another length there.
+pub(super) fn compared_with(value: Expr, other: DataType, operator: &FunctionDef) -> Expr {
+    let is_mixed = operator.name.starts_with("record_") && other.base().is_composite() && other.base() != value.ty().base();
+    let has_padding = || attributes(value.ty()).is_some_and(|all| all.iter().flatten().any(|a| a.ty.base() == DataType::BPCHAR));
+    match is_mixed && has_padding() {
+        true => Expr::Call { function: FunctionRef(&WITHOUT_DROPPED), args: vec![value], ty: DataType::RECORD },
+        false => value,
     }
 }
 

@@ -7,8 +7,8 @@ use super::Binder;
 use super::scope::ScopeCol;
 use super::whole_row::unless_missing;
 use crate::error::Result;
-use crate::functions::ORDINALITY;
 use crate::functions::resolve::resolve_function;
+use crate::functions::{ELEMENTS_WITH_BASE, ORDINALITY};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::types::DataType;
@@ -22,6 +22,10 @@ fn parts_of(function: &str) -> Option<(&'static str, &'static str, DataType)> {
     }
 }
 
+fn field(row: &Expr, index: usize, ty: DataType) -> Expr {
+    Expr::Field { input: Box::new(row.clone()), index, ty }
+}
+
 impl Binder<'_> {
     /// `json_populate_recordset(base, array)` as an expression; the arguments back if it is no call of it.
     pub(super) fn recordset_value(&mut self, function: &str, args: Vec<Expr>, span: Span) -> Result<std::result::Result<Expr, Vec<Expr>>> {
@@ -31,7 +35,13 @@ impl Binder<'_> {
             Err(args) => return Ok(Err(args)),
         };
         let array = self.coerce(array, json, span)?;
-        let element = self.call_bound(elements, vec![array], span)?;
+        let (base, element) = if volatile(&base) {
+            let (ty, args) = (base.ty(), vec![self.with_field_modifiers(&ELEMENTS_WITH_BASE, base), array]);
+            let pair = self.set_column(FunctionRef(&ELEMENTS_WITH_BASE), function, args, (DataType::RECORD, None), span)?;
+            (field(&pair, 0, ty), field(&pair, 1, json))
+        } else {
+            (base, self.call_bound(elements, vec![array], span)?)
+        };
         // A longer set beside this one pads the elements with NULL, for which the function would return `base`.
         let is_padded = Expr::IsNull { input: Box::new(element.clone()), negated: false };
         let row = self.call_bound(record, vec![base, element], span)?;
@@ -52,7 +62,12 @@ impl Binder<'_> {
         let element = self.column(function, json, -1);
         let mut sets = vec![(element, FunctionRef(call.def), vec![array], json)];
         let value = self.column_expr(element);
-        let value = self.call_bound(record, vec![base.clone(), value], span)?;
+        let (mut base, mut input) = (base.clone(), Rel::OneRow);
+        if volatile(&base) {
+            base = self.with_field_modifiers(&ELEMENTS_WITH_BASE, base);
+            self.compute_if_volatile(&mut input, &mut base);
+        }
+        let value = self.call_bound(record, vec![base, value], span)?;
         let id = self.column(function, value.ty(), -1);
         let mut exprs = vec![(id, value)];
         let mut cols = vec![ScopeCol { name: function.to_owned(), id }];
@@ -62,7 +77,7 @@ impl Binder<'_> {
             exprs.push((number, self.column_expr(number)));
             cols.push(ScopeCol { name: "ordinality".into(), id: number });
         }
-        let rel = Rel::ProjectSet { input: Box::new(Rel::OneRow), sets };
+        let rel = Rel::ProjectSet { input: Box::new(input), sets };
         Ok(Some((Rel::Project { input: Box::new(rel), exprs }, cols)))
     }
 

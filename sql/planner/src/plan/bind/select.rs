@@ -298,6 +298,8 @@ impl Binder<'_> {
         let has_sets = |b: &Self, e: &Expr| !set_columns.is_empty() && !columns(e, &b.subqueries).is_disjoint(&set_columns);
         if !may_wait || select.keys().any(|key| has_sets(self, key.expr(&select.items))) {
             rel = self.with_sets(rel, std::mem::take(&mut select.sets));
+            let sorted: Vec<usize> = select.keys().filter_map(|key| if let Key::Item(at) = key { Some(*at) } else { None }).collect();
+            self.compute_items_beside_sets(&mut rel, &set_columns, &mut select.items, may_wait.then_some(&sorted[..]));
         }
         let local: ColSet = rel.outputs().into_iter().collect();
         let (mut exprs, mut late, mut output) = (Vec::new(), Vec::new(), Vec::new());
@@ -334,6 +336,7 @@ impl Binder<'_> {
             rel = Rel::DistinctOn { input: Box::new(rel), keys: on };
         }
         rel = self.with_sets(rel, select.sets);
+        self.compute_beside_sets(&mut rel, &set_columns, late.iter_mut().map(|(_, item)| (item, true)).collect());
         if tail.offset.is_some() && late.iter().any(|(_, e)| volatile(e)) {
             // It runs for the rows that OFFSET skips, too.
             let exprs = cols.iter().map(|c| (*c, self.column_expr(*c))).chain(late.iter().cloned()).collect();

@@ -419,7 +419,7 @@ impl Binder<'_> {
                     }
                     let ids: Vec<ColId> = cols.iter().map(|c| c.id).collect();
                     let scalar = columns.len() <= 1;
-                    (Rel::Function { function: FunctionRef(call.def), args, cols: ids, ordinality }, cols, scalar)
+                    (Rel::Function { function: FunctionRef(self.of_release(call.def, &args)), args, cols: ids, ordinality }, cols, scalar)
                 }
                 _ => {
                     let value = self.call_variadic(name, bound, variadic, span)?;

@@ -13,6 +13,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::variables::{Conflict, Meaning, Parts, Variables};
 use crate::grammar::ast_extensions::{AssignmentPath, Step};
 use crate::plan::expr::Expr;
+use crate::plan::logical::children_mut;
 use crate::types::{DataType, NO_TYPMOD};
 
 fn texts(parts: &[Ident]) -> Vec<&str> {
@@ -39,6 +40,10 @@ impl Binder<'_> {
             return Ok(Some(variable));
         }
         let column = match column(self) {
+            // `t.f` for `f(t)` counts as a column.
+            Err(error) if error.code == SqlState::UNDEFINED_COLUMN && variables.declares_path(&texts(parts)) => {
+                self.call_in_place_of_column(parts, error).map(Some)
+            }
             Err(error) if error.code == SqlState::UNDEFINED_COLUMN => Err(error),
             other => Ok(other?),
         };
@@ -68,6 +73,26 @@ impl Binder<'_> {
         self.meant(variables, meaning, span).map(Some)
     }
 
+    /// The type modifier of an expression, in which variables have those of their declarations.
+    pub(super) fn modifier_of(&self, value: &Expr) -> i32 {
+        if self.parameter_modifiers.iter().all(|typmod| *typmod == NO_TYPMOD) {
+            return self.modifiers().of(value);
+        }
+        let mut declared = value.clone();
+        self.cast_variables(&mut declared);
+        self.modifiers().of(&declared)
+    }
+
+    fn cast_variables(&self, value: &mut Expr) {
+        match *value {
+            Expr::Param { index, ty } => {
+                let typmod = self.parameter_modifiers.get(index).copied().unwrap_or(NO_TYPMOD);
+                *value = Expr::Cast { input: Box::new(value.clone()), from: ty, to: ty, typmod, explicit: true };
+            }
+            _ => children_mut(value, &mut |part| self.cast_variables(part)),
+        }
+    }
+
     fn parameter(&mut self, index: usize, ty: DataType) -> Expr {
         if self.params.len() <= index {
             self.params.resize(index + 1, None);
@@ -78,7 +103,11 @@ impl Binder<'_> {
 
     fn meant(&mut self, variables: &Variables, meaning: Meaning, span: Span) -> Result<Expr> {
         match meaning {
-            Meaning::Value(index, ty, _) => self.collated_parameter(variables, index, ty, span),
+            Meaning::Value(index, ty, typmod) => {
+                self.parameter_modifiers.resize(self.parameter_modifiers.len().max(index + 1), NO_TYPMOD);
+                self.parameter_modifiers[index] = typmod;
+                self.collated_parameter(variables, index, ty, span)
+            }
             Meaning::Unassigned => Ok(Self::null(DataType::RECORD)),
             Meaning::Record(parts) => self.field_parameters(variables, parts, span).map(|fields| self.named_row(fields)),
         }

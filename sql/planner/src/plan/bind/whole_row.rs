@@ -20,7 +20,7 @@ use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::{ColId, Rel, children_mut};
 use crate::plan::routine::Callee;
 use crate::types::own::attributes;
-use crate::types::{Array, DataType, Datum, Record};
+use crate::types::{Array, DataType, Datum, NO_TYPMOD, Record};
 
 /// Names and types of the fields of an anonymous record.
 pub(super) type RecordFields = Arc<[(String, DataType)]>;
@@ -74,7 +74,7 @@ impl Binder<'_> {
 
     /// A `record` whose fields have these names, and the type modifiers of their values.
     pub(super) fn named_row(&self, fields: Vec<(String, Expr)>) -> Expr {
-        let header = Record::header(fields.iter().map(|(name, value)| (name.as_str(), self.modifiers().of(value))));
+        let header = Record::header(fields.iter().map(|(name, value)| (name.as_str(), self.modifier_of(value))));
         let names = Expr::Const { value: Datum::Array(header), ty: DataType::TEXT_ARRAY };
         let args = std::iter::once(names).chain(fields.into_iter().map(|field| field.1)).collect();
         Expr::Call { function: FunctionRef(&NAMED_ROW), args, ty: DataType::RECORD }
@@ -93,6 +93,16 @@ impl Binder<'_> {
     /// An output of a query, whose rows carry their type modifiers if the statement needs them.
     pub(super) fn as_output(&self, value: Expr) -> Expr {
         if self.options.row_modifiers { self.with_described_rows(value) } else { value }
+    }
+
+    /// Lets the `ROW(…)` outputs of a query in a routine carry the type modifiers of their fields into a record variable.
+    pub(super) fn describe_rows_for_variables(&self, rel: &mut Rel) {
+        let (Some(_), Rel::Project { exprs, .. }) = (&self.variables, rel) else { return };
+        for (_, value) in exprs {
+            if matches!(value, Expr::Row { fields } if fields.iter().any(|field| self.modifier_of(field) != NO_TYPMOD)) {
+                *value = self.with_described_rows(std::mem::replace(value, Self::null(DataType::RECORD)));
+            }
+        }
     }
 
     /// Replaces each `ROW(…)` that the expression can yield by a record that carries the type modifiers of its fields.

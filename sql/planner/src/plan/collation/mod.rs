@@ -34,6 +34,7 @@ use super::node::{FrameBound, MergeAction, OnConflict, SetOpKind, SortKey};
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::collation::{COLLATED, COLLATED_ARRAY_SORT};
+use crate::functions::ordered_set::HYPOTHETICAL;
 use crate::plan::routine::Callee;
 use crate::types::{DataType, Datum};
 
@@ -521,6 +522,10 @@ impl Pass<'_> {
                 }
                 if is_equality(function).is_none() {
                     let name = function.0.name;
+                    let is_hypothetical = HYPOTHETICAL.iter().any(|rank| FunctionRef(rank) == *function);
+                    if is_hypothetical && args.iter().any(|arg| self.of(arg).has_order()) {
+                        return refuse(&format!("{name}() of texts that a language orders, with a volatile argument,"));
+                    }
                     if ORDERING.contains(&name) && self.of_all(args).has_order() {
                         return refuse(&format!("{name}() of texts that a language orders"));
                     }

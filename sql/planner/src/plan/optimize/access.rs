@@ -26,6 +26,7 @@ use crate::plan::logical::*;
 use crate::plan::node::BATCH_ROWS;
 use crate::types::casts::{CastContext, find_cast};
 use crate::types::codec::key_is_lossless;
+pub(super) use crate::types::ordering::{has_key_equality, has_key_order};
 use crate::types::{Array, DataType, Datum};
 
 /// The share of rows that a partial index has, where nothing is known of what its condition asks.
@@ -255,11 +256,6 @@ pub(super) fn sargs(request: &Request<'_>, table: &TableDescriptor) -> Vec<Sarg>
     out
 }
 
-/// Whether keys order a type as its operators do. Keys order an `oidvector` by its elements, and operators by its length first.
-pub(super) fn has_key_order(ty: DataType) -> bool {
-    !matches!(ty.stored(), DataType::OIDVECTOR | DataType::OIDVECTOR_ARRAY)
-}
-
 fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
     let Own { request, table, .. } = *own;
     match pred {
@@ -267,7 +263,7 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
             let kind = comparison(*function);
             for (a, b, turned) in [(0, 1, false), (1, 0, true)] {
                 let (key, locale) = sorted_text(&args[a]).map_or((&args[a], None), |(text, locale)| (text, Some(locale)));
-                let Some((column, _)) = own.column(key) else { continue };
+                let Some((column, _)) = own.column(key).filter(|(_, ty)| has_key_equality(*ty)) else { continue };
                 if !own.is_known(&args[b]) {
                     continue;
                 }
@@ -314,7 +310,7 @@ fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
             }
         }
         Expr::AnyAll { left, array, function, all: false } if comparison(*function) == Some(ComparisonKind::Eq) => {
-            let Some((column, _)) = own.column(left) else { return };
+            let Some((column, _)) = own.column(left).filter(|(_, ty)| has_key_equality(*ty)) else { return };
             if !own.is_known(array) {
                 return;
             }
@@ -659,6 +655,7 @@ pub(super) fn path(
         keys.iter()
             .enumerate()
             .skip(range.equal.len())
+            .take_while(|(_, k)| table.column(k.column).is_none_or(|column| has_key_order(column.ty)))
             .filter_map(|(at, k)| {
                 let (descending, nulls_first) = (k.descending != reverse, k.nulls_first != reverse);
                 Some(OrderCol { col: col(k.column)?, descending, nulls_first, locale: locale_of(index, keys, at).map(Arc::from) })

@@ -195,6 +195,9 @@ impl Lowerer<'_> {
             return Ok(None);
         }
         let exprs: Vec<Expr> = groups.iter().map(|col| Expr::Column { ordinal: *col, ty: self.cols[*col].ty }).collect();
+        if !exprs.iter().all(|group| super::access::has_key_equality(group.ty())) {
+            return Ok(None);
+        }
         let values = estimates.groups(exprs.iter(), rows) + 1.0;
         let then = match then {
             Some((col, greatest)) => match id_of(col) {

@@ -41,6 +41,7 @@ impl DdlRun<'_> {
             RightsStatement::Defaults { roles, schemas, kind, change } => self.change_defaults(roles, schemas, *kind, change).await,
             RightsStatement::Setting { of, name, value } => self.change_setting(of, name.as_deref(), value.as_ref()),
             RightsStatement::DatabaseLimit { name, limit } => self.limit_database(name, *limit),
+            RightsStatement::DatabaseTemplate { name, is_template, is_update } => self.mark_template(name, *is_template, *is_update),
             RightsStatement::Reassign { from, to } => self.reassign_owned(from, to),
             RightsStatement::DropOwned { roles, cascade } => self.drop_owned(roles, *cascade).await,
             RightsStatement::CreatePolicy(definition) => self.create_policy(definition).await,

@@ -105,7 +105,7 @@ impl DdlRun<'_> {
         if self.rights().on_database(database, Privileges::CREATE).is_empty() { Err(denied("database", &database.name)) } else { Ok(()) }
     }
 
-    pub(super) fn must_own_database(&self, database: &Arc<DatabaseDescriptor>) -> Result<()> {
+    pub(in crate::ddl) fn must_own_database(&self, database: &Arc<DatabaseDescriptor>) -> Result<()> {
         if self.rights().has(database.owner) { Ok(()) } else { Err(not_owner("database", &database.name)) }
     }
 }

@@ -167,6 +167,7 @@ impl DdlRun<'_> {
             options,
             grants: self.initial_grants(ObjectKind::Function, schema),
             comment: None,
+            is_of_18: crate::types::release::Release::is_18(),
             declared_schema: None,
         })
     }
@@ -208,6 +209,9 @@ impl DdlRun<'_> {
             None => routine.id = routine::FIRST_OID + self.store.allocate_oid().await?,
             Some(old) if or_replace => {
                 self.must_own_routine(&old)?;
+                if old.body == routine.body {
+                    routine.is_of_18 = old.is_of_18;
+                }
                 self.check_replaceable(&old, &routine)?;
                 (routine.id, routine.owner, routine.grants, routine.comment) = (old.id, old.owner, old.grants.clone(), old.comment.clone());
             }

@@ -28,17 +28,6 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    /// Refuses a change after which a permanent object depends on such a routine. The object would fail in every other session.
-    pub(crate) fn refuse_permanent_callers(&self) -> Result<()> {
-        let Some(temporary) = self.catalog().temporary().schema().map(|own| own.id) else { return Ok(()) };
-        let mut moved = self.catalog().all_routines().filter(|routine| routine.declared_schema.is_some());
-        let Some((routine, caller)) = moved.find_map(|routine| Some((routine, self.permanent_caller(routine.id, temporary)?))) else {
-            return Ok(());
-        };
-        let detail = format!("Function {} depends on a temporary object, and {caller} would depend on it.", routine.name);
-        Err(SqlError::unsupported("a permanent object that uses a temporary function").detail(detail))
-    }
-
     fn has_temporary_parts(&self, routine: &Routine, temporary: Oid) -> bool {
         let catalog = self.catalog();
         let is_read = |relation: &Oid| routine.definitions().any(|text| text.contains(&format!("\"@{relation}\"")));

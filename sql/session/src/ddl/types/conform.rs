@@ -18,9 +18,30 @@ use crate::ddl::{DdlRun, Job};
 use crate::error::Result;
 use crate::system_catalog::Lookup;
 use crate::types::DataType;
-use crate::types::own::Seen;
+use crate::types::ordering::any_part;
+use crate::types::own::{Attribute, Seen, attributes};
+
+/// The stored columns of a table that can hold a composite value with an attribute of type `bpchar` without a length.
+pub(crate) fn padded_columns(relation: &RelationDescriptor) -> Vec<&ColumnDescriptor> {
+    // The rows of a partition are in its table.
+    let has_rows = relation.partition.is_none() && relation.materialized.as_ref().is_none_or(|query| query.populated);
+    let has_attribute = |ty: DataType| attributes(ty).is_some_and(|all| all.iter().flatten().any(Attribute::is_unsized_bpchar));
+    let columns = relation.table().filter(|_| has_rows).into_iter().flat_map(|table| &table.columns);
+    columns.filter(|column| any_part(column.ty, &has_attribute)).collect()
+}
+
+fn conformed(column: &ColumnDescriptor) -> (&str, String) {
+    (&column.name, format!("pg_catalog.meridian_conform({})", quote(&column.name)))
+}
 
 impl DdlRun<'_> {
+    /// Rewrites the [`padded_columns`] of a table, if it still exists.
+    pub(crate) async fn conform_padded_columns(&mut self, table: Oid) -> Result<()> {
+        let Some(table) = self.catalog().relations.get(&table).cloned() else { return Ok(()) };
+        let casts: Vec<(&str, String)> = padded_columns(&table).into_iter().map(conformed).collect();
+        if casts.is_empty() { Ok(()) } else { self.rewrite(&table, table.as_ref().clone(), &casts).await }
+    }
+
     /// Follows a change to the attributes of `ty`. The row types of a table's partitions change with its own.
     pub(in crate::ddl) async fn conform_to_type(&mut self, before: CatalogSnapshot, ty: DataType) -> Result<()> {
         let partitioned = self.catalog().relations.get(&ty.0).and_then(|relation| relation.partitioned.as_ref());
@@ -47,8 +68,7 @@ impl DdlRun<'_> {
                 table = self.current(id)?;
             }
             if table.materialized.as_ref().is_none_or(|query| query.populated) {
-                let conformed = |column: &ColumnDescriptor| format!("pg_catalog.meridian_conform({})", quote(&column.name));
-                let casts: Vec<(&str, String)> = columns.values().map(|column| (column.name.as_str(), conformed(column))).collect();
+                let casts: Vec<(&str, String)> = columns.values().map(conformed).collect();
                 self.rewrite(&table, table.clone(), &casts).await?;
             }
         }

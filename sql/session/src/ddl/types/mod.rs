@@ -9,7 +9,7 @@
 //! New labels rewrite no row (`types::enums`); for attributes see `conform`. Constraints of domains are checked against what is stored.
 
 mod alter;
-mod conform;
+pub(super) mod conform;
 mod create;
 mod domain;
 mod remove;

@@ -279,17 +279,6 @@ impl DdlRun<'_> {
         callers
     }
 
-    /// The description of an object that depends on a routine and is not in the schema `temporary`.
-    pub(in crate::ddl) fn permanent_caller(&self, routine: Oid, temporary: Oid) -> Option<String> {
-        let catalog = self.catalog();
-        let schema_of = |part: &Part| match part {
-            Part::Routine(id) => catalog.routine(*id).map(|caller| caller.schema),
-            Part::Type(ty) | Part::DomainCheck(ty, _) => catalog.own_type(*ty).map(|ty| ty.schema),
-            other => catalog.relations.get(&other.relation()?).map(|relation| relation.schema),
-        };
-        self.callers_of(routine).into_iter().find(|caller| schema_of(&caller.part) != Some(temporary)).map(|caller| caller.called)
-    }
-
     /// The tables whose partition key has an expression that `mentions` selects.
     fn tables_partitioned_by(&self, on: &str, mentions: &dyn Fn(&str) -> bool) -> Vec<Dependent> {
         let is_key = |column: &ColumnDescriptor| column.partition_key && column.generated.as_deref().is_some_and(mentions);
@@ -623,6 +612,16 @@ impl DdlRun<'_> {
         gone.retain(&is_told);
         self.tell_cascade(by_age(gone, &ages));
         Ok(())
+    }
+
+    /// DISCARD TEMP: drops the session's relations, types and routines, and the permanent objects that depend on them.
+    pub(crate) async fn discard_temporary_schema(&mut self) -> Result<()> {
+        let Some(schema) = self.catalog().temporary().schema().cloned() else { return Ok(()) };
+        let (said, relations) = (self.notices.len(), self.catalog().temporary().relations());
+        self.drop_types_in(schema.id, &schema.name, true)?;
+        self.notices.truncate(said);
+        let left: Vec<Oid> = relations.into_iter().filter(|id| self.catalog().relations.contains_key(id)).collect();
+        self.discard(&left).await
     }
 
     /// The types of a schema that goes: those that others depend on keep it, unless all may go.

@@ -21,7 +21,9 @@ impl BlockHost<'_> {
     pub(super) async fn open_piece(&mut self, name: Option<&str>, sql: SqlId, frame: &Frame, scroll: Option<bool>) -> Result<String> {
         let piece = &self.pieces[sql.0].sql;
         let variables = Arc::new(
-            variables_of(&self.names, piece.sight, self.conflict, frame).with_transition(self.session.env.routines.transition.clone()),
+            variables_of(&self.names, piece.sight, self.conflict, frame)
+                .with_transition(self.session.env.routines.transition.clone())
+                .with_fixed_release(self.session.env.routines.fixed_release),
         );
         let query = Parsed { variables: Some(variables.clone()), ..piece.parsed.clone()? };
         let values = || -> Arc<[Datum]> { variables.used().iter().map(|used| frame.used(*used)).collect() };

@@ -124,7 +124,9 @@ impl<'a> BlockHost<'a> {
         }
         self.checked = None;
         let variables = Arc::new(
-            variables_of(&self.names, piece.sql.sight, self.conflict, frame).with_transition(self.session.env.routines.transition.clone()),
+            variables_of(&self.names, piece.sql.sight, self.conflict, frame)
+                .with_transition(self.session.env.routines.transition.clone())
+                .with_fixed_release(self.session.env.routines.fixed_release),
         );
         let planned = match &mut piece.sql.parsed {
             Ok(parsed) => {

@@ -16,6 +16,7 @@ use crate::session::settings::Identity;
 pub(super) struct Outside {
     frozen: Option<View>,
     is_definer: bool,
+    fixed_release: Option<crate::types::release::Release>,
     identity: Option<Identity>,
     /// Name, value, and the value that the end of the transaction would have restored.
     settings: Vec<(String, String, Option<String>)>,
@@ -54,7 +55,8 @@ impl Session {
         let routines = &mut self.env.routines;
         routines.depth += 1;
         let frozen = std::mem::replace(&mut routines.frozen, view);
-        let mut outside = Outside { frozen, is_definer: routines.is_definer, identity: None, settings: vec![] };
+        let fixed_release = std::mem::replace(&mut routines.fixed_release, routine.fixed_release());
+        let mut outside = Outside { frozen, fixed_release, is_definer: routines.is_definer, identity: None, settings: vec![] };
         if routine.options.security_definer || !routine.options.settings.is_empty() {
             outside.identity = Some(self.env.settings.identity().clone());
             if let Err(error) = Box::pin(self.apply_options(routine, &mut outside)).await {
@@ -86,6 +88,7 @@ impl Session {
     pub(super) fn leave_routine(&mut self, outside: Outside) {
         let routines = &mut self.env.routines;
         (routines.depth, routines.frozen, routines.is_definer) = (routines.depth - 1, outside.frozen, outside.is_definer);
+        routines.fixed_release = outside.fixed_release;
         let Some(identity) = outside.identity else { return };
         for (name, before, local) in outside.settings.into_iter().rev() {
             // A SET without LOCAL in the body has removed the entry, and outlasts the call.

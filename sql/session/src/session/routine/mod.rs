@@ -71,6 +71,8 @@ pub struct Routines {
     pub(in crate::session) undo: Option<Box<undo::Undo>>,
     /// The transition tables of the innermost routine, if it runs as a trigger that has some.
     pub(super) transition: Option<Arc<TransitionNames>>,
+    /// [`Routine::fixed_release`] of the innermost routine.
+    pub(super) fixed_release: Option<crate::types::release::Release>,
     pub(super) notices: notices::Queue,
     /// The event of the innermost event trigger.
     pub(super) event: CurrentEvent,
@@ -83,6 +85,7 @@ impl Routines {
     pub(super) fn forget_calls(&mut self) {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.undo) = (0, None, false, false, None);
         self.is_restricted = false;
+        self.fixed_release = None;
         self.in_use.clear();
         self.stack.truncate(0);
         self.transition = None;

@@ -1,11 +1,13 @@
 //! What every node does for the catalog while nobody asks it to.
 
 pub mod changes;
+mod padded_attributes;
 pub(super) mod pin;
 mod upgrade;
 mod verify_indexes;
 
 pub(super) use upgrade::open_session;
+pub(super) use verify_indexes::Discard;
 
 use std::sync::Arc;
 use std::time::Duration;

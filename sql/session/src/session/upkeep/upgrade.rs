@@ -1,4 +1,4 @@
-//! Runs the migrations to cluster version 8 ([`super::pin`], [`super::verify_indexes`], the template databases) until they have succeeded for every object.
+//! Runs the migrations to cluster version 8 ([`super::pin`], [`super::padded_attributes`], [`super::verify_indexes`], the template databases) until they have succeeded for every object.
 //!
 //! Every node runs them, as soon as the version allows and again after each start. Each step is a transaction whose result is in the catalog,
 //! so any node continues where another one died. An object that fails does not hold up the others: the node logs it, counts it in
@@ -11,7 +11,7 @@ use std::time::Duration;
 use meridian_txn::api::TxnOptions;
 use tokio::time::{Instant, sleep};
 
-use super::{pin, verify_indexes};
+use super::{padded_attributes, pin, verify_indexes};
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
 use crate::catalog::pinned;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -55,9 +55,10 @@ pub(super) async fn run(database: &Arc<Database>) {
 async fn pass(database: &Arc<Database>) -> Result<usize> {
     let catalog = present_catalog(database).await?;
     let unpinned = pin::pin_all(database, &catalog).await;
+    let unmarked = padded_attributes::migrate_all(database, &present_catalog(database).await?).await?;
     let unverified = verify_indexes::verify_all(database, &*present_catalog(database).await?).await?;
     database.catalog.add_templates(&catalog).await?;
-    Ok(unpinned + unverified)
+    Ok(unpinned + unmarked + unverified)
 }
 
 /// Ends early if an operator or another node has rebuilt or dropped an invalid index.

@@ -114,7 +114,7 @@ fn disagrees(error: &SqlError) -> bool {
 }
 
 /// Takes results that no client waits for.
-struct Discard;
+pub(in crate::session) struct Discard;
 
 #[async_trait]
 impl ResultSink for Discard {

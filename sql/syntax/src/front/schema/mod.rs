@@ -47,6 +47,8 @@ mod types;
 mod user_objects;
 mod view;
 
+pub(super) use server::update_of_template;
+
 use super::lex;
 use super::statement::*;
 use super::tokens::Reader;

@@ -40,6 +40,15 @@ pub enum RightsStatement {
         /// Value; `None`: RESET.
         value: Option<SettingValue>,
     },
+    /// ALTER DATABASE … IS_TEMPLATE.
+    DatabaseTemplate {
+        /// Name.
+        name: String,
+        /// The new value.
+        is_template: bool,
+        /// It is written as an UPDATE of `pg_database`.
+        is_update: bool,
+    },
     /// ALTER DATABASE … CONNECTION LIMIT.
     DatabaseLimit {
         /// Name.
@@ -258,6 +267,8 @@ impl RightsStatement {
             RightsStatement::Defaults { .. } => "ALTER DEFAULT PRIVILEGES",
             RightsStatement::Setting { of: SettingOf::System, .. } => "ALTER SYSTEM",
             RightsStatement::Setting { of: SettingOf::Database(_), .. } | RightsStatement::DatabaseLimit { .. } => "ALTER DATABASE",
+            RightsStatement::DatabaseTemplate { is_update: true, .. } => "UPDATE 1",
+            RightsStatement::DatabaseTemplate { .. } => "ALTER DATABASE",
             RightsStatement::Setting { of: SettingOf::Role(..), .. } => "ALTER ROLE",
             RightsStatement::Reassign { .. } => "REASSIGN OWNED",
             RightsStatement::DropOwned { .. } => "DROP OWNED",

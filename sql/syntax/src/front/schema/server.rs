@@ -4,7 +4,7 @@ use sqlparser::tokenizer::Token;
 
 use super::object::name_action;
 use super::region;
-use super::rights::{SettingOf, database_limit, group_members, role, role_options, roles, stored_setting};
+use super::rights::{RightsStatement, SettingOf, database_limit, group_members, role, role_options, roles, stored_setting};
 use crate::error::Result;
 use crate::front::statement::*;
 use crate::front::tokens::Reader;
@@ -90,7 +90,30 @@ pub(super) fn alter_database(r: &mut Reader<'_>) -> Result<Ddl> {
     if let Some(limit) = database_limit(r, &name)? {
         return Ok(limit);
     }
+    if r.accept(&["with", "is_template"]) || r.accept(&["is_template"]) {
+        r.accept_token(&Token::Eq);
+        let Some(is_template) = truth_value(r) else { return r.error() };
+        return Ok(Ddl::Rights(Box::new(RightsStatement::DatabaseTemplate { name, is_template, is_update: false })));
+    }
     Ok(Ddl::AlterDatabase { name, action: name_action(r, "ALTER DATABASE")? })
+}
+
+fn truth_value(r: &mut Reader<'_>) -> Option<bool> {
+    [("true", true), ("on", true), ("false", false), ("off", false)].into_iter().find(|(word, _)| r.accept(&[*word])).map(|found| found.1)
+}
+
+/// `UPDATE pg_catalog.pg_database SET datistemplate = … WHERE datname = 'template1'`, which `pg_dump --clean` writes before it drops a template.
+pub(in crate::front) fn update_of_template(outer: &mut Reader<'_>) -> Option<Statement> {
+    let r = &mut Reader::new(outer.source, outer.rest());
+    let names_catalog = r.accept(&["update", "pg_catalog"]) && r.accept_token(&Token::Period);
+    (names_catalog && r.accept(&["pg_database", "set", "datistemplate"]) && r.accept_token(&Token::Eq)).then_some(())?;
+    let is_template = truth_value(r)?;
+    (r.accept(&["where", "datname"]) && r.accept_token(&Token::Eq)).then_some(())?;
+    let name = r.string().ok().filter(|_| r.done())?;
+    let ddl = Ddl::Rights(Box::new(RightsStatement::DatabaseTemplate { name, is_template, is_update: true }));
+    let weight = crate::front::lex::weight(outer.rest());
+    outer.at = outer.tokens.len();
+    Some(Statement::Ddl(Ast::new(ddl, weight)))
 }
 
 pub(super) fn drop_role(r: &mut Reader<'_>) -> Result<Ddl> {

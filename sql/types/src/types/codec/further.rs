@@ -9,7 +9,7 @@ use super::corrupt;
 use super::key::{put, read as read_value};
 use crate::error::{Result, SqlError};
 use crate::types::range::Bound;
-use crate::types::{DataType, Datum, Multirange, Position, Range, other};
+use crate::types::{DataType, Datum, Multirange, Position, Range, Record, other};
 
 pub(super) fn key_is_lossless(ty: DataType) -> bool {
     if ty.is_enum() {
@@ -91,12 +91,13 @@ pub(super) fn put_multirange(multirange: &Multirange, order: Order, out: &mut Ve
     Ok(())
 }
 
-pub(super) fn put_record(fields: &[Datum], order: Order, out: &mut Vec<u8>) -> Result<()> {
+pub(super) fn put_record(fields: &Record, order: Order, out: &mut Vec<u8>) -> Result<()> {
     encoding::put_array_start(out, order);
-    for field in fields {
+    for (at, field) in fields.iter().enumerate() {
         encoding::put_array_element(out, order);
         match field {
             Datum::Null => encoding::put_null(out, order.default_nulls()),
+            Datum::Text(text) if fields.blank_padded().contains(&at) => put_typed(&Datum::text(text.trim_end_matches(' ')), order, out)?,
             value => put_typed(value, order, out)?,
         }
     }

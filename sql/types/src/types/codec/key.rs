@@ -1,4 +1,5 @@
-//! Keys: encoded order is [`compare_typed`](crate::types::compare_typed) order.
+//! Keys: encoded order is [`compare_typed`](crate::types::compare_typed) order, for the types that
+//! [`has_key_order`](crate::types::ordering::has_key_order) accepts.
 
 use std::sync::Arc;
 

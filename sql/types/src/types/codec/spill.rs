@@ -47,6 +47,8 @@ mod tag {
     pub const MULTIRANGE: u8 = 31;
     /// A record with the types of its fields. No table can hold one, and no program yields one.
     pub const DESCRIBED_RECORD: u8 = 32;
+    /// A composite value with the positions of its blank-padded fields. From cluster version 8.
+    pub const PADDED_RECORD: u8 = 33;
 }
 
 fn unsigned(out: &mut Vec<u8>, mut n: u64) {
@@ -138,7 +140,14 @@ pub fn encode_datum(value: &Datum, out: &mut Vec<u8>) {
             }
         }
         Datum::Record(fields) => {
-            out.push(tag::RECORD);
+            match fields.blank_padded() {
+                [] => out.push(tag::RECORD),
+                positions => {
+                    out.push(tag::PADDED_RECORD);
+                    unsigned(out, positions.len() as u64);
+                    positions.iter().for_each(|at| signed(out, *at as i64));
+                }
+            }
             unsigned(out, fields.len() as u64);
             fields.iter().for_each(|f| encode_datum(f, out));
         }
@@ -381,6 +390,12 @@ impl<'a> Input<'a, '_> {
             tag::RECORD => {
                 let n = self.count()?;
                 Datum::Record(deeper(|| (0..n).map(|_| self.datum(depth + 1)).collect::<Result<Vec<_>>>())?.into())
+            }
+            tag::PADDED_RECORD => {
+                let positions = (0..self.count()?).map(|_| self.int()).collect::<Result<_>>()?;
+                let n = self.count()?;
+                let values = deeper(|| (0..n).map(|_| self.datum(depth + 1)).collect::<Result<_>>())?;
+                Datum::Record(Record::with_blank_padded(values, positions))
             }
             tag::DESCRIBED_RECORD => {
                 let names = if let Datum::Array(names) = self.datum(depth + 1)? { Some(names) } else { None };

@@ -28,4 +28,4 @@ pub use zone::{
 };
 
 pub(crate) use format::write_fraction;
-pub use zone::local_to_utc;
+pub use zone::{local_to_utc, utc_to_local};

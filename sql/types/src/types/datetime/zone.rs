@@ -271,7 +271,8 @@ pub fn timestamptz_to_timestamp(t: i64, zone: &str) -> Result<i64> {
     utc_to_local(t, &zone_or_error(zone)?)
 }
 
-pub(crate) fn utc_to_local(t: i64, zone: &Zone) -> Result<i64> {
+/// An instant as the local time of a zone.
+pub fn utc_to_local(t: i64, zone: &Zone) -> Result<i64> {
     t.checked_add(i64::from(zone.offset_at(t)) * MICROS_PER_SECOND).ok_or_else(timestamp_range)
 }
 

@@ -1,7 +1,7 @@
 //! `cube`: a point, or a box given by two opposite corners, in up to [`DIMENSIONS_MAX`] dimensions.
 //!
 //! Coordinates beyond a cube's dimensions count as zero. The comparison operators are PostgreSQL's, which are not transitive for boxes of different dimensions:
-//! `(0,1),(1,1) < (0),(2) < (0,0),(3,0) < (0,1),(1,1)`. Sorts and keys need an order, so they go by the lower bounds, then by the upper bounds, then by the
+//! `(0,1),(1,1) < (0),(2) < (0,0),(3,0) < (0,1),(1,1)`. Keys need an order, so they go by the lower bounds, then by the upper bounds, then by the
 //! number of dimensions. The two agree on equality.
 
 use std::cmp::Ordering;
@@ -169,14 +169,6 @@ impl Cube {
         both(0, shared).then_with(|| both(shared, all)).then(self.dimensions().cmp(&other.dimensions()))
     }
 
-    pub(super) fn compare(&self, other: &Cube) -> Ordering {
-        let count = self.dimensions().max(other.dimensions());
-        let by = |bound: fn(&Cube, usize) -> f64| {
-            (0..count).map(|at| ordinal(bound(self, at))).cmp((0..count).map(|at| ordinal(bound(other, at))))
-        };
-        by(Cube::low).then_with(|| by(Cube::high)).then(self.dimensions().cmp(&other.dimensions()))
-    }
-
     pub(super) fn sort_key(&self) -> Vec<u8> {
         let mut key: Vec<u8> = vec![];
         for bound in [Cube::low, Cube::high] {
@@ -304,9 +296,9 @@ mod tests {
         let texts = ["-inf", "-2", "-1,-1", "-1", "0,-1", "()", "0", "0,0", "(5),(0)", "0,0,1", "0,1", "(1,1),(0,2)", "1", "inf", "nan"];
         let cubes = texts.map(|text| Cube::parse(text).unwrap());
         for (i, a) in cubes.iter().enumerate() {
-            assert!(Cube::from_sort_key(&a.sort_key()).unwrap().compare(a).is_eq(), "{a:?}");
+            assert!(Cube::from_sort_key(&a.sort_key()).unwrap().operator_order(a).is_eq(), "{a:?}");
             for (j, b) in cubes.iter().enumerate() {
-                assert_eq!((a.compare(b), a.sort_key().cmp(&b.sort_key())), (i.cmp(&j), i.cmp(&j)), "{a:?} {b:?}");
+                assert_eq!((a.operator_order(b).is_eq(), a.sort_key().cmp(&b.sort_key())), (i == j, i.cmp(&j)), "{a:?} {b:?}");
             }
         }
     }

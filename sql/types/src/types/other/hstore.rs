@@ -1,5 +1,6 @@
 //! `hstore`: texts by key. Of the extension of that name.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use crate::error::{Result, SqlError, SqlState};
@@ -24,6 +25,15 @@ impl Hstore {
     /// The value of a key; the outer None: there is no such key.
     pub fn get(&self, key: &str) -> Option<Option<&str>> {
         self.0.binary_search_by(|(k, _)| key_order(k, key)).ok().map(|i| self.0[i].1.as_deref())
+    }
+    /// The order of the operators: by all keys and values joined, then by the number of pairs, then by their lengths, with NULL last.
+    pub fn operator_order(&self, other: &Hstore) -> Ordering {
+        fn joined(pairs: &Hstore) -> impl Iterator<Item = u8> + '_ {
+            pairs.0.iter().flat_map(|(key, value)| key.bytes().chain(value.as_deref().unwrap_or_default().bytes()))
+        }
+        let lengths = |(key, value): &(String, Option<String>)| (key.len(), value.as_ref().map_or(0, String::len), value.is_none());
+        let by_texts = joined(self).cmp(joined(other)).then(self.0.len().cmp(&other.0.len()));
+        by_texts.then_with(|| self.0.iter().map(lengths).cmp(other.0.iter().map(lengths)))
     }
     /// As JSON; loosely: what looks like a number or truth value is one.
     pub fn to_json(&self, loose: bool) -> Jsonb {

@@ -245,7 +245,7 @@ impl Other {
             Other::IntQuery(v) => write_versioned_text(&v.to_string(), out),
         }
     }
-    /// Bytes in the order of the values; none for a type without an order.
+    /// The bytes of its key; none for a type without an order.
     fn sort_key(&self) -> Option<Vec<u8>> {
         Some(match self {
             Other::Bits(v) => v.sort_key(),
@@ -284,15 +284,15 @@ impl Other {
             (Other::Tid(..), Other::RowKey(_)) => Ordering::Less,
             (Other::RowKey(_), Other::Tid(..)) => Ordering::Greater,
             (Other::Snapshot(a), Other::Snapshot(b)) => a.cmp(b),
-            (Other::TsVector(a), Other::TsVector(b)) => a.cmp(b),
-            (Other::TsQuery(a), Other::TsQuery(b)) => a.cmp(b),
+            (Other::TsVector(a), Other::TsVector(b)) => a.operator_order(b),
+            (Other::TsQuery(a), Other::TsQuery(b)) => a.operator_order(b),
             (Other::CiText(_) | Other::FoldedCiText(..), Other::CiText(_) | Other::FoldedCiText(..)) => {
                 self.citext_key().cmp(&other.citext_key())
             }
-            (Other::Hstore(_), Other::Hstore(_)) => self.stored().cmp(&other.stored()),
+            (Other::Hstore(a), Other::Hstore(b)) => a.operator_order(b),
             (Other::Shape(_), Other::Shape(_)) | (Other::JsonPath(_), Other::JsonPath(_)) => self.stored().cmp(&other.stored()),
             (Other::Ltree(a), Other::Ltree(b)) => a.compare(b),
-            (Other::Cube(a), Other::Cube(b)) => a.compare(b),
+            (Other::Cube(a), Other::Cube(b)) => a.operator_order(b),
             (Other::Lquery(_), Other::Lquery(_))
             | (Other::LtxtQuery(_), Other::LtxtQuery(_))
             | (Other::IntQuery(_), Other::IntQuery(_)) => self.stored().cmp(&other.stored()),
@@ -312,7 +312,7 @@ impl Other {
             Other::RowKey(key) => key.hash(&mut state),
             Other::Snapshot(v) => v.hash(&mut state),
             Other::TsVector(v) => v.hash(&mut state),
-            Other::TsQuery(v) => v.hash(&mut state),
+            Other::TsQuery(v) => v.terms().iter().for_each(|term| term.text.hash(&mut state)),
             Other::CiText(_) | Other::FoldedCiText(..) => self.citext_key().hash(&mut state),
             Other::Hstore(v) => v.hash(&mut state),
             Other::Ltree(v) => v.hash(&mut state),
@@ -343,7 +343,7 @@ impl Other {
                 _ => 0,
             }
     }
-    /// Appends it to a key, in the order of [`Other::compare`]. `0A000` for a type without an order.
+    /// Appends it to a key, in the order of [`Other::compare`] but for the types in [`super::ordering`]. `0A000` for a type without an order.
     pub fn put_key(&self, order: Order, out: &mut Vec<u8>) -> Result<()> {
         let key = self.sort_key().ok_or_else(|| SqlError::unsupported(format!("a key of type {}", self.data_type().name())))?;
         encoding::put_bytes(out, &key, order);

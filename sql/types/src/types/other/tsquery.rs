@@ -449,6 +449,51 @@ impl TsQuery {
     }
 }
 
+impl TsQuery {
+    /// The order of the operators: by the number of nodes, then by the size of the terms, then node by node. Weights and `:*` do not count.
+    pub fn operator_order(&self, other: &TsQuery) -> Ordering {
+        let size = |query: &TsQuery| (query.nodes(), query.terms().iter().map(|term| term.text.len() + 1).sum::<usize>());
+        size(self).cmp(&size(other)).then_with(|| match (&self.0, &other.0) {
+            (Some(a), Some(b)) => a.node_order(b),
+            _ => Ordering::Equal,
+        })
+    }
+}
+
+impl Term {
+    /// PostgreSQL's order of terms, which goes by a checksum of their texts.
+    pub fn order(&self, other: &Term) -> Ordering {
+        // CRC-32 with the table of the reversed polynomial, used from the front.
+        let entry = |n: u32| (0..8).fold(n, |c, _| if c & 1 == 1 { (c >> 1) ^ 0xEDB8_8320 } else { c >> 1 });
+        let checksum = |text: &str| !text.bytes().fold(u32::MAX, |crc, b| entry((crc >> 24) ^ u32::from(b)) ^ (crc << 8)) as i32;
+        checksum(&other.text).cmp(&checksum(&self.text)).then_with(|| self.text.cmp(&other.text))
+    }
+}
+
+impl Query {
+    /// The position of its kind in PostgreSQL's order of nodes.
+    pub fn kind_rank(&self) -> i32 {
+        match self {
+            Query::Phrase(..) => 0,
+            Query::Or(_) => 1,
+            Query::And(_) => 2,
+            Query::Not(_) => 3,
+            Query::Term(_) => 4,
+        }
+    }
+
+    fn node_order(&self, other: &Query) -> Ordering {
+        let operands = |a: &(Query, Query), b: &(Query, Query)| a.1.node_order(&b.1).then_with(|| a.0.node_order(&b.0));
+        deeper(|| match (self, other) {
+            (Query::Term(a), Query::Term(b)) => a.order(b),
+            (Query::Not(a), Query::Not(b)) => a.node_order(b),
+            (Query::And(a), Query::And(b)) | (Query::Or(a), Query::Or(b)) => operands(a, b),
+            (Query::Phrase(a, m), Query::Phrase(b, n)) => operands(a, b).then(n.cmp(m)),
+            _ => self.kind_rank().cmp(&other.kind_rank()),
+        })
+    }
+}
+
 impl Ord for TsQuery {
     fn cmp(&self, other: &Self) -> Ordering {
         self.sort_key().cmp(&other.sort_key())

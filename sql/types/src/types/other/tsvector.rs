@@ -264,6 +264,28 @@ impl TsVector {
     }
 }
 
+impl TsVector {
+    /// The order of the operators: by PostgreSQL's size of the value, then by the number of lexemes, then lexeme by lexeme.
+    pub fn operator_order(&self, other: &TsVector) -> Ordering {
+        let by_lexeme = |(a, b): (&Lexeme, &Lexeme)| {
+            let place = |place: &Place| (place.at, place.weight);
+            let by_text = a.places.is_empty().cmp(&b.places.is_empty()).then_with(|| a.text.cmp(&b.text));
+            by_text.then(b.places.len().cmp(&a.places.len())).then_with(|| b.places.iter().map(place).cmp(a.places.iter().map(place)))
+        };
+        let by_size = self.postgresql_size().cmp(&other.postgresql_size()).then(self.lexemes.len().cmp(&other.lexemes.len()));
+        by_size.then_with(|| self.lexemes.iter().zip(&other.lexemes).map(by_lexeme).find(|order| order.is_ne()).unwrap_or(Ordering::Equal))
+    }
+
+    /// Four bytes for each lexeme, and its text. Places start at an even offset, and take two bytes each and two for their number.
+    fn postgresql_size(&self) -> usize {
+        let end_of = |start: usize, lexeme: &Lexeme| match lexeme.places.len() {
+            0 => start + lexeme.text.len(),
+            places => (start + lexeme.text.len()).next_multiple_of(2) + 2 * (places + 1),
+        };
+        4 * self.lexemes.len() + self.lexemes.iter().fold(0, end_of)
+    }
+}
+
 impl Ord for TsVector {
     fn cmp(&self, other: &Self) -> Ordering {
         self.sort_key().cmp(&other.sort_key())

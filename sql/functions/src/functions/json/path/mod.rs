@@ -12,7 +12,7 @@ mod predicate;
 pub(in crate::functions) mod query;
 pub(in crate::functions) mod table;
 
-pub(in crate::functions) use entries::ENTRIES;
+pub(in crate::functions) use entries::{ENTRIES, ENTRIES_OF_18};
 pub use mutability::is_mutable_path;
 
 use std::borrow::Cow;
@@ -62,6 +62,8 @@ pub(super) struct Run<'a> {
     variables: Option<&'a Jsonb>,
     /// The arguments of PASSING, if an SQL/JSON function evaluates the path. `.datetime()` then reads the forms of PostgreSQL 18.
     passing: Option<&'a [(&'a str, Value<'a>)]>,
+    /// `.datetime()` reads those forms also without that.
+    reads_abbreviations: bool,
     lax: bool,
     ignore_structure: bool,
     /// The value of `@`.
@@ -176,7 +178,20 @@ impl<'a> Run<'a> {
         // The root is 0, the object of the variables 1.
         let generated = if variables.is_some() { 2 } else { 1 };
         let (lax, root) = (path.lax, root);
-        Ok(Run { root, variables, passing: None, lax, ignore_structure: lax, current, array_length: -1, base, generated, zoned, context })
+        Ok(Run {
+            root,
+            variables,
+            passing: None,
+            reads_abbreviations: false,
+            lax,
+            ignore_structure: lax,
+            current,
+            array_length: -1,
+            base,
+            generated,
+            zoned,
+            context,
+        })
     }
 
     /// Finds everything that a path names.
@@ -277,7 +292,11 @@ impl<'a> Run<'a> {
                 let Some(text) = value.as_text() else {
                     return soft("22031", "jsonpath item method .datetime() can only be applied to a string");
                 };
-                let standard = if self.passing.is_some() && template.is_none() { Moment::read_standard(text) } else { None };
+                let standard = if (self.reads_abbreviations || self.passing.is_some()) && template.is_none() {
+                    Moment::read_standard(text)
+                } else {
+                    None
+                };
                 let moment = standard.map_or_else(|| Moment::read(text, template.as_deref()), Ok)?;
                 self.next(rest, Value::Moment(Box::new(moment)), found)
             }

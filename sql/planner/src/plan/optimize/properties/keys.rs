@@ -8,6 +8,7 @@ use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::optimize::pushdown::comparison;
 use crate::types::DataType;
+use crate::types::ordering::has_key_equality;
 use crate::types::other::is_shape;
 
 type Key = Vec<ColId>;
@@ -49,7 +50,8 @@ fn of_table(t: &TableRel) -> Vec<Key> {
     let covers_all_rows = |i: &&IndexDescriptor| {
         (i.unique || i.id == table.primary.id) && i.state == IndexState::Public && i.predicate.is_none() && i.only.is_none() && !i.alone
     };
-    let column = |id: u32| t.cols.iter().find(|c| c.1 == id).map(|c| c.0);
+    let is_exact = |id: u32| table.column(id).is_none_or(|column| has_key_equality(column.ty));
+    let column = |id: u32| t.cols.iter().find(|c| c.1 == id && is_exact(id)).map(|c| c.0);
     let indexes = table.all_indexes().filter(covers_all_rows).filter(|i| !i.declared().is_empty());
     indexes.filter_map(|i| i.declared().iter().map(|k| column(k.column)).collect()).collect()
 }
