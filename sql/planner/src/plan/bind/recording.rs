@@ -43,6 +43,8 @@ pub(super) fn column_reference((relation, column): &Reference) -> ast::Expr {
 pub(crate) struct Recording {
     /// The definition was stored by an earlier release, whose renames have written aliases into it.
     pub migrates: bool,
+    /// The text is the stored form, bound to check it. Its locations are not those of the written text.
+    pub(super) is_check: bool,
     /// String literals by the address of their text, which every copy of the bound constant shares. Holding the text keeps the address unique.
     strings: FxHashMap<usize, (Location, Arc<str>)>,
     pub(super) literals: Vec<TypedLiteral>,

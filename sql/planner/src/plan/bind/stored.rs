@@ -403,7 +403,9 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
         let text = checked_form(cx, write, |text| {
             let Some(stored) = crate::front::parse_one(text)? else { return Ok(false) };
             let (Statement::Query { ast: tree, .. } | Statement::Dml(tree)) = &stored.statement else { return Ok(false) };
-            let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, parsed, &stored.source, tree, Box::default()))?;
+            let mut check = Box::<Recording>::default();
+            check.is_check = true;
+            let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, parsed, &stored.source, tree, check))?;
             Ok(again.columns == shape.columns)
         })?;
         if names_18.get() && !pinned::is_active(cx.catalog) {

@@ -62,7 +62,9 @@ impl Binder<'_> {
     fn variable(&mut self, variables: &Variables, parts: &[Ident], required: bool) -> Result<Option<Expr>> {
         let span = parts.first().map_or_else(Span::empty, |part| part.span);
         let Some(meaning) = variables.meaning(&texts(parts), required)? else { return Ok(None) };
-        if let Meaning::Value(index, ty, _) = meaning {
+        if let Meaning::Value(index, ty, _) = meaning
+            && !self.recording.as_ref().is_some_and(|recording| recording.is_check)
+        {
             variables.note(span.start, index, ty);
         }
         self.meant(variables, meaning, span).map(Some)
