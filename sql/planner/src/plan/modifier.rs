@@ -62,3 +62,8 @@ impl Modifiers<'_> {
         e.ty().base() == DataType::BPCHAR && !is_null && e.ty().base_with(self.of(e)).1 == NO_TYPMOD
     }
 }
+
+/// Whether this is the NULL branch of a bound NULLIF, which has an implicit cast to its own type to carry the modifier.
+pub(super) fn is_null_of_nullif(e: &Expr) -> bool {
+    matches!(e, Expr::Cast { input, from, to, explicit: false, .. } if from == to && matches!(**input, Expr::Const { value: Datum::Null, .. }))
+}

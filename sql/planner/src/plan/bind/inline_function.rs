@@ -86,6 +86,8 @@ impl Binder<'_> {
         let args: Vec<Expr> = call.args.iter().enumerate().map(place).collect();
         let unguarded = args.iter().enumerate().filter(|(at, _)| routine.options.strict && !is_strict_in(&body, *at));
         let nulls: Vec<Expr> = unguarded.map(|(_, arg)| Expr::IsNull { input: Box::new(arg.clone()), negated: false }).collect();
+        // `plan::folded_modifier` looks through an implicit cast: a modifier that only the arguments bring is the result's, as in PostgreSQL.
+        let explicit = !nulls.is_empty() || self.modifiers().of(&body) != NO_TYPMOD;
         put_arguments(&mut body, &args);
         if !nulls.is_empty() {
             let ty = body.ty();
@@ -94,7 +96,7 @@ impl Binder<'_> {
         self.has_inlined = true;
         // A call has no type modifier, and is not the same grouping expression as its body. Constant folding removes this cast.
         let ty = body.ty();
-        Some(Expr::Cast { input: Box::new(once.around(body)), from: ty, to: ty, typmod: NO_TYPMOD, explicit: true })
+        Some(Expr::Cast { input: Box::new(once.around(body)), from: ty, to: ty, typmod: NO_TYPMOD, explicit })
     }
 
     /// The parameters and the result of a call all have the common collation of its arguments. An inlined body derives its own, which is the

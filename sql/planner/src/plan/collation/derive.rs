@@ -187,7 +187,7 @@ impl<'a> Pass<'a> {
             }
             Expr::Row { fields } => of_fields(fields),
             // NULLIF, which has the collation of both of its arguments.
-            Expr::Case { branches, .. } if matches!(branches[..], [(_, Expr::Cast { explicit: false, from, to, .. })] if from == to) => {
+            Expr::Case { branches, .. } if matches!(&branches[..], [(_, result)] if crate::plan::modifier::is_null_of_nullif(result)) => {
                 let mut found = Collated::default();
                 children(&branches[0].0, &mut |argument| found = std::mem::take(&mut found).or(self.of(argument)));
                 found
