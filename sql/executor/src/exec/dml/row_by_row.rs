@@ -288,7 +288,7 @@ impl Running {
                 if let Some(writer) = writer.filter(|_| !merge.table.triggers.may_change_rows(TriggerEvent::Update)) {
                     must_be_unchanged(&writer, old, "updated or deleted", cx)?;
                 }
-                self.writer.update(old, &mut row, UpdatedBy::Update, &merge.checks, cx).await?
+                self.writer.update(old, &mut row, UpdatedBy::Merge, &merge.checks, cx).await?
             }
             MergeAction::Insert(values) => {
                 row.fill(Datum::Null);

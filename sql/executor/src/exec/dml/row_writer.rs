@@ -39,6 +39,8 @@ pub(crate) struct RowWriter {
 pub(crate) enum UpdatedBy {
     /// UPDATE, or a foreign key action.
     Update,
+    /// MERGE. As in PostgreSQL, a row that it moves to another partition is in the transition tables of DELETE and INSERT.
+    Merge,
     /// ON CONFLICT DO UPDATE, which cannot move a row to another partition.
     Conflict,
 }
@@ -182,7 +184,7 @@ impl RowWriter {
         let destination = self.destination(new, checks, cx).await?;
         match (source, destination) {
             (Some(source), Some(destination)) if source.relation.id != destination.relation.id => {
-                if !Box::pin(self.move_row(&source, &destination, old, new, checks, cx)).await? {
+                if !Box::pin(self.move_row([&source, &destination], old, new, by, checks, cx)).await? {
                     return Ok(false);
                 }
             }
@@ -193,17 +195,31 @@ impl RowWriter {
                 }
             }
         }
-        self.triggers.capture(Update, Some(old), Some(new), cx)?;
+        if by == UpdatedBy::Merge && self.changes_partition(old, new) {
+            self.triggers.capture(Delete, Some(old), None, cx)?;
+            self.triggers.capture(Insert, None, Some(new), cx)?;
+        } else {
+            self.triggers.capture(Update, Some(old), Some(new), cx)?;
+        }
         check_views(&self.relation, checks, new, cx).await.map(|()| true)
+    }
+
+    /// Whether two written versions of a row lie in different partitions.
+    fn changes_partition(&self, old: &[Datum], new: &[Datum]) -> bool {
+        let (Some(partitioned), Some(Datum::Int4(from)), Some(Datum::Int4(to))) = (&self.relation.partitioned, old.first(), new.first())
+        else {
+            return false;
+        };
+        from != to && partitioned.leaf(*from).map(|part| part.relation) != partitioned.leaf(*to).map(|part| part.relation)
     }
 
     /// A row that changes its partition fires the DELETE triggers of one, and the INSERT triggers of the other.
     async fn move_row(
         &mut self,
-        source: &Holder,
-        destination: &Holder,
+        [source, destination]: [&Holder; 2],
         old: &[Datum],
         new: &mut [Datum],
+        by: UpdatedBy,
         checks: &RowChecks,
         cx: &mut ExecContext<'_>,
     ) -> Result<bool> {
@@ -215,7 +231,7 @@ impl RowWriter {
             self.write_change(old, new, checks, cx).await?;
         } else {
             self.remove(old, checks, cx).await?;
-            self.triggers.capture(Update, Some(old), None, cx)?;
+            self.triggers.capture(if by == UpdatedBy::Merge { Delete } else { Update }, Some(old), None, cx)?;
         }
         source.after_row(Delete, Some(old), None, cx).await?;
         if arrives {

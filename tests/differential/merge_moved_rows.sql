@@ -1,0 +1,30 @@
+-- A row that MERGE moves to another partition is in the transition tables of DELETE and INSERT, not in those of UPDATE.
+create table item (id int4 not null, kind int8) partition by list (kind);
+create table item_p0 partition of item for values in ('-1', null);
+create table item_p1 partition of item default;
+insert into item values (8, null), (7, 5);
+create table log (name text, operation text, after text);
+create function note() returns trigger language plpgsql as $f$ begin insert into log select tg_name, tg_op, to_jsonb(changed)::text from changed; return null; end $f$;
+create trigger un after update on item referencing new table as changed for each statement execute function note();
+create trigger uo after update on item referencing old table as changed for each statement execute function note();
+create trigger i after insert on item referencing new table as changed for each statement execute function note();
+create trigger d after delete on item referencing old table as changed for each statement execute function note();
+begin;
+merge into item using (values (8), (7)) s (id) on item.id = s.id when matched then update set kind = 0;
+select * from log order by 1, 3;
+rollback;
+begin;
+merge into item using (values (8), (7)) s (id) on item.id = s.id when matched and false then delete when matched then update set kind = 0 when not matched then insert values (1, 1);
+select * from log order by 1, 3;
+rollback;
+begin;
+update item set kind = 0;
+select * from log order by 1, 3;
+rollback;
+-- The same if a trigger of the destination passes the row, and if it skips it.
+create function pass() returns trigger language plpgsql as $f$ begin return case when new.kind = 0 then new end; end $f$;
+create trigger pass before insert on item_p1 for each row execute function pass();
+insert into item values (9, -1);
+delete from log;
+merge into item using (values (8, 0), (9, 1)) s (id, kind) on item.id = s.id when matched and false then delete when matched then update set kind = s.kind when not matched then insert values (1, 1);
+select * from log order by 1, 3;
