@@ -164,7 +164,7 @@ impl Printer<'_> {
         match crate::front::parse_expression(text) {
             Ok((_, mut expr)) => {
                 self.show(&mut expr);
-                self.whole(&expr, Some(column.ty))
+                self.whole(&expr, Some(if is_null(&expr) { column.ty.base() } else { column.ty }))
             }
             Err(_) => text.to_owned(),
         }
@@ -390,7 +390,15 @@ impl Printer<'_> {
         }
         if let Expr::Value(constant) = unnest(inner) {
             match &constant.value {
-                Value::Null if parse_type(to).is_some_and(|ty| !ty.is_own()) => return atom(format!("NULL::{to_name}")),
+                Value::Null => match parse_type(to).or_else(|| typing::own_type(&to.to_string())) {
+                    // A constant has the domain's base type.
+                    Some(ty) if ty.is_domain() => {
+                        let null = literal(&Value::Null, Some(ty.base()));
+                        return atom(if self.pretty { format!("{null}::{to_name}") } else { format!("({null})::{to_name}") });
+                    }
+                    Some(_) => return atom(format!("NULL::{to_name}")),
+                    None => {}
+                },
                 // A decimal constant is a `numeric` already, so the cast only adds the modifier.
                 Value::Number(digits, _) if digits.contains('.') && to_name.starts_with("numeric(") => {
                     return atom(format!("{digits}::{to_name}"));

@@ -82,7 +82,7 @@ impl Printer<'_> {
 }
 
 /// A user's type, by the name that is shown.
-fn own_type(name: &str) -> Option<DataType> {
+pub(super) fn own_type(name: &str) -> Option<DataType> {
     if let Some(element) = name.strip_suffix("[]") {
         return own_type(element)?.array_type();
     }

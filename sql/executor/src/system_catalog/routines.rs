@@ -123,7 +123,7 @@ impl View {
     pub(super) fn default_of(&self, parameter: &Parameter) -> Option<String> {
         let text = parameter.default.as_ref()?;
         if text == "NULL" && !parameter.ty.is_pseudo() {
-            return Some(format!("NULL::{}", crate::types::format_typed(parameter.ty, crate::types::NO_TYPMOD)));
+            return Some(format!("NULL::{}", crate::types::format_typed(parameter.ty.base(), crate::types::NO_TYPMOD)));
         }
         Some(self.print(&[], true, |printer| printer.expression(text)))
     }

@@ -251,11 +251,11 @@ pub(super) const ARITHMETIC: &[Entry] = &[
     s("timedate_pl(time,date)", |_, x| dt::date_time(date(&x[1])?, time(&x[0])?).map(Datum::Timestamp)),
     s("datetimetz_timestamptz", |_, x| {
         let (micros, west) = timetz(&x[1])?;
-        Ok(Datum::TimestampTz(dt::check_timestamp(dt::date_time(date(&x[0])?, micros)? + i64::from(west) * dt::MICROS_PER_SECOND)?))
+        Ok(Datum::TimestampTz(dt::date_time(date(&x[0])?, micros + i64::from(west) * dt::MICROS_PER_SECOND)?))
     }),
     s("timetzdate_pl(timetz,date)", |_, x| {
         let (micros, west) = timetz(&x[0])?;
-        Ok(Datum::TimestampTz(dt::check_timestamp(dt::date_time(date(&x[1])?, micros)? + i64::from(west) * dt::MICROS_PER_SECOND)?))
+        Ok(Datum::TimestampTz(dt::date_time(date(&x[1])?, micros + i64::from(west) * dt::MICROS_PER_SECOND)?))
     }),
     s("timestamptz(date,time)", |c, x| {
         dt::timestamp_to_timestamptz(dt::date_time(date(&x[0])?, time(&x[1])?)?, &c.session.timezone).map(Datum::TimestampTz)

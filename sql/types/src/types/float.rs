@@ -13,7 +13,7 @@ fn shortest(magnitude: f64, single: bool) -> (Vec<u8>, i32) {
     let text = if single { format!("{:e}", magnitude as f32) } else { format!("{magnitude:e}") };
     let (mut digits, exponent) = split(&text);
     if digits.len() >= if single { 7 } else { 16 } {
-        tie_to_even(&mut digits, magnitude);
+        tie_to_even(&mut digits, exponent, magnitude, single);
     }
     // Only integers above the mantissa's range can have a short decimal on the boundary between two floats.
     let threshold = if single { 16_777_216.0 } else { 9_007_199_254_740_992.0 };
@@ -36,14 +36,20 @@ fn shortest(magnitude: f64, single: bool) -> (Vec<u8>, i32) {
 }
 
 /// Where the value lies exactly between two shortest strings, Rust takes the upper and PostgreSQL the even one.
-fn tie_to_even(digits: &mut [u8], magnitude: f64) {
+fn tie_to_even(digits: &mut [u8], exponent: i32, magnitude: f64, single: bool) {
     let n = digits.len();
     if digits[n - 1].is_multiple_of(2) {
         return;
     }
     // 30 more digits tell a tie from its neighbourhood: a binary fraction with a 5 there and zeros after it ends there.
     let (exact, _) = split(&format!("{:.*e}", n + 30, magnitude));
-    if exact.len() == n + 1 && exact[n] == b'5' && exact[n - 1] + 1 == digits[n - 1] {
+    if exact.len() != n + 1 || exact[n] != b'5' || exact[n - 1] + 1 != digits[n - 1] {
+        return;
+    }
+    // Below a power of two the floats are twice as dense, so the lower string may be nearer to another one.
+    let lower = format!("0.{}e{}", String::from_utf8_lossy(&exact[..n]), exponent + 1);
+    let reads_back = if single { lower.parse() == Ok(magnitude as f32) } else { lower.parse() == Ok(magnitude) };
+    if reads_back {
         digits[n - 1] -= 1;
     }
 }

@@ -8,6 +8,7 @@ use crate::functions::compare::{six, three_way};
 use crate::functions::order::order;
 use crate::functions::sets::set;
 use crate::types::other::hstore::Hstore;
+use crate::types::other::hstore_of_array;
 use crate::types::{Array, DataType, Datum, Other};
 
 pub(super) fn hstore(d: &Datum) -> Result<&Hstore> {
@@ -36,19 +37,6 @@ fn optional(d: &Datum) -> Result<Option<String>> {
 
 fn key(d: &Datum) -> Result<String> {
     optional(d)?.ok_or_else(|| SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key"))
-}
-
-fn from_array(a: &Array) -> Result<Datum> {
-    let bad = |m: &str| err(SqlState::ARRAY_SUBSCRIPT_ERROR, m);
-    match a.dims[..] {
-        [] => return Ok(made(Hstore::default())),
-        [(n, _)] if n % 2 == 1 => return bad("array must have even number of elements"),
-        [(_, _)] | [_, (2, _)] => {}
-        [_, _] => return bad("array must have two columns"),
-        _ => return bad("wrong number of array subscripts"),
-    }
-    let pairs = a.elements.chunks(2).map(|p| Ok((key(&p[0])?, optional(&p[1])?))).collect::<Result<_>>()?;
-    Ok(made(Hstore::of(pairs)))
 }
 
 fn from_arrays(keys: &Datum, values: &Datum) -> Result<Datum> {
@@ -87,7 +75,7 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         }
         Ok(made(Hstore::of(vec![(key(&x[0])?, optional(&x[1])?)])))
     }),
-    s("hstore_from_array", |_, x| from_array(array(&x[0])?)),
+    s("hstore_from_array", |_, x| hstore_of_array(array(&x[0])?).map(made)),
     s("hstore_from_arrays", |_, x| if x[0].is_null() { Ok(Datum::Null) } else { from_arrays(&x[0], &x[1]) }),
     s("hstore_fetchval", |_, x| Ok(value(hstore(&x[0])?.get(text(&x[1])?).flatten()))),
     s("hstore_slice_to_array", |_, x| {

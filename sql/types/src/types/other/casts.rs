@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use super::bits::Bits;
+use super::hstore::Hstore;
 use super::net::Mac;
 use super::{Other, geometry, money};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::text_io::Io;
-use crate::types::{DataType, Datum, Numeric};
+use crate::types::{Array, DataType, Datum, Numeric};
 
 /// The lowest bits of an integer as `bit(typmod)`; without a length that is one.
 pub fn from_integer(value: &Datum, to: DataType, typmod: i32) -> Option<Datum> {
@@ -19,13 +20,39 @@ fn out_of_range(ty: DataType) -> SqlError {
     SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{} out of range", ty.name()))
 }
 
+/// Whether every node has this cast of `pg_cast`. Those of cluster version 7 lack the one from `text[]` to `hstore`.
+pub fn is_cast_active(from: DataType, to: DataType) -> bool {
+    (from, to) != (DataType::TEXT_ARRAY, DataType::HSTORE) || crate::types::own::has_values_of_18()
+}
+
+/// The `hstore` of a `text[]` in which keys and values alternate, or which has a row for each pair.
+///
+/// # Errors
+/// `2202E` for any other shape, `22004` for a NULL key.
+pub fn hstore_of_array(array: &Array) -> Result<Hstore> {
+    let bad = |message: &str| Err(SqlError::new(SqlState::ARRAY_SUBSCRIPT_ERROR, message));
+    match array.dims[..] {
+        [(n, _)] if n % 2 == 1 => return bad("array must have even number of elements"),
+        [] | [_] | [_, (2, _)] => {}
+        [_, _] => return bad("array must have two columns"),
+        _ => return bad("wrong number of array subscripts"),
+    }
+    let text = |element: &Datum| if let Datum::Text(text) = element { Some(text.to_string()) } else { None };
+    let null_key = || SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key");
+    let pairs = array.elements.chunks(2).map(|pair| Ok((text(&pair[0]).ok_or_else(null_key)?, pair.get(1).and_then(text))));
+    pairs.collect::<Result<_>>().map(Hstore::of)
+}
+
 fn from_other(value: &Other, from: DataType, to: DataType) -> Option<Result<Datum>> {
     Some(match (value, to) {
         (Other::Bits(bits), DataType::INT4) => bits.to_integer(32).map(|n| Datum::Int4(n as i32)).ok_or_else(|| out_of_range(to)),
         (Other::Bits(bits), DataType::INT8) => bits.to_integer(64).map(Datum::Int8).ok_or_else(|| out_of_range(to)),
         (Other::Inet(inet), DataType::CIDR) => Ok(Other::Inet(inet.network()).into()),
         // Unlike output, a cast shows the length always.
-        (Other::Inet(inet), _) if to.is_string() => Ok(Datum::text(format!("{}/{}", inet.host_text(), inet.bits))),
+        (Other::Inet(inet), _) if to.is_string() || to == DataType::CITEXT => {
+            let text = format!("{}/{}", inet.host_text(), inet.bits);
+            Ok(if to.is_string() { Datum::text(text) } else { super::citext::from_text(text.into()).into() })
+        }
         (Other::Mac(Mac([a, b, c, d, e, f])), DataType::MACADDR8) => Ok(Other::Mac8(Mac([*a, *b, *c, 0xff, 0xfe, *d, *e, *f])).into()),
         (Other::Mac8(Mac([a, b, c, 0xff, 0xfe, d, e, f])), DataType::MACADDR) => Ok(Other::Mac(Mac([*a, *b, *c, *d, *e, *f])).into()),
         (Other::Mac8(_), DataType::MACADDR) => {
@@ -61,6 +88,12 @@ pub fn convert(value: &Datum, from: DataType, to: DataType, _io: &Io<'_>) -> Opt
     if let (DataType::CITEXT, Datum::Text(text)) = (to, value) {
         let text = if from == DataType::BPCHAR { Arc::from(text.trim_end_matches(' ')) } else { text.clone() };
         return Some(Ok(super::citext::from_text(text).into()));
+    }
+    if let (DataType::CITEXT, Datum::Bool(truth)) = (to, value) {
+        return Some(Ok(super::citext::from_text(truth.to_string().into()).into()));
+    }
+    if let (DataType::HSTORE, Datum::Array(array)) = (to, value) {
+        return Some(hstore_of_array(array).map(|pairs| Other::Hstore(pairs).into()));
     }
     from_integer(value, to, -1).map(Ok)
 }

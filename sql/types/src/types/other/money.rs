@@ -14,6 +14,7 @@ pub fn out_of_range() -> SqlError {
 }
 
 /// Reads an amount: an optional sign or parentheses, a dollar sign, digits with commas anywhere, a fraction that is rounded.
+/// Without digits it is zero.
 ///
 /// # Errors
 /// `22P02`, `22003`
@@ -36,7 +37,7 @@ pub fn parse(text: &str) -> Result<i64> {
         }
     }
     // Counted downwards: there is one more negative number than positive ones.
-    let (mut value, mut places, mut seen, mut digits) = (0i64, 0u32, false, 0);
+    let (mut value, mut places, mut seen) = (0i64, 0u32, false);
     let mut chars = rest.char_indices().peekable();
     let mut end = rest.len();
     while let Some(&(at, c)) = chars.peek() {
@@ -45,23 +46,19 @@ pub fn parse(text: &str) -> Result<i64> {
                 let digit = i64::from(c as u8 - b'0');
                 value = value.checked_mul(10).and_then(|v| v.checked_sub(digit)).ok_or_else(range)?;
                 places += u32::from(seen);
-                digits += 1;
             }
             '0'..='9' => {
                 end = at;
                 break;
             }
             '.' if !seen => seen = true,
-            ',' if !seen => {}
+            ',' => {}
             _ => {
                 end = at;
                 break;
             }
         }
         chars.next();
-    }
-    if digits == 0 && !seen {
-        return Err(bad());
     }
     value = value.checked_mul(10i64.pow(2 - places)).ok_or_else(range)?;
     let mut tail = &rest[end..];
