@@ -279,7 +279,10 @@ impl Generator<'_> {
         let literal = |of: &Type| of.literal(self.dice.pick(&of.values()));
         let other =
             if self.dice.chance(0.7) { self.dice.pick(&self.schema.types) } else { self.dice.pick(&TYPES.iter().collect::<Vec<_>>()) };
+        let classes = [of.class().name, other.class().name];
         match self.dice.below(5) {
+            // Meridian has these casts of PostgreSQL 18, whose answers are in `tests/differential/pg18`.
+            0 if classes.contains(&"Integer") && classes.contains(&"Bytea") => self.json_record(of),
             0 => format!("select {}::{} as v", literal(of), other.name).into(),
             1 => {
                 let number = || self.literal(Class::named(self.dice.pick(&["Float", "Integer"]))).text;
