@@ -98,7 +98,7 @@ fn compare(step: &str, theirs: &Part, ours: &Part, known: &Known) -> Verdict {
         }
         (_, End::Error { sqlstate, .. }) if sqlstate == "57014" => differs(Difference::NoAnswer),
         (End::Error { sqlstate: expected, message }, End::Error { sqlstate, message: our_message }) => {
-            let is_write = ["insert ", "update ", "delete "].iter().any(|verb| step.contains(verb));
+            let is_write = ["insert ", "update ", "delete ", "call "].iter().any(|verb| step.contains(verb));
             if expected == sqlstate || is_write && is_of_a_written_row(expected) && is_of_a_written_row(sqlstate) {
                 return Verdict::BothFail(error_kind(expected, message));
             }
