@@ -236,9 +236,9 @@ fn custom(name: &ast::ObjectName, modifiers: &[ast::TypeModifier]) -> Result<(Da
     if let Some(ty) = references::referenced(lower).filter(|_| modifiers.is_empty()) {
         return Ok((ty, NO_TYPMOD));
     }
-    // `"char"` in quotes is the one-byte type.
+    // `"char"` in quotes or with its schema is the one-byte type.
     let found = match lower {
-        "char" if ident.quote_style.is_some() => Some(DataType::CHAR_INTERNAL),
+        "char" if ident.quote_style.is_some() || name.0.len() > 1 => Some(DataType::CHAR_INTERNAL),
         "name" => Some(DataType::NAME),
         "varchar" | "bpchar" if !modifiers.is_empty() => {
             let length = modifiers[0].to_string().parse().map_err(|_| invalid("invalid type modifier".into()))?;

@@ -177,7 +177,12 @@ impl Binder<'_> {
     /// What subscripts find in an array or a jsonb value.
     fn element(&mut self, value: Expr, subscripts: &[&Subscript], span: Span) -> Result<Expr> {
         if value.ty().base() == DataType::JSONB {
-            let path = self.jsonb_path(subscripts)?;
+            let mut path = self.jsonb_path(subscripts)?;
+            if self.has_grouping_sets() {
+                // It is not the same group as the operator. Constant folding removes this cast.
+                let ty = path.ty();
+                path = Expr::Cast { input: Box::new(path), from: ty, to: ty, typmod: -1, explicit: true };
+            }
             return self.operator("#>", value, path, span, span);
         }
         let indices = subscripts.iter().map(|s| self.subscript(s)).collect::<Result<Vec<_>>>()?;

@@ -196,9 +196,10 @@ impl Binder<'_> {
                 "grouping" => return self.grouping_call(&args.exprs, span),
                 "current_timestamp" | "localtimestamp" | "current_time" | "localtime" if args.exprs.len() == 1 => {
                     let precision = args.exprs[0].to_string().parse::<i32>().ok().filter(|p| (0..=6).contains(p));
-                    let value = self.value_function(name, span)?;
+                    let (value, precision) = (self.value_function_call(name, span)?, precision.unwrap_or(6));
                     let ty = value.ty();
-                    return self.cast(value, ty, precision.unwrap_or(6), span);
+                    let value = self.cast(value, ty, precision, span)?;
+                    return Ok(self.matched_by_key(format!("{name}({precision})"), value));
                 }
                 _ => {}
             }
@@ -280,6 +281,12 @@ impl Binder<'_> {
 
     /// CURRENT_DATE and the others that are called without parentheses.
     fn value_function(&mut self, name: &str, span: Span) -> Result<Expr> {
+        let value = self.value_function_call(name, span)?;
+        Ok(self.matched_by_key(name.to_owned(), value))
+    }
+
+    /// The ordinary call that computes one of them.
+    fn value_function_call(&mut self, name: &str, span: Span) -> Result<Expr> {
         let to = match name {
             "current_timestamp" => return self.call_bound("now", Vec::new(), span),
             "current_date" => DataType::DATE,
@@ -454,6 +461,7 @@ impl Binder<'_> {
         let was_in_aggregate = std::mem::replace(&mut self.scopes[level].in_aggregate, true);
         let saved_windows = self.scopes[level].no_windows.replace(AGGREGATE_ARGUMENTS);
         let saved_sets = self.scopes[level].no_sets.replace(AGGREGATE_ARGUMENTS);
+        let named_before = self.named_columns.len();
         let call = self.aggregate_parts(name, f, args, span);
         let scope = &mut self.scopes[level];
         scope.in_aggregate = was_in_aggregate;
@@ -461,7 +469,7 @@ impl Binder<'_> {
         scope.no_sets = saved_sets;
         let call = call?;
         // It belongs to the innermost query whose columns it uses.
-        let mut used = ColSet::default();
+        let mut used: ColSet = self.named_columns.drain(named_before..).collect();
         for e in call.args.iter().chain(&call.filter).chain(call.order.iter().map(|k| &k.expr)) {
             columns_of(e, &self.subqueries, &mut used);
         }
@@ -498,6 +506,7 @@ impl Binder<'_> {
         if within {
             order_asts = f.within_group.iter().collect();
         }
+        let early_filter = if self.options.parameter_order { self.call_filter(f)? } else { None };
         let mut order = Vec::new();
         for key in &order_asts {
             let expr = self.expr(&key.expr)?;
@@ -549,14 +558,14 @@ impl Binder<'_> {
             return self.fail(span, SqlState::INVALID_COLUMN_REFERENCE, message);
         }
         let bound = self.json_aggregate_args(call.def, bound, args.distinct, span)?;
-        let filter = match &f.filter {
-            Some(filter) => {
-                let bound = self.expr(filter)?;
-                Some(self.boolean(bound, "FILTER", filter.span())?)
-            }
-            None => None,
-        };
+        let filter = if early_filter.is_some() { early_filter } else { self.call_filter(f)? };
         Ok(AggregateCall { function: FunctionRef(call.def), args: bound, distinct: args.distinct, order, filter, ty: call.returns })
+    }
+
+    fn call_filter(&mut self, f: &ast::Function) -> Result<Option<Expr>> {
+        let Some(filter) = &f.filter else { return Ok(None) };
+        let bound = self.expr(filter)?;
+        self.boolean(bound, "FILTER", filter.span()).map(Some)
     }
 
     /// Converts the arguments of a JSON aggregate whose form depends on the session. DISTINCT still compares the unconverted ones.
@@ -680,13 +689,7 @@ impl Binder<'_> {
         self.asked.calls(call.def.oid);
         let bound = self.call_args(&call, bound, span)?;
         let bound = self.json_aggregate_args(call.def, bound, false, span)?;
-        let filter = match &f.filter {
-            Some(filter) => {
-                let bound = self.expr(filter)?;
-                Some(self.boolean(bound, "FILTER", filter.span())?)
-            }
-            None => None,
-        };
+        let filter = self.call_filter(f)?;
         let spec = match &f.over {
             Some(ast::WindowType::WindowSpec(spec)) => spec.clone(),
             Some(ast::WindowType::NamedWindow(ident)) => self.named_window(ident, true)?,
@@ -709,7 +712,8 @@ impl Binder<'_> {
         Ok((partition, order, WindowCall { function: FunctionRef(call.def), args: bound, filter, frame, ty: call.returns }))
     }
 
-    fn named_window(&self, ident: &ast::Ident, _whole: bool) -> Result<ast::WindowSpec> {
+    fn named_window(&mut self, ident: &ast::Ident, _whole: bool) -> Result<ast::WindowSpec> {
+        self.scope()?.used_windows.insert(ident.value.clone());
         let found = self.scopes.last().and_then(|s| s.named_windows.iter().find(|w| w.0 == ident.value));
         match found {
             Some((_, spec)) => Ok(spec.clone()),
@@ -718,7 +722,7 @@ impl Binder<'_> {
     }
 
     /// `OVER (w ORDER BY …)`: the base window's clauses.
-    fn inherit_window(&self, mut spec: ast::WindowSpec) -> Result<ast::WindowSpec> {
+    fn inherit_window(&mut self, mut spec: ast::WindowSpec) -> Result<ast::WindowSpec> {
         let mut limit = 0;
         while let Some(base) = spec.window_name.take() {
             limit += 1;

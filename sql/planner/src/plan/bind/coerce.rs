@@ -57,6 +57,14 @@ impl Binder<'_> {
         if matches!(to, DataType::ANY) {
             return Ok(Some(expr));
         }
+        if let (Some(ty), &Expr::Param { index, .. }) = (self.inferred_type(&expr), &expr)
+            && to != DataType::UNKNOWN
+        {
+            // PostgreSQL refuses a second type, and earlier releases converted the value.
+            let is_refused = self.options.parameter_order && ty != to;
+            let value = if is_refused { None } else { self.try_coerce(Expr::Param { index, ty }, to, typmod, context, span)? };
+            return value.map(Some).ok_or_else(|| self.at(span, super::parameters::inconsistent_types(index, ty, to)));
+        }
         if from == DataType::UNKNOWN && matches!(&expr, Expr::Call { function, .. } if *function == FunctionRef(&COLLATED)) {
             return self.coerce_under_collate(expr, to, typmod, context, span);
         }
@@ -244,6 +252,7 @@ impl Binder<'_> {
 
     /// Untyped literals and parameters that nothing else typed become text.
     pub(super) fn settle(&mut self, expr: Expr) -> Result<Expr> {
+        let expr = if self.options.parameter_order { expr } else { self.with_inferred_type(expr) };
         if expr.ty() == DataType::UNKNOWN { self.coerce(expr, DataType::TEXT, Span::empty()) } else { Ok(expr) }
     }
 

@@ -63,6 +63,11 @@ impl Binder<'_> {
             E::IsUnknown(x) => self.bool_test(x, None, false, "IS UNKNOWN"),
             E::IsNotUnknown(x) => self.bool_test(x, None, true, "IS NOT UNKNOWN"),
             E::IsDistinctFrom(l, r) => self.distinct_from(l, r, false),
+            // It contains IS DISTINCT FROM, which can be a group.
+            E::IsNotDistinctFrom(l, r) if self.has_grouping_sets() => Ok(match self.distinct_from(l, r, false)? {
+                Expr::IsNull { input, negated } => Expr::IsNull { input, negated: !negated },
+                distinct => Expr::Not(Box::new(distinct)),
+            }),
             E::IsNotDistinctFrom(l, r) => self.distinct_from(l, r, true),
             E::In { expr, target, negated, .. } => self.in_target(expr, target, *negated),
             E::Between { expr, negated, low, high } => self.between(expr, *negated, low, high),
@@ -206,6 +211,7 @@ impl Binder<'_> {
             self.params.resize(number, None);
         }
         let ty = self.params[number - 1].unwrap_or(DataType::UNKNOWN);
+        self.wanted.parameter_order |= ty != DataType::UNKNOWN;
         Ok(Expr::Param { index: number - 1, ty })
     }
 
@@ -247,6 +253,10 @@ impl Binder<'_> {
         let r = self.expr(right)?;
         let (l, r) = self.operands_of(op, l, r)?;
         let (l, r) = self.citext_operands(&name, l, r)?;
+        if matches!(l, Expr::Row { .. }) && ![left, right].into_iter().all(super::row_subquery::is_row_constructor) {
+            // A row under a cast to `record`, or one that is a field of another, is one value.
+            return self.value_operator(&name, l, r, left.span(), right.span());
+        }
         self.operator(&name, l, r, left.span(), right.span())
     }
 
@@ -260,6 +270,7 @@ impl Binder<'_> {
 
     /// The same where two rows are values, in which NULL equals NULL, and not lists of operands.
     pub(super) fn value_operator(&mut self, name: &str, l: Expr, r: Expr, left: Span, right: Span) -> Result<Expr> {
+        let (l, r) = (self.with_inferred_type(l), self.with_inferred_type(r));
         if let Some(operator) = self.user_operator(name, &[l.ty(), r.ty()], left)? {
             return self.apply_user_operator(&operator, vec![l, r], left);
         }
@@ -417,6 +428,26 @@ impl Binder<'_> {
         }
     }
 
+    /// The conditions and the results of a CASE.
+    fn case_branches(&mut self, subject: Option<&(Expr, Span)>, conditions: &[ast::CaseWhen]) -> Result<(Vec<Expr>, Vec<Expr>)> {
+        let (mut whens, mut results) = (Vec::new(), Vec::new());
+        for when in conditions {
+            if let (Some(scope), None) = (self.scopes.last_mut(), subject) {
+                scope.no_sets = Some("CASE/WHEN");
+            }
+            let condition = self.expr(&when.condition)?;
+            if let Some(scope) = self.scopes.last_mut() {
+                scope.no_sets = Some("CASE");
+            }
+            whens.push(match subject {
+                Some((subject, span)) => self.case_test(subject.clone(), condition, *span, when.condition.span())?,
+                None => self.boolean(condition, "CASE/WHEN", when.condition.span())?,
+            });
+            results.push(self.expr(&when.result)?);
+        }
+        Ok((whens, results))
+    }
+
     fn case_parts(&mut self, operand: Option<&ast::Expr>, conditions: &[ast::CaseWhen], otherwise: Option<&ast::Expr>) -> Result<Expr> {
         let mut once = self.once([]);
         let subject = match operand {
@@ -426,30 +457,14 @@ impl Binder<'_> {
             }
             None => None,
         };
-        let (mut whens, mut results, mut spans) = (Vec::new(), Vec::new(), Vec::new());
+        let (last, (whens, thens)) = self.reversed_for_parameters(
+            |b| otherwise.map_or(Ok(Self::null(DataType::UNKNOWN)), |x| b.expr(x)),
+            |b| b.case_branches(subject.as_ref(), conditions),
+        )?;
         // PostgreSQL looks at ELSE first when it selects the type.
-        if let Some(x) = otherwise {
-            results.push(self.expr(x)?);
-            spans.push(x.span());
-        } else {
-            results.push(Self::null(DataType::UNKNOWN));
-            spans.push(Span::empty());
-        }
-        for when in conditions {
-            if let (Some(scope), None) = (self.scopes.last_mut(), &subject) {
-                scope.no_sets = Some("CASE/WHEN");
-            }
-            let condition = self.expr(&when.condition)?;
-            if let Some(scope) = self.scopes.last_mut() {
-                scope.no_sets = Some("CASE");
-            }
-            whens.push(match &subject {
-                Some((subject, span)) => self.case_test(subject.clone(), condition, *span, when.condition.span())?,
-                None => self.boolean(condition, "CASE/WHEN", when.condition.span())?,
-            });
-            results.push(self.expr(&when.result)?);
-            spans.push(when.result.span());
-        }
+        let results = std::iter::once(last).chain(thens).collect();
+        let last_span = otherwise.map_or_else(Span::empty, Spanned::span);
+        let spans: Vec<Span> = std::iter::once(last_span).chain(conditions.iter().map(|when| when.result.span())).collect();
         let (mut results, ty) = self.unify(results, "CASE", &spans)?;
         let otherwise = Some(Box::new(results.remove(0))).filter(|_| otherwise.is_some());
         let case = Expr::Case { branches: whens.into_iter().zip(results).collect(), otherwise, ty };

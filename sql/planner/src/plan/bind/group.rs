@@ -210,7 +210,12 @@ impl Binder<'_> {
                 }
             }
             ast::Expr::Identifier(ident) => {
-                let input = self.scopes.last().is_some_and(|s| s.star.iter().any(|c| c.name == ident.value));
+                let is_table = |entry: &RelEntry| {
+                    entry.oid.is_some_and(|oid| self.cx.catalog.relations.get(&oid).is_some_and(|r| r.table().is_some()))
+                };
+                let is_system =
+                    |s: &super::Scope| ident.value == "tableoid" && s.entries.iter().filter(|e| e.oid.is_some()).map(is_table).eq([true]);
+                let input = self.scopes.last().is_some_and(|s| s.star.iter().any(|c| c.name == ident.value) || is_system(s));
                 if !input && let Some(n) = self.item_position(e, items, "GROUP BY")? {
                     refuse(self, &items[n].expr)?;
                     return Ok(Group { expr: items[n].expr.clone(), item: Some(n) });

@@ -46,7 +46,8 @@ fn conditions(order: &[ast::OrderByExpr]) -> (String, String) {
     let (mut before, mut beside) = ("false".to_owned(), "true".to_owned());
     for (at, key) in order.iter().enumerate().rev() {
         // Both get their common type, and rows are compared as values.
-        let either = |is_key: bool| format!("CASE WHEN {is_key} THEN {} ELSE {} END", place('k', at), place('a', at));
+        // The key comes first in the choice of that type, as ELSE does.
+        let either = |is_key: bool| format!("CASE WHEN {} THEN {} ELSE {} END", !is_key, place('a', at), place('k', at));
         let (own, asked) = (either(true), either(false));
         let (descending, smaller) = (is_descending(&key.options), sort_operator(&key.options));
         let (first, last) = if key.options.nulls_first.unwrap_or(descending) { (&own, &asked) } else { (&asked, &own) };
@@ -60,14 +61,13 @@ fn conditions(order: &[ast::OrderByExpr]) -> (String, String) {
 /// The function as an expression over counts of rows for which `filter` is true.
 fn formula(function: &str, order: &[ast::OrderByExpr], filter: &str) -> String {
     let (before, beside) = conditions(order);
-    let all = format!("count(*) FILTER (WHERE {filter})");
+    let keys = (0..order.len()).map(|at| place('k', at)).collect::<Vec<_>>().join(", ");
+    // It names the keys, so that it belongs to the same query as the other counts.
+    let all = format!("count(*) FILTER (WHERE CASE WHEN false THEN ROW({keys}) IS NULL ELSE {filter} END)");
     let counted = |condition: &str| format!("count(*) FILTER (WHERE {condition} AND {filter})");
     match function {
         "rank" => format!("{} + 1", counted(&before)),
-        "dense_rank" => {
-            let keys: Vec<String> = (0..order.len()).map(|at| place('k', at)).collect();
-            format!("count(DISTINCT ROW({})) FILTER (WHERE {before} AND {filter}) + 1", keys.join(", "))
-        }
+        "dense_rank" => format!("count(DISTINCT ROW({keys})) FILTER (WHERE {before} AND {filter}) + 1"),
         "percent_rank" => format!("CASE {all} WHEN 0 THEN 0 ELSE {}::float8 / {all} END", counted(&before)),
         _ => format!("({} + 1)::float8 / ({all} + 1)", counted(&format!("({before} OR {beside})"))),
     }

@@ -56,6 +56,17 @@ fn uses_of(expr: &Expr, parameter: usize) -> usize {
     uses
 }
 
+fn has_texts(ty: DataType) -> bool {
+    ty.base().element().unwrap_or(ty).base().is_string()
+}
+
+/// Whether the collation of a parameter reaches the value of the expression: everything between them is a text.
+fn takes_collation_of(expr: &Expr, parameter: usize) -> bool {
+    let mut found = matches!(expr, Expr::Param { index, .. } if *index == parameter);
+    children(expr, &mut |child| found = found || has_texts(child.ty()) && takes_collation_of(child, parameter));
+    found
+}
+
 fn put_arguments(expr: &mut Expr, args: &[Expr]) {
     match expr {
         Expr::Param { index, .. } => args.get(*index).into_iter().for_each(|arg| *expr = arg.clone()),
@@ -98,11 +109,11 @@ impl Binder<'_> {
     }
 
     /// The parameters and the result of a call all have the common collation of its arguments. An inlined body derives its own, which is the
-    /// same if it uses its only text argument. A stored expression has to be inlined anyway.
+    /// same if a text result is made of its only text argument. A stored expression has to be inlined anyway.
     fn would_change_collation(&self, call: &Call, body: &Expr) -> bool {
-        let has_texts = |ty: DataType| ty.base().element().unwrap_or(ty).base().is_string();
         let texts: Vec<usize> = (0..call.args.len()).filter(|at| has_texts(call.args[*at].ty())).collect();
-        let derives_the_same = texts.len() <= 1 && texts.iter().all(|at| uses_of(body, *at) > 0);
+        let derives_the_same = texts.len() <= 1
+            && texts.iter().all(|at| if has_texts(body.ty()) { takes_collation_of(body, *at) } else { uses_of(body, *at) > 0 });
         !derives_the_same && (self.collated || self.has_column_collations || self.has_type_collations) && !self.options.is_persistent
     }
 

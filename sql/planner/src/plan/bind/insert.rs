@@ -178,7 +178,10 @@ impl Binder<'_> {
                 ..Scope::default()
             });
             for row in &values.rows {
-                let row = self.sources(&row.content)?;
+                let mut row = self.sources(&row.content)?;
+                if self.options.parameter_order && targets.steps.iter().all(Vec::is_empty) {
+                    self.bind_as_written(&mut row)?;
+                }
                 if width.is_none() {
                     gives(self, row.len());
                 }
@@ -206,7 +209,8 @@ impl Binder<'_> {
                             always(self, *n, e.span())?;
                             Some(self.stored_value(column, e)?)
                         }
-                        _ => None,
+                        Some(e) => Some(self.overridden_value(column, e, values.rows.len() > 1)?),
+                        None => None,
                     };
                     out.push(match value {
                         Some(value) => value,
@@ -282,6 +286,25 @@ impl Binder<'_> {
             cols.push(id);
         }
         Ok((Rel::Project { input: Box::new(rel), exprs }, cols, columns, Vec::new()))
+    }
+
+    /// Binds the values of a row in the order in which they are written. They are otherwise bound in the order of the table's columns.
+    fn bind_as_written(&mut self, row: &mut [Source<'_>]) -> Result<()> {
+        for source in row.iter_mut().filter(|source| !source.is_default()) {
+            if let Source::Written(e) = *source {
+                *source = Source::Bound(self.expr(e)?, e.span());
+            }
+        }
+        Ok(())
+    }
+
+    /// The default that OVERRIDING USER VALUE puts in the place of a value. As in PostgreSQL, several rows of VALUES compute the value too.
+    fn overridden_value(&mut self, column: &ColumnDescriptor, given: &Source<'_>, is_computed: bool) -> Result<Expr> {
+        let (given, default) = (self.stored_value(column, given)?, self.default_value(column)?);
+        if !is_computed || !volatile(&given) {
+            return Ok(default);
+        }
+        Ok(Expr::Let { slot: super::first_free_slot(&default), value: Box::new(given), body: Box::new(default) })
     }
 
     /// What follows the source: checks, ON CONFLICT, RETURNING and policies.

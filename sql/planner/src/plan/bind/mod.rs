@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   types      type names
-//!   coerce     literals, parameters and casts: every coercion becomes explicit here
+//!   coerce     literals, parameters and casts: every coercion becomes explicit here; parameters: their inferred types
 //!   scope      what names mean: relations in FROM, columns, CTEs, outer queries
 //!   from       FROM: tables, views, subqueries, joins; table_function, records: functions there
 //!   query      WITH, set operations, VALUES, ORDER BY, LIMIT, locking; search: SEARCH and CYCLE
@@ -10,7 +10,7 @@
 //!   system_columns   ctid, xmin, xmax; ctid_lookup: conditions on ctid as conditions on the key
 //!   citext           the operators of `text` over `citext`
 //!   sort_operator    ORDER BY … USING
-//!   group      GROUP BY, grouping sets
+//!   group      GROUP BY, grouping sets; group_matching: which expressions equal a group
 //!   locking    FOR UPDATE and its kin; cursor_key: the keys of a cursor's rows
 //!   expr       expressions
 //!   access     arrays, rows, subscripts, fields; whole_row: the name of a relation as a value
@@ -48,6 +48,7 @@ pub mod extension_calls;
 mod from;
 mod function_notation;
 mod group;
+mod group_matching;
 mod heirs;
 mod hypothetical;
 mod implication;
@@ -61,6 +62,7 @@ mod names;
 mod once;
 mod overloads;
 mod own;
+mod parameters;
 mod part;
 mod partition;
 mod pinned;
@@ -184,6 +186,8 @@ pub struct Options {
     pub is_stored: bool,
     /// The value is stored in an index or a generated column, so it must not depend on a session's search path.
     pub is_persistent: bool,
+    /// Clauses are bound in PostgreSQL's order, because a parameter without a declared type is used twice (see `parameters`).
+    pub parameter_order: bool,
 }
 
 /// Binds a statement, and binds it again if it turns out to need more [`Options`].
@@ -192,14 +196,39 @@ pub(super) fn statement(
     tree: &ast::Statement,
     cx: &PlanContext<'_>,
     params: &mut Vec<Option<DataType>>,
+    options: Options,
+) -> Result<(Bound, Finished)> {
+    let (mut declared, mut reuses_parameter) = (params.clone(), false);
+    let first = with_options(parsed, tree, cx, params, options, &mut reuses_parameter);
+    if !reuses_parameter || declared.iter().all(|ty| ty.is_some_and(|ty| ty != DataType::UNKNOWN)) {
+        return first;
+    }
+    match with_options(parsed, tree, cx, &mut declared, Options { parameter_order: true, ..options }, &mut reuses_parameter) {
+        Ok(second) => {
+            *params = declared;
+            Ok(second)
+        }
+        Err(_) => first,
+    }
+}
+
+/// Sets `reuses_parameter` if the statement names a parameter that has a type already.
+fn with_options(
+    parsed: &crate::front::Parsed,
+    tree: &ast::Statement,
+    cx: &PlanContext<'_>,
+    params: &mut Vec<Option<DataType>>,
     mut options: Options,
+    reuses_parameter: &mut bool,
 ) -> Result<(Bound, Finished)> {
     let declared = params.clone();
     loop {
         let mut binder = Binder { options, ..Binder::new(cx, &parsed.source, params).with_variables(parsed.variables.clone()) };
         binder.finds_routines = cx.role.is_some() || options.is_stored;
         binder.follows_release = cx.role.is_some() && parsed.variables.is_none();
-        let bound = binder.statement(tree)?;
+        let bound = binder.statement(tree);
+        *reuses_parameter |= binder.wanted.parameter_order;
+        let bound = bound?;
         let (markers, collations) = (binder.wanted.row_markers, binder.wanted.explicit_collations && binder.is_collated());
         if !markers && !collations && !binder.wanted.row_modifiers {
             return Ok((bound, binder.finish()?));
@@ -299,6 +328,8 @@ pub struct Binder<'a> {
     /// Which of them the syntax that is being bound sees.
     pub(super) site: user_objects::Site,
     pub(super) has_inlined: bool,
+    /// The columns that names have referred to. Those in the arguments of an aggregate decide its query, even if binding drops them.
+    pub(super) named_columns: Vec<ColId>,
 }
 
 impl<'a> Binder<'a> {
@@ -356,6 +387,7 @@ impl<'a> Binder<'a> {
             site: Default::default(),
             inlinings_left: inline_function::CALLS_MAX,
             has_inlined: false,
+            named_columns: Vec::new(),
         }
     }
 

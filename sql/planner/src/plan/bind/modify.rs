@@ -53,8 +53,10 @@ impl Binder<'_> {
         let Some(table) = relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         let from = self.others(from)?;
         let named = written.as_updated(&table);
-        let mut assignments = self.limited("UPDATE", |b| b.assignments(written.named(), &named, &update.assignments, &target))?;
-        self.asked.written(written.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
+        let assign = |b: &mut Self| b.limited("UPDATE", |b| b.assignments(written.named(), &named, &update.assignments, &target));
+        // PostgreSQL binds SET last, when RETURNING has given the target's names to the new row.
+        let old_names = if self.options.parameter_order { self.scopes.last().map(|s| (s.entries.clone(), s.star.clone())) } else { None };
+        let mut assignments = if old_names.is_none() { assign(self)? } else { Vec::new() };
         let condition = self.modify_where(update.selection.as_ref(), &written, &target)?;
         // The new row, under the target's names, for checks and RETURNING.
         let (new_row, mut new_entry) = self.row_entry(&relation, &entry.name)?;
@@ -65,6 +67,12 @@ impl Binder<'_> {
         let new_entry = self.entry_as_named(&written, &new_entry)?;
         self.add_system_columns(&new_entry, &relation, &new_row, RowVersion::Updated);
         let (returning, output) = self.modify_returning(update.returning.as_deref(), &entry, Some(&new_entry))?;
+        if let Some(names) = old_names {
+            let scope = self.scope()?;
+            (scope.entries, scope.star) = names;
+            assignments = assign(self)?;
+        }
+        self.asked.written(written.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
         let (rel, mut others) = joined(target_rel, from, condition);

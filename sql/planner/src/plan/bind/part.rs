@@ -4,6 +4,7 @@ use sqlparser::ast::{self, Spanned, Subscript};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::access::Index;
 use super::target::{Source, is_default};
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
@@ -163,20 +164,23 @@ impl Binder<'_> {
             // The composite value that has the field gets a new one, and takes the place of the old one.
             let subscripts: Vec<Subscript> = before.iter().filter_map(subscript_of).collect();
             let indices = subscripts.iter().map(|s| self.subscript(s)).collect::<Result<Vec<_>>>()?;
-            let old = self.subscripted(base.clone(), indices, span)?;
+            // The subscripts find the old element and the place of the new one, and are computed once.
+            let mut once = self.once([&base, &value]);
+            let indices: Vec<Index> =
+                indices.into_iter().map(|(l, u, slice)| (l.map(|l| once.share(l)), u.map(|u| once.share(u)), slice)).collect();
+            let old = self.subscripted(base.clone(), indices.clone(), span)?;
             let holder = ColumnDescriptor { ty: old.ty(), ..column.clone() };
             let (at, inner) = self.target_field(&holder, field)?;
             let part = Expr::Field { input: Box::new(old.clone()), index: at, ty: inner.ty };
             let part = self.within(&inner, behind, part, value, span)?;
             let new = Self::with_field(holder.ty, &old, at, part);
-            return if before.is_empty() { Ok(new) } else { self.within(column, before, base, new, span) };
+            return if before.is_empty() { Ok(new) } else { Ok(once.around(Self::with_elements(column, base, new, indices))) };
         }
         let subscripts: Vec<Subscript> = steps.iter().filter_map(subscript_of).collect();
         let subscripts: Vec<&Subscript> = subscripts.iter().collect();
         // The modifier of an array is that of its elements.
         let (ty, typmod) = (value.ty(), column.ty.base_with(column.typmod).1);
         let value = if typmod == NO_TYPMOD { value } else { self.assign(value, &column.name, ty, typmod, span)? };
-        let (function, mut args) = (FunctionRef, vec![base, value]);
         if column.ty.base() == DataType::JSONB {
             let number = match steps.first() {
                 Some(Step::Element { index }) => {
@@ -185,19 +189,26 @@ impl Binder<'_> {
                 }
                 _ => false,
             };
-            args.push(self.jsonb_path(&subscripts)?);
-            args.push(Expr::Const { value: Datum::Bool(number), ty: DataType::BOOL });
-            return Ok(Expr::Call { function: function(&assign::JSONB_PATH), args, ty: DataType::JSONB });
+            let args = vec![base, value, self.jsonb_path(&subscripts)?, Expr::Const { value: Datum::Bool(number), ty: DataType::BOOL }];
+            return Ok(Expr::Call { function: FunctionRef(&assign::JSONB_PATH), args, ty: DataType::JSONB });
         }
         let bounds = subscripts.iter().map(|s| self.subscript(s)).collect::<Result<Vec<_>>>()?;
+        Ok(Self::with_elements(column, base, value, bounds))
+    }
+
+    /// The array `base` with a new element or slice.
+    fn with_elements(column: &ColumnDescriptor, base: Expr, value: Expr, bounds: Vec<Index>) -> Expr {
+        let element = column.ty.base().element().unwrap_or(column.ty);
         let flag = |on: bool| Expr::Const { value: Datum::Bool(on), ty: DataType::BOOL };
         let null = || Self::null(DataType::INT4);
         if !bounds.iter().any(|b| b.2) {
-            let element = column.ty.base().element().unwrap_or(column.ty);
-            args.push(Expr::Const { value: Datum::Oid(element.0), ty: DataType::OID });
+            let mut args = vec![base, value, Expr::Const { value: Datum::Oid(element.0), ty: DataType::OID }];
             args.extend(bounds.into_iter().filter_map(|b| b.1));
-            return Ok(Expr::Call { function: function(&assign::ARRAY_ELEMENT), args, ty: column.ty });
+            return Expr::Call { function: FunctionRef(&assign::ARRAY_ELEMENT), args, ty: column.ty };
         }
+        // A NULL array becomes an empty one, even if the slice is NULL.
+        let empty = Expr::Array { elements: Vec::new(), element: element.stored(), nested: false };
+        let mut args = vec![Expr::Coalesce { args: vec![base, empty], ty: column.ty }, value];
         for (lower, upper, slice) in bounds {
             // `[n]` beside a slice means `[1:n]`.
             let lower = if slice { lower } else { Some(Expr::Const { value: Datum::Int4(1), ty: DataType::INT4 }) };
@@ -207,6 +218,6 @@ impl Binder<'_> {
                 args.push(flag(given));
             }
         }
-        Ok(Expr::Call { function: function(&assign::ARRAY_SLICE), args, ty: column.ty })
+        Expr::Call { function: FunctionRef(&assign::ARRAY_SLICE), args, ty: column.ty }
     }
 }

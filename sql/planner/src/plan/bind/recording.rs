@@ -183,6 +183,22 @@ impl Binder<'_> {
         }
     }
 
+    /// Whether an item of a select list is `(t.*)`, which stands for the columns. In a definition of an earlier release it is the row.
+    pub(super) fn is_star_in_parentheses(&self, item: &ast::Expr) -> bool {
+        matches!(super::row_subquery::bare(item), ast::Expr::QualifiedWildcard(..))
+            && self.is_client_text()
+            && !self.recording.as_ref().is_some_and(|recording| recording.migrates)
+    }
+
+    /// Refuses such an item in a definition that could not store its columns in its place.
+    pub(super) fn check_recorded_star(&mut self, star: &ast::Expr) -> crate::error::Result<()> {
+        let ast::Expr::QualifiedWildcard(name, _) = star else { return Ok(()) };
+        if self.recorder().is_some_and(|recording| !recording.stars.contains_key(&name_span(name).start)) {
+            return self.unsupported(name_span(name), "this star in parentheses in a stored definition");
+        }
+        Ok(())
+    }
+
     /// A reference that resolves to this column from the innermost scope.
     pub(super) fn reference_to(&self, col: &ScopeCol) -> Option<Reference> {
         let is_only = |cols: &[ScopeCol]| cols.iter().filter(|c| c.name == col.name).map(|c| c.id).eq([col.id]);
@@ -418,6 +434,12 @@ impl Writer<'_> {
     fn select_items(&self, item: SelectItem) -> Vec<SelectItem> {
         let expanded = match &item {
             SelectItem::UnnamedExpr(ast::Expr::Identifier(_)) => None,
+            SelectItem::UnnamedExpr(expr)
+                if let ast::Expr::QualifiedWildcard(name, _) = super::row_subquery::bare(expr)
+                    && let Some(columns) = self.columns_of(name_span(name)) =>
+            {
+                Some(columns.into_iter().map(SelectItem::UnnamedExpr).collect())
+            }
             SelectItem::UnnamedExpr(ast::Expr::CompoundIdentifier(parts)) if !self.is_call(parts) => None,
             SelectItem::UnnamedExpr(expr) => {
                 let alias = identifier(&column_name(expr, &self.recording.star_names));

@@ -238,6 +238,8 @@ impl<'a> Binder<'a> {
             self.computed.insert(id, value);
             all.push(ScopeCol { name: column.name.clone(), id });
         }
+        // A policy can name the whole row, whose fields are in the order of the columns.
+        all.sort_by_cached_key(|col| table.column_named(&col.name).map(|column| relation.attnum(column.id)));
         Ok(all)
     }
 

@@ -147,7 +147,8 @@ impl Binder<'_> {
             && !any(value, &varies)
     }
 
-    fn init_plan(&mut self, value: Expr) -> Expr {
+    /// A subquery that computes a value without columns.
+    pub(super) fn init_plan(&mut self, value: Expr) -> Expr {
         let (id, ty) = (self.column_for("?value?", &value), value.ty());
         let subquery =
             Subquery { rel: Rel::Project { input: Box::new(Rel::OneRow), exprs: vec![(id, value)] }, cols: vec![id], free: vec![] };
@@ -245,6 +246,7 @@ impl Binder<'_> {
             return Err(self.at(span, error.hint("Cast the arguments to the types of the aggregate's parameters.")));
         }
         self.asked.calls(found.routine.id);
+        self.has_case |= given.types.iter().any(|ty| ty.is_collatable());
         self.record_routine(span, found.routine.id);
         let function = routine::function(Volatility::Stable, false);
         Ok(Expr::ExecutorCall { function, ty: callee.returns, args: vec![callee.to_expr(), rows] })

@@ -20,7 +20,7 @@ pub(super) fn bare(mut e: &ast::Expr) -> &ast::Expr {
 }
 
 /// Whether a row is written out, as `(a, b)` or `ROW(a, b)`. The name of a table is a row too, but is compared as one value.
-fn is_row_constructor(e: &ast::Expr) -> bool {
+pub(super) fn is_row_constructor(e: &ast::Expr) -> bool {
     match bare(e) {
         ast::Expr::Tuple(_) => true,
         ast::Expr::Function(f) => f.name.to_string().eq_ignore_ascii_case("row"),
@@ -40,9 +40,8 @@ impl Binder<'_> {
         if !is_row_constructor(left) {
             return Ok(None);
         }
-        let row = self.expr(left)?;
+        let (row, (index, _)) = self.reversed_for_parameters(|b| b.expr(left), |b| b.subquery(query))?;
         let width = if let Expr::Row { fields } = &row { fields.len() } else { 1 };
-        let (index, _) = self.subquery(query)?;
         let (record, types) = self.record_of(index);
         if let [ty] = types[..]
             && width != 1

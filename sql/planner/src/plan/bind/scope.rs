@@ -102,6 +102,8 @@ pub(crate) struct Scope {
     pub windows: Vec<PendingWindow>,
     pub sets: Vec<SetCall>,
     pub named_windows: Vec<(String, ast::WindowSpec)>,
+    /// The names of those that a call uses.
+    pub used_windows: std::collections::BTreeSet<String>,
     /// `None`: allowed. `Some(clause)`: the error names the clause.
     pub no_aggregates: Option<&'static str>,
     pub no_windows: Option<&'static str>,
@@ -318,6 +320,7 @@ impl Binder<'_> {
 
     fn reference(&mut self, id: ColId, span: Span, level: usize) -> Expr {
         self.asked.read(id);
+        self.named_columns.push(id);
         self.spans.entry(id).or_insert_with(|| {
             let scope = &self.scopes[level];
             let owner = scope.entries.iter().find_map(|e| Some((e, e.cols.iter().find(|c| c.id == id)?)));
@@ -355,8 +358,13 @@ impl Binder<'_> {
                 if let Some(first) = entry.and_then(|e| e.cols.first()).filter(|_| self.view_depth == 0) {
                     self.asked.also(first.id, crate::rights::Privileges::SELECT);
                 }
-                let found = entry.and_then(|entry| Some((entry.presence, self.table_oid(entry)?)));
-                Ok(found.map(|(presence, oid)| self.unless_padded(presence, oid)))
+                let Some((entry, mut oid)) = entry.and_then(|entry| Some((entry, self.table_oid(entry)?))) else { return Ok(None) };
+                let (presence, first) = (entry.presence, entry.cols.first().map(|col| col.id));
+                self.named_columns.extend(first);
+                if matches!(oid, Expr::Const { .. }) && level + 1 == self.scopes.len() {
+                    oid = self.matched_by_key(format!("tableoid {first:?}"), oid);
+                }
+                Ok(Some(self.unless_padded(presence, oid)))
             }
             ROWID_NAME => {
                 let entries = &self.scopes[level].entries;

@@ -119,13 +119,7 @@ impl Binder<'_> {
         let from = self.bind_from(&s.from);
         self.from_locks = around;
         let mut rel = from?;
-        if let Some(e) = &s.selection {
-            let pred = self.restricted("WHERE", |b| {
-                let bound = b.expr(e)?;
-                b.boolean(bound, "WHERE", e.span())
-            })?;
-            rel = filter(rel, pred);
-        }
+
         for ast::NamedWindowDefinition(name, spec) in &s.named_window {
             let spec = match spec {
                 ast::NamedWindowExpr::WindowSpec(spec) => spec.clone(),
@@ -144,7 +138,11 @@ impl Binder<'_> {
             self.scope()?.written_subqueries = Some(BTreeMap::new());
         }
         self.scope()?.has_grouping_sets = super::group::has_sets(&s.group_by);
-        let mut items = self.select_list(&s.projection)?;
+        let (condition, mut items) =
+            self.reversed_for_parameters(|b| b.where_clause(s.selection.as_ref()), |b| b.select_list(&s.projection))?;
+        if let Some(condition) = condition {
+            rel = filter(rel, condition);
+        }
         self.note_star_name(&s.projection, &items);
         if resolve || matches!(s.distinct, Some(Distinct::Distinct)) {
             for item in &mut items {
@@ -152,19 +150,10 @@ impl Binder<'_> {
                 item.expr = self.settle(e)?;
             }
         }
-        let grouping = self.group_by(&s.group_by, &items)?;
-        let having = match &s.having {
-            Some(e) => {
-                let scope = self.scope()?;
-                let saved = (scope.no_windows.replace("HAVING"), scope.no_sets.replace("HAVING"));
-                let bound = self.expr(e).and_then(|x| self.boolean(x, "HAVING", e.span()));
-                let scope = self.scope()?;
-                (scope.no_windows, scope.no_sets) = saved;
-                Some(bound?)
-            }
-            None => None,
-        };
-        let mut order = self.order_by(&tail.order, &items)?;
+        let (grouping, (having, mut order)) = self.reversed_for_parameters(
+            |b| b.group_by(&s.group_by, &items),
+            |b| Ok((b.having_clause(s.having.as_ref())?, b.order_by(&tail.order, &items)?)),
+        )?;
         let mut on = match &s.distinct {
             Some(Distinct::On(exprs)) => exprs.iter().map(|e| self.key(e, &items, "DISTINCT ON")).collect::<Result<_>>()?,
             _ => Vec::new(),
@@ -225,10 +214,31 @@ impl Binder<'_> {
         if tail.locks.is_empty() { self.output(rel, select, tail) } else { self.locked_output(rel, select, tail) }
     }
 
+    /// WHERE, whose expressions are never matched with groups.
+    fn where_clause(&mut self, condition: Option<&ast::Expr>) -> Result<Option<Expr>> {
+        let Some(e) = condition else { return Ok(None) };
+        let scope = self.scope()?;
+        let saved = (scope.written_subqueries.take(), std::mem::take(&mut scope.has_grouping_sets));
+        let bound = self.restricted("WHERE", |b| b.expr(e).and_then(|x| b.boolean(x, "WHERE", e.span())));
+        let scope = self.scope()?;
+        (scope.written_subqueries, scope.has_grouping_sets) = saved;
+        bound.map(Some)
+    }
+
+    fn having_clause(&mut self, condition: Option<&ast::Expr>) -> Result<Option<Expr>> {
+        let Some(e) = condition else { return Ok(None) };
+        let scope = self.scope()?;
+        let saved = (scope.no_windows.replace("HAVING"), scope.no_sets.replace("HAVING"));
+        let bound = self.expr(e).and_then(|x| self.boolean(x, "HAVING", e.span()));
+        let scope = self.scope()?;
+        (scope.no_windows, scope.no_sets) = saved;
+        bound.map(Some)
+    }
+
     /// A WINDOW clause that no call uses is checked all the same, and an aggregate in it makes the query group.
     fn bind_unused_windows(&mut self) -> Result<()> {
         let scope = self.scope()?;
-        let unused = if scope.windows.is_empty() { scope.named_windows.clone() } else { Vec::new() };
+        let unused: Vec<_> = scope.named_windows.iter().filter(|(name, _)| !scope.used_windows.contains(name)).cloned().collect();
         for (_, spec) in &unused {
             for e in spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr)) {
                 let saved = self.scope()?.no_windows.replace("window definitions");
@@ -442,6 +452,11 @@ impl Binder<'_> {
         for item in projection {
             match item {
                 _ if is_row_key(item) => {}
+                SelectItem::UnnamedExpr(e) if self.is_star_in_parentheses(e) => {
+                    let columns = self.expanded(bare(e))?.unwrap_or_default();
+                    self.check_recorded_star(bare(e))?;
+                    items.extend(columns.into_iter().map(|(name, expr)| Item { expr, name }));
+                }
                 SelectItem::UnnamedExpr(e) => {
                     let expr = self.item_value(e, &items)?;
                     let name = names::column_name(e, &self.star_names);

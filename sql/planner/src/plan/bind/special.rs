@@ -209,6 +209,10 @@ impl Binder<'_> {
             _ => (low, false),
         };
         let lower = self.expr(low)?;
+        if [&subject, &lower].iter().any(|operand| matches!(operand, Expr::Param { ty: DataType::UNKNOWN, .. })) {
+            // The first comparison gives a parameter its type, before the upper bound uses it.
+            self.operator(">=", subject.clone(), lower.clone(), expr.span(), low.span())?;
+        }
         let upper = self.expr(high)?;
         let span = expr.span();
         let mut once = Once::among([]);
@@ -229,7 +233,7 @@ impl Binder<'_> {
         let test =
             if symmetric { Expr::Or(vec![inside(lower.clone(), upper.clone())?, inside(upper, lower)?]) } else { inside(lower, upper)? };
         let test = once.around(test);
-        Ok(if negated { Expr::Not(Box::new(test)) } else { test })
+        Ok(if negated { self.negated_test(test) } else { test })
     }
 
     /// Whether a user's operator orders a value and one of its bounds. NOT BETWEEN is then not the negation of BETWEEN.
@@ -312,8 +316,8 @@ impl Binder<'_> {
         let test = match target {
             InTarget::List(items) => return self.in_list(expr, items, negated),
             InTarget::Subquery(query) => {
-                let left = self.expr(expr)?;
-                self.quantified(left, "=", query, false, expr.span())?
+                let (left, subquery) = self.reversed_for_parameters(|b| b.expr(expr), |b| b.subquery(query))?;
+                self.quantified(left, "=", subquery, false, expr.span())?
             }
             _ => return self.unsupported(expr.span(), "this form of IN"),
         };
@@ -325,7 +329,8 @@ impl Binder<'_> {
         let span = expr.span();
         let left = self.expr(expr)?;
         if let ([ast::Expr::Subquery(query)], false) = (items, matches!(left, Expr::Row { .. })) {
-            return self.quantified(left, "=", query, false, span).map(signed);
+            let subquery = self.subquery(query)?;
+            return self.quantified(left, "=", subquery, false, span).map(signed);
         }
         let mut bound = Vec::with_capacity(items.len());
         for item in items {
@@ -343,7 +348,8 @@ impl Binder<'_> {
         }
         let items = bound.into_iter().zip(items.iter().map(Spanned::span)).collect();
         // NOT IN means `<>`, so a user's `=` has no part in it.
-        self.with_operators_of_users(!negated, |binder| binder.equals_any(left, items, span)).map(signed)
+        let test = self.with_operators_of_users(!negated, |binder| binder.equals_any(left, items, span))?;
+        Ok(if negated { self.negated_test(test) } else { test })
     }
 
     fn equals_any(&mut self, left: Expr, mut items: Vec<(Expr, Span)>, span: Span) -> Result<Expr> {
@@ -374,7 +380,8 @@ impl Binder<'_> {
         let common = select_common_type(&[&[left.ty()][..], &constants].concat(), "IN").ok();
         let keeps_types = constants.len() < 2 || common == Some(first);
         // A volatile left side runs again for each such item, and a grouping set can replace each such comparison by NULL.
-        let is_each_seen = volatile(left) || self.scopes.last().is_some_and(|scope| scope.has_grouping_sets);
+        // Each comparison also has its own collation, where an array has one for all elements.
+        let is_each_seen = volatile(left) || self.has_grouping_sets() || self.collated && first.is_collatable();
         let (count, element) =
             if keeps_types && !is_each_seen && constants.len() < items.len() && items.iter().all(|item| item.0.ty() == first) {
                 (items.len(), first)
@@ -403,19 +410,16 @@ impl Binder<'_> {
     pub(super) fn any_all(&mut self, left: &ast::Expr, op: &Op, right: &ast::Expr, all: bool) -> Result<Expr> {
         let Some(name) = operator_name(op) else { return self.unsupported(left.span(), format!("operator {op}")) };
         let span = left.span();
-        let l = self.expr(left)?;
-        let l = self.operand_of(op, l)?;
-        let mut inner = right;
-        while let ast::Expr::Nested(e) = inner {
-            inner = e;
-        }
-        if let ast::Expr::Subquery(query) = inner {
+        let operand = |b: &mut Self| b.expr(left).and_then(|l| b.operand_of(op, l));
+        if let ast::Expr::Subquery(query) = super::row_subquery::bare(right) {
+            let (l, subquery) = self.reversed_for_parameters(operand, |b| b.subquery(query))?;
             if all && name == "<>" && matches!(l, Expr::Row { .. }) {
                 // NOT IN in other words.
-                return Ok(Expr::Not(Box::new(self.quantified(l, "=", query, false, span)?)));
+                return Ok(Expr::Not(Box::new(self.quantified(l, "=", subquery, false, span)?)));
             }
-            return self.quantified(l, &name, query, all, span);
+            return self.quantified(l, &name, subquery, all, span);
         }
+        let l = operand(self)?;
         let r = self.expr(right)?;
         let r = self.array_operand_of(op, r)?;
         let element = match r.ty() {
@@ -446,8 +450,8 @@ impl Binder<'_> {
     }
 
     /// `left op ANY/ALL (query)`.
-    fn quantified(&mut self, left: Expr, name: &str, query: &ast::Query, all: bool, span: Span) -> Result<Expr> {
-        let (index, cols) = self.subquery(query)?;
+    fn quantified(&mut self, left: Expr, name: &str, (index, cols): (usize, Vec<ColId>), all: bool, span: Span) -> Result<Expr> {
+        let left = self.with_inferred_type(left);
         let types: Vec<DataType> = cols.iter().map(|c| self.cols[*c].ty).collect();
         let rows = matches!(types[..], [ty] if ty == DataType::RECORD || ty.is_composite());
         let lefts = match left {
@@ -463,6 +467,9 @@ impl Binder<'_> {
             && let Some(operator) = self.user_operator(name, &[only.ty(), types[0]], span)?
         {
             return self.subquery_by_user(&operator, only.clone(), (index, cols[0]), all, span);
+        }
+        if lefts.len() != 1 && (name != "=" || all) {
+            return self.quantified_row(Expr::Row { fields: lefts }, name, index, all, span);
         }
         lefts.iter().zip(&types).try_for_each(|(left, ty)| self.refuse_user_operator_in_row(name, [left.ty(), *ty], span))?;
         let mut functions = Vec::new();
@@ -482,12 +489,20 @@ impl Binder<'_> {
         let kind = if coerced.len() == 1 {
             let (Some(left), Some(function)) = (coerced.pop(), functions.pop()) else { return Err(SqlError::internal("quantified")) };
             SubqueryKind::AnyAll { left: Box::new(left), function, all }
-        } else if name == "=" && !all {
-            SubqueryKind::RowIn { left: coerced, functions }
         } else {
-            return self.unsupported(span, "row comparison with ANY/ALL other than = ANY and <> ALL");
+            SubqueryKind::RowIn { left: coerced, functions }
         };
         Ok(self.subqueries[index].reference(index, kind, DataType::BOOL))
+    }
+
+    /// `(a, b) op ANY/ALL (query)` other than `= ANY`. The subquery compares the row with each of its own.
+    fn quantified_row(&mut self, row: Expr, name: &str, index: usize, all: bool, span: Span) -> Result<Expr> {
+        if volatile(&row) {
+            return self.unsupported(span, "a volatile row with ANY/ALL other than = ANY and <> ALL");
+        }
+        let fields = self.subqueries[index].cols.iter().map(|col| self.column_expr(*col)).collect();
+        let test = self.row_comparison(name, row, Expr::Row { fields }, span)?;
+        self.holds_in_subquery(test, index, all)
     }
 
     /// Casts output columns of a subquery where the comparison needs another type.

@@ -243,7 +243,9 @@ impl Binder<'_> {
                 if !steps.is_empty() {
                     self.assign_part(column, table, &steps, &source, old, &mut out)?;
                 } else if column.generated.is_some() && source.is_default() {
-                    // It is computed anyway.
+                    // It is computed anyway, but counts as assigned for triggers and privileges.
+                    let kept = table.columns.iter().zip(old).find(|(own, _)| own.id == column.id && !own.is_virtual);
+                    out.values.extend(kept.map(|(_, id)| (column.id, self.column_expr(*id))));
                 } else if source.is_default() {
                     out.values.push((column.id, self.default_value(column)?));
                 } else {

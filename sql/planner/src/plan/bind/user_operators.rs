@@ -264,6 +264,11 @@ impl Binder<'_> {
         }
         let (index, column) = right;
         let test = self.apply_user_operator(object, vec![left, self.column_expr(column)], span)?;
+        self.holds_in_subquery(test, index, all)
+    }
+
+    /// Whether a test over the columns of a subquery holds for any of its rows, or for `all`.
+    pub(super) fn holds_in_subquery(&mut self, test: Expr, index: usize, all: bool) -> Result<Expr> {
         let id = self.column("?column?", DataType::BOOL, NO_TYPMOD);
         let input = Box::new(std::mem::replace(&mut self.subqueries[index].rel, Rel::OneRow));
         let rel = Rel::Project { input, exprs: vec![(id, test)] };

@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use super::{Pass, is_collatable, is_row, scalar_type};
 use crate::catalog::collation::{Order, order};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::routine::{Aggregate, Body};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::JSON_RECORDS;
 use crate::functions::collation::COLLATED;
@@ -15,6 +16,7 @@ use crate::functions::records::{NAMED_ROW, WITHOUT_DROPPED};
 use crate::plan::PlanContext;
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::*;
+use crate::plan::routine::Callee;
 use crate::types::DataType;
 use crate::types::own::{OwnKind, attributes};
 
@@ -210,6 +212,9 @@ impl<'a> Pass<'a> {
                 self.of_first_output(subquery_ref(plan))
             }
             Expr::Const { ty, .. } | Expr::Param { ty, .. } => self.of_result(*ty, &[]),
+            Expr::ExecutorCall { function, args, .. } if is_collatable(part) && self.user_aggregate(*function, args).is_some() => {
+                self.of_routine_arguments(*function, args)
+            }
             Expr::Call { args, ty, .. } | Expr::ExecutorCall { args, ty, .. } => self.of_result(*ty, args),
             Expr::Cast { input, to, .. } => self.of_result(*to, std::slice::from_ref(&**input)),
             _ => {
@@ -219,6 +224,23 @@ impl<'a> Pass<'a> {
             }
         };
         self.as_type(found, part)
+    }
+
+    /// The user's aggregate whose rows a call folds, if it does.
+    pub(super) fn user_aggregate(&self, function: FunctionRef, args: &[Expr]) -> Option<&Aggregate> {
+        match &self.cx.catalog.routine(Callee::of_call(function, args)?.routine)?.body {
+            Body::Aggregate(aggregate) => Some(aggregate),
+            _ => None,
+        }
+    }
+
+    /// The collation of the arguments of a user's routine. Those of an aggregate are the fields of the collected rows.
+    pub(super) fn of_routine_arguments(&self, function: FunctionRef, args: &[Expr]) -> Collated {
+        let found = self.of_all(args.iter().skip(1));
+        if self.user_aggregate(function, args).is_none() {
+            return found;
+        }
+        found.fields.iter().flat_map(|all| all.iter()).fold(Collated::default(), |found, field| found.or(field.1.clone()))
     }
 
     pub(super) fn with_shared<T>(&self, slot: usize, collated: Collated, work: impl FnOnce() -> T) -> T {
@@ -272,6 +294,9 @@ impl<'a> Pass<'a> {
 
     /// The collation of an operand of a set operation, where COLLATE in its select list still counts as explicit.
     pub(super) fn of_operand(&self, rel: &Rel, id: ColId) -> Collated {
+        if let Rel::Sort { input, .. } | Rel::Limit { input, .. } | Rel::Distinct { input, .. } | Rel::DistinctOn { input, .. } = rel {
+            return self.of_operand(input, id);
+        }
         let made = if let Rel::Project { exprs, .. } = rel { exprs.iter().find(|e| e.0 == id) } else { None };
         made.map_or_else(|| self.of_column(id), |(_, e)| self.of(e))
     }

@@ -493,7 +493,7 @@ impl Pass<'_> {
     /// Tells a user's function the collation of its arguments.
     fn pass_to_routine(&self, function: FunctionRef, args: &mut [Expr]) {
         if let Some(callee) = Callee::of_call(function, args)
-            && let Collated { name: collation @ Some(_), conflict: None, .. } = self.of_all(&args[1..])
+            && let Collated { name: collation @ Some(_), conflict: None, .. } = self.of_routine_arguments(function, args)
         {
             args[0] = Callee { collation, ..callee }.to_expr();
         }
@@ -542,6 +542,14 @@ impl Pass<'_> {
                     self.must_be_bytes(self.of(left).or(self.of(array)), pattern)?;
                 }
                 (self.of(left).or(self.of(array)), function)
+            }
+            Expr::ExecutorCall { function, args, .. } => {
+                let transition = self.user_aggregate(*function, args).and_then(|own| crate::functions::function_by_oid(own.transition));
+                return match transition.filter(|def| ORDERING.contains(&def.name) && self.of_routine_arguments(*function, args).has_order())
+                {
+                    Some(def) => refuse(&format!("{}() of texts that a language orders", def.name)),
+                    None => Ok(None),
+                };
             }
             Expr::IsDistinct { left, right, .. } => return Ok(Some(self.of(left).or(self.of(right))).filter(Collated::is_nondeterministic)),
             Expr::MinMax { args, .. } => return Ok(Some(self.of_all(args).for_comparison()?).filter(Collated::has_order)),

@@ -433,6 +433,10 @@ pub(super) fn coerced(request: &Request<'_>, table: &TableDescriptor, column: u3
     }
     // A day is its midnight, for these comparisons as for the cast.
     if from == DataType::DATE && matches!(to, DataType::TIMESTAMP | DataType::TIMESTAMPTZ) {
+        if let Expr::Const { value, .. } = value {
+            // A date beyond the last timestamp leaves the condition to the filter.
+            super::fold::convert(value, from, DataType::TIMESTAMP, request.cx)?;
+        }
         return Some(Expr::Cast { input: Box::new(value.clone()), from, to, typmod: -1, explicit: false });
     }
     let rank = |t: DataType| match t {
