@@ -183,3 +183,25 @@ create view latest as select *, row_number() over (partition by total order by i
 select id from latest where total = 10 and r = 1;
 drop view latest, sold;
 drop table item, task;
+-- Statistics objects correct the estimates of correlated columns and of expressions.
+create function estimated_rows(query text) returns int language plpgsql as $$ declare line text; begin
+  for line in execute 'explain ' || query loop return substring(line from 'rows=(\d+)'); end loop; end $$;
+create table places (city int, country text, open bool, zone int) with (autovacuum_enabled = false);
+insert into places select n % 40, n % 20, n % 2 = 0, nullif(n % 10, 0) from generate_series(1, 2000) n;
+create statistics places_dependencies (dependencies) on city, country from places;
+analyze places;
+select estimated_rows($$select * from places where city in (3, 23) and country = '3'$$);
+select estimated_rows($$select * from places where city < any (array[4, 8]) and zone is null$$);
+drop statistics places_dependencies;
+create statistics places_common (mcv) on city, country, open, zone from places;
+analyze places;
+select estimated_rows($$select * from places where city < 2 and country <= '1'$$);
+select estimated_rows($$select * from places where city = 3 or country = '3' or zone = 3$$);
+select estimated_rows($$select * from places where not open and zone is null$$);
+drop statistics places_common;
+create statistics places_expressions on (city / 8), length(country) from places;
+analyze places;
+alter table places rename city to town;
+select estimated_rows($$select * from places where town / 8 = 1$$);
+select estimated_rows($$select * from places where town / 8 = 0 and length(country) = 1$$);
+select estimated_rows($$select count(*) from places group by town / 8, length(country)$$);

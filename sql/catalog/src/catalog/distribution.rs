@@ -14,6 +14,7 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
+use super::extended_statistics::ObjectStatistics;
 use super::snapshot::ColumnStatistics;
 use crate::types::Datum;
 
@@ -62,7 +63,7 @@ pub struct Detail {
 #[derive(Debug, Default)]
 pub struct StoredDetail {
     bytes: Bytes,
-    read: OnceLock<Detail>,
+    read: OnceLock<(Detail, Vec<ObjectStatistics>)>,
 }
 
 impl StoredDetail {
@@ -73,8 +74,19 @@ impl StoredDetail {
 
     /// What it says. What cannot be read says nothing.
     pub fn get(&self) -> &Detail {
-        self.read
-            .get_or_init(|| if self.bytes.is_empty() { Detail::default() } else { postcard::from_bytes(&self.bytes).unwrap_or_default() })
+        &self.decoded().0
+    }
+
+    /// The statistics of the table's statistics objects, which follow the rest.
+    pub fn objects(&self) -> &[ObjectStatistics] {
+        &self.decoded().1
+    }
+
+    fn decoded(&self) -> &(Detail, Vec<ObjectStatistics>) {
+        self.read.get_or_init(|| {
+            let (detail, rest) = postcard::take_from_bytes::<Detail>(&self.bytes).unwrap_or_default();
+            (detail, postcard::from_bytes(rest).unwrap_or_default())
+        })
     }
 }
 
@@ -191,7 +203,7 @@ impl Known<'_> {
 }
 
 /// The order of two values, also of numbers of different types; `None`: they have none.
-fn order(a: &Datum, b: &Datum) -> Option<Ordering> {
+pub fn order(a: &Datum, b: &Datum) -> Option<Ordering> {
     let same = std::mem::discriminant(a) == std::mem::discriminant(b);
     if same || a.as_i64().is_some() && b.as_i64().is_some() {
         return match (a, b) {

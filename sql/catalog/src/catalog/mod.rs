@@ -46,6 +46,7 @@ mod deprecated;
 pub mod descriptor;
 pub mod distribution;
 pub mod event_trigger;
+pub mod extended_statistics;
 pub mod extension;
 mod follow;
 pub mod garbage;

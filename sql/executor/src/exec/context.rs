@@ -117,6 +117,10 @@ pub trait TableExpressions: Send + Sync {
     fn row_checks(&self, table: &RelationDescriptor) -> Result<Arc<RowChecks>>;
     /// The default of a column, over no row; `NULL` if it has none.
     fn column_default(&self, table: &RelationDescriptor, column: u32) -> Result<Expr>;
+    /// An expression of one of the table's statistics objects, over its row.
+    fn statistics_expression(&self, _table: &crate::catalog::descriptor::TableDescriptor, _text: &str) -> Result<Expr> {
+        Err(SqlError::unsupported("statistics on an expression here"))
+    }
     /// The `WHEN` condition of a trigger of `relation`, over `OLD ++ NEW`.
     fn trigger_condition(&self, _relation: &RelationDescriptor, _trigger: &Trigger) -> Result<Arc<Expr>> {
         Err(SqlError::unsupported("a trigger with a condition here"))

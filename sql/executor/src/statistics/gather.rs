@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_clock::Rng;
-use meridian_storage::Span;
+use meridian_storage::{Span, Version};
 use meridian_txn::api::{Kv, KvTxn};
 
-use super::sample::Reader;
+use super::objects::Request;
+use super::sample::{Reader, Sample};
 use super::{DEFAULT_TARGET, column, together};
 use crate::cancel::CancelToken;
-use crate::catalog::descriptor::{ColumnDescriptor, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
+use crate::catalog::descriptor::{ColumnDescriptor, PARTITION_NUMBER, RelationDescriptor, StatisticsObject, TableDescriptor};
 use crate::catalog::distribution::Detail;
+use crate::catalog::extended_statistics::{ElementSet, ObjectStatistics};
 use crate::catalog::keys::index_prefix;
 use crate::catalog::snapshot::ColumnStatistics;
 use crate::catalog::store::TableStatistics;
@@ -128,9 +130,43 @@ impl Gatherer<'_> {
             detail.together = together::describe(&sample, relation, table, self.target);
         }
         let rows = sample.total.round() as u64;
-        let detail = postcard::to_stdvec(&detail).map_err(|e| SqlError::internal(format!("statistics do not serialize: {e}")))?;
+        let objects = self.objects(relation, table, &sample).await?;
+        let detail = if objects.is_empty() { postcard::to_stdvec(&detail) } else { postcard::to_stdvec(&(detail, objects)) };
+        let detail = detail.map_err(|e| SqlError::internal(format!("statistics do not serialize: {e}")))?;
         Ok(TableStatistics { table: relation.id, rows, columns, detail: detail.into() })
     }
+
+    /// The statistics of the table's statistics objects.
+    async fn objects(&mut self, relation: &RelationDescriptor, table: &TableDescriptor, sample: &Sample) -> Result<Vec<ObjectStatistics>> {
+        let mut found = Vec::new();
+        if self.confined || !self.kv.version().allows(Version::GATEWAY_LEASES) {
+            return Ok(found);
+        }
+        let (session, lookup) = (self.session.clone(), self.lookup.clone());
+        let evaluate = move |expr: &Expr, row: &[Datum]| {
+            let mut rng = meridian_clock::Entropy::seeded(0).rng();
+            let functions = EvalContext { transaction_micros: 0, statement_micros: 0, session: &session, rng: &mut rng, catalog: &*lookup };
+            // A row for which the expression fails has no value.
+            eval(expr, row, &mut EvalCx::new(functions, &[], &[])).unwrap_or(Datum::Null)
+        };
+        for object in relation.statistics.iter().filter(|object| object.target != 0) {
+            let Some(elements) = elements(object, table, &*self.expressions) else { continue };
+            let request = Request { object, table, elements, target: usize::try_from(object.target).unwrap_or(self.target) };
+            found.extend(request.describe(sample, &evaluate, &self.cancel).await?);
+        }
+        Ok(found)
+    }
+}
+
+/// The columns and expressions of an object. `None` if a sample cannot give one: it has no virtual columns, and no session for functions.
+fn elements(object: &StatisticsObject, table: &TableDescriptor, expressions: &dyn TableExpressions) -> Option<Vec<Expr>> {
+    let column = |id: &u32| {
+        let ordinal = table.columns.iter().position(|column| column.id == *id && !column.is_virtual)?;
+        Some(Expr::Column { ordinal, ty: table.columns[ordinal].ty })
+    };
+    let expression = |text: &String| expressions.statistics_expression(table, text).ok().filter(|expr| !crate::plan::walk::suspends(expr));
+    let elements: Vec<Expr> = object.columns.iter().map(column).chain(object.expressions.iter().map(expression)).collect::<Option<_>>()?;
+    (1..=ElementSet::BITS as usize).contains(&elements.len()).then_some(elements)
 }
 
 /// The option of a column that replaces the estimate of its different values. The rows of a partitioned table are those of its partitions.

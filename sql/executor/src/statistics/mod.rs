@@ -4,6 +4,7 @@
 //!   sample         rows of a table: a small one is gone through, of a large one some are read everywhere
 //!   column         a column's sample → different values, the most common ones, a histogram, correlation with the order of rows
 //!   together       different values of several columns at once, and common ones: what CREATE STATISTICS asks for, and what indexes begin with
+//!   objects        statistics objects: expressions, distinct counts, functional dependencies, common combinations
 //!   sketch         counts different values while rows pass, in little memory
 //!   gather         all of it for one table
 //! ```
@@ -15,6 +16,7 @@
 
 mod column;
 pub mod gather;
+mod objects;
 mod sample;
 mod sketch;
 mod together;

@@ -62,7 +62,7 @@ pub struct Sample {
 }
 
 impl Sample {
-    #[cfg(test)]
+    /// A sample with these rows.
     pub fn of(width: usize, datums: Vec<Datum>, clusters: Vec<usize>, total: f64) -> Sample {
         Sample { total, width, datums, clusters, passed: None }
     }

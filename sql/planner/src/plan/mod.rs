@@ -37,6 +37,7 @@ mod padding;
 pub mod routine;
 pub mod same;
 pub mod sequence;
+pub mod signature;
 mod size;
 pub mod system_column;
 pub mod walk;

@@ -116,8 +116,13 @@ impl DdlRun<'_> {
                 },
             }
         }
-        let (schema, name) = self.split_name(name)?;
-        let schema = schema.map_or_else(|| self.creation_schema(), |schema| self.schema_oid(&schema))?;
+        let (schema, name) = if name.0.is_empty() {
+            (relation.schema, self.free_statistics_name(&relation, &columns, expressions.len()))
+        } else {
+            let (schema, name) = self.split_name(name)?;
+            (schema.map_or_else(|| self.creation_schema(), |schema| self.schema_oid(&schema))?, name)
+        };
+        self.rights().create_in(schema)?;
         if self.statistics_named(schema, &name) {
             let message = format!("statistics object \"{name}\" already exists");
             if if_not_exists {

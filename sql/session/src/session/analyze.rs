@@ -27,7 +27,9 @@ use crate::grammar::ast_extensions::json::JsonForm;
 use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::bind::stored::{self, Purpose};
-use crate::plan::bind::table_expressions::{CollationEffect, bind_computed, bind_condition, bind_predicate, collation_effect};
+use crate::plan::bind::table_expressions::{
+    CollationEffect, bind_computed, bind_condition, bind_predicate, bind_statistics_expression, collation_effect,
+};
 use crate::plan::bind::{trigger, types};
 use crate::plan::eval::{EvalCx, eval};
 use crate::plan::expr::Expr;
@@ -304,6 +306,10 @@ impl TableExpressions for Expressions {
         let bound = Arc::new(trigger::bind_condition(&self.analyzer.context(&self.catalog, &self.lookup), relation, text)?);
         self.conditions.lock().insert(trigger.id, bound.clone());
         Ok(bound)
+    }
+
+    fn statistics_expression(&self, table: &TableDescriptor, text: &str) -> Result<Expr> {
+        bind_statistics_expression(&self.analyzer.context(&self.catalog, &self.lookup), table, text)
     }
 
     fn column_default(&self, relation: &RelationDescriptor, column: u32) -> Result<Expr> {

@@ -69,6 +69,14 @@ pub fn bind_predicate(cx: &PlanContext<'_>, table: &TableDescriptor, text: &str)
     Ok(fold(forms.for_storage(pinned::is_active(cx.catalog)), cx))
 }
 
+/// An expression of a statistics object, in the form that it has in a query.
+///
+/// # Errors
+/// As for any expression.
+pub fn bind_statistics_expression(cx: &PlanContext<'_>, table: &TableDescriptor, text: &str) -> Result<Expr> {
+    Ok(fold(Forms::of_text(cx, table, text, Purpose::Key, None)?.for_storage(true), cx))
+}
+
 /// The expression of a generated column, an index key or a partition key. `expected`: what it is assigned to; `None` keeps its own type.
 ///
 /// # Errors

@@ -602,7 +602,8 @@ pub(super) fn path(
     let scanned = scanned.min(rows.max(lists));
     let rest: Vec<&Expr> = request.preds.iter().enumerate().filter(|(n, _)| !touched.contains(n)).map(|(_, p)| p).collect();
     let pass: f64 = rest.iter().map(|p| estimates.selectivity(p)).product();
-    let passing = (scanned * pass).max(if unique { 0.5 } else { 1.0 });
+    let correlated = estimates.conjunction_by_objects(request.preds.iter()).map(|share| share * estimates.table_rows(of));
+    let passing = correlated.filter(|_| !unique).unwrap_or(scanned * pass).max(if unique { 0.5 } else { 1.0 });
     let primary = index.id == table.primary.id;
     let covering =
         primary || !request.whole_row && (covers(request, table, index) || !used.is_empty() && covers_rest(request, table, index, &used));

@@ -60,9 +60,9 @@ impl<'a> Estimates<'a> {
         self.cx.catalog.column_statistics.get(&table).is_some_and(|t| t.contains_key(&column))
     }
 
-    /// What is known of an expression: it is a table's column, perhaps widened.
+    /// What is known of an expression: it is a table's column, perhaps widened, or a statistics object has it.
     pub fn known(&self, e: &Expr) -> Option<Known<'a>> {
-        let (table, column) = self.origin(e)?;
+        let Some((table, column)) = self.origin(e) else { return self.known_expression(e) };
         self.column(table, column)
     }
 
@@ -86,7 +86,7 @@ impl<'a> Estimates<'a> {
 
     /// The share of NULLs, if it is known.
     pub fn null_share(&self, e: &Expr) -> Option<f64> {
-        let (table, column) = self.origin(e)?;
+        let Some((table, column)) = self.origin(e) else { return Some(f64::from(self.known_expression(e)?.numbers.null_share)) };
         self.cx.catalog.column_statistics.get(&table)?.get(&column).map(|c| f64::from(c.null_share))
     }
 
@@ -210,10 +210,11 @@ impl<'a> Estimates<'a> {
     /// How many groups `rows` rows make.
     pub fn groups<'e>(&self, groups: impl Iterator<Item = &'e Expr>, rows: f64) -> f64 {
         let (mut out, mut columns) = (1.0, Vec::new());
-        for group in groups {
+        let groups: Vec<&Expr> = groups.collect();
+        for group in &groups {
             match (self.distinct(group), self.origin(group)) {
                 (Some(n), Some((table, column))) => columns.push((table, column, n)),
-                _ => return (rows * 0.1).max(1.0),
+                _ => return self.groups_by_expressions(&groups, rows),
             }
         }
         while let Some((table, ..)) = columns.first().copied() {

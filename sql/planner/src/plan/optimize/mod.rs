@@ -24,6 +24,7 @@
 //!   limits      how much planning may copy, repeat and nest
 //!   estimate    rows
 //!   selectivity which share of them passes a condition
+//!   extended_statistics, common_combinations: both from statistics objects
 //!   cost        figures
 //! ```
 
@@ -31,11 +32,13 @@ mod access;
 mod barrier;
 mod classes;
 mod collated;
+mod common_combinations;
 mod cost;
 mod deferred;
 mod each;
 mod early;
 mod estimate;
+mod extended_statistics;
 pub mod fold;
 mod group;
 mod index_union;

@@ -4,8 +4,8 @@
 //! ([`crate::catalog::distribution::Known`]). A parameter counts as the value that it is about to have, if the caller has said so, and otherwise as an
 //! average value. For columns that ANALYZE has not examined, PostgreSQL's guesses are used.
 //!
-//! Conditions are taken to be independent of each other, with two exceptions: both ends of a range on one column, and equalities on columns that ANALYZE
-//! examined together.
+//! Conditions are taken to be independent of each other, except for both ends of a range on one column, equalities on columns that ANALYZE
+//! examined together, and what statistics objects describe ([`super::extended_statistics`]).
 
 use meridian_clock::Entropy;
 
@@ -14,7 +14,7 @@ use super::estimate::Estimates;
 use super::fold::fold;
 use super::pushdown::comparison;
 use crate::catalog::descriptor::Oid;
-use crate::catalog::distribution::Together;
+use crate::catalog::distribution::{Known, Together};
 use crate::functions::EvalContext;
 use crate::functions::like::like_prefix;
 use crate::functions::registry::ComparisonKind;
@@ -87,10 +87,7 @@ impl Estimates<'_> {
     pub fn selectivity(&self, p: &Expr) -> f64 {
         match p {
             Expr::And(args) => self.all(args),
-            Expr::Or(args) => args.iter().fold(0.0, |so_far, p| {
-                let share = self.selectivity(p);
-                so_far + share - so_far * share
-            }),
+            Expr::Or(args) => self.disjunction(args),
             Expr::Not(inner) => match &**inner {
                 Expr::Column { .. } => self.equal_to(inner, Some(&Datum::Bool(false))).unwrap_or(0.5),
                 _ => (1.0 - self.selectivity(inner)).max(0.05),
@@ -121,29 +118,9 @@ impl Estimates<'_> {
             (Some(_), Some(_)) => return ONE_SIDE,
             (Some(known), None) => (known, b, kind),
             (None, Some(known)) => (known, a, kind.commuted()),
-            (None, None) => {
-                return match kind {
-                    ComparisonKind::Eq => EQUAL,
-                    ComparisonKind::Ne => 1.0 - EQUAL,
-                    _ => ONE_SIDE,
-                };
-            }
+            (None, None) => return compared_with(None, kind, None),
         };
-        let value = self.value(value);
-        if matches!(value, Some(Datum::Null)) {
-            return 0.0;
-        }
-        let equal = || value.as_ref().map_or_else(|| column.average(), |value| column.equal(value));
-        let present = 1.0 - f64::from(column.numbers.null_share);
-        match kind {
-            ComparisonKind::Eq => equal(),
-            ComparisonKind::Ne => (present - equal()).max(0.0),
-            _ => match value.and_then(|value| column.below(&value, matches!(kind, ComparisonKind::Le | ComparisonKind::Gt))) {
-                Some(below) if matches!(kind, ComparisonKind::Lt | ComparisonKind::Le) => below,
-                Some(below) => (present - below).max(0.0),
-                None => ONE_SIDE,
-            },
-        }
+        compared_with(Some(column), kind, self.value(value).as_ref())
     }
 
     /// The share of rows in which an expression equals a value, or some value; `None` if nothing is known of it.
@@ -157,16 +134,21 @@ impl Estimates<'_> {
     }
 
     fn in_array(&self, left: &Expr, array: &Expr, function: FunctionRef, all: bool) -> f64 {
-        let one = |value: Option<&Datum>| self.equal_to(left, value);
-        let share = match self.value(array) {
-            Some(Datum::Array(values)) => values.elements.iter().map(|value| one(Some(value)).unwrap_or(EQUAL)).sum::<f64>(),
+        let (known, list) = (self.known(left), self.value(array));
+        let one = |value: Option<&Datum>| compared_with(known, ComparisonKind::Eq, value);
+        let share = match &list {
+            Some(Datum::Array(values)) => values.elements.iter().map(|value| one(Some(value))).sum::<f64>(),
             Some(Datum::Null) => return 0.0,
-            _ => one(None).unwrap_or(EQUAL) * array_length(array),
+            _ => one(None) * array_length(array),
         };
-        let most = if self.known(left).is_some() { 1.0 } else { 0.5 };
+        let most = if known.is_some() { 1.0 } else { 0.5 };
         match (comparison(function), all) {
             (Some(ComparisonKind::Eq), false) => share.min(most),
             (Some(ComparisonKind::Ne), true) => (1.0 - share.min(most)).max(0.0),
+            (Some(kind), _) if let Some(Datum::Array(values)) = &list => {
+                let shares = values.elements.iter().map(|value| compared_with(known, kind, Some(value)));
+                if all { shares.product() } else { shares.fold(0.0, either) }
+            }
             _ => 0.25,
         }
     }
@@ -198,11 +180,11 @@ impl Estimates<'_> {
 
     /// The share of rows that pass all of these.
     pub fn all(&self, preds: &[Expr]) -> f64 {
-        self.together(preds.iter())
+        self.conjunction_by_objects(preds.iter()).unwrap_or_else(|| self.without_objects(preds.iter()))
     }
 
-    /// The same of conditions that lie anywhere.
-    pub fn together<'e>(&self, preds: impl Iterator<Item = &'e Expr>) -> f64 {
+    /// The same from the statistics of columns and indexes alone.
+    pub fn without_objects<'e>(&self, preds: impl Iterator<Item = &'e Expr>) -> f64 {
         let (mut share, mut sides, mut equalities) = (1.0, Vec::new(), Vec::new());
         for p in preds {
             if let Some(side) = self.side(p) {
@@ -279,6 +261,32 @@ impl Estimates<'_> {
             share *= own.iter().map(|e| e.share).product::<f64>();
         }
         share
+    }
+}
+
+/// The share of rows that pass one of two independent conditions, or both.
+pub(super) fn either(a: f64, b: f64) -> f64 {
+    a + b - a * b
+}
+
+/// The share of rows in which a comparison of a column with a value holds. Either may be unknown.
+fn compared_with(column: Option<Known<'_>>, kind: ComparisonKind, value: Option<&Datum>) -> f64 {
+    if matches!(value, Some(Datum::Null)) {
+        return 0.0;
+    }
+    let equal = || column.map_or(EQUAL, |column| value.map_or_else(|| column.average(), |value| column.equal(value)));
+    let present = 1.0 - column.map_or(0.0, |column| f64::from(column.numbers.null_share));
+    match kind {
+        ComparisonKind::Eq => equal(),
+        ComparisonKind::Ne => (present - equal()).max(0.0),
+        _ => {
+            match column.zip(value).and_then(|(column, value)| column.below(value, matches!(kind, ComparisonKind::Le | ComparisonKind::Gt)))
+            {
+                Some(below) if matches!(kind, ComparisonKind::Lt | ComparisonKind::Le) => below,
+                Some(below) => (present - below).max(0.0),
+                None => ONE_SIDE,
+            }
+        }
     }
 }
 

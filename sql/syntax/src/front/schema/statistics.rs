@@ -16,7 +16,7 @@ pub enum StatisticsStatement {
     Create {
         /// IF NOT EXISTS.
         if_not_exists: bool,
-        /// Name.
+        /// Name. It has no parts if the statement gives none.
         name: ast::ObjectName,
         /// `ndistinct`, `dependencies`, `mcv`; none: all.
         kinds: Vec<String>,
@@ -90,7 +90,8 @@ pub(super) fn statement(r: &mut Reader<'_>) -> Result<Ddl> {
 
 fn create(r: &mut Reader<'_>) -> Result<StatisticsStatement> {
     let if_not_exists = r.accept(&["if", "not", "exists"]);
-    let name = r.object_name()?;
+    let is_unnamed = !if_not_exists && (r.word() == Some("on") || r.peek() == Some(&Token::LParen));
+    let name = if is_unnamed { ast::ObjectName(vec![]) } else { r.object_name()? };
     let kinds = if r.peek() == Some(&Token::LParen) { name_list(r)? } else { vec![] };
     r.expect(&["on"])?;
     let mut elements = vec![target(r)?];
