@@ -6,7 +6,9 @@
 //!
 //! Dumps restore this text. So it gains a cast only where the types that decide it are certain (`typing`).
 
+mod access;
 mod in_list;
+pub mod json_table;
 pub mod scope;
 mod sql_json;
 pub mod standard;
@@ -170,6 +172,11 @@ impl Printer<'_> {
         }
     }
 
+    /// The name of a type as PostgreSQL prints it.
+    pub fn type_text(ty: &ast::DataType) -> String {
+        type_name(ty)
+    }
+
     /// An expression that stands alone.
     pub fn whole(&self, expr: &Expr, expected: Option<DataType>) -> String {
         let printed = self.print(expr, expected);
@@ -248,6 +255,7 @@ impl Printer<'_> {
             }
             Expr::Prefixed { .. } if let Some(printed) = self.extension_prefix_operator(expr) => printed,
             Expr::Prefixed { .. } if let Some(printed) = self.user_prefix_operator(expr) => printed,
+            Expr::CompoundFieldAccess { root, access_chain } if let Some(printed) = self.access(root, access_chain) => printed,
             Expr::IsNull(e) => self.is(e, "NULL"),
             Expr::IsNotNull(e) => self.is(e, "NOT NULL"),
             Expr::IsTrue(e) => self.is(e, "TRUE"),
@@ -684,7 +692,7 @@ pub fn direction(options: &ast::OrderByOptions) -> Option<String> {
     let descending = match &options.sort {
         None | Some(ast::OrderBySort::Asc) => false,
         Some(ast::OrderBySort::Desc) => true,
-        Some(_) => return None,
+        Some(ast::OrderBySort::Using(operator)) => return direction_by(operator, options.nulls_first),
     };
     let nulls = match (descending, options.nulls_first) {
         (false, Some(true)) => " NULLS FIRST",
@@ -692,6 +700,20 @@ pub fn direction(options: &ast::OrderByOptions) -> Option<String> {
         _ => "",
     };
     Some(format!("{}{nulls}", if descending { " DESC" } else { "" }))
+}
+
+/// `USING operator`, for the built-in operators that sort.
+fn direction_by(operator: &ast::ObjectName, nulls_first: Option<bool>) -> Option<String> {
+    let symbol = operator.0.last()?.as_ident()?.value.as_str();
+    let sort = match symbol {
+        "<" => ast::OrderBySort::Asc,
+        ">" => ast::OrderBySort::Desc,
+        "~<~" | "~>~" => {
+            return Some(format!(" USING {symbol} NULLS {}", if nulls_first.unwrap_or(symbol == "~>~") { "FIRST" } else { "LAST" }));
+        }
+        _ => return None,
+    };
+    direction(&ast::OrderByOptions { sort: Some(sort), nulls_first })
 }
 
 /// A column's name; of one that stands for an expression in an index, that expression.

@@ -33,7 +33,7 @@ pub(super) fn sort_keys(call: &ast::Function) -> &[ast::OrderByExpr] {
     }
 }
 
-fn format_clause(format: Option<JsonFormat>) -> String {
+pub(super) fn format_clause(format: Option<JsonFormat>) -> String {
     match format.map(|format| format.encoding) {
         None => String::new(),
         Some(JsonEncoding::Default) => " FORMAT JSON".to_owned(),
@@ -78,7 +78,7 @@ impl JsonWriter<'_> {
         text + &self.columns(node) + &self.options(node)
     }
 
-    fn formatted(&self, operand: &JsonOperand<&Expr>) -> String {
+    pub fn formatted(&self, operand: &JsonOperand<&Expr>) -> String {
         (self.operand)(operand.value, Some(DataType::TEXT)) + &format_clause(operand.format)
     }
 
@@ -96,7 +96,7 @@ impl JsonWriter<'_> {
     }
 
     /// The clauses from the wrapper on.
-    fn options(&self, node: &Node<'_>) -> String {
+    pub fn options(&self, node: &Node<'_>) -> String {
         let is_query = node.form == JsonForm::Query;
         let wrapper = node.wrapper.or(is_query.then_some(JsonWrapper::Without)).map(|wrapper| format!(" {} WRAPPER", wrapper.words()));
         let quotes = node.quotes.or(is_query.then_some(JsonQuotes::Keep)).map(|quotes| format!(" {} QUOTES", quotes.words()));

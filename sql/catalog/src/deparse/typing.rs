@@ -25,6 +25,7 @@ impl Printer<'_> {
             }
             Expr::Cast { data_type, .. } => parse_type(data_type).or_else(|| own_type(&data_type.to_string())),
             Expr::Collate { expr, .. } => self.type_of(expr),
+            Expr::CompoundFieldAccess { root, access_chain } => self.accessed_type(root, access_chain),
             Expr::TypedString(typed) => parse_type(&typed.data_type),
             Expr::Value(value) => matches!(value.value, Value::Boolean(_)).then_some(DataType::BOOL),
             Expr::UnaryOp { op: UnaryOperator::Minus | UnaryOperator::Plus, expr } => self.type_of(expr),
@@ -82,7 +83,7 @@ impl Printer<'_> {
 }
 
 /// A user's type, by the name that is shown.
-fn own_type(name: &str) -> Option<DataType> {
+pub(super) fn own_type(name: &str) -> Option<DataType> {
     if let Some(element) = name.strip_suffix("[]") {
         return own_type(element)?.array_type();
     }

@@ -72,6 +72,7 @@ mod row_types;
 mod shown;
 mod simple_bodies;
 mod statistics;
+mod table_functions;
 #[cfg(test)]
 mod tests;
 mod text_search;

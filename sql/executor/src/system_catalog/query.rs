@@ -25,10 +25,27 @@ use crate::functions::{SessionView, quote_ident, select_common_type};
 use crate::grammar::ast_extensions::{Cycle, ExprNode, Search};
 use crate::plan::bind::extension_calls::ExtensionCalls;
 use crate::plan::bind::name_of;
+use crate::types::release::Release;
 use crate::types::{DataType, Datum, Io, to_text};
 
 /// The name of a column that has none.
 const NAMELESS: &str = "?column?";
+/// Key words that PostgreSQL 18 quotes in a column's label, and 15 does not.
+const KEYWORDS_OF_18: [&str; 13] = [
+    "json",
+    "json_array",
+    "json_arrayagg",
+    "json_exists",
+    "json_object",
+    "json_objectagg",
+    "json_query",
+    "json_scalar",
+    "json_serialize",
+    "json_table",
+    "json_value",
+    "merge_action",
+    "system_user",
+];
 
 /// The query, if it is one of those that this module knows. `names` are its columns'.
 pub fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Option<String> {
@@ -136,11 +153,16 @@ pub(super) struct QueryPrinter<'a> {
 
 /// Indents a query for the one around it. A line break inside quotes belongs to a value or a name, and stays as it is.
 fn moved(query: &str) -> String {
+    indented(query, "        ")
+}
+
+/// Puts `indent` before every line of a query but the first.
+pub(super) fn indented(query: &str, indent: &str) -> String {
     let (mut out, mut quote) = (String::with_capacity(query.len()), None);
     for c in query.chars() {
         out.push(c);
         match (c, quote) {
-            ('\n', None) => out.push_str("        "),
+            ('\n', None) => out.push_str(indent),
             ('\'' | '"', None) => quote = Some(c),
             _ if quote == Some(c) => quote = None,
             _ => {}
@@ -462,7 +484,7 @@ impl QueryPrinter<'_> {
         };
         if let Some(rows) = rows {
             let ties = query.fetch.as_ref().is_some_and(|fetch| fetch.with_ties);
-            out += &if ties { format!("\n FETCH FIRST {rows} ROWS WITH TIES") } else { format!("\n LIMIT {rows}") };
+            out += &if ties { format!("\n FETCH FIRST ({rows}) ROWS WITH TIES") } else { format!("\n LIMIT {rows}") };
         }
         Some(out)
     }
@@ -538,7 +560,8 @@ impl QueryPrinter<'_> {
             Some(parts) => scope.find(parts).is_some_and(|(_, column)| column.shown == name),
             None => !visible && name == NAMELESS,
         };
-        Some(if own_name { text } else { format!("{text} AS {}", quote_ident(name)) })
+        let label = if Release::is_18() && KEYWORDS_OF_18.contains(&name) { format!("\"{name}\"") } else { quote_ident(name) };
+        Some(if own_name { text } else { format!("{text} AS {label}") })
     }
 }
 

@@ -2,19 +2,16 @@
 
 use std::slice::Iter;
 
-use sqlparser::ast::{self, Expr, JoinConstraint, JoinOperator, ObjectNamePart, TableFactor};
+use sqlparser::ast::{self, JoinConstraint, JoinOperator, ObjectNamePart, TableFactor};
 
 use super::query::QueryPrinter;
 use super::view::{Class, shown_columns};
 use crate::catalog::descriptor::{ColumnDescriptor, Oid};
 use crate::catalog::pinned::{self, PinnedRelation, keeps_old_names};
 use crate::catalog::{system, system_18};
-use crate::deparse::Printer;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
-use crate::functions::{FunctionBody, functions_named, quote_ident, select_common_type};
-use crate::grammar::ast_extensions::json::JsonForm;
-use crate::grammar::ast_extensions::{RowsFrom, Sample};
-use crate::types::DataType;
+use crate::functions::{quote_ident, select_common_type};
+use crate::grammar::ast_extensions::Sample;
 use crate::types::release::Release;
 
 impl QueryPrinter<'_> {
@@ -27,6 +24,10 @@ impl QueryPrinter<'_> {
         // A column that belongs to neither side of its join is shown without a relation.
         let merged: Vec<String> = scope.merged.iter().map(|column| column.name.clone()).collect();
         reserve(&mut scope.relations, &merged);
+        // The relations inside a join with an alias are out of sight, but the query has more than one.
+        if from.iter().any(|item| matches!(item.relation, TableFactor::NestedJoin { alias: Some(_), .. })) {
+            scope.relations.push(ScopeRelation { name: String::new(), shown: String::new(), columns: vec![], listed: false });
+        }
         Some(scope)
     }
 
@@ -87,12 +88,7 @@ impl QueryPrinter<'_> {
                 let columns = if merges(table_with_joins) { self.merged_columns(table_with_joins, &inner)? } else { all(&inner.relations) };
                 (alias.as_ref(), String::new(), columns)
             }
-            _ => {
-                let (call, ordinality, alias) = call_of(factor)?;
-                let name = call.name.0.last()?.as_ident()?.value.clone();
-                let columns = self.function_columns(&call, alias.map_or(&name, |alias| &alias.name.value), ordinality, scope);
-                (alias, name, columns)
-            }
+            _ => return self.function_relation(factor, scope),
         };
         if alias.is_some_and(|a| a.columns.len() > columns.len() || a.columns.iter().any(|column| column.data_type.is_some())) {
             return None;
@@ -157,22 +153,6 @@ impl QueryPrinter<'_> {
             Class::Index(..) => return None,
         };
         Some((class.name().to_owned(), columns))
-    }
-
-    fn function_columns(&self, call: &ast::Function, name: &str, ordinality: bool, scope: &Scope<'_>) -> Vec<ScopeColumn> {
-        let function = call.name.0.last().and_then(ObjectNamePart::as_ident).map_or("", |ident| &ident.value);
-        let fields = functions_named(function).first().map_or(&[][..], |def| match def.body {
-            FunctionBody::Set { columns, .. } => columns,
-            _ => &[],
-        });
-        let mut columns: Vec<ScopeColumn> = fields.iter().map(|(name, ty)| ScopeColumn::new(*name, Some(*ty))).collect();
-        if columns.is_empty() {
-            let call = Expr::Function(call.clone());
-            let ty = self.view.print_in(scope, self.pretty, self, |printer: &Printer<'_>| printer.type_of(&call)).0;
-            columns.push(ScopeColumn::new(name, ty));
-        }
-        columns.extend(ordinality.then(|| ScopeColumn::new("ordinality", Some(DataType::INT8))));
-        columns
     }
 
     /// The columns of a join with USING: those that are merged come first.
@@ -288,12 +268,7 @@ impl QueryPrinter<'_> {
                 let text = if self.pretty { format!("({text})") } else { text };
                 format!("{text} {shown}{listed}")
             }
-            _ => {
-                let lateral = if matches!(factor, TableFactor::Function { lateral: true, .. }) { "LATERAL " } else { "" };
-                let (call, ordinality, _) = call_of(factor)?;
-                let call = self.expression(&Expr::Function(call), &scope.seeing(before))?;
-                format!("{lateral}{call}{} {shown}{columns}", if ordinality { " WITH ORDINALITY" } else { "" })
-            }
+            _ => self.table_function(factor, relation, &columns, &scope.seeing(before))?,
         })
     }
 }
@@ -339,36 +314,6 @@ fn reserve(relations: &mut [ScopeRelation], names: &[String]) {
             }
         }
     }
-}
-
-/// The call of a function in FROM, whether its rows are numbered, and its alias.
-fn call_of(factor: &TableFactor) -> Option<(ast::Function, bool, Option<&ast::TableAlias>)> {
-    let (name, args, ordinality, alias) = match factor {
-        TableFactor::Table { name, alias, args: Some(args), with_ordinality, .. } => {
-            (name.clone(), args.args.clone(), *with_ordinality, alias)
-        }
-        TableFactor::Function { name, args, with_ordinality, alias, .. } => (name.clone(), args.clone(), *with_ordinality, alias),
-        TableFactor::UNNEST { alias, array_exprs, with_ordinality, .. } if array_exprs.len() == 1 => {
-            let args = array_exprs.iter().map(|e| ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(e.clone())));
-            (ast::ObjectName::from(vec![ast::Ident::new("unnest")]), args.collect(), *with_ordinality, alias)
-        }
-        _ => return None,
-    };
-    if RowsFrom::of(&name, &args).is_some() || JsonForm::of(&name).is_some() {
-        return None;
-    }
-    let list = ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] };
-    let call = ast::Function {
-        name,
-        uses_odbc_syntax: false,
-        parameters: ast::FunctionArguments::None,
-        args: ast::FunctionArguments::List(list),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: vec![],
-    };
-    Some((call, ordinality, alias.as_ref()))
 }
 
 fn all(relations: &[ScopeRelation]) -> Vec<ScopeColumn> {

@@ -2,7 +2,7 @@
 
 use sqlparser::ast;
 
-use super::query::QueryPrinter;
+use super::query::{QueryPrinter, indented};
 use super::view::View;
 use crate::catalog::pinned::each_factor;
 use crate::catalog::routine::Routine;
@@ -39,5 +39,5 @@ pub(super) fn statement(view: &View, routine: &Routine, text: &str) -> Option<St
     let query = query_without_relations(view, text)?;
     let printed = QueryPrinter { view, pretty: false }.query(&query, Some(&parameters(routine)), None, false);
     // The printer takes an untyped NULL for a text, which the routine need not return.
-    printed.filter(|printed| !printed.contains("NULL::text"))
+    printed.filter(|printed| !printed.contains("NULL::text")).map(|printed| indented(&printed, " "))
 }
