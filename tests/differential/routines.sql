@@ -333,3 +333,7 @@ select routine_name, table_name, column_name from information_schema.routine_col
 select routine_name, table_name from information_schema.routine_table_usage where routine_name = 'noted_above';
 select count(*) from information_schema.view_routine_usage where table_name = 'side_by_side';
 select parameter_default from information_schema.parameters where parameter_name = 'least_n';
+-- SSPACE is kept, a list after a function's name is skipped, and BASETYPE may be the string 'any'.
+create aggregate sized_sum(int) (sfunc = int4pl(int, int), stype = int, sspace = 64);
+create aggregate old_count (sfunc = int8inc, basetype = 'ANY', stype = int8, initcond = '0');
+select sized_sum(n), old_count(*), (select aggtransspace from pg_aggregate where aggfnoid = 'sized_sum'::regproc) from generate_series(1, 4) n;

@@ -134,6 +134,8 @@ pub struct Aggregate {
     pub finisher_takes_arguments: bool,
     /// `COMBINEFUNC`, for dumps. Groups are never aggregated in parts.
     pub combiner: Option<Oid>,
+    /// `SSPACE`, for dumps: the expected bytes of a state, or 0. The executor measures states instead.
+    pub state_bytes: i32,
 }
 
 /// The attributes of a routine.

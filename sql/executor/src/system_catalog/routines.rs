@@ -249,7 +249,7 @@ fn aggregate_row(routine: &Routine) -> Option<Row> {
     let Body::Aggregate(aggregate) = &routine.body else { return None };
     let mut out = row![routine.id, 'n', 0_i16, aggregate.transition, aggregate.finisher.unwrap_or(0), aggregate.combiner.unwrap_or(0)];
     out.extend(row![0_u32, 0_u32, 0_u32, 0_u32, 0_u32, aggregate.finisher_takes_arguments, false, 'r', 'r', 0_u32]);
-    out.extend(row![aggregate.state, 0, 0_u32, 0, aggregate.initial.as_ref(), ()]);
+    out.extend(row![aggregate.state, aggregate.state_bytes, 0_u32, 0, aggregate.initial.as_ref(), ()]);
     Some(out)
 }
 

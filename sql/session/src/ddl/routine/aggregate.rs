@@ -64,7 +64,7 @@ impl DdlRun<'_> {
     fn aggregate_of(&self, types: &[DataType], options: &[AggregateOption]) -> Result<(Aggregate, DataType)> {
         let state = types[0];
         let finisher_takes_arguments = options.iter().any(|option| matches!(option, AggregateOption::FinisherTakesArguments));
-        let (mut transition, mut initial, mut finisher, mut combiner) = (None, None, None, None);
+        let (mut transition, mut initial, mut finisher, mut combiner, mut state_bytes) = (None, None, None, None, 0);
         for option in options {
             match option {
                 AggregateOption::Transition(name) => transition = Some((name, self.support_function(name, types)?)),
@@ -73,6 +73,7 @@ impl DdlRun<'_> {
                     finisher = Some(self.support_function(name, if finisher_takes_arguments { types } else { &types[..1] })?)
                 }
                 AggregateOption::Combiner(name) => combiner = Some(self.support_function(name, &[state, state])?.oid),
+                AggregateOption::StateBytes(bytes) => state_bytes = *bytes,
                 AggregateOption::State(_) | AggregateOption::FinisherTakesArguments | AggregateOption::Parallel(_) => {}
             }
         }
@@ -92,7 +93,7 @@ impl DdlRun<'_> {
         }
         let returns = finisher.as_ref().map_or(state, |finisher| finisher.returns);
         let finisher = finisher.map(|finisher| finisher.oid);
-        Ok((Aggregate { transition: transition.oid, state, initial, finisher, finisher_takes_arguments, combiner }, returns))
+        Ok((Aggregate { transition: transition.oid, state, initial, finisher, finisher_takes_arguments, combiner, state_bytes }, returns))
     }
 
     /// The function of a name that takes these types as they are.

@@ -176,6 +176,8 @@ pub enum AggregateOption {
     Combiner(ast::ObjectName),
     /// `PARALLEL`
     Parallel(char),
+    /// `SSPACE`
+    StateBytes(i32),
 }
 
 /// What `ALTER` does.
@@ -500,8 +502,9 @@ fn create_aggregate(r: &mut Reader<'_>, or_replace: bool) -> Result<RoutineState
     loop {
         if is_old && r.accept(&["basetype"]) {
             r.expect_token(&Token::Eq)?;
-            let ty = r.data_type()?;
-            if !ty.to_string().eq_ignore_ascii_case("\"any\"") {
+            if matches!(r.peek(), Some(Token::SingleQuotedString(text)) if text.eq_ignore_ascii_case("any")) {
+                r.at += 1;
+            } else if let Some(ty) = Some(r.data_type()?).filter(|ty| !ty.to_string().eq_ignore_ascii_case("\"any\"")) {
                 list.push(ParameterDefinition { mode: None, name: String::new(), ty: ParameterType::Named(ty), default: None });
             }
         } else {
@@ -514,6 +517,15 @@ fn create_aggregate(r: &mut Reader<'_>, or_replace: bool) -> Result<RoutineState
     }
 }
 
+/// The name of a function of an aggregate. PostgreSQL skips a list after it: the aggregate decides the types of the arguments.
+fn support_function(r: &mut Reader<'_>) -> Result<ast::ObjectName> {
+    let name = r.object_name()?;
+    if r.peek() == Some(&Token::LParen) {
+        r.parenthesised()?;
+    }
+    Ok(name)
+}
+
 fn aggregate_option(r: &mut Reader<'_>) -> Result<AggregateOption> {
     let start = *r;
     let word = r.name()?;
@@ -524,11 +536,12 @@ fn aggregate_option(r: &mut Reader<'_>) -> Result<AggregateOption> {
         return unsupported(&start, &format!("{} in an aggregate", word.to_uppercase()));
     }
     match word.as_str() {
-        "sfunc" | "sfunc1" => r.object_name().map(AggregateOption::Transition),
+        "sfunc" | "sfunc1" => support_function(r).map(AggregateOption::Transition),
         "stype" | "stype1" => r.data_type().map(AggregateOption::State),
-        "finalfunc" => r.object_name().map(AggregateOption::Finisher),
-        "combinefunc" => r.object_name().map(AggregateOption::Combiner),
+        "finalfunc" => support_function(r).map(AggregateOption::Finisher),
+        "combinefunc" => support_function(r).map(AggregateOption::Combiner),
         "parallel" => parallel(r).map(AggregateOption::Parallel),
+        "sspace" => i32::try_from(r.integer()?).map_or_else(|_| start.error(), |bytes| Ok(AggregateOption::StateBytes(bytes))),
         "initcond" | "initcond1" => match r.integer() {
             Ok(number) => Ok(AggregateOption::Initial(number.to_string())),
             Err(_) => r.string().map(AggregateOption::Initial),
