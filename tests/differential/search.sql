@@ -44,3 +44,5 @@ select plainto_tsquery('spanish', 'los niños corrieron'), phraseto_tsquery('rus
 select ts_lexize('italian_stem', 'bellissime'), ts_lexize('dutch_stem', 'de');
 select to_tsvector('klingon', 'x');
 select websearch_to_tsquery('simple', 'abc <-> def'), websearch_to_tsquery('simple', 'a<b -. c -.d :e'), websearch_to_tsquery('simple', ', or a .or b');
+-- A headline of json keeps the order of keys, and repeated ones.
+select ts_headline('english', '{"zebra": "fat \"cats\"", "cat": [1.50, "a cat\\"], "zebra" : null}'::json, 'cat'::tsquery);

@@ -255,6 +255,27 @@ fn ranked(x: &[Datum], how: fn(&Weights, &TsVector, &TsQuery, i32) -> Result<f32
     how(&weights, vector(&x[0])?, query(&x[1])?, method).map(Datum::Float4)
 }
 
+/// A valid `json` text without blanks, and with each string that is no key replaced. Keys keep their order, and may repeat.
+fn with_strings_replaced(document: &str, replace: &dyn Fn(&str) -> Result<String>) -> Result<String> {
+    let (mut out, mut rest) = (String::with_capacity(document.len()), document);
+    loop {
+        let (before, from_quote) = rest.split_at(rest.find('"').unwrap_or(rest.len()));
+        out.extend(before.chars().filter(|c| !c.is_ascii_whitespace()));
+        let mut is_escaped = false;
+        let is_end = |byte: u8| {
+            let ends = byte == b'"' && !is_escaped;
+            is_escaped = byte == b'\\' && !is_escaped;
+            ends
+        };
+        let Some(length) = from_quote.bytes().skip(1).position(is_end) else { return Ok(out) };
+        let (literal, after) = from_quote.split_at(length + 2);
+        let string = crate::types::json::parse(literal)?.as_text().unwrap_or_default();
+        let is_key = after.trim_start().starts_with(':');
+        crate::types::json::write_string(&mut out, &if is_key { string } else { replace(&string)? });
+        rest = after;
+    }
+}
+
 fn headline(ctx: &EvalContext<'_>, x: &[Datum], named: bool) -> Result<Datum> {
     fn json_headline(json: &mut Jsonb, one: &dyn Fn(&str) -> Result<String>) -> Result<()> {
         match json {
@@ -270,22 +291,11 @@ fn headline(ctx: &EvalContext<'_>, x: &[Datum], named: bool) -> Result<Datum> {
     let one = |document: &str| headline::headline(&config, document, query, options);
     match &x[0] {
         Datum::Text(document) => one(document).map(txt),
+        Datum::Json(document) => Ok(Datum::Json(Arc::from(with_strings_replaced(document, &one)?))),
         d => {
             let mut value = json(d)?;
             json_headline(&mut value, &one)?;
-            Ok(if let Datum::Json(_) = d {
-                // As PostgreSQL writes the `json` that it makes itself: without blanks.
-                let mut out = String::new();
-                crate::types::json::ops::write_json(
-                    &Datum::Jsonb(Arc::new(value)),
-                    DataType::JSONB,
-                    &crate::types::Io::from(ctx),
-                    &mut out,
-                );
-                Datum::Json(Arc::from(out))
-            } else {
-                Datum::Jsonb(Arc::new(value))
-            })
+            Ok(Datum::Jsonb(Arc::new(value)))
         }
     }
 }
