@@ -74,6 +74,14 @@ impl Temporary {
         })
     }
 
+    /// The tables and their partitions.
+    pub fn tables_and_partitions(&self) -> impl Iterator<Item = &RelationDescriptor> {
+        self.objects.values().filter_map(|descriptor| match descriptor {
+            Descriptor::Relation(relation) if relation.table().is_some() || relation.partition.is_some() => Some(&**relation),
+            _ => None,
+        })
+    }
+
     /// All relations.
     pub fn relations(&self) -> Vec<Oid> {
         self.objects.keys().filter(|(kind, _)| *kind == Kind::Relation).map(|(_, oid)| *oid).collect()

@@ -24,15 +24,16 @@ impl Session {
     /// What ON COMMIT says, right before the commit.
     pub(super) async fn apply_on_commit(&mut self) -> Result<()> {
         let temporary = self.temporary_now();
-        let which = |what: OnCommit| temporary.tables().filter(move |table| table.on_commit == what);
+        let which = |what: OnCommit| temporary.tables_and_partitions().filter(move |table| table.on_commit == what);
         let dropped: Vec<_> = which(OnCommit::Drop).map(|table| table.id).collect();
         let schema = temporary.schema().map(|schema| quote(&schema.name)).unwrap_or_default();
         let name = |table: &RelationDescriptor| format!("{schema}.{}", quote(&table.name));
-        let emptied: Vec<String> = which(OnCommit::DeleteRows).map(name).collect();
+        // Partitions and children have their own ON COMMIT.
+        let emptied: Vec<String> = which(OnCommit::DeleteRows).filter(|table| table.partitioned.is_none()).map(name).collect();
         // Without writes, the transaction has put no rows there.
         let written = self.txn.as_ref().is_some_and(|txn| txn.kv.has_writes());
         for table in emptied.iter().filter(|_| written) {
-            self.internal_write(&format!("DELETE FROM {table}"), None).await?;
+            self.internal_write(&format!("DELETE FROM ONLY {table}"), None).await?;
         }
         if !dropped.is_empty() {
             self.change_catalog(Change::Discard(dropped)).await?;
