@@ -162,13 +162,18 @@ pub(super) fn view_column(id: u32, name: String, ty: DataType, typmod: i32) -> C
     ColumnDescriptor { id, ..plain_column(name, ty, typmod) }
 }
 
+/// Refuses the name of a system column for a column of a table.
+pub(super) fn refuse_system_name(name: &str) -> Result<()> {
+    const SYSTEM: [&str; 6] = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
+    if SYSTEM.contains(&name) {
+        return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, format!("column name \"{name}\" conflicts with a system column name")));
+    }
+    Ok(())
+}
+
 /// Appends a column, giving it its id.
 pub(super) fn push_column(table_name: &str, table: &mut TableDescriptor, mut column: ColumnDescriptor) -> Result<u32> {
-    const SYSTEM: [&str; 6] = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
-    if SYSTEM.contains(&column.name.as_str()) {
-        let message = format!("column name \"{}\" conflicts with a system column name", column.name);
-        return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));
-    }
+    refuse_system_name(&column.name)?;
     if !column.index_expression && table.column_named(&column.name).is_some() {
         let message = format!("column \"{}\" specified more than once", column.name);
         return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));

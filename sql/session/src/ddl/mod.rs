@@ -86,6 +86,7 @@ mod temporal;
 mod trigger;
 mod typed;
 mod types;
+mod unlogged;
 mod user_objects;
 mod view;
 

@@ -172,6 +172,14 @@ impl DdlRun<'_> {
         Ok(())
     }
 
+    /// A new partition's constraints are only inherited where its parent has them, too.
+    fn give_up_not_nulls(&mut self, partition: Oid, parent: Oid) -> Result<()> {
+        let (parent, own) = (self.as_shown(self.current(parent)?), self.current(partition)?);
+        let merged = columns(&own).iter().filter(|own| own.not_null_options.is_local && self.not_null_on(&parent, &own.name).is_some());
+        let names: Vec<String> = merged.map(|column| column.name.clone()).collect();
+        names.iter().try_for_each(|name| self.change_not_null(partition, name, |column| column.not_null_options.is_local = false))
+    }
+
     /// Carries out an action of ALTER TABLE if it is about a NOT NULL constraint, and returns whether it was.
     pub(super) async fn alter_not_null(&mut self, id: Oid, action: &AlterAction) -> Result<bool> {
         let relation = self.as_shown(self.current(id)?);
@@ -217,11 +225,18 @@ impl DdlRun<'_> {
 
     /// Gives the columns of a parent's new primary key their constraints, which are merged with those that its children have.
     fn add_not_nulls_of_key(&mut self, relation: &RelationDescriptor, rule: &Rule) -> Result<()> {
-        let (Rule::Key(key) | Rule::TemporalKey(key)) = rule else { return Ok(()) };
-        if !key.primary || self.only || relation.heirs.is_empty() || !self.tracks_not_nulls() {
+        if self.only || relation.heirs.is_empty() || !self.tracks_not_nulls() {
             return Ok(());
         }
-        let mut lacking = columns(relation).iter().filter(|c| key.columns.contains(&c.name) && !c.hidden && !c.refuses_null());
+        let is_key = |column: &ColumnDescriptor| match rule {
+            Rule::Key(key) | Rule::TemporalKey(key) => key.primary && key.columns.contains(&column.name),
+            Rule::UsingIndex { primary: true, index } => {
+                let named = relation.table().and_then(|table| table.indexes.iter().find(|own| own.name == *index));
+                named.is_some_and(|index| index.keys.iter().any(|key| key.column == column.id))
+            }
+            _ => false,
+        };
+        let mut lacking = columns(relation).iter().filter(|c| is_key(c) && !c.hidden && !c.refuses_null());
         lacking.try_for_each(|column| self.add_not_null(relation.id, &column.name, &NotNullOptions::default()))
     }
 
@@ -239,6 +254,9 @@ impl DdlRun<'_> {
             AlterAction::AttachPartition { name, .. } | AlterAction::DetachPartition { name, .. } => {
                 if let Ok(partition) = self.relation(name) {
                     self.keep_not_null_names(partition.id, false)?;
+                    if matches!(action, AlterAction::AttachPartition { .. }) {
+                        self.give_up_not_nulls(partition.id, id)?;
+                    }
                 }
             }
             _ => {}

@@ -136,7 +136,7 @@ impl DdlRun<'_> {
         let table_name = relation.name.clone();
         let stored = StoredName { schema: self.schema_name(relation.schema), name: table_name.clone() };
         let columns = match &mut relation.kind {
-            RelationKind::Table(table) => &mut table.columns,
+            RelationKind::Table(table) => super::column::refuse_system_name(new).map(|()| &mut table.columns)?,
             RelationKind::View(view) => &mut view.columns,
             RelationKind::Sequence(_) => return Err(not_a_table(&table_name)),
         };

@@ -49,6 +49,7 @@ impl DdlRun<'_> {
             if !relation.private_checks.is_empty() {
                 return Err(no_private_check(&relation));
             }
+            super::unlogged::refuse_unlogged_partitioned(&relation)?;
             self.partition_table(&mut relation, key)?;
         }
         if let Some(locality) = &create.options.locality {

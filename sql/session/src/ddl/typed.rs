@@ -7,7 +7,7 @@ use super::names::display;
 use crate::catalog::descriptor::*;
 use crate::catalog::types::TypeKind;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{AlterAction, ColumnChange, ColumnDefinition, TableElement};
+use crate::front::statement::{AlterAction, AttributeAction, ColumnChange, ColumnDefinition, TableElement, TypeAction};
 use crate::types::DataType;
 
 impl DdlRun<'_> {
@@ -57,6 +57,7 @@ impl DdlRun<'_> {
             AlterAction::DropColumn { .. } => "drop column from",
             AlterAction::RenameColumn { .. } => "rename column of",
             AlterAction::AlterColumn { change: ColumnChange::Type { .. }, .. } => "alter column type of",
+            AlterAction::Inherit(_) => "change inheritance of",
             _ => return Ok(()),
         };
         if self.catalog().relations.get(&table).is_none_or(|relation| relation.of_type.is_none()) {
@@ -65,12 +66,46 @@ impl DdlRun<'_> {
         Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot {what} typed table")))
     }
 
-    /// Refuses to change the attributes of a type that tables are of.
-    pub(super) fn must_have_no_tables(&self, ty: DataType, name: &str) -> Result<()> {
-        if self.catalog().relations.values().all(|relation| relation.of_type != Some(ty.0)) {
+    /// Changes the tables of a type as `action` changes its attributes, if it says CASCADE.
+    pub(super) async fn alter_typed_tables(&mut self, ty: DataType, name: &str, action: &TypeAction) -> Result<()> {
+        let tables: Vec<Oid> =
+            self.catalog().relations.values().filter(|table| table.of_type == Some(ty.0)).map(|table| table.id).collect();
+        if tables.is_empty() {
             return Ok(());
         }
-        let message = format!("cannot alter type \"{name}\" because it is the type of a typed table");
-        Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message))
+        let TypeAction::Cascaded(action) = action else {
+            let message = format!("cannot alter type \"{name}\" because it is the type of a typed table");
+            let error = SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message);
+            return Err(error.hint("Use ALTER ... CASCADE to alter the typed tables too."));
+        };
+        let action = match &**action {
+            TypeAction::RenameAttribute { from, to } => AlterAction::RenameColumn { from: from.clone(), to: to.clone() },
+            TypeAction::Attributes(actions) if let [action] = &actions[..] => column_action(action),
+            _ => return Err(SqlError::unsupported("ALTER TYPE with several actions on the type of a typed table")),
+        };
+        for table in tables {
+            Box::pin(self.alter_typed_table(table, &action)).await?;
+        }
+        Ok(())
+    }
+}
+
+/// What ALTER TABLE does to a column for this change of an attribute.
+fn column_action(action: &AttributeAction) -> AlterAction {
+    match action {
+        AttributeAction::Add(attribute) => {
+            let (ty, collation) = attribute.type_and_collation();
+            let column =
+                ColumnDefinition { name: attribute.name.clone(), ty: ty.clone(), collation: collation.cloned(), properties: vec![] };
+            AlterAction::AddColumn { if_not_exists: false, column: Box::new(column) }
+        }
+        AttributeAction::Drop { name, if_exists, cascade } => {
+            AlterAction::DropColumn { if_exists: *if_exists, name: name.clone(), cascade: *cascade }
+        }
+        AttributeAction::Retype(attribute) => {
+            let (ty, collation) = attribute.type_and_collation();
+            let change = ColumnChange::Type { ty: ty.clone(), collation: collation.cloned(), using: None };
+            AlterAction::AlterColumn { name: attribute.name.clone(), change }
+        }
     }
 }

@@ -190,6 +190,16 @@ impl DdlRun<'_> {
         if self.is_to_alter(id, action).await? { self.alter_with_heirs(id, action).await } else { Ok(()) }
     }
 
+    /// Changes a column of a typed table together with the attribute of its type.
+    pub(super) async fn alter_typed_table(&mut self, id: Oid, action: &AlterAction) -> Result<()> {
+        self.rights().own(&self.current(id)?)?;
+        self.must_own_heirs(id, action)?;
+        if !self.alter_partition(id, action).await? {
+            self.alter_with_heirs(id, action).await?;
+        }
+        self.settle_partitions(id).await
+    }
+
     /// What is done to a table is done to those that inherit from it.
     async fn alter_with_heirs(&mut self, id: Oid, action: &AlterAction) -> Result<()> {
         let before = self.current(id)?;
@@ -269,6 +279,7 @@ impl DdlRun<'_> {
                 Ok(())
             }
             AlterAction::SetLogged(logged) => {
+                self.may_set_logged(id, *logged)?;
                 self.set_unlogged(id, !logged)?;
                 self.no_effect(if *logged { "SET LOGGED" } else { "SET UNLOGGED" });
                 Ok(())

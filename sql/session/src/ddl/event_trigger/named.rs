@@ -157,7 +157,7 @@ impl DdlRun<'_> {
 
     fn named_types(&self, statement: &TypeStatement) -> NamedObjects {
         let (name, action) = match statement {
-            TypeStatement::Alter { name, action, .. } => (name, &**action),
+            TypeStatement::Alter { name, action, .. } => (name, action.without_cascade()),
             TypeStatement::Drop { names, .. } => return dropped(names.iter().filter_map(|name| self.named_type("pg_type", name))),
             _ => return NamedObjects::default(),
         };

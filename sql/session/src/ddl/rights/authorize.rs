@@ -377,7 +377,7 @@ impl DdlRun<'_> {
             }
             TypeStatement::Alter { name, action, .. } => {
                 self.must_own_type(name)?;
-                let TypeAction::Attributes(actions) = &**action else { return Ok(()) };
+                let TypeAction::Attributes(actions) = action.without_cascade() else { return Ok(()) };
                 actions.iter().try_for_each(|action| match action {
                     AttributeAction::Add(attribute) | AttributeAction::Retype(attribute) => {
                         self.may_use_type(attribute.type_and_collation().0)

@@ -19,7 +19,7 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("{} is not a domain", ty.name)));
         }
         self.refuse_region_type(ty.ty)?;
-        match action {
+        match action.without_cascade() {
             TypeAction::Rename(to) => {
                 self.no_type_named(ty.schema, to)?;
                 ty.name.clone_from(to);
@@ -57,11 +57,11 @@ impl DdlRun<'_> {
                 ty.kind = TypeKind::Enum(labels.into());
             }
             TypeAction::RenameAttribute { from, to } => {
-                self.must_have_no_tables(ty.ty, &ty.name)?;
                 rename_attribute(&mut ty, from, to)?;
+                self.alter_typed_tables(ty.ty, &ty.name, action).await?;
             }
             TypeAction::Attributes(actions) => {
-                self.must_have_no_tables(ty.ty, &ty.name)?;
+                self.alter_typed_tables(ty.ty, &ty.name, action).await?;
                 let mut options = self.catalog().type_options(ty.ty).cloned().unwrap_or_default();
                 for action in actions {
                     self.alter_attribute(&mut ty, &mut options, action)?;

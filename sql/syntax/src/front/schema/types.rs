@@ -173,6 +173,19 @@ pub enum TypeAction {
     },
     /// VALIDATE CONSTRAINT.
     ValidateConstraint(String),
+    /// A change of attributes with CASCADE, which also changes the tables of the type.
+    Cascaded(Box<TypeAction>),
+}
+
+impl TypeAction {
+    /// What it does to the type itself.
+    pub fn without_cascade(&self) -> &TypeAction {
+        if let TypeAction::Cascaded(action) = self { action } else { self }
+    }
+
+    fn cascaded_if(self, cascade: bool) -> TypeAction {
+        if cascade { TypeAction::Cascaded(Box::new(self)) } else { self }
+    }
 }
 
 /// What ALTER TYPE does to one attribute.
@@ -356,10 +369,12 @@ fn alter_name(r: &mut Reader<'_>) -> Result<Option<TypeAction>> {
     })
 }
 
-fn behaviour(r: &mut Reader<'_>) {
-    if !r.accept(&["cascade"]) {
+fn behaviour(r: &mut Reader<'_>) -> bool {
+    let cascade = r.accept(&["cascade"]);
+    if !cascade {
         r.accept(&["restrict"]);
     }
+    cascade
 }
 
 fn alter_type(r: &mut Reader<'_>) -> Result<TypeAction> {
@@ -384,10 +399,9 @@ fn alter_type(r: &mut Reader<'_>) -> Result<TypeAction> {
         let from = r.name()?;
         r.expect(&["to"])?;
         let to = r.name()?;
-        behaviour(r);
-        return Ok(TypeAction::RenameAttribute { from, to });
+        return Ok(TypeAction::RenameAttribute { from, to }.cascaded_if(behaviour(r)));
     }
-    let mut actions = vec![];
+    let (mut actions, mut cascade) = (vec![], true);
     loop {
         actions.push(if r.accept(&["add", "attribute"]) {
             AttributeAction::Add(attribute(r)?)
@@ -401,9 +415,9 @@ fn alter_type(r: &mut Reader<'_>) -> Result<TypeAction> {
             r.expect(&["type"])?;
             AttributeAction::Retype(attribute_type(r, name)?)
         });
-        behaviour(r);
+        cascade &= matches!(actions.last(), Some(AttributeAction::Drop { cascade: true, .. })) || behaviour(r);
         if !r.accept_token(&Token::Comma) {
-            return Ok(TypeAction::Attributes(actions));
+            return Ok(TypeAction::Attributes(actions).cascaded_if(cascade));
         }
     }
 }

@@ -1,0 +1,37 @@
+//! PostgreSQL's rules for unlogged tables. `UNLOGGED` has no effect here, so they apply only at release 18: earlier
+//! releases of Meridian accepted these statements.
+
+use super::DdlRun;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::error::{Result, SqlError, SqlState};
+use crate::types::release::Release;
+
+/// Refuses `UNLOGGED` for a new partitioned table.
+pub(super) fn refuse_unlogged_partitioned(relation: &RelationDescriptor) -> Result<()> {
+    if relation.unlogged && Release::is_18() {
+        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "partitioned tables cannot be unlogged"));
+    }
+    Ok(())
+}
+
+impl DdlRun<'_> {
+    /// Refuses `SET [UN]LOGGED` of a partitioned table, and where a logged table would refer to an unlogged one.
+    pub(super) fn may_set_logged(&self, id: Oid, logged: bool) -> Result<()> {
+        let relation = self.current(id)?;
+        let Some(table) = relation.table().filter(|_| Release::is_18()) else { return Ok(()) };
+        let (name, word) = (&relation.name, if logged { "logged" } else { "unlogged" });
+        if relation.partitioned.is_some() {
+            let message = format!("ALTER action SET {} cannot be performed on relation \"{name}\"", word.to_uppercase());
+            return Err(
+                SqlError::new(SqlState::WRONG_OBJECT_TYPE, message).detail("This operation is not supported for partitioned tables.")
+            );
+        }
+        let related: Vec<Oid> =
+            if logged { table.foreign_keys.iter().map(|key| key.referenced_table).collect() } else { table.referenced_by.clone() };
+        let mut others = related.iter().filter(|other| **other != id).filter_map(|other| self.catalog().relations.get(other));
+        let Some(other) = others.find(|other| other.unlogged == logged && relation.unlogged == logged) else { return Ok(()) };
+        let opposite = if logged { "unlogged" } else { "logged" };
+        let message = format!("could not change table \"{name}\" to {word} because it references {opposite} table \"{}\"", other.name);
+        Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message))
+    }
+}
