@@ -66,3 +66,5 @@ select row('pg_class'::relation, '1 2'::vector), array['pg_class'::relation], to
 -- A call with the name of a field selects it, also where a type has that name.
 create type tool as (name text, date date);
 select name(t), date(t) from (select row('saw', '2024-01-02')::tool) v (t);
+select to_regcollation('nowhere."C"'), to_regcollation('pg_catalog."C"');
+select '-'::regoperator;

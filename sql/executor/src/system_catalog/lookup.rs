@@ -272,6 +272,9 @@ impl CatalogLookup for Lookup {
             "regprocin" | "regprocedurein" | "regoperin" | "regoperatorin" => return registry_in(name, text(0)),
             "regcollationin" => {
                 let wanted = super::view::split_name(text(0))?;
+                if let [.., schema, _] = &wanted[..] {
+                    self.schema_oid(schema)?;
+                }
                 return collation::oid(&self.view.catalog, self.view.database, wanted.last()?).map(|oid| Ok(Datum::Oid(oid)));
             }
             "regcollationout" => return self.collation_named(oid()).map(|name| Ok(Datum::text(collation::shown_name(&name)))),

@@ -750,6 +750,13 @@ fn normalise(def: &Setting, value: &str) -> Result<String> {
             if words.contains(&lower.as_str()) {
                 return Ok(lower);
             }
+            // Where `on` and `off` are among the words, the other spellings of a boolean mean them.
+            let switch = [("on", ["true", "yes", "1"]), ("off", ["false", "no", "0"])];
+            if switch.iter().all(|(word, _)| words.contains(word))
+                && let Some((word, _)) = switch.iter().find(|(_, spellings)| spellings.contains(&lower.as_str()))
+            {
+                return Ok((*word).into());
+            }
             if lower == "debug" && words.contains(&"debug2") {
                 return Ok("debug2".into());
             }

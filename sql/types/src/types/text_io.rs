@@ -129,6 +129,28 @@ pub fn c_unsigned(text: &str) -> u64 {
     }
 }
 
+/// A value of `xid`, `xid8` or `cid`. Release 15 takes whatever `strtoul` makes of the text, and 18 checks it.
+pub(super) fn parse_counter(ty: DataType, text: &str) -> Result<u64> {
+    let value = c_unsigned(text);
+    if !super::release::Release::is_18() {
+        return Ok(value);
+    }
+    let (name, number) = (ty.typname(), trim(text));
+    let digits = number.strip_prefix(['-', '+']).unwrap_or(number);
+    let (radix, digits) = match digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X")) {
+        Some(rest) => (16, rest),
+        None => (if digits.starts_with('0') { 8 } else { 10 }, digits),
+    };
+    if digits.is_empty() || !digits.chars().all(|c| c.is_digit(radix)) {
+        return Err(SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type {name}: \"{text}\"")));
+    }
+    let fits = ty == DataType::XID8 || u32::try_from(value).is_ok() || i32::try_from(value as i64).is_ok();
+    if !fits || u64::from_str_radix(digits, radix).is_err() {
+        return Err(SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("value \"{text}\" is out of range for type {name}")));
+    }
+    Ok(value)
+}
+
 /// A `name`: cut to 63 bytes at a character boundary.
 pub fn truncate_name(text: &str) -> &str {
     if text.len() < 64 {
@@ -182,7 +204,7 @@ pub(super) fn parse_with(ty: DataType, typmod: i32, text: &str, io: &Io<'_>) -> 
         }
         DataType::JSONB => Datum::Jsonb(Arc::new(json::parse(text)?)),
         DataType::OID => Datum::Oid(parse_oid(text, "oid")?),
-        DataType::XID | DataType::CID => Datum::Oid(c_unsigned(text) as u32),
+        DataType::XID | DataType::CID => Datum::Oid(parse_counter(ty, text)? as u32),
         DataType::VOID => Datum::Void,
         DataType::INT2VECTOR | DataType::OIDVECTOR => array::parse_vector(ty, text)?,
         DataType::RECORD => return Err(record::anonymous()),
@@ -337,7 +359,8 @@ fn hiding_type(text: &str) -> Option<DataType> {
 
 fn parse_reg(ty: DataType, text: &str, io: &Io<'_>) -> Result<u32> {
     let text = trim(text);
-    if text == "-" {
+    // For operators, `-` is a name.
+    if text == "-" && !matches!(ty, DataType::REGOPER | DataType::REGOPERATOR) {
         return Ok(0);
     }
     if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
@@ -345,7 +368,9 @@ fn parse_reg(ty: DataType, text: &str, io: &Io<'_>) -> Result<u32> {
     }
     let missing = |code, what: &str| SqlError::new(code, format!("{what} \"{text}\" does not exist"));
     let found = find_reg(ty, text, io, missing);
-    match io.catalog.and_then(|catalog| missing_schema(text, catalog)) {
+    // PostgreSQL 18 reports the object as missing, unless it is a type.
+    let names_schema = ty == DataType::REGTYPE || !super::release::Release::is_18();
+    match io.catalog.filter(|_| names_schema).and_then(|catalog| missing_schema(text, catalog)) {
         Some(schema) if found.is_err() && !matches!(ty, DataType::REGROLE | DataType::REGNAMESPACE) => {
             Err(SqlError::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")))
         }

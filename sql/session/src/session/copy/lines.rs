@@ -3,6 +3,7 @@
 //! * The first line end decides what ends lines: `\n`, `\r` or `\r\n`. Another one later, outside of quotes, is an error.
 //! * In a CSV, line ends inside quotes are data. They count as lines in messages, if they look like the file's: before the first line end is known, only `\r` counts.
 //! * `\.` ends the data: in a CSV alone on a line, in the text format wherever it stands. Nobody looks at what follows.
+//!   At release 18 it is data in a CSV, and must be alone on its line in the text format.
 //! * A last line needs no end.
 //!
 //! Pieces may be cut anywhere. Whatever needs a look at bytes that have not come yet is left until they have.
@@ -12,9 +13,11 @@ use std::ops::Range;
 use super::incoming::Incoming;
 use super::options::{Format, Options};
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::release::Release;
 
 /// Longest line, in bytes.
 const LINE_BYTES_MAX: usize = 256 << 20;
+const NOT_ALONE: &str = "end-of-copy marker is not alone on its line";
 
 /// What ends lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +63,7 @@ enum Marker {
 pub struct Lines {
     incoming: Incoming,
     csv: bool,
+    release: Release,
     quote: u8,
     /// If it is another one than the quote.
     escape: Option<u8>,
@@ -87,6 +91,7 @@ impl Lines {
         Lines {
             incoming: Incoming::new(options.encoding),
             csv: options.format == Format::Csv,
+            release: Release::current(),
             quote: options.quote,
             escape: (options.escape != options.quote).then_some(options.escape),
             line_end: LineEnd::Unknown,
@@ -181,6 +186,7 @@ impl Lines {
                     Ahead::End => return self.all_seen(last),
                     Ahead::Byte(b'.') => match self.marker(last)? {
                         Marker::Unknown => return self.wanting(last),
+                        _ if self.release >= Release::Pg18 && self.at > self.start => return Err(bad(NOT_ALONE)),
                         _ => return self.end_line(0, Found::Last),
                     },
                     // Whatever follows a backslash is data.
@@ -208,7 +214,7 @@ impl Lines {
             if byte == b'\r' && self.ahead(1, last) == Ahead::Unknown {
                 return self.wanting(last);
             }
-            if byte == b'\\' && self.at == self.start {
+            if byte == b'\\' && self.at == self.start && self.release < Release::Pg18 {
                 match self.marker(last)? {
                     Marker::Unknown => return self.wanting(last),
                     Marker::End => return self.end_line(0, Found::Last),

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use meridian_storage::encoding::{self, Order};
 
 use super::binary_io::Cursor;
-use super::text_io::{Io, bad_syntax, c_unsigned, parse_integer};
+use super::text_io::{Io, bad_syntax, parse_counter, parse_integer};
 use super::{DataType, Datum};
 use crate::error::{Result, SqlError, SqlState};
 use bits::Bits;
@@ -433,7 +433,7 @@ pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option
         DataType::MACADDR8 => Mac::parse(text).map(Other::Mac8),
         DataType::MONEY => money::parse(text).map(Other::Money),
         DataType::PG_LSN => parse_lsn(text).map(Other::Lsn),
-        DataType::XID8 => Ok(Other::Xid8(c_unsigned(text))),
+        DataType::XID8 => parse_counter(ty, text).map(Other::Xid8),
         DataType::TID => parse_tid(text),
         DataType::PG_SNAPSHOT | DataType::TXID_SNAPSHOT => Snapshot::parse(text, ty.typname()).map(Other::Snapshot),
         DataType::JSONPATH => JsonPath::parse(text).map(Other::JsonPath),
