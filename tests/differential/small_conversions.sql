@@ -67,4 +67,4 @@ select row('pg_class'::relation, '1 2'::vector), array['pg_class'::relation], to
 create type tool as (name text, date date);
 select name(t), date(t) from (select row('saw', '2024-01-02')::tool) v (t);
 select to_regcollation('nowhere."C"'), to_regcollation('pg_catalog."C"');
-select '-'::regoperator;
+do $$ begin raise exception 'read as %', '-'::text::regoper::oid; exception when ambiguous_function then null; end $$;
