@@ -87,6 +87,7 @@ mod temporal;
 mod trigger;
 mod typed;
 mod types;
+mod unlogged;
 mod user_objects;
 mod view;
 
