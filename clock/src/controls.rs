@@ -102,6 +102,8 @@ pub enum Control {
     NotificationLease,
     /// P1: the writer of a child with a `PERIOD` locks the parents that cover it. Off: it only reads them.
     PeriodLocks,
+    /// A parent that moves out of a partition is deleted for the foreign keys to that partition. Off: it counts as unchanged.
+    PartitionExits,
     /// X1: a table begins to record `xmin` only when its open writers have ended. Off: at once.
     XminWaitsForWriters,
     /// A row's `ctid` changes with its values. Off: it is the key alone.
@@ -110,7 +112,7 @@ pub enum Control {
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 48] = [
+    pub const ALL: [Control; 49] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -157,6 +159,7 @@ impl Control {
         Control::NotificationLoss,
         Control::NotificationLease,
         Control::PeriodLocks,
+        Control::PartitionExits,
         Control::XminWaitsForWriters,
         Control::CtidChecksum,
     ];

@@ -142,6 +142,7 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::InvalidIndexes, "upgrade", ReadCommitted, &[]),
         sql_case(Control::NotificationOrder, "notifications", ReadCommitted, &[]),
         sql_case(Control::PeriodLocks, "periods", ReadCommitted, &[]),
+        sql_case(Control::PartitionExits, "partition_references", ReadCommitted, &[]),
         sql_case(Control::XminWaitsForWriters, "optimistic_locks", ReadCommitted, &[]),
         sql_case(Control::CtidChecksum, "optimistic_locks", ReadCommitted, &[]),
         unknown_outcome,

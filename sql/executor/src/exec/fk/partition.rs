@@ -2,6 +2,8 @@
 //!
 //! Such a key sees only the rows with its partition's numbers. As in PostgreSQL, a row that moves to another partition is deleted for it.
 
+use meridian_clock::controls::{self, Control};
+
 use super::{ForeignKey, ParentChange};
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::partition::{division, holder, lineage};
@@ -24,7 +26,7 @@ pub(super) fn leaves_referenced(
     new: &[Datum],
     cx: &ExecContext<'_>,
 ) -> Result<bool> {
-    if table.partitioned.is_none() || old.first() == new.first() {
+    if table.partitioned.is_none() || old.first() == new.first() || controls::off(Control::PartitionExits) {
         return Ok(false);
     }
     let source = lineage(table, holder(&cx.catalog, table, old.first()).id);
