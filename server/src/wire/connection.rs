@@ -220,6 +220,10 @@ async fn extended(io: &mut ClientIo, session: &mut Session, message: Frontend) -
             describe(io, fields.as_ref())?;
         }
         Frontend::Execute { portal, max_rows } => {
+            if session.status() == TransactionStatus::Idle {
+                // The client sees no answer before its next message anyway.
+                io.await_next_message().await;
+            }
             // With Sync already here the statement is the whole transaction: it commits, and may be retried, before its answer is final.
             let last = io.sync_is_next();
             let bound = session.describe_portal(&portal)?;

@@ -1,6 +1,7 @@
 //! Framing and buffered output over one client's socket.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use meridian_clock::memory::{GRANULE_BYTES, heap};
@@ -23,6 +24,9 @@ const IDLE_BUFFER_BYTES: usize = 8 * 1024;
 const FRAME_BYTES_MAX: usize = 0x3fff_ffff;
 /// A message needs this many times its length while it is buffered, decoded and parsed.
 const MESSAGE_COPIES: usize = 5;
+
+/// How long an Execute waits to see whether Sync follows it.
+const SYNC_WAIT_MAX: Duration = Duration::from_millis(100);
 
 /// A message that is read and discarded, so that its client gets an error and the connection goes on.
 struct Refused {
@@ -267,6 +271,14 @@ impl ClientIo {
         self.input.first() == Some(&b'S')
     }
 
+    /// Waits briefly for the start of the next message, unless it has arrived. A read, a TLS record or a proxy may end right before a Sync.
+    pub async fn await_next_message(&mut self) {
+        if self.input.is_empty() {
+            // The next read reports a closed or failed socket.
+            let _ = Box::pin(tokio::time::timeout(SYNC_WAIT_MAX, self.fill())).await;
+        }
+    }
+
     /// Whether the next message, a Describe aside, has arrived and is the Execute of this portal.
     pub fn execute_is_next(&self, portal: &str) -> bool {
         let next = match self.input[..] {
@@ -289,5 +301,29 @@ impl ClientIo {
         // The client may be gone already; nothing more can be done for it.
         let _ = self.flush().await;
         let _ = self.socket.shutdown().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_sync_that_arrives_apart_from_its_execute_is_seen() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        client.set_nodelay(true).unwrap();
+        let mut io = ClientIo::new(Socket::plain(Stream::new(listener.accept().await.unwrap().0)), MAX_STARTUP_BYTES);
+        client.write_all(b"E\0\0\0\x09\0\0\0\0\0").await.unwrap();
+        assert_eq!(io.message().await.unwrap().map(|(tag, _)| tag), Some(b'E'));
+        io.await_next_message().await;
+        assert!(!io.sync_is_next(), "the wait ends without a message");
+
+        client.write_all(b"S\0\0\0\x04").await.unwrap();
+        io.await_next_message().await;
+        assert!(io.sync_is_next());
     }
 }
