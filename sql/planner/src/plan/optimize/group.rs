@@ -91,7 +91,7 @@ impl Lowerer<'_> {
             final_groups = a.groups.iter().enumerate().map(|(n, g)| Expr::Column { ordinal: n, ty: g.1.ty() }).collect();
         }
         let sorted = phase == AggregatePhase::Complete && a.sets.is_empty() && order::is_grouped(&a.groups, &phys.order);
-        let order = if sorted { order::after_projection(&a.groups, &phys.order) } else { Vec::new() };
+        let order = if sorted { order::after_projection(&a.groups, &phys.order, &[]) } else { Vec::new() };
         let node = Node::Aggregate(Box::new(Aggregate {
             input,
             groups: final_groups,

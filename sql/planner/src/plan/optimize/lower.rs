@@ -572,7 +572,7 @@ impl<'a> Lowerer<'a> {
         let inner_want = if is_passed_down { inner_want } else { Vec::new() };
         let phys = self.lower(input, &inner, &inner_want, limit)?;
         let ids: Vec<ColId> = kept.iter().map(|e| e.0).collect();
-        let order = properties::order::after_projection(exprs, &phys.order);
+        let order = properties::order::after_projection(exprs, &phys.order, want);
         if kept.iter().all(|e| matches!(&e.1, Expr::Column { ordinal, .. } if *ordinal == e.0)) {
             // Nothing is computed: the parent picks by number.
             return Ok(Phys { order, ..phys });

@@ -170,7 +170,7 @@ impl Lowerer<'_> {
                 let lowered = kept.iter().map(|e| self.expr(&e.1, &found.layout)).collect::<Result<Vec<_>>>()?;
                 let (rows, cost) = (found.plan.rows, found.plan.cost);
                 let plan = self.plan(Node::Project { input: Box::new(found.plan), exprs: lowered }, &layout, rows, cost);
-                Ok(Some(Phys { plan, layout, order: order::after_projection(exprs, &found.order) }))
+                Ok(Some(Phys { plan, layout, order: order::after_projection(exprs, &found.order, &[]) }))
             }
             Rel::Table(t) => self.firsts_of(t, groups, need, want, then),
             _ => Ok(None),

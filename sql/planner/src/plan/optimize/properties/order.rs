@@ -10,9 +10,13 @@ pub fn after_join(kind: JoinKind, left: &[OrderCol]) -> Vec<OrderCol> {
     if kind == JoinKind::Full { Vec::new() } else { left.to_vec() }
 }
 
-/// The order in terms of computed columns, up to the first column that is not among them unchanged.
-pub fn after_projection(exprs: &[(ColId, Expr)], input: &[OrderCol]) -> Vec<OrderCol> {
-    let output = |col: ColId| exprs.iter().find(|(_, e)| matches!(e, Expr::Column { ordinal, .. } if *ordinal == col)).map(|e| e.0);
+/// The order in terms of computed columns, up to the first column that is not among them unchanged. Of several copies of a column, it
+/// names the one in the wanted order.
+pub fn after_projection(exprs: &[(ColId, Expr)], input: &[OrderCol], want: &[OrderCol]) -> Vec<OrderCol> {
+    let output = |col: ColId| {
+        let copies = exprs.iter().filter(|(_, e)| matches!(e, Expr::Column { ordinal, .. } if *ordinal == col)).map(|e| e.0);
+        copies.min_by_key(|id| want.iter().all(|wanted| wanted.col != *id))
+    };
     input.iter().map_while(|o| Some(OrderCol { col: output(o.col)?, ..o.clone() })).collect()
 }
 
