@@ -109,7 +109,7 @@ pub fn notification(output: &mut BytesMut, notification: &NotificationResponse, 
 
 /// A ParameterStatus that every client knows already. It may come at any time.
 pub fn known_parameter(output: &mut BytesMut) {
-    output.put_slice(b"S\0\0\0\x19server_encoding\0UTF8\0");
+    output.put_slice(b"S\0\0\0\x19integer_datetimes\0on\0");
 }
 
 /// CommandComplete.

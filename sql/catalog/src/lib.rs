@@ -16,4 +16,4 @@ pub mod rights;
 // Modules of lower crates, so that `crate::` paths reach them.
 use meridian_sql_functions::functions;
 use meridian_sql_syntax::{front, grammar};
-use meridian_sql_types::{error, privileges, types, value};
+use meridian_sql_types::{encoding, error, privileges, types, value};

@@ -22,7 +22,7 @@ fn the_templates_stay_empty() {
             ("drop database template0", "42809"),
             ("create database copy template postgres", "0A000"),
             ("create database copy template missing", "3D000"),
-            ("create database copy encoding 'SQL_ASCII'", "0A000"),
+            ("create database copy encoding 'LATIN1'", "0A000"),
         ] {
             assert_eq!(client.run(statement).await.expect_err(statement).code.as_str(), code, "{statement}");
         }

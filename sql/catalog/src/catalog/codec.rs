@@ -58,6 +58,9 @@ const LOCALE_FIELD: u32 = 20;
 /// The number of the field with a database's rule for `citext`, since [`Version::GATEWAY_LEASES`].
 const CITEXT_FOLDING_FIELD: u32 = 33;
 
+/// The number of the field with the mark of a `SQL_ASCII` database, since [`super::locale::SINCE`].
+const SQL_ASCII_FIELD: u32 = 74;
+
 /// The number of the field with the sort keys of a table's indexes by id, since [`sort_keys::SINCE`].
 const SORT_KEYS_FIELD: u32 = 70;
 
@@ -143,7 +146,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options, locale, has_simple_citext_folding, event_triggers }
+    transient { type_options, locale, has_simple_citext_folding, is_sql_ascii, event_triggers }
 }
 
 stored_form! {
@@ -416,6 +419,7 @@ impl Descriptor {
                 writer.field(since, TAIL_FIELD, &DatabaseTail::of(database))?;
                 writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)?;
                 writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)?;
+                writer.field(super::locale::SINCE, SQL_ASCII_FIELD, &database.is_sql_ascii)?;
                 writer.field(Version::GATEWAY_LEASES, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
                 writer.field(super::event_trigger::SINCE, EVENT_TRIGGERS_FIELD, &database.event_triggers)
             }
@@ -446,6 +450,7 @@ impl Descriptor {
                 fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database);
                 database.type_options = fields.take(OPTIONS_FIELD)?;
                 database.locale = fields.take(LOCALE_FIELD)?;
+                database.is_sql_ascii = fields.take(SQL_ASCII_FIELD)?;
                 database.has_simple_citext_folding = fields.take(CITEXT_FOLDING_FIELD)?;
                 database.event_triggers = fields.take(EVENT_TRIGGERS_FIELD)?;
             }

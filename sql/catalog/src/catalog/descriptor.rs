@@ -81,6 +81,8 @@ pub struct DatabaseDescriptor {
     pub locale: Option<super::locale::DatabaseLocale>,
     /// `citext` folds cases character by character. False in a database created before cluster version 8, whose keys rely on the full mapping.
     pub has_simple_citext_folding: bool,
+    /// It was created with `ENCODING 'SQL_ASCII'`. Its texts are UTF-8 like those of any database.
+    pub is_sql_ascii: bool,
     /// `CREATE EVENT TRIGGER`
     pub event_triggers: Vec<super::event_trigger::EventTrigger>,
 }

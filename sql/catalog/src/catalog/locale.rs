@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::collation::{Order, built_in};
 use super::descriptor::{DatabaseDescriptor, Oid};
 use super::snapshot::CatalogSnapshot;
+use crate::encoding::Encoding;
 
 /// The cluster version from which a database can have a locale of its own.
 pub const SINCE: Version = Version::GATEWAY_LEASES;
@@ -72,6 +73,11 @@ impl DatabaseLocale {
 }
 
 impl DatabaseDescriptor {
+    /// The encoding that the database was created with.
+    pub fn encoding(&self) -> Encoding {
+        if self.is_sql_ascii { Encoding::SQL_ASCII } else { Encoding::UTF8 }
+    }
+
     /// `LC_COLLATE` and `LC_CTYPE`.
     pub fn locale_names(&self) -> (&str, &str) {
         self.locale.as_ref().map_or((DEFAULT_COLLATE, DEFAULT_CTYPE), |locale| (&locale.collate, &locale.ctype))

@@ -17,8 +17,6 @@ use crate::types::{Datum, Interval};
 
 /// `pg_default`
 const DEFAULT_TABLESPACE: Oid = 1663;
-/// Encoding number of UTF8.
-const UTF8: i32 = 6;
 /// Seconds between the Unix epoch and 2000-01-01.
 const POSTGRES_EPOCH_SECONDS: i64 = 946_684_800;
 
@@ -83,7 +81,7 @@ fn database(cx: &Cx<'_>, d: &DatabaseDescriptor) -> Row {
         d.id,
         &d.name,
         d.owner,
-        UTF8,
+        i32::from(d.encoding().number()),
         provider,
         is_template,
         is_open,

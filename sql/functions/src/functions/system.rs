@@ -191,7 +191,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("PG_encoding_to_char", |_, x| Ok(txt(Encoding::numbered(i4(&x[0])?).map_or("", Encoding::name)))),
     s("PG_char_to_encoding", |_, x| Ok(Datum::Int4(Encoding::named(text(&x[0])?).map_or(-1, |encoding| encoding.number().into())))),
     s("pg_client_encoding", |c, _| Ok(txt(c.session.settings.get("client_encoding").map_or("UTF8", String::as_str)))),
-    s("getdatabaseencoding", |_, _| Ok(txt("UTF8"))),
+    s("getdatabaseencoding", |c, _| Ok(txt(c.session.settings.get("server_encoding").map_or("UTF8", String::as_str)))),
     s("format_type", |_, x| {
         if let Datum::Null = x[0] {
             return Ok(Datum::Null);

@@ -1,7 +1,8 @@
-//! The locale options of CREATE DATABASE.
+//! The locale and encoding options of CREATE DATABASE.
 
 use super::DdlRun;
 use crate::catalog::locale::{DEFAULT_COLLATE, DEFAULT_CTYPE, DatabaseLocale, SINCE, SystemLocale};
+use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::collation::{is_turkic, open};
 
@@ -26,6 +27,23 @@ impl DdlRun<'_> {
             return self.default_locale_instead_of(&locale).map(|()| None);
         }
         Ok(Some(locale))
+    }
+
+    /// Whether a new database has the encoding `SQL_ASCII`, and not `UTF8`. Warns of how it differs from one of PostgreSQL.
+    pub(super) fn is_sql_ascii(&mut self, options: &[(String, String)]) -> Result<bool> {
+        let given = options.iter().find(|(option, value)| option == "encoding" && !value.eq_ignore_ascii_case("default"));
+        let Some((_, name)) = given else { return Ok(false) };
+        match name.parse().ok().map_or_else(|| Encoding::named(name), Encoding::numbered) {
+            Some(Encoding::UTF8) => Ok(false),
+            Some(Encoding::SQL_ASCII) if self.catalog().forms.allows(SINCE) => {
+                let warning = SqlError::new(SqlState::of("01000"), "a database with the encoding SQL_ASCII stores only valid UTF-8")
+                    .detail("Other byte sequences are refused with 22021. String functions count characters, not bytes.");
+                self.notices.push(("WARNING", warning));
+                Ok(true)
+            }
+            _ => Err(SqlError::unsupported(format!("CREATE DATABASE … ENCODING = {name}"))
+                .hint("Use UTF8. The server converts text for clients with another client_encoding.")),
+        }
     }
 
     /// Nodes of the previous release know one locale only. They accept the other names of byte order for it.

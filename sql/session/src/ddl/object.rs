@@ -107,7 +107,7 @@ impl DdlRun<'_> {
         for (option, value) in options {
             match (option.as_str(), value.to_ascii_lowercase().as_str()) {
                 ("owner", _) => owner = self.role_oid(value)?,
-                ("encoding", "utf8" | "utf-8" | "unicode" | "default") => {}
+                ("encoding", _) => {}
                 ("template", _) => self.must_be_empty_template(value)?,
                 ("is_template", "false" | "default") | ("allow_connections", "true" | "default") => {}
                 ("tablespace", "pg_default" | "default") => {}
@@ -125,6 +125,7 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
         }
+        let is_sql_ascii = self.is_sql_ascii(options)?;
         let locale = self.database_locale(options)?;
         let (id, public) = (self.store.allocate_oid().await?, self.store.allocate_oid().await?);
         // Some node may know no privileges yet.
@@ -140,6 +141,7 @@ impl DdlRun<'_> {
             has_simple_citext_folding: self.catalog().forms.allows(Version::GATEWAY_LEASES),
             connection_limit,
             locale,
+            is_sql_ascii,
             ..DatabaseDescriptor::default()
         }));
         self.changes.put(Descriptor::Schema(SchemaDescriptor {

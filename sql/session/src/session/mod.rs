@@ -219,6 +219,7 @@ impl Session {
         let (collate, ctype) = database.locale_names();
         settings.force("lc_collate", collate);
         settings.force("lc_ctype", ctype);
+        settings.force("server_encoding", database.encoding().name());
         let database_id = database.id;
         let transactions = db.roster.transactions.lock().entry(database_id).or_default().clone();
         let cancel = CancelToken::default();

@@ -274,7 +274,7 @@ pub const SETTINGS: &[Setting] = &[
     s("role", "none", Kind::ReadOnly, "The role assumed with SET ROLE, or none."),
     s("row_security", "on", Kind::Bool, "If off, a query that a row security policy would filter fails instead."),
     s("search_path", "\"$user\", public", Kind::Text, "Schemas in which unqualified names are looked up, in order."),
-    r("server_encoding", "UTF8", Kind::ReadOnly, "Always UTF8: the encoding of stored text."),
+    r("server_encoding", "UTF8", Kind::ReadOnly, "The encoding that the database was created with. Stored text is always UTF-8."),
     r("server_version", SERVER_VERSION, Kind::ReadOnly, "The PostgreSQL release that postgresql_version names."),
     s("server_version_num", "150000", Kind::ReadOnly, "server_version as one number, for comparisons."),
     r("session_authorization", "", Kind::ReadOnly, "The role that logged in, or the one assumed with SET SESSION AUTHORIZATION."),
