@@ -1,6 +1,6 @@
 //! Indexes in the order of a collation: which plans use them, and what a node with other sort keys does.
 
-use meridian_sql::catalog::descriptor::RelationKind;
+use meridian_sql::catalog::descriptor::{PartitionBound, RangeBound, RelationDescriptor, RelationKind};
 use meridian_sql::catalog::store::CatalogChanges;
 use meridian_txn::api::{Kv, LockWait, TxnOptions};
 
@@ -39,20 +39,31 @@ fn ranges_prefixes_and_pages_read_the_index() {
         let by_prefix = plan(&mut client, "select w from word where w like 'äb%'").await;
         assert!(by_prefix.contains("word_w_idx") && by_prefix.contains("Index Cond: (w >= 'äb'"), "{by_prefix}");
         client.all("rollback").await;
+        client.all("begin; create index by_bytes on word (w collate \"C\")").await;
+        assert!(!plan(&mut client, by_bytes).await.contains("Sort"));
+        client.all("rollback").await;
         // An index follows the collation of its column.
         client.all("alter table word alter w type text collate \"sv-x-icu\"").await;
         assert!(!plan(&mut client, "select w from word order by w limit 5").await.contains("Sort"));
     });
 }
 
-/// Makes the indexes of `word` look as if another release had built them.
+/// Makes the indexes and partitions of a table look as if another release had built them.
 async fn age_indexes(gateways: &Gateways, table: u32) {
+    change_table(gateways, table, |relation| {
+        let RelationKind::Table(descriptor) = &mut relation.kind else { panic!("no table") };
+        descriptor.indexes.iter_mut().for_each(|index| index.sort_keys.as_mut().expect("sort keys").version = "0.1".into());
+        descriptor.columns.iter_mut().flat_map(|column| &mut column.bound_order).for_each(|order| order.version = "0.1".into());
+    })
+    .await;
+}
+
+async fn change_table(gateways: &Gateways, table: u32, change: impl FnOnce(&mut RelationDescriptor)) {
     let store = &gateways.database(0).catalog;
     let mut txn = gateways.nodes[0].begin(TxnOptions::default());
     let catalog = store.snapshot(txn.as_mut()).await.unwrap();
     let mut relation = catalog.relations.get(&table).unwrap().as_ref().clone();
-    let RelationKind::Table(descriptor) = &mut relation.kind else { panic!("no table") };
-    descriptor.indexes.iter_mut().for_each(|index| index.sort_keys.as_mut().expect("sort keys").version = "0.1".into());
+    change(&mut relation);
     let mut changes = CatalogChanges::new(&catalog);
     changes.put_relation(relation);
     changes.flush(txn.as_mut()).await.unwrap();
@@ -83,6 +94,67 @@ fn an_index_of_another_version_is_refused_until_it_is_rebuilt() {
         client.all(&format!("reindex index by_n; {write}")).await;
         assert_eq!(client.run(first).await.unwrap(), before);
         assert_eq!(client.run("select count(*) from meridian_check('word')").await.unwrap(), [["0"]]);
+    });
+}
+
+const RANGED: &str = "create table word (w text collate \"sv-x-icu\", n int) partition by range (w);
+    create table late partition of word for values from ('N') to ('ä'); create table early partition of word for values from ('a') to ('N');
+    create table other partition of word default; insert into word values ('B', 1), ('z', 2), ('ö', 3)";
+
+#[test]
+fn ranges_of_a_language_are_pruned_and_read_in_order() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client
+            .all(&format!("{RANGED}; create index on word (w); insert into word select 'c' || g, g from generate_series(1, 600) g"))
+            .await;
+        for (clauses, partitions) in [
+            ("where w = 'B'", "early (1 of 3)"),
+            ("where w >= 'o' and w < 'Å'", "late (1 of 3)"),
+            ("where w > 'Ä'", "other (1 of 3)"),
+            ("where w > 'Ä' collate \"C\"", "all 3"),
+            ("where w = (select 'z')", "one of 3"),
+            ("where w >= 'a' and w < 'z' order by w limit 3", "early, late (2 of 3)"),
+        ] {
+            let plan = plan(&mut client, &format!("select w from word {clauses}")).await;
+            assert!(plan.contains(partitions) && !plan.contains("Sort"), "{clauses}:\n{plan}");
+        }
+        let twice = "create table sub partition of word for values from ('0') to ('9') partition by range (w collate \"C\")";
+        for statement in [twice, "create table listed (w text[] collate \"sv-x-icu\") partition by range (w)"] {
+            assert_eq!(client.run(statement).await.expect_err(statement).code.as_str(), "0A000");
+        }
+    });
+}
+
+#[test]
+fn partitions_of_another_version_are_read_whole_until_they_are_verified() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(1).await;
+        client.all(RANGED).await;
+        let table = client.run("select 'word'::regclass::oid").await.unwrap()[0][0].parse().unwrap();
+        age_indexes(&gateways, table).await;
+
+        let (read, write) = ("select n from word where w = 'z'", "insert into word values ('c', 4)");
+        for statement in [write, "update word set w = 'c'", "create table digit partition of word for values from ('0') to ('9')"] {
+            assert_eq!(client.run(statement).await.expect_err(statement).code.as_str(), "55000");
+        }
+        assert!(plan(&mut client, read).await.contains("all 3"));
+        assert_eq!(client.run(read).await.unwrap(), [["2"]]);
+        client.all(&format!("reindex table word; {write}")).await;
+        assert!(plan(&mut client, read).await.contains("late (1 of 3)"));
+
+        // A bound that has moved stands for a version that orders 'B' below it.
+        change_table(&gateways, table, |relation| {
+            let early = &mut relation.partitioned.as_mut().expect("partitions").division.parts[1];
+            let PartitionBound::Range { from, .. } = &mut early.bound else { panic!("no range") };
+            from[0] = RangeBound::Value("c".into());
+        })
+        .await;
+        age_indexes(&gateways, table).await;
+        assert_eq!(client.run("reindex table word").await.expect_err("a misplaced row").code.as_str(), "23514");
+        assert_eq!(client.run("select n from word where w = 'B'").await.unwrap(), [["1"]]);
     });
 }
 

@@ -26,7 +26,7 @@ use super::descriptor::*;
 use super::locality::{Regions, TableLocality, Zone};
 use super::not_null::NotNullOptions;
 use super::options::SQL_OF_18;
-use super::partition::COLUMN_ORDER;
+use super::partition::{BoundOrder, COLUMN_ORDER};
 use super::sort_keys::{self, SortKeys};
 use super::store::Descriptor;
 use super::trigger::TRIGGERS;
@@ -63,6 +63,9 @@ const SQL_ASCII_FIELD: u32 = 74;
 
 /// The number of the field with the sort keys of a table's indexes by id, since [`sort_keys::SINCE`].
 const SORT_KEYS_FIELD: u32 = 70;
+
+/// The number of the field with the orders of a table's range bounds by column, since [`sort_keys::SINCE`].
+const BOUND_ORDERS_FIELD: u32 = 73;
 
 /// The event triggers of a database.
 const EVENT_TRIGGERS_FIELD: u32 = 60;
@@ -249,7 +252,7 @@ stored_form! {
         statistics_target: Option<u16>,
         advice: ColumnAdvice,
     }
-    transient { options, is_virtual, not_null_options }
+    transient { options, is_virtual, not_null_options, bound_order }
 }
 
 stored_form! {
@@ -351,6 +354,11 @@ fn read_sort_keys(relation: &mut RelationDescriptor, fields: &mut Fields) -> pos
     Ok(())
 }
 
+fn bound_orders_of(relation: &RelationDescriptor) -> BTreeMap<u32, BoundOrder> {
+    let columns = relation.table().into_iter().flat_map(|table| &table.columns);
+    columns.filter_map(|column| Some((column.id, column.bound_order.clone()?))).collect()
+}
+
 fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
     let columns = crate::rights::check::columns(relation);
     let computed: Vec<u32> = columns.iter().filter(|column| column.is_virtual).map(|column| column.id).collect();
@@ -432,6 +440,7 @@ impl Descriptor {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
                 write_fields_of_18(relation, writer)?;
                 writer.field(sort_keys::SINCE, SORT_KEYS_FIELD, &sort_keys_of(relation))?;
+                writer.field(sort_keys::SINCE, BOUND_ORDERS_FIELD, &bound_orders_of(relation))?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
                 writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
                 writer.field(super::xmin::SINCE, XMIN_FIELD, &relation.xmin_tracking)?;
@@ -463,6 +472,8 @@ impl Descriptor {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
                 read_fields_of_18(relation, fields)?;
                 read_sort_keys(relation, fields)?;
+                let mut orders: BTreeMap<u32, BoundOrder> = fields.take(BOUND_ORDERS_FIELD)?;
+                relation.own_columns_mut().iter_mut().for_each(|column| column.bound_order = orders.remove(&column.id));
                 let mut options: ColumnOptions = fields.take(OPTIONS_FIELD)?;
                 relation.own_columns_mut().iter_mut().for_each(|column| column.options = options.remove(&column.id).unwrap_or_default());
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;

@@ -424,6 +424,8 @@ pub struct ColumnDescriptor {
     pub index_expression: bool,
     /// The column is an expression in a partition key.
     pub partition_key: bool,
+    /// The column is in the key of a `PARTITION BY RANGE` whose bounds a collation of ICU orders.
+    pub bound_order: Option<super::partition::BoundOrder>,
     /// `COLLATE`, if it was given.
     pub collation: Option<String>,
     /// Privileges on this column alone.
@@ -460,6 +462,7 @@ impl Default for ColumnDescriptor {
             comment: None,
             index_expression: false,
             partition_key: false,
+            bound_order: None,
             collation: None,
             grants: Vec::new(),
             declared: false,

@@ -221,7 +221,12 @@ impl DdlRun<'_> {
         };
         let in_index =
             |i: &IndexDescriptor| i.collations.values().any(|name| *name == own.name) || i.predicate.as_deref().is_some_and(names);
+        let in_partition_key = |relation: &RelationDescriptor| {
+            let mut levels = relation.partitioned.iter().flat_map(Partitioned::levels);
+            levels.any(|(_, division)| division.collations.values().any(|name| *name == own.name))
+        };
         let user = |relation: &RelationDescriptor| match &relation.kind {
+            RelationKind::Table(_) if in_partition_key(relation) => Some(format!("table {}", relation.name)),
             RelationKind::Table(table) => match column_of(table) {
                 Some(column) => Some(format!("column {column} of table {}", relation.name)),
                 None if table.checks.iter().any(|check| names(&check.expression)) => Some(format!("table {}", relation.name)),
@@ -245,7 +250,7 @@ impl DdlRun<'_> {
         Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail))
     }
 
-    /// Keys and partition bounds are compared by their bytes. Refuses the tables for which the statement has made that wrong.
+    /// Keys are compared by their bytes, and so are the bounds of tables partitioned before cluster version 8. Refuses the tables for which the statement has made that wrong.
     ///
     /// Earlier releases accepted some such indexes. Those in `before` pass, so that their tables can still be altered.
     pub(super) fn collations_must_fit(&self, before: &CatalogSnapshot) -> Result<()> {
@@ -261,13 +266,10 @@ impl DdlRun<'_> {
                 return Err(nondeterministic_key());
             }
             let Some(partitioned) = &relation.partitioned else { continue };
-            // Lists and hashes need equality only, which a deterministic collation leaves to the bytes.
-            let needs_order = |division: &Division| {
-                let mut orders = division.key.iter().filter_map(|id| self.order_of_column(table, *id));
-                orders.any(|order| division.by == PartitionBy::Range || !order.deterministic || !has_collated_keys(table))
-            };
-            if partitioned.levels().into_iter().any(|(_, division)| needs_order(division)) {
-                return Err(SqlError::unsupported("PARTITION BY over texts that a language orders"));
+            let has_order =
+                |id: u32| self.order_of_column(table, id).is_some() || table.column(id).is_some_and(|c| c.bound_order.is_some());
+            if !has_collated_keys(table) && partitioned.key().into_iter().any(has_order) {
+                return Err(super::partition::partitioned_too_early());
             }
         }
         Ok(())

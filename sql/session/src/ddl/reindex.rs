@@ -67,11 +67,9 @@ impl DdlRun<'_> {
 
     /// The primary index holds the rows themselves, so there is nothing that it could be made from.
     fn rebuild(&mut self, table: Oid, wanted: impl Fn(&IndexDescriptor) -> bool) -> Result<()> {
-        let mut relation = self.current(table)?;
-        if let Some(of) = &relation.partition {
-            relation = self.current(of.table)?;
-        }
-        let id = relation.id;
+        let id = self.current(table)?.partition.map_or(table, |of| of.table);
+        self.revalidate_bounds(id)?;
+        let mut relation = self.current(id)?;
         let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
         let frozen = table.clone();
         let mut jobs = vec![];

@@ -272,6 +272,7 @@ impl TableExpressions for Expressions {
     fn row_checks(&self, relation: &RelationDescriptor) -> Result<Arc<RowChecks>> {
         let cx = self.analyzer.context(&self.catalog, &self.lookup);
         let Some(table) = relation.table() else { return Err(SqlError::internal("row checks of no table")) };
+        crate::catalog::partition::check_bound_version(table)?;
         let table = &*relation.as_enforced(table);
         let mut checks = RowChecks::default();
         for (at, column) in table.columns.iter().enumerate() {

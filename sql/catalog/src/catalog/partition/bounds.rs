@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use super::compare_values;
 use crate::catalog::descriptor::*;
 use crate::error::Result;
 use crate::types::Datum;
@@ -24,6 +25,9 @@ fn rank(bound: &RangeBound) -> i32 {
 pub fn compare(key: &[&ColumnDescriptor], a: &[RangeBound], b: &[RangeBound]) -> Result<Ordering> {
     for ((column, a), b) in key.iter().zip(a).zip(b) {
         let order = match (a, b) {
+            (RangeBound::Value(a), RangeBound::Value(b)) if column.bound_order.is_some() => {
+                compare_values(column, &read(a, column)?, &read(b, column)?)?
+            }
             (RangeBound::Value(a), RangeBound::Value(b)) => value::compare(&read(a, column)?, &read(b, column)?),
             _ => rank(a).cmp(&rank(b)),
         };
@@ -41,7 +45,7 @@ pub fn position(key: &[&ColumnDescriptor], row: &[Datum], bound: &[RangeBound]) 
         let order = match bound {
             RangeBound::Min => Ordering::Greater,
             RangeBound::Max => Ordering::Less,
-            RangeBound::Value(text) => crate::types::compare_typed(column.ty.stored(), value, &read(text, column)?),
+            RangeBound::Value(text) => compare_values(column, value, &read(text, column)?)?,
         };
         if order != Ordering::Equal {
             return Ok(order);

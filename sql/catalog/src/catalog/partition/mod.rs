@@ -24,11 +24,13 @@
 //!   descriptor    the partition tree as descriptors hold it
 //!   route         which partition a row is in, as SQL
 //!   bounds        the values of bounds: reading, comparing, overlaps
+//!   bound_order   range bounds under a collation of ICU
 //!   column_order  partitions whose columns are in another order than their table's
 //!   foreign_key   foreign keys that only one partition has, and those that refer to one
 //!   shown         partitions as tables, and definitions in words
 //! ```
 
+mod bound_order;
 mod bounds;
 mod column_order;
 pub(super) mod descriptor;
@@ -36,19 +38,20 @@ mod foreign_key;
 mod route;
 mod shown;
 
+pub use bound_order::{BoundOrder, check_bound_version, compare_values};
 pub use bounds::{compare, conflict, in_order, position, read};
 pub use column_order::{COLUMN_ORDER, column_order, renumber_references, renumbered};
 pub use foreign_key::{
     OWN_FOREIGN_KEYS, is_covered_by, lineage, referenced_index, referring_relations, usable_indexes, with_referenced_partitions,
 };
-pub use route::{condition, constraint, route};
+pub use route::{collated_key, condition, constraint, route};
 pub use shown::{as_declared, as_table, bound_definition, bound_definition_in, reference_name, with_rows};
 
 use super::descriptor::*;
 use super::locality::TableLocality;
 use super::snapshot::CatalogSnapshot;
 use crate::catalog::names::columns_used;
-use crate::types::{DataType, Datum};
+use crate::types::Datum;
 
 /// The first character of the name that a partition's own NOT NULL has among the checks of the table; the column's follows.
 pub const NOT_NULL: char = '\u{2}';
@@ -252,6 +255,7 @@ pub fn has_collated_keys(table: &TableDescriptor) -> bool {
 /// A partitioned table's descriptor as it is stored: every index begins with the number of the partition, which is computed by the bounds, and what only one partition
 /// has is bound to its number. Those of a table whose rows name their region begin with that region's.
 pub fn lead(relation: &mut RelationDescriptor) {
+    bound_order::clear_unused(relation);
     let RelationKind::Table(table) = &mut relation.kind else { return };
     if let Some(TableLocality::ByRow(by_row)) = &mut relation.locality {
         by_row.settle(table);
@@ -262,16 +266,7 @@ pub fn lead(relation: &mut RelationDescriptor) {
         (None, Some(TableLocality::ByRow(by_row))) => &by_row.rows,
         (None, _) => return,
     };
-    let is_text = |column: &ColumnDescriptor| match column.generated {
-        Some(_) => column.ty.base().is_string(),
-        None => matches!(column.ty, DataType::TEXT | DataType::VARCHAR),
-    };
-    let key_name = |column: &ColumnDescriptor| match route::stored_name(column) {
-        // Bounds are sorted by their bytes, also the values of lists, which are found by binary search.
-        name if is_text(column) && has_collated_keys(table) => format!("({name} COLLATE \"C\")"),
-        name => name,
-    };
-    let computed = route(table, partitioned, &key_name);
+    let computed = route(table, partitioned, &|column| collated_key(table, partitioned, column, route::stored_name(column)));
     for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
         if index.keys.first().is_none_or(|k| k.column != PARTITION_NUMBER) {
             index.keys.insert(0, IndexKey { column: PARTITION_NUMBER, descending: false, nulls_first: false });

@@ -9,10 +9,10 @@
 use std::cmp::Ordering;
 
 use super::bounds::{compare, read};
+use super::{compare_values, has_collated_keys};
 use crate::catalog::descriptor::*;
 use crate::functions::{quote_ident, quote_literal};
 use crate::types::DataType;
-use crate::value;
 
 /// Partitions that are compared one after the other; more are halved.
 const FEW: usize = 6;
@@ -27,6 +27,41 @@ pub(super) fn stored_name(column: &ColumnDescriptor) -> String {
     match &column.generated {
         Some(text) => format!("({text})"),
         None => quote_ident(&column.name),
+    }
+}
+
+/// A key column that is called `name`, under the collation in which [`route`] has sorted its bounds and the values of its lists.
+pub fn collated_key(table: &TableDescriptor, partitioned: &Partitioned, column: &ColumnDescriptor, name: String) -> String {
+    if !has_collated_keys(table) {
+        return name;
+    }
+    let is_text = match column.generated {
+        Some(_) => column.ty.base().is_string(),
+        None => matches!(column.ty, DataType::TEXT | DataType::VARCHAR),
+    };
+    let of_ranges = partitioned.levels().into_iter().find_map(|(_, division)| range_collation(division, column));
+    with_collation(name, of_ranges.or((is_text && column.bound_order.is_none()).then_some("C")))
+}
+
+/// The collation of a column's bounds in a division by range, if that is not the column's own.
+fn range_collation<'d>(division: &'d Division, column: &ColumnDescriptor) -> Option<&'d str> {
+    let place = division.key.iter().position(|id| *id == column.id)? as u32;
+    if division.by != PartitionBy::Range || !column.ty.is_collatable() {
+        return None;
+    }
+    let named = division.collations.get(&place).map(String::as_str);
+    let collation = match named {
+        _ if column.bound_order.is_some() => named,
+        Some("POSIX" | "ucs_basic") => named,
+        _ => (named.is_some() || division.classes.contains_key(&place)).then_some("C"),
+    };
+    collation.filter(|collation| column.collation.as_deref() != Some(collation))
+}
+
+fn with_collation(name: String, collation: Option<&str>) -> String {
+    match collation {
+        Some(collation) => format!("({name} COLLATE {})", quote_ident(collation)),
+        None => name,
     }
 }
 
@@ -164,7 +199,7 @@ fn by_list(key: &Named<'_>, targets: &[(&Part, String)], otherwise: &str) -> Str
     let sorted = is_plain(key.column.ty) && choices.iter().all(|(value, _)| value.is_some());
     if sorted {
         choices.sort_by(|(a, _), (b, _)| match (a, b) {
-            (Some(a), Some(b)) => value::compare(a, b),
+            (Some(a), Some(b)) => compare_values(key.column, a, b).unwrap_or(Ordering::Equal),
             _ => Ordering::Equal,
         });
     }
@@ -239,8 +274,8 @@ pub fn condition(table: &TableDescriptor, parent: Oid, division: &Division, boun
 
 /// The same as terms that must all hold, in the form in which PostgreSQL shows them.
 fn terms(table: &TableDescriptor, parent: Oid, division: &Division, bound: &PartitionBound) -> Vec<String> {
-    let key = named(division, table, &stored_name);
-    let present = || key.iter().map(|k| format!("{} IS NOT NULL", k.name)).collect::<Vec<_>>();
+    let key = named(division, table, &|column| with_collation(stored_name(column), range_collation(division, column)));
+    let present = || key.iter().map(|k| format!("{} IS NOT NULL", stored_name(k.column))).collect::<Vec<_>>();
     match bound {
         PartitionBound::Default if division.by == PartitionBy::List => {
             let values = |part: &Part| if let PartitionBound::List(values) = &part.bound { values.clone() } else { vec![] };

@@ -32,7 +32,7 @@ pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> O
     let (RelationKind::Table(mut shown), RelationKind::View(own)) = (shown.kind, &partition.kind) else { return None };
     for column in &mut shown.columns {
         match own.columns.iter().find(|c| c.id == column.id) {
-            Some(own) => column.clone_from(own),
+            Some(own) => *column = ColumnDescriptor { bound_order: column.bound_order.take(), ..own.clone() },
             None => column.owned_sequence = None,
         }
     }

@@ -86,6 +86,14 @@ pub fn bind_computed(
     Ok(fold(forms.for_storage(applies_to(cx, relation, column)), cx))
 }
 
+/// An expression that finds the partition of a row, in a table that routes its rows under collations.
+///
+/// # Errors
+/// As for any expression.
+pub fn bind_route(cx: &PlanContext<'_>, table: &TableDescriptor, text: &str) -> Result<Expr> {
+    Ok(Forms::of_text(cx, table, text, Purpose::Generated, None)?.collated?.0)
+}
+
 /// What collations mean for an expression.
 #[derive(Clone, Debug, Default)]
 pub struct CollationEffect {

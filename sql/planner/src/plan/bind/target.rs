@@ -198,6 +198,7 @@ impl Binder<'_> {
 
     /// Everything a new version of a row must pass; expressions over `row`.
     pub(super) fn row_checks(&mut self, table: &TableDescriptor, row: &[ColId], entry: &RelEntry) -> Result<RowChecks> {
+        crate::catalog::partition::check_bound_version(table)?;
         let mut checks = RowChecks::default();
         let mut entry = entry.clone();
         entry.cols = table.columns.iter().zip(row).map(|(c, id)| ScopeCol { name: c.name.clone(), id: *id }).collect();

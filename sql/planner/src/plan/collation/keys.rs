@@ -122,7 +122,7 @@ pub(super) fn row_key(mut row: Expr, fields: &[(DataType, Collated)]) -> Result<
     Ok(Expr::Case { branches: vec![(Expr::IsNull { input: Box::new(row), negated: true }, keys)], otherwise: None, ty: DataType::RECORD })
 }
 
-pub(super) fn sort_key(text: Expr, order: &Order) -> Expr {
+pub(in crate::plan) fn sort_key(text: Expr, order: &Order) -> Expr {
     // Trailing blanks of `character` do not count.
     let ty = if text.ty().base().is_array() { DataType::BYTEA_ARRAY } else { DataType::BYTEA };
     let text = match text.ty().base() {

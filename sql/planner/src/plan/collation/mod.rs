@@ -23,6 +23,7 @@ use rustc_hash::FxHashMap;
 
 pub(super) use self::case::classifies_letters;
 use self::derive::{Collated, SET_COLLATION};
+pub(super) use self::keys::sort_key;
 use self::keys::{by_key, function, is_equality, key_of, keyed, keys_for, of_keys, search_of, value_of_keyed};
 use super::PlanContext;
 use super::asked::OutputCollation;

@@ -712,8 +712,7 @@ fn locale_of<'i>(index: &'i IndexDescriptor, keys: &[IndexKey], at: usize) -> Op
 
 /// Whether the rows of all partitions together come in the order of the index: there is one, or the next key is what they are divided by.
 fn in_order(index: &IndexDescriptor, keys: &[IndexKey], range: &Range, partitions: &Partitions) -> bool {
-    // Partitions are in byte order.
-    let next = keys.get(range.equal.len()).filter(|_| locale_of(index, keys, range.equal.len()).is_none());
+    let next = keys.get(range.equal.len()).filter(|_| locale_of(index, keys, range.equal.len()) == partitions.locale.as_deref());
     partitions.numbers.len() <= 1 || next.is_some_and(|key| partitions.ordered_by == Some(key.column) && !key.descending)
 }
 

@@ -13,11 +13,14 @@ use std::sync::Arc;
 
 use super::access::{Request, Sarg, Test};
 use super::regions;
+use crate::catalog::collation::Order;
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::{compare, in_order, position, read, route};
+use crate::catalog::partition::{collated_key, compare, compare_values, in_order, position, read, route};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::functions::{hash_remainder, quote_ident, resolve_operator};
 use crate::plan::bind::stored::{Purpose, bind_text, columns_of};
+use crate::plan::bind::table_expressions::bind_route;
+use crate::plan::collation::sort_key;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::substitute;
 use crate::types::{Array, DataType, Datum, compare_typed};
@@ -36,6 +39,8 @@ pub(super) struct Partitions {
     total: usize,
     /// The column by which the rows of one partition come before those of the next.
     pub ordered_by: Option<u32>,
+    /// The locale of that order; `None`: the order of the column's type.
+    pub locale: Option<String>,
     /// Conditions on the number alone: what is read satisfies them.
     pub answered: Vec<usize>,
     /// The partitions are regions, and the first is that of this gateway.
@@ -77,8 +82,7 @@ impl Partitions {
 /// What `sargs` leave of a table's partitions.
 pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: &[Sarg]) -> Partitions {
     let Some(partitioned) = request.table.table.divided() else { return Partitions::default() };
-    // The bounds of partitions are in byte order.
-    let sargs = &sargs.iter().filter(|s| s.locale.is_none()).cloned().collect::<Vec<Sarg>>()[..];
+    let sargs = &sargs.iter().filter(|s| fits_bounds(table, s)).cloned().collect::<Vec<Sarg>>()[..];
     let mut wanted: Vec<i32> = partitioned.leaves().into_iter().map(|(number, _)| number).collect();
     let total = wanted.len();
     let mut answered = vec![];
@@ -100,12 +104,31 @@ pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: 
     let Pruner { mut numbers, mut leaves, .. } = pruner;
     let by_row = request.table.table.by_row();
     let home_first = by_row.is_some_and(|by_row| regions::begin_at_home(request.cx, table, by_row, &mut numbers, &mut leaves));
-    let ordered_by = ordered_by(&partitioned.division, &leaves);
+    let key = ordered_by(&partitioned.division, &leaves).and_then(|id| table.column(id)).filter(|column| has_current_order(column));
+    let (ordered_by, locale) = (key.map(|column| column.id), key.and_then(|column| column.bound_locale()).map(str::to_owned));
     if numbers.is_empty() {
         // NULL equals nothing.
         numbers.push(constant(Datum::Null));
     }
-    Partitions { numbers, leaves, total, ordered_by, answered, home_first }
+    Partitions { numbers, leaves, total, ordered_by, locale, answered, home_first }
+}
+
+/// Whether this node orders the bounds over a column as the nodes did that routed the rows.
+fn has_current_order(column: &ColumnDescriptor) -> bool {
+    column.bound_order.as_ref().is_none_or(|order| order.is_current())
+}
+
+/// Whether a condition compares its column in the order of the bounds.
+fn fits_bounds(table: &TableDescriptor, sarg: &Sarg) -> bool {
+    let Some(column) = table.column(sarg.column).filter(|column| column.bound_order.is_some()) else { return sarg.locale.is_none() };
+    has_current_order(column)
+        && match &sarg.test {
+            // The bounds of a LIKE are sort keys, not texts.
+            Test::Lower(bound, _) | Test::Upper(bound, _) => {
+                sarg.locale.as_deref() == column.bound_locale() && bound.ty() != DataType::BYTEA
+            }
+            Test::Equal(_) | Test::In(_) | Test::Null => true,
+        }
 }
 
 fn constant(value: Datum) -> Expr {
@@ -145,8 +168,17 @@ fn computed(request: &Request<'_>, table: &TableDescriptor, partitioned: &Partit
     if values.iter().all(|(_, value)| known(value).is_some()) {
         return None;
     }
-    let text = route(table, partitioned, &|column| quote_ident(&column.name));
-    let mut number = bind_text(request.cx, &text, &columns_of(table), Purpose::Generated, None).ok()?;
+    let key = || values.iter().filter_map(|(id, _)| table.column(*id));
+    let mut number = if key().all(|column| column.bound_order.is_none()) {
+        let text = route(table, partitioned, &|column| quote_ident(&column.name));
+        bind_text(request.cx, &text, &columns_of(table), Purpose::Generated, None).ok()?
+    } else if key().any(|column| column.index_expression) {
+        // The hidden column of an expression does not have the expression's collation.
+        return None;
+    } else {
+        let text = route(table, partitioned, &|column| collated_key(table, partitioned, column, quote_ident(&column.name)));
+        bind_route(request.cx, table, &text).ok()?
+    };
     let value = |at: usize| {
         let column = table.columns.get(at)?;
         values.iter().find(|(id, _)| *id == column.id).map(|(_, value)| (*value).clone())
@@ -356,8 +388,9 @@ impl<'p> Pruner<'p> {
     /// Whether a list has values that may pass.
     fn meets_list(&self, column: &ColumnDescriptor, values: &[Option<String>]) -> bool {
         let listed: Vec<Datum> = values.iter().flatten().filter_map(|text| read(text, column).ok()).collect();
-        let ty = column.ty.stored();
-        let any = |value: &Datum, order: &dyn Fn(Ordering) -> bool| listed.iter().any(|listed| order(compare_typed(ty, listed, value)));
+        let any = |value: &Datum, order: &dyn Fn(Ordering) -> bool| {
+            listed.iter().any(|listed| compare_values(column, listed, value).ok().is_none_or(order))
+        };
         self.tests(column).all(|test| match test {
             Test::Null => values.contains(&None),
             Test::Equal(e) => known(e).is_none_or(|value| any(value, &Ordering::is_eq)),
@@ -422,7 +455,11 @@ impl<'p> Pruner<'p> {
 /// `value < bound`
 fn comparison(symbol: &str, value: &Expr, column: &ColumnDescriptor, bound: &str) -> Option<Expr> {
     let ty = column.ty.stored();
+    let sides = [value.clone(), Expr::Const { value: read(bound, column).ok()?, ty }];
+    let (ty, sides) = match column.bound_locale() {
+        Some(locale) => (DataType::BYTEA, sides.map(|text| sort_key(text, &Order { locale: locale.to_owned(), deterministic: true }))),
+        None => (ty, sides),
+    };
     let function = FunctionRef(resolve_operator(symbol, Some(ty), ty).ok()?.operator.function);
-    let bound = Expr::Const { value: read(bound, column).ok()?, ty };
-    Some(Expr::Call { function, args: vec![value.clone(), bound], ty: DataType::BOOL })
+    Some(Expr::Call { function, args: sides.into(), ty: DataType::BOOL })
 }

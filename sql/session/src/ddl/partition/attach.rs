@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use sqlparser::ast;
 
+use super::bound_order::set_bound_order;
 use super::identity::{forget_shared_identities, refuse_own_identity};
 use super::referenced::Relocation;
 use super::settle::{is_declared, is_own};
@@ -423,7 +424,11 @@ fn apart(partition: &RelationDescriptor, table: &RelationDescriptor, storage: Oi
 fn division_of(table: &mut RelationDescriptor, own: &TableDescriptor, division: &Division) -> Result<Division> {
     let mut moved = Division { key: vec![], parts: vec![], ..division.clone() };
     for id in &division.key {
-        moved.key.push(column_there(table, own, *id)?);
+        let there = column_there(table, own, *id)?;
+        if division.by == PartitionBy::Range {
+            set_bound_order(table, &moved.key, there, own.column(*id).and_then(|column| column.bound_order.clone()))?;
+        }
+        moved.key.push(there);
     }
     if let RelationKind::Table(there) = &mut table.kind {
         there.columns.iter_mut().filter(|c| c.index_expression && moved.key.contains(&c.id)).for_each(|c| c.partition_key = true);

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use sqlparser::ast;
 
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::{compare, conflict, division};
+use crate::catalog::partition::{check_bound_version, compare, conflict, division};
 use crate::ddl::{Constant, DdlRun};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{BoundDefinition, Limit};
@@ -17,6 +17,7 @@ impl DdlRun<'_> {
         let (Some(division), Some(own)) = (division(table, parent), table.table()) else {
             return Err(SqlError::internal("a bound of no partitioned table"));
         };
+        check_bound_version(own)?;
         let key = division.columns(own);
         let bound = match (bound, division.by) {
             (BoundDefinition::Default, PartitionBy::Hash) => {

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use sqlparser::ast;
 
+use super::bound_order::set_bound_order;
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::catalog::partition::{has_collated_keys, has_index, number_name};
-use crate::catalog::{collation, pinned};
+use crate::catalog::pinned;
 use crate::ddl::DdlRun;
 use crate::ddl::column::{expression_column, plain_column};
 use crate::ddl::index::operator_class;
@@ -49,13 +50,15 @@ impl DdlRun<'_> {
                     None => self.key_expression(relation, expr)?,
                 },
             };
-            let ty = relation.table().and_then(|t| t.column(id)).map_or(DataType::TEXT, |c| c.ty);
-            if let Some(collation) = &element.collation
-                && let Some(kept) = self.collation(collation, ty)?
-            {
-                division.collations.insert(place, kept);
+            let Some((table, column)) = relation.table().and_then(|table| Some((table, table.column(id)?))) else {
+                return Err(SqlError::internal("a partition key without its column"));
+            };
+            let ty = column.ty;
+            if let Some(collation) = &element.collation {
+                // The default collation is recorded only where the key may have another one.
+                let default = (column.collation.is_some() || column.index_expression).then(|| "default".to_owned());
+                division.collations.extend(self.collation(collation, ty)?.or(default).map(|kept| (place, kept)));
             }
-            self.key_must_compare_bytes(relation, key.by, id, division.collations.get(&place))?;
             match &element.class {
                 Some(class) => {
                     if let Some(kept) = operator_class(&display(class), ty)? {
@@ -64,33 +67,13 @@ impl DdlRun<'_> {
                 }
                 None => must_have_class(key.by, ty)?,
             }
+            let order = self.bound_order(table, &division, column)?;
+            if key.by == PartitionBy::Range {
+                set_bound_order(relation, &division.key, id, order)?;
+            }
             division.key.push(id);
         }
         Ok(division)
-    }
-
-    /// Bounds are compared by their bytes. Refuses a key for which its own collation, or the `named` one, would give other partitions.
-    fn key_must_compare_bytes(&self, relation: &RelationDescriptor, by: PartitionBy, key: u32, named: Option<&String>) -> Result<()> {
-        let Some(table) = relation.table() else { return Ok(()) };
-        let own = match table.column(key).and_then(|column| column.generated.as_deref()) {
-            Some(text) => self.analyzer.collation_effect(self.catalog(), table, text)?.order,
-            None => self.default_order_of(table, key),
-        };
-        let named = named.and_then(|name| collation::order(self.catalog(), self.database, name));
-        if own.iter().chain(named.as_deref()).any(|order| by == PartitionBy::Range || !order.deterministic) {
-            return Err(
-                SqlError::unsupported("PARTITION BY over texts that a language orders").hint("Declare the column with COLLATE \"C\".")
-            );
-        }
-        Ok(())
-    }
-
-    /// The order that a column of texts has from the database's locale.
-    fn default_order_of(&self, table: &TableDescriptor, column: u32) -> Option<collation::Order> {
-        let column = table.column(column).filter(|column| column.collation.is_none())?;
-        let is_text =
-            column.ty.base().element().unwrap_or(column.ty).base().is_string() && column.ty.base() != crate::types::DataType::NAME;
-        crate::catalog::locale::of(self.catalog(), self.database).filter(|_| is_text)?.order()
     }
 
     /// Refuses a new key expression that depends on a collation, in a table that routes its rows without collations.

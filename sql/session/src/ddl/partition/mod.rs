@@ -3,6 +3,7 @@
 //! ```text
 //!   key       PARTITION BY
 //!   bound     FOR VALUES …
+//!   bound_order  range bounds under a collation of ICU
 //!   settle    what partitions take over from their table
 //!   attach    ATTACH and DETACH
 //!   own       ALTER TABLE of a partition
@@ -15,6 +16,7 @@
 
 mod attach;
 mod bound;
+mod bound_order;
 mod foreign_key;
 mod identity;
 mod index;
@@ -26,6 +28,7 @@ mod settle;
 
 use std::collections::BTreeMap;
 
+pub(super) use bound_order::partitioned_too_early;
 pub(super) use foreign_key::merge_foreign_keys;
 pub(super) use index::OfPartition;
 pub(super) use key::must_have_partition_key;

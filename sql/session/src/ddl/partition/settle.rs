@@ -167,6 +167,7 @@ fn column_of(column: &ColumnDescriptor, own: &[ColumnDescriptor], path: &[(&Divi
         identity: known.and_then(|c| c.identity),
         owned_sequence: known.and_then(|c| c.owned_sequence),
         missing_value: None,
+        bound_order: None,
         statistics_target: known.and_then(|c| c.statistics_target),
         options: known.map(|c| c.options.clone()).unwrap_or_default(),
         advice: known.filter(|c| c.ty == column.ty).unwrap_or(column).advice.clone(),
