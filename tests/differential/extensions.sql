@@ -21,6 +21,16 @@ select similarity('word', 'two words'), word_similarity('word', 'two words'), st
 select digest('abc', 'sha256'), digest('abc', 'md5'), hmac('data', 'key', 'sha1'), hmac('data', 'key', 'md5'), crypt('secret', '$1$abcdefgh$'), crypt('secret', '$2a$04$abcdefghijklmnopqrstuu'), length(gen_salt('bf')), length(gen_random_bytes(7));
 select digest('abc', 'nope');
 select unaccent('Hôtel Straße Łódź Æon');
+create function immutable_unaccent(regdictionary, text) returns text language c immutable strict as '$libdir/unaccent', 'unaccent_dict';
+create function plain(text) returns text language sql immutable strict as $$ select public.immutable_unaccent(regdictionary 'public.unaccent', $1) $$;
+create function twice(text) returns text language sql as 'select $1', 'unaccent_dict';
+create table place (name varchar);
+create unique index on place (lower(plain(name)));
+insert into place values ('Łódź'), ('Hôtel'), (null);
+insert into place values ('HOTEL');
+select name from place where lower(plain(name)) = 'lodz';
+drop table place;
+drop function plain, immutable_unaccent;
 select uuid_generate_v5(uuid_ns_dns(), 'example.com'), uuid_generate_v3(uuid_ns_url(), 'http://example.com'), uuid_nil(), substring(uuid_generate_v1()::text from 15 for 1), substring(uuid_generate_v4()::text from 15 for 1);
 select regexp_replace(c, 'a', 'x'), regexp_replace(c, 'a', 'x', 'g'), regexp_replace(c, 'a', 'x', 'c'), regexp_match(c, 'b'), regexp_split_to_array(c, 'b'), translate(c, 'ab', 'xy') from (values ('ABCa'::citext)) v(c);
 select regexp_matches('ABCa'::citext, 'a', 'g'), regexp_split_to_table('ABCa'::citext, 'b');

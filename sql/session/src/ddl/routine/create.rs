@@ -20,7 +20,11 @@ const ROWS: f32 = 1000.0;
 
 fn language_of(create: &CreateRoutine) -> Result<Language> {
     let is_standard = matches!(create.body, Some(RoutineBody::Return(_) | RoutineBody::Atomic(_)));
+    let is_in_library = matches!(create.body, Some(RoutineBody::Library(..)));
     match create.language.as_deref() {
+        // See `library_body`.
+        Some("c") if is_in_library => Ok(Language::Sql),
+        Some(language @ ("sql" | "plpgsql")) if is_in_library => invalid(format!("only one AS item needed for language \"{language}\"")),
         Some("sql") => Ok(Language::Sql),
         None if is_standard => Ok(Language::Sql),
         None => invalid("no language specified"),
@@ -115,8 +119,11 @@ impl DdlRun<'_> {
         (routine.language, routine.returns, routine.returns_set) = (language, result_type(&routine, written)?, create.returns_set);
         routine.options.rows = if create.returns_set { ROWS } else { 0.0 };
         self.apply_routine_options(&mut routine, &create.options)?;
-        check_types(&routine)?;
+        if !matches!(create.body, Some(RoutineBody::Library(..))) {
+            check_types(&routine)?;
+        }
         routine.body = match &create.body {
+            Some(RoutineBody::Library(file, symbol)) => self.library_body(&routine, file, symbol)?,
             None => return invalid("no function body specified"),
             Some(RoutineBody::Source(text, _)) => Body::Source(text.clone()),
             Some(RoutineBody::Return(query)) => Body::Return(self.pinned_body(&routine, query)?),

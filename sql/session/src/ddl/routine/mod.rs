@@ -2,12 +2,14 @@
 //!
 //! ```text
 //!   create     CREATE FUNCTION, CREATE PROCEDURE
+//!   library    functions that name a shared library
 //!   aggregate  CREATE AGGREGATE
 //!   remove     DROP
 //! ```
 
 mod aggregate;
 mod create;
+mod library;
 mod remove;
 mod standard_body;
 mod stored_results;

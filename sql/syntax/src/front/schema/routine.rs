@@ -97,6 +97,8 @@ pub struct CreateRoutine {
 pub enum RoutineBody {
     /// `AS '…'`, and how many characters of the statement precede it, unless it contains escapes.
     Source(String, Option<u32>),
+    /// `AS 'file', 'symbol'`
+    Library(String, String),
     /// `RETURN expression`, as `SELECT expression`.
     Return(Box<Parsed>),
     /// `BEGIN ATOMIC … END`
@@ -355,8 +357,8 @@ fn body(r: &mut Reader<'_>) -> Result<Option<RoutineBody>> {
     if r.accept(&["as"]) {
         let at = r.at;
         let text = r.string()?;
-        if r.peek() == Some(&Token::Comma) {
-            return unsupported(r, "a function in a shared library");
+        if r.accept_token(&Token::Comma) {
+            return Ok(Some(RoutineBody::Library(text, r.string()?)));
         }
         let before = chars_before(r.source, &r.tokens[at], &text);
         return Ok(Some(RoutineBody::Source(text, before)));
