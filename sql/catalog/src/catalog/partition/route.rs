@@ -44,18 +44,26 @@ pub fn collated_key(table: &TableDescriptor, partitioned: &Partitioned, column: 
 }
 
 /// The collation of a column's bounds in a division by range, if that is not the column's own.
-fn range_collation<'d>(division: &'d Division, column: &ColumnDescriptor) -> Option<&'d str> {
+fn range_collation<'d>(division: &'d Division, column: &'d ColumnDescriptor) -> Option<&'d str> {
     let place = division.key.iter().position(|id| *id == column.id)? as u32;
     if division.by != PartitionBy::Range || !column.ty.is_collatable() {
         return None;
     }
     let named = division.collations.get(&place).map(String::as_str);
+    // A constant of type `name` or of a domain has the collation of its type, which would override or contradict the column's.
+    if named.is_none() && (column.ty == DataType::NAME || column.ty.is_domain()) {
+        match (&column.bound_order, column.collation.as_deref()) {
+            (Some(_), own) => return Some(own.unwrap_or("default")),
+            (None, Some(_)) => return Some("C"),
+            (None, None) => {}
+        }
+    }
     let collation = match named {
         _ if column.bound_order.is_some() => named,
         Some("POSIX" | "ucs_basic") => named,
         _ => (named.is_some() || division.classes.contains_key(&place)).then_some("C"),
     };
-    collation.filter(|collation| column.collation.as_deref() != Some(collation))
+    collation.filter(|collation| column.collation.as_deref() != Some(collation) || column.ty == DataType::NAME || column.ty.is_domain())
 }
 
 fn with_collation(name: String, collation: Option<&str>) -> String {

@@ -50,6 +50,10 @@ impl DdlRun<'_> {
         if !sort_keys::is_supported(column.ty) && column.ty.stored() != DataType::BPCHAR {
             return Err(unsupported());
         }
+        // Comparisons with constants of these types must name the collation, and that of an expression is not recorded.
+        if column.index_expression && !division.collations.contains_key(&place) && (column.ty == DataType::NAME || column.ty.is_domain()) {
+            return Err(unsupported().hint("Name the collation with COLLATE behind the expression."));
+        }
         Ok(Some(BoundOrder { version: VERSION.to_owned(), locale }))
     }
 
