@@ -26,7 +26,7 @@ use super::descriptor::*;
 use super::locality::{Regions, TableLocality, Zone};
 use super::not_null::NotNullOptions;
 use super::options::SQL_OF_18;
-use super::partition::COLUMN_ORDER;
+use super::partition::{BoundOrder, COLUMN_ORDER};
 use super::sort_keys::{self, SortKeys};
 use super::store::Descriptor;
 use super::trigger::TRIGGERS;
@@ -60,9 +60,14 @@ const CITEXT_FOLDING_FIELD: u32 = 33;
 
 /// The field of a database that says that a template is no longer marked as one.
 const UNMARKED_TEMPLATE_FIELD: u32 = 34;
+/// The number of the field with the mark of a `SQL_ASCII` database, since [`super::locale::SINCE`].
+const SQL_ASCII_FIELD: u32 = 74;
 
 /// The number of the field with the sort keys of a table's indexes by id, since [`sort_keys::SINCE`].
 const SORT_KEYS_FIELD: u32 = 70;
+
+/// The number of the field with the orders of a table's range bounds by column, since [`sort_keys::SINCE`].
+const BOUND_ORDERS_FIELD: u32 = 73;
 
 /// The event triggers of a database.
 const EVENT_TRIGGERS_FIELD: u32 = 60;
@@ -146,7 +151,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options, locale, has_simple_citext_folding, is_unmarked_template, event_triggers }
+    transient { type_options, locale, has_simple_citext_folding, is_unmarked_template, is_sql_ascii, event_triggers }
 }
 
 stored_form! {
@@ -249,7 +254,7 @@ stored_form! {
         statistics_target: Option<u16>,
         advice: ColumnAdvice,
     }
-    transient { options, is_virtual, not_null_options }
+    transient { options, is_virtual, not_null_options, bound_order }
 }
 
 stored_form! {
@@ -351,6 +356,11 @@ fn read_sort_keys(relation: &mut RelationDescriptor, fields: &mut Fields) -> pos
     Ok(())
 }
 
+fn bound_orders_of(relation: &RelationDescriptor) -> BTreeMap<u32, BoundOrder> {
+    let columns = relation.table().into_iter().flat_map(|table| &table.columns);
+    columns.filter_map(|column| Some((column.id, column.bound_order.clone()?))).collect()
+}
+
 fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
     let columns = crate::rights::check::columns(relation);
     let computed: Vec<u32> = columns.iter().filter(|column| column.is_virtual).map(|column| column.id).collect();
@@ -419,6 +429,7 @@ impl Descriptor {
                 writer.field(since, TAIL_FIELD, &DatabaseTail::of(database))?;
                 writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)?;
                 writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)?;
+                writer.field(super::locale::SINCE, SQL_ASCII_FIELD, &database.is_sql_ascii)?;
                 writer.field(Version::GATEWAY_LEASES, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
                 writer.field(super::templates::SINCE, UNMARKED_TEMPLATE_FIELD, &database.is_unmarked_template)?;
                 writer.field(super::event_trigger::SINCE, EVENT_TRIGGERS_FIELD, &database.event_triggers)
@@ -432,6 +443,7 @@ impl Descriptor {
                 writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
                 write_fields_of_18(relation, writer)?;
                 writer.field(sort_keys::SINCE, SORT_KEYS_FIELD, &sort_keys_of(relation))?;
+                writer.field(sort_keys::SINCE, BOUND_ORDERS_FIELD, &bound_orders_of(relation))?;
                 writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
                 writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
                 writer.field(super::xmin::SINCE, XMIN_FIELD, &relation.xmin_tracking)?;
@@ -450,6 +462,7 @@ impl Descriptor {
                 fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database);
                 database.type_options = fields.take(OPTIONS_FIELD)?;
                 database.locale = fields.take(LOCALE_FIELD)?;
+                database.is_sql_ascii = fields.take(SQL_ASCII_FIELD)?;
                 database.has_simple_citext_folding = fields.take(CITEXT_FOLDING_FIELD)?;
                 database.is_unmarked_template = fields.take(UNMARKED_TEMPLATE_FIELD)?;
                 database.event_triggers = fields.take(EVENT_TRIGGERS_FIELD)?;
@@ -463,6 +476,8 @@ impl Descriptor {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
                 read_fields_of_18(relation, fields)?;
                 read_sort_keys(relation, fields)?;
+                let mut orders: BTreeMap<u32, BoundOrder> = fields.take(BOUND_ORDERS_FIELD)?;
+                relation.own_columns_mut().iter_mut().for_each(|column| column.bound_order = orders.remove(&column.id));
                 let mut options: ColumnOptions = fields.take(OPTIONS_FIELD)?;
                 relation.own_columns_mut().iter_mut().for_each(|column| column.options = options.remove(&column.id).unwrap_or_default());
                 relation.column_order = fields.take(COLUMN_ORDER_FIELD)?;

@@ -83,6 +83,8 @@ pub struct DatabaseDescriptor {
     pub has_simple_citext_folding: bool,
     /// `IS_TEMPLATE false` of `template0` or `template1`, which can then be dropped.
     pub is_unmarked_template: bool,
+    /// It was created with `ENCODING 'SQL_ASCII'`. Its texts are UTF-8 like those of any database.
+    pub is_sql_ascii: bool,
     /// `CREATE EVENT TRIGGER`
     pub event_triggers: Vec<super::event_trigger::EventTrigger>,
 }
@@ -424,6 +426,8 @@ pub struct ColumnDescriptor {
     pub index_expression: bool,
     /// The column is an expression in a partition key.
     pub partition_key: bool,
+    /// The column is in the key of a `PARTITION BY RANGE` whose bounds a collation of ICU orders.
+    pub bound_order: Option<super::partition::BoundOrder>,
     /// `COLLATE`, if it was given.
     pub collation: Option<String>,
     /// Privileges on this column alone.
@@ -460,6 +464,7 @@ impl Default for ColumnDescriptor {
             comment: None,
             index_expression: false,
             partition_key: false,
+            bound_order: None,
             collation: None,
             grants: Vec::new(),
             declared: false,
