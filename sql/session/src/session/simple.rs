@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use sqlparser::ast::{Expr, Value};
 
 use super::api::ResultSink;
@@ -111,52 +112,13 @@ impl Session {
         if !begins_light(&parsed.statement) {
             self.cancel.enter().await;
         }
-        // Apart, each of them, but for what runs from a plan: any statement's future would be as large as the largest.
         match &parsed.statement {
             // A transaction of its own, unless a block has become one: what follows is of the present.
             front::Statement::Query { as_of: Some(_), .. } => {
                 self.plan_and_run(parsed, if implicit { Commit::WithStatement } else { Commit::Later }, sink).await
             }
             front::Statement::Query { .. } | front::Statement::Dml(_) => self.plan_and_run(parsed, commit, sink).await,
-            front::Statement::Ddl(ddl) => {
-                let outcome = Box::pin(self.ddl(ddl, parsed.text(), alone, sink)).await;
-                self.tell_of(parsed, &outcome).await;
-                outcome
-            }
-            front::Statement::Session(setting) => {
-                if !alone {
-                    // It belongs to the transaction of its message.
-                    self.transaction();
-                }
-                Box::pin(self.setting_statement(setting, sink)).await
-            }
-            front::Statement::Prepare { name, types, statement } => {
-                Box::pin(self.prepare_sql(name, types, statement, parsed.source.text().trim(), sink)).await
-            }
-            front::Statement::Execute { name, args } => Box::pin(self.execute_sql(name, args, commit, sink)).await,
-            front::Statement::Deallocate(name) => Box::pin(self.deallocate(name.as_deref(), sink)).await,
-            front::Statement::Declare(declare) => Box::pin(self.declare(declare, parsed.source.text().trim(), sink)).await,
-            front::Statement::Fetch(fetch) => Box::pin(self.fetch(fetch, sink)).await,
-            front::Statement::Close(name) => Box::pin(self.close_cursor(name.as_deref(), sink)).await,
-            front::Statement::Copy(copy) => Box::pin(self.copy(copy, commit, sink)).await,
-            front::Statement::Explain(options, inner) => Box::pin(self.explain(options, inner, sink)).await,
-            front::Statement::LockTable { tables, mode, nowait } => Box::pin(self.lock_tables(tables, mode, *nowait, sink)).await,
-            front::Statement::Vacuum { analyze, tables } => Box::pin(self.vacuum(*analyze, tables, alone, sink)).await,
-            front::Statement::Analyze { tables } => Box::pin(self.analyze(tables, sink)).await,
-            front::Statement::ShowRanges { table, index } => Box::pin(self.show_ranges(table.as_ref(), index.as_deref(), sink)).await,
-            front::Statement::ShowCreateTable(name) => Box::pin(self.show_create_table(name, sink)).await,
-            front::Statement::ShowRegions(shown) => Box::pin(self.show_regions(shown, sink)).await,
-            front::Statement::ShowHotRanges => Box::pin(self.show_hot_ranges(sink)).await,
-            front::Statement::Cluster { table, index } => Box::pin(self.cluster(table.as_ref(), index.as_deref(), sink)).await,
-            front::Statement::Checkpoint => Box::pin(self.checkpoint(sink)).await,
-            front::Statement::Unlisten => {
-                self.unlisten(None)?;
-                sink.complete("UNLISTEN").await
-            }
-            front::Statement::Notification(statement) => Box::pin(self.notification_statement(statement, sink)).await,
-            front::Statement::Do(block) => Box::pin(self.do_block(block, alone, sink)).await,
-            front::Statement::Call(query) => Box::pin(self.call_statement(query, alone, sink)).await,
-            front::Statement::Transaction(_) => Err(SqlError::internal("transaction control was handled above")),
+            _ => self.run_utility(parsed, alone, commit, sink).await,
         }?;
         // SET, SHOW, LISTEN and NOTIFY look at no data: the transaction may still change its modes, or begin again.
         let looked = !matches!(
@@ -169,6 +131,60 @@ impl Session {
             txn.answered += 1;
         }
         Ok(())
+    }
+
+    /// Runs a statement that has no plan. Each kind is boxed, or every statement's future would be as large as the largest. The box also hides the
+    /// future's type: otherwise the compiler proves `Send` for all of them again in every caller, which takes minutes.
+    fn run_utility<'a>(
+        &'a mut self,
+        parsed: &'a Parsed,
+        alone: bool,
+        commit: Commit,
+        sink: &'a mut dyn ResultSink,
+    ) -> BoxFuture<'a, Result<()>> {
+        match &parsed.statement {
+            front::Statement::Ddl(ddl) => Box::pin(async move {
+                let outcome = self.ddl(ddl, parsed.text(), alone, sink).await;
+                self.tell_of(parsed, &outcome).await;
+                outcome
+            }),
+            front::Statement::Session(setting) => {
+                if !alone {
+                    // It belongs to the transaction of its message.
+                    self.transaction();
+                }
+                Box::pin(self.setting_statement(setting, sink))
+            }
+            front::Statement::Prepare { name, types, statement } => {
+                Box::pin(self.prepare_sql(name, types, statement, parsed.source.text().trim(), sink))
+            }
+            front::Statement::Execute { name, args } => Box::pin(self.execute_sql(name, args, commit, sink)),
+            front::Statement::Deallocate(name) => Box::pin(self.deallocate(name.as_deref(), sink)),
+            front::Statement::Declare(declare) => Box::pin(self.declare(declare, parsed.source.text().trim(), sink)),
+            front::Statement::Fetch(fetch) => Box::pin(self.fetch(fetch, sink)),
+            front::Statement::Close(name) => Box::pin(self.close_cursor(name.as_deref(), sink)),
+            front::Statement::Copy(copy) => Box::pin(self.copy(copy, commit, sink)),
+            front::Statement::Explain(options, inner) => Box::pin(self.explain(options, inner, sink)),
+            front::Statement::LockTable { tables, mode, nowait } => Box::pin(self.lock_tables(tables, mode, *nowait, sink)),
+            front::Statement::Vacuum { analyze, tables } => Box::pin(self.vacuum(*analyze, tables, alone, sink)),
+            front::Statement::Analyze { tables } => Box::pin(self.analyze(tables, sink)),
+            front::Statement::ShowRanges { table, index } => Box::pin(self.show_ranges(table.as_ref(), index.as_deref(), sink)),
+            front::Statement::ShowCreateTable(name) => Box::pin(self.show_create_table(name, sink)),
+            front::Statement::ShowRegions(shown) => Box::pin(self.show_regions(shown, sink)),
+            front::Statement::ShowHotRanges => Box::pin(self.show_hot_ranges(sink)),
+            front::Statement::Cluster { table, index } => Box::pin(self.cluster(table.as_ref(), index.as_deref(), sink)),
+            front::Statement::Checkpoint => Box::pin(self.checkpoint(sink)),
+            front::Statement::Unlisten => Box::pin(async move {
+                self.unlisten(None)?;
+                sink.complete("UNLISTEN").await
+            }),
+            front::Statement::Notification(statement) => Box::pin(self.notification_statement(statement, sink)),
+            front::Statement::Do(block) => Box::pin(self.do_block(block, alone, sink)),
+            front::Statement::Call(query) => Box::pin(self.call_statement(query, alone, sink)),
+            front::Statement::Transaction(_) | front::Statement::Query { .. } | front::Statement::Dml(_) => {
+                Box::pin(std::future::ready(Err(SqlError::internal("not a utility statement"))))
+            }
+        }
     }
 
     async fn plan_and_run(&mut self, parsed: &Parsed, commit: Commit, sink: &mut dyn ResultSink) -> Result<()> {
