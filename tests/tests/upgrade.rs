@@ -178,6 +178,37 @@ fn rows_stored_without_collations_are_found_after_the_upgrade() -> Result<()> {
     Ok(())
 }
 
+/// Version 7 counts the trailing blanks of a `bpchar` attribute. A table whose keys then collide keeps its rows until one of them is deleted.
+#[test]
+fn tables_with_blank_padded_attributes_are_rewritten_by_the_upgrade() -> Result<()> {
+    let scratch = Scratch::new("padded")?;
+    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(978))?)?;
+    let answers = |statement: &str, expected: &str| same(&sql(port(978), statement)?, expected, statement);
+    let restart = |server: &mut Server| -> Result<()> {
+        server.terminate()?;
+        ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
+        server.restart()?;
+        server.wait_ready(Duration::from_secs(30)).map(drop)
+    };
+    let lookup = |table: &str| format!("SELECT k FROM {table} WHERE k = '(a,1)'::padded");
+    let is_found = |table: &str| sql(port(978), &lookup(table)).is_ok_and(|row| row == "(\"a \",1)");
+    answers("CREATE TYPE padded AS (c bpchar, n int)", "")?;
+    answers("CREATE TABLE single (k padded PRIMARY KEY); CREATE TABLE twins (id int, k padded UNIQUE)", "")?;
+    answers(r#"INSERT INTO single VALUES ('("a ",1)'); INSERT INTO twins VALUES (1, '("a ",1)'), (2, '("a  ",1)')"#, "")?;
+    answers(&lookup("single"), "")?;
+
+    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
+    restart(&mut server)?;
+    wait_until("the rewrite", Duration::from_secs(60), || is_found("single"))?;
+    ensure!(sql(port(978), "INSERT INTO single VALUES ('(a,1)')")?.contains("duplicate key"));
+    let is_reported = |line: &str| line.contains("is not rewritten") && line.contains("twins");
+    wait_until("the report of the duplicates", Duration::from_secs(60), || server.log().lines().any(is_reported))?;
+    answers("DELETE FROM twins WHERE id = 2 RETURNING k", "(\"a  \",1)")?;
+    restart(&mut server)?;
+    wait_until("the second rewrite", Duration::from_secs(60), || is_found("twins"))?;
+    answers("SELECT bt_index_check('twins_k_key')", "")
+}
+
 /// An index of version 7 keeps byte order until REINDEX, and the template databases come with version 8.
 #[test]
 fn sort_keys_and_templates_wait_for_the_upgrade() -> Result<()> {
