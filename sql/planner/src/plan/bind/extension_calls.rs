@@ -77,9 +77,20 @@ impl Binder<'_> {
         let calls = self.recording.as_deref_mut().and_then(|recording| recording.extension_calls.as_mut());
         let Some(calls) = calls.filter(|_| self.view_depth == 0 && may_call(syntax)) else { return };
         let Some(schema) = called_schema(bound) else { return };
-        if calls.schemas.insert(place(syntax), schema).is_none() && !matches!(syntax, ast::Expr::Function(_)) {
-            calls.operators += 1;
+        if calls.schemas.insert(place(syntax), schema).is_none() {
+            calls.operators = calls.operators.saturating_add(printed_operators(syntax));
         }
+    }
+}
+
+/// How many operators with a schema the printed form of an expression needs. PostgreSQL's form of `IN (query)` has no place for a schema,
+/// so no number is enough there.
+fn printed_operators(syntax: &ast::Expr) -> usize {
+    match syntax {
+        ast::Expr::Function(_) => 0,
+        ast::Expr::Between { .. } => 2,
+        ast::Expr::In { target: ast::InTarget::Subquery(_), .. } => usize::MAX,
+        _ => 1,
     }
 }
 
