@@ -1,7 +1,8 @@
 //! The reference pages, man pages, shell completion and the package's configuration, all made from the flags themselves.
 //!
-//! `meridian reference WHAT` prints them. `docs/reference.md` is such a page, and a test holds it to the code.
+//! `meridian reference WHAT` prints them. `docs/reference/commands.md` is such a page, and a test holds it to the code.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -14,7 +15,7 @@ use meridian_sql::session::settings::{ADVICE, Kind, PRESETS, SETTINGS};
 pub enum ReferenceCommand {
     /// Prints the page with all commands, flags and settings, in Markdown.
     Page,
-    /// Prints the page about SQL: what there is, what there is not, what differs from PostgreSQL.
+    /// Prints the page on SQL compatibility: supported features, limits, and differences from PostgreSQL.
     Sql,
     /// Writes a man page for each command into a directory.
     Man {
@@ -54,42 +55,66 @@ fn man(cli: Command, dir: &Path) -> Result<()> {
 pub fn page(mut cli: Command) -> String {
     cli.build();
     let mut out = String::from(
-        "# Reference: commands, flags, settings\n\n\
-         `meridian reference page` prints this page from the code. Flags that have a default need not be given.\n\n## Commands\n",
+        "# Commands, flags and settings\n\n\
+         `meridian reference page` prints this page from the code. A flag that several commands share is described once.\n\n## Commands\n",
     );
-    commands(&cli, &mut out);
+    commands(&cli, &mut BTreeMap::new(), &mut out);
     out += "\n## Settings\n\n`SET`, `SHOW`, `RESET`, `pg_settings`, and `options=-c%20name%3Dvalue` in a connection's URL. Names and meanings are PostgreSQL's where it has them.\n\n";
     out += "| setting | default | values | meaning |\n|---|---|---|---|\n";
     for setting in SETTINGS.iter().chain(PRESETS) {
-        let default = if setting.default.is_empty() { String::new() } else { format!("`{}`", setting.default) };
+        let default = default_from_flag(&cli, setting.name).unwrap_or_else(|| setting.default.to_owned());
+        let default = if default.is_empty() { default } else { format!("`{default}`") };
         _ = writeln!(out, "| `{}` | {default} | {} | {} |", setting.name, values(setting.kind), cell(setting.about));
     }
     let advice: Vec<String> = ADVICE.iter().map(|setting| format!("`{}`", setting.name)).collect();
     _ = writeln!(
         out,
-        "\nThese advise PostgreSQL's planner, memory, upkeep and log. They are taken and shown, and a notice says that they have no effect: {}.",
+        "\nThese advise PostgreSQL's planner, memory, maintenance and log. They are accepted and shown, and a notice says that they have no effect: {}.",
         advice.join(", ")
     );
     out
 }
 
-fn commands(command: &Command, out: &mut String) {
+/// The default of a setting that reports a flag of the node. The table of settings holds PostgreSQL's default, which a node overrides.
+fn default_from_flag(cli: &Command, setting: &str) -> Option<String> {
+    let flag = match setting {
+        "max_connections" => "max-connections",
+        "port" => "listen",
+        _ => return None,
+    };
+    let arg = cli.find_subcommand("start")?.get_arguments().find(|arg| arg.get_long() == Some(flag))?;
+    let default = default_of(arg)?;
+    // `--listen` is HOST:PORT.
+    default.rsplit(':').next().map(str::to_owned)
+}
+
+/// Appends a section for each command. `described` maps each flag's table row to the first command that printed it.
+fn commands(command: &Command, described: &mut BTreeMap<String, String>, out: &mut String) {
     for inner in command.get_subcommands().filter(|c| !c.is_hide_set() && c.get_name() != "help") {
         if inner.has_subcommands() {
-            commands(inner, out);
+            commands(inner, described, out);
             continue;
         }
         let name = inner.get_bin_name().unwrap_or(inner.get_name());
         let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
-        _ = writeln!(out, "\n### `{name}`\n\n{about}\n");
-        let args: Vec<&Arg> = shown(inner).collect();
-        if args.is_empty() {
-            continue;
-        }
-        out.push_str("| flag | default | meaning |\n|---|---|---|\n");
-        for arg in args {
+        _ = writeln!(out, "\n### `{name}`\n\n{about}");
+        let mut rows = String::new();
+        let mut shared: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for arg in shown(inner) {
             let default = default_of(arg).map(|text| format!("`{text}`")).unwrap_or_default();
-            _ = writeln!(out, "| `{}` | {default} | {} |", usage(arg), cell(&help(arg)));
+            let row = format!("| `{}` | {default} | {} |\n", cell(&usage(arg)), cell(&help(arg)));
+            if let (Some(long), Some(first)) = (arg.get_long(), described.get(&row)) {
+                shared.entry(first.clone()).or_default().push(format!("`--{long}`"));
+                continue;
+            }
+            rows.push_str(&row);
+            described.insert(row, name.to_owned());
+        }
+        if !rows.is_empty() {
+            _ = write!(out, "\n| flag | default | meaning |\n|---|---|---|\n{rows}");
+        }
+        for (first, flags) in shared {
+            _ = writeln!(out, "\nAs for [`{first}`](#{}): {}.", first.replace(' ', "-"), flags.join(", "));
         }
     }
 }

@@ -11,10 +11,10 @@ use meridian_tests::pages::{Page, Walk, code, files, root};
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, http_get, port};
 use regex::Regex;
 
-/// To renew a page: `meridian reference page > docs/reference.md`, `meridian reference sql > docs/sql.md`.
+/// To renew a page: `meridian reference page > docs/reference/commands.md`, `meridian reference sql > docs/sql/compatibility.md`.
 #[test]
 fn the_pages_are_what_the_binary_prints() -> Result<()> {
-    for (what, page) in [("page", "docs/reference.md"), ("sql", "docs/sql.md")] {
+    for (what, page) in [("page", "docs/reference/commands.md"), ("sql", "docs/sql/compatibility.md")] {
         let printed = Command::new(binary()).args(["reference", what]).output()?;
         ensure!(printed.status.success());
         let printed = String::from_utf8(printed.stdout)?;
@@ -61,7 +61,7 @@ fn what_the_sql_page_claims_holds() -> Result<()> {
 /// Somebody who reads the page and does what it says arrives.
 #[test]
 fn the_first_steps_can_be_taken() -> Result<()> {
-    let said = Walk { page: "docs/first-steps.md", sql_port: port(530), http_port: port(531), ..Walk::default() }.go()?;
+    let said = Walk { page: "docs/start/first-steps.md", sql_port: port(530), http_port: port(531), ..Walk::default() }.go()?;
     ensure!(said.contains("ready") && said.contains("DELETE 2") && said.matches("Ben").count() == 2, "{said}");
     Ok(())
 }
@@ -93,7 +93,7 @@ count shop
 
 #[test]
 fn a_backup_can_be_restored() -> Result<()> {
-    let said = Walk { page: "docs/backup.md", sql_port: port(532), http_port: port(533), before: SHOP, after: BACK }.go()?;
+    let said = Walk { page: "docs/operations/backup.md", sql_port: port(532), http_port: port(533), before: SHOP, after: BACK }.go()?;
     ensure!(said.matches("3 rows are back").count() == 4, "{said}");
     Ok(())
 }
@@ -108,12 +108,12 @@ fn every_metric_has_its_line() -> Result<()> {
     let server = Server::start_ready(ServerOptions::single(scratch.path(), port(534)).flag("--audit-log", &audit))?;
     let (_, text) = http_get(server.http_port(), "/metrics")?;
     let shown: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).chain(SOMETIMES).collect();
-    let page = Page::read("docs/watching.md")?;
+    let page = Page::read("docs/monitoring/watching.md")?;
     let own = page.column("metric").into_iter().flat_map(code).map(|name| format!("meridian_{name}"));
     let told: BTreeSet<String> = own.chain(page.column("standard metric").into_iter().flat_map(code).map(str::to_owned)).collect();
     let untold: Vec<_> = shown.iter().filter(|name| !told.contains(**name)).collect();
     let gone: Vec<_> = told.iter().filter(|name| !shown.contains(name.as_str())).collect();
-    ensure!(untold.is_empty() && gone.is_empty(), "docs/watching.md lacks {untold:?}, and these metrics do not exist: {gone:?}");
+    ensure!(untold.is_empty() && gone.is_empty(), "docs/monitoring/watching.md lacks {untold:?}, and these metrics do not exist: {gone:?}");
     let mut wrong = Vec::new();
     for page in Page::all()? {
         let named = page.names().filter_map(|name| METRIC.find(name)).map(|name| name.as_str().to_owned());
@@ -139,7 +139,7 @@ const OF_OTHERS: &str = "--active-warehouses --conns --create --display-format -
 fn every_flag_exists() -> Result<()> {
     let mut known: BTreeSet<String> = OF_OTHERS.split(' ').map(str::to_owned).collect();
     let sources = |path: &&String| {
-        path.starts_with("scripts/") || ["rs", "py"].iter().any(|end| path.ends_with(end)) || path.as_str() == "docs/reference.md"
+        path.starts_with("scripts/") || ["rs", "py"].iter().any(|end| path.ends_with(end)) || path.as_str() == "docs/reference/commands.md"
     };
     for path in files()?.iter().filter(sources) {
         let text = std::fs::read(root().join(path)).unwrap_or_default();
@@ -181,7 +181,9 @@ fn every_link_and_file_exists() -> Result<()> {
                 wrong.extend(missing.map(|path| format!("{}: {path}", page.path)));
             }
         }
-        if folder == "docs" && !index.links().any(|link| link == page.path) {
+        // README.md links to every page. For the decisions, a link to their folder is enough.
+        let listed = if folder == "docs/decisions" { folder } else { page.path.as_str() };
+        if page.path != index.path && !index.links().any(|link| link == listed) {
             wrong.push(format!("README.md does not lead to {}", page.path));
         }
     }

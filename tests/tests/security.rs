@@ -24,7 +24,7 @@ const SOON: Duration = Duration::from_secs(30);
 
 #[test]
 fn the_manual_leads_from_nothing_to_the_first_user() -> Result<()> {
-    let said = Walk { page: "docs/security.md", sql_port: port(700), http_port: port(701), ..Walk::default() }.go()?;
+    let said = Walk { page: "docs/operations/security.md", sql_port: port(700), http_port: port(701), ..Walk::default() }.go()?;
     ensure!(said.contains("CREATE DATABASE") && said.contains("INSERT 0 1"), "{said}");
     Ok(())
 }

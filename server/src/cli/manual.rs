@@ -105,9 +105,18 @@ fn in_page(text: &str) -> Vec<Named> {
 
 fn pages() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let mut pages: Vec<PathBuf> = docs.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect();
-    pages.extend(["README.md", "ARCHITECTURE.md"].map(|name| root.join(name)));
+    let mut pages = vec![root.join("README.md"), root.join("ARCHITECTURE.md")];
+    let mut folders = vec![root.join("docs")];
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                folders.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "md") {
+                pages.push(path);
+            }
+        }
+    }
     pages
 }
 
@@ -143,7 +152,8 @@ fn commands_are_cut_out_of_lines() {
 #[test]
 fn the_service_can_start_as_it_is_configured() {
     let file = crate::reference::service(<Cli as clap::CommandFactory>::command());
-    let manual = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/security.md")).unwrap();
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations");
+    let manual = ["deployment.md", "security.md"].map(|page| std::fs::read_to_string(folder.join(page)).unwrap()).concat();
     let lines = || file.lines().chain(manual.lines()).map(|line| line.trim_start_matches(['#', ' ']));
     let values = |name: &'static str| {
         lines().filter_map(move |line| line.strip_prefix(name)).map(|value| value.trim_matches('"')).collect::<Vec<_>>()

@@ -29,7 +29,7 @@ pub enum ClusterCommand {
     Up {
         #[command(flatten)]
         at: ClusterDir,
-        /// First port: node N uses base+10N (SQL), +1 (node to node), +2 (HTTP).
+        /// First port: node N uses base+10(N-1) (SQL), +1 (node to node), +2 (HTTP).
         #[arg(long, default_value_t = 26257)]
         base_port: u16,
         /// Regions, comma-separated.

@@ -34,15 +34,15 @@ pub struct SecurityFlags {
     /// File whose first line becomes root's password, if root has none yet. Later it is changed with ALTER ROLE.
     #[arg(long, env = "MERIDIAN_ROOT_PASSWORD_FILE")]
     pub root_password_file: Option<PathBuf>,
-    /// Rules in the form of PostgreSQL's pg_hba.conf: who may log in from where, and what is asked of him. Without it: TLS, and a password or a certificate of `meridian cert
+    /// Rules in the form of PostgreSQL's pg_hba.conf: who may log in from where, and by which method. Without it: TLS, and a password or a certificate of `meridian cert
     /// create-client`. Read again on SIGHUP.
     #[arg(long)]
     pub hba_file: Option<PathBuf>,
     /// Maps of names in certificates and tokens to users, in the form of pg_ident.conf. Read again on SIGHUP.
     #[arg(long, requires = "hba_file")]
     pub ident_file: Option<PathBuf>,
-    /// File for a line of JSON about each login and each change of roles, rights and schemas; `stderr`: among the node's own lines. Begun anew on SIGHUP. What cannot be
-    /// written down does not happen.
+    /// File for a line of JSON about each login and each change of roles, rights and schemas; `stderr`: among the node's own lines. Reopened on SIGHUP. Audited operations
+    /// block while the log is unwritable.
     #[arg(long, value_name = "FILE")]
     pub audit_log: Option<Target>,
     /// Asks for a login for health and metrics too, not only for pages that show data.

@@ -68,7 +68,7 @@ pub async fn serve(io: &mut ClientIo, session: &mut Session, work: &Work, mut ph
         let held = io.held().cloned();
         let answered = {
             let _answering = work.begin();
-            // In its place from the start: it is large, and copying it for every message showed (docs/performance.md).
+            // In its place from the start: it is large, and copying it for every message showed (docs/internals/performance.md).
             let work = pin!(answer(io, session, tag, message, &mut skipping));
             sending_before_waits(held, work).await
         };

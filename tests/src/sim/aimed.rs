@@ -1,7 +1,7 @@
 //! Faults that wait for their moment.
 //!
 //! What strikes at random meets a window of a few milliseconds between two messages of a commit once in thousands of seeds. These look for the moment:
-//! each is aimed at what one mechanism alone prevents (`docs/verification.md`), and does nothing that a network, a disk or an operator could not do: messages
+//! each is aimed at what one mechanism alone prevents (`docs/evidence/verification.md`), and does nothing that a network, a disk or an operator could not do: messages
 //! late or lost, a process that stops or dies, a slow disk, a lease moved, a range split.
 //!
 //! ```text

@@ -59,9 +59,9 @@ pub fn entries() -> Vec<Entry> {
 /// The whole page, in Markdown.
 pub fn page() -> String {
     let mut out = String::from(
-        "# SQL: what there is, what there is not, what differs\n\n\
-         `meridian reference sql` prints this page from the code, and a test runs the statements behind it. PostgreSQL 15 is the measure: what is not mentioned is meant to be as \
-         there. What is missing is refused with `0A000` and its name.\n",
+        "# SQL compatibility\n\n\
+         `meridian reference sql` prints this page from the code, and a test runs the statements behind it. Anything not mentioned here is meant to behave as in \
+         PostgreSQL 15. An unsupported feature is refused with `0A000` and its name.\n",
     );
     statements(&mut out);
     types(&mut out);
@@ -79,7 +79,7 @@ fn statements(out: &mut String) {
         }
         let word = match entry.claim {
             Claim::There => "",
-            Claim::Missing => "**Not there:** ",
+            Claim::Missing => "**Not supported:** ",
             Claim::Differs => "**Differs:** ",
         };
         _ = writeln!(out, "* {word}{}", entry.text);
@@ -107,7 +107,7 @@ fn functions(out: &mut String) {
     if !missing.is_empty() {
         _ = write!(
             out,
-            "\n**Not there:** XML, large objects (`lo_…`), what is about PostgreSQL's own files, processes and replication, and {}.\n",
+            "\n**Not supported:** XML, large objects (`lo_…`), functions for PostgreSQL's own files, processes and replication, and {}.\n",
             missing.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
         );
     }

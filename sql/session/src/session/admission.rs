@@ -76,7 +76,7 @@ impl Database {
             tracing::warn!(
                 tables = open,
                 "tables of an earlier release grant everything to everybody; in each database: \
-                 REVOKE ALL ON ALL TABLES IN SCHEMA public FROM PUBLIC; REVOKE ALL ON SCHEMA public FROM PUBLIC; GRANT USAGE ON SCHEMA public TO PUBLIC (docs/rights.md)"
+                 REVOKE ALL ON ALL TABLES IN SCHEMA public FROM PUBLIC; REVOKE ALL ON SCHEMA public FROM PUBLIC; GRANT USAGE ON SCHEMA public TO PUBLIC (docs/operations/security.md)"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Cumulative statistics: statements, databases, tables, and the progress of long commands. `docs/statistics.md` lists the views.
+//! Cumulative statistics: statements, databases, tables, and the progress of long commands. `docs/monitoring/statistics.md` lists the views.
 //!
 //! ```text
 //!   statement ends ──▶ the session's slot ──▶ the node's totals ──▶ report ──▶ view on any node
