@@ -8,6 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use meridian_storage::Version;
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, http_get, port, wait_until};
 
 /// Output and errors of psql, errors without their details.
@@ -75,6 +76,34 @@ fn open_to_others(path: &Path) -> Result<String> {
     let found = Command::new("find").arg(path).args(["-ignore_readdir_race", "-perm", "/077"]).output()?;
     ensure!(found.status.success());
     Ok(String::from_utf8(found.stdout)?)
+}
+
+/// Opens a store of d809c621 twice: at its cluster version, as during a rolling upgrade, and with the upgrade finished.
+fn store_of_d809c621_opens_whole(name: &str, sql_port: u16) -> Result<()> {
+    for (finish_after, expected) in [("1h", Version::GATEWAY_LEASES), ("0s", Version::NEWEST)] {
+        let scratch = Scratch::new(&format!("d809c621-{name}"))?;
+        let options = unpack("d809c621", name, &scratch, sql_port)?.flag("--locality", "region=eu-west");
+        let identity_file = options.data_dir.join("STORE");
+        let server = Server::start_ready(options.flag("--finish-upgrade-after", finish_after))?;
+        wait_until("the cluster version", Duration::from_secs(30), || version(server.http_port()) == Some(u64::from(expected.0)))?;
+        ensure_no_findings(&server)?;
+        answers_as_released(sql_port, "d809c621-questions", name)?;
+        ensure_no_findings(&server)?;
+        let identity = std::fs::read_to_string(identity_file)?;
+        let is_as_released = identity.contains("\nformat 3\n") && identity.contains("\nversion 8\n");
+        ensure!(is_as_released || expected > Version::GATEWAY_LEASES, "the released binary can no longer open the store:\n{identity}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_stopped_store_of_d809c621_opens_whole() -> Result<()> {
+    store_of_d809c621_opens_whole("stopped", port(990))
+}
+
+#[test]
+fn the_killed_store_of_d809c621_opens_whole() -> Result<()> {
+    store_of_d809c621_opens_whole("killed", port(992))
 }
 
 /// Each store is opened twice: at cluster version 7, as during a rolling upgrade, and with the upgrade finished.
