@@ -7,3 +7,16 @@ export PATH CXX=g++-unity
 if command -v mold >/dev/null 2>&1; then
   export CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUSTFLAGS="-C link-arg=-fuse-ld=mold"
 fi
+
+# The Cargo profile of optimized builds: MERIDIAN_PROFILE, or `release`. docs/internals/building.md lists the profiles.
+optimized_profile() { echo "${MERIDIAN_PROFILE:-release}"; }
+
+# optimized_path NAME: where that profile puts the program NAME.
+optimized_path() {
+  local profile
+  profile=$(optimized_profile)
+  echo "$CARGO_TARGET_DIR/${profile/#dev/debug}/$1"
+}
+
+# build_optimized NAME...: builds these programs with that profile.
+build_optimized() { cargo build --profile "$(optimized_profile)" "${@/#/--bin=}" >&2; }

@@ -9,11 +9,11 @@
 #   client_up NAME COMMAND…                       a client in the background, said to be gone by client_gone NAME; stopped like the servers
 #   pids_of NAME                                  its processes, one server process group a line
 # Everything fsyncs: the settings are those that the servers come with.
-# $meridian is the binary: MERIDIAN_BINARY, or else what a release build gives. $workload is the client: WORKLOAD_BINARY, or else the same binary's.
+# $meridian is the binary: MERIDIAN_BINARY, or else the build of MERIDIAN_PROFILE. $workload is the client: WORKLOAD_BINARY, or else the same binary's.
 pg=/usr/lib/postgresql/15/bin
 if [ -z "${meridian:-}" ]; then
-  [ -n "${MERIDIAN_BINARY:-}" ] || cargo build --release --bin meridian >&2
-  meridian="${MERIDIAN_BINARY:-$CARGO_TARGET_DIR/release/meridian}"
+  [ -n "${MERIDIAN_BINARY:-}" ] || build_optimized meridian
+  meridian="${MERIDIAN_BINARY:-$(optimized_path meridian)}"
 fi
 workload="${WORKLOAD_BINARY:-$meridian workload}"
 servers="$(mktemp -d /tmp/meridian-servers.XXXXXX)"
