@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   cli        commands and flags
+//!   dispatch   runs the command that the command line names
 //!   advice     what to do next after an error
 //!   node       the assembly of one node, disk to SQL; the simulator uses it too
 //!   sessions   sessions of other nodes, seen and ended from here
@@ -38,6 +39,7 @@ pub mod check;
 pub mod cli;
 pub mod cluster;
 mod console;
+pub mod dispatch;
 #[cfg(debug_assertions)]
 pub mod faults;
 pub mod http;

@@ -6,11 +6,9 @@ mod cpu_check;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use clap::{CommandFactory, Parser};
-use meridian::cli::{Cli, Command};
-use meridian::serve::ServeOptions;
-use meridian::{cluster, logging};
+use anyhow::Context;
+use meridian::cli::Command;
+use meridian::{dispatch, logging};
 use meridian_clock::memory::heap::Metered;
 
 /// A statement is a few dozen small allocations that often end on another thread: what glibc's allocator is slow at (a tenth of a point read).
@@ -25,8 +23,8 @@ const WORKER_STACK_BYTES: usize = 16 << 20;
 const HEAVY_END_LIMIT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
-    let is_node = matches!(cli.command, Command::Start { .. } | Command::StartSingleNode(_));
+    let command = dispatch::parse_arguments();
+    let is_node = matches!(command, Command::Start { .. } | Command::StartSingleNode(_));
     if !is_node {
         logging::start_direct();
     } else if let Err(error) = logging::start_queued() {
@@ -49,7 +47,7 @@ fn main() -> ExitCode {
         if is_node {
             allocator::watch().context("starting the thread that watches memory")?;
         }
-        run(cli.command).await
+        dispatch::run(command).await
     };
     let outcome = runtime.block_on(running);
     meridian_clock::heavy::end(HEAVY_END_LIMIT);
@@ -64,26 +62,5 @@ fn main() -> ExitCode {
             }
             ExitCode::FAILURE
         }
-    }
-}
-
-async fn run(command: Command) -> Result<bool> {
-    match command {
-        Command::StartSingleNode(node) => meridian::serve::run(ServeOptions { node, member: None }).await.map(|()| true),
-        Command::Start { node, member } => meridian::serve::run(ServeOptions { node, member: Some(member) }).await.map(|()| true),
-        Command::Init { host, certs_dir, alone } => {
-            let tls = certs_dir.as_deref().map(meridian::serve::tls_paths);
-            meridian::init::run(&host, Duration::from_secs(30), tls, alone).await.map(|()| true)
-        }
-        Command::Upgrade(command) => meridian::upgrade::run(command).await.map(|()| true),
-        Command::Node(command) => meridian::node_command::run(command).await.map(|()| true),
-        Command::Cluster(command) => cluster::run(command).await.map(|()| true),
-        Command::Sql { url, execute } => meridian::shell::run(url.as_deref(), &execute).await,
-        Command::Check(options) => meridian::check::run(&options).await,
-        Command::Import(options) => meridian::import::run(&options).await,
-        Command::Workload(command) => meridian_workload::command::run(command).await,
-        Command::Store(command) => meridian::store_command::run(&command),
-        Command::Reference(what) => meridian::reference::run(&what, Cli::command()).map(|()| true),
-        Command::Cert(command) => meridian::cert::run(command).map(|()| true),
     }
 }

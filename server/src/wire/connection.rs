@@ -206,7 +206,7 @@ async fn extended(io: &mut ClientIo, session: &mut Session, message: Frontend) -
         Frontend::Bind { portal, statement, formats, values, result_formats } => {
             pin!(session.bind(&portal, &statement, &formats, &values, &result_formats)).await?;
             if !io.execute_is_next(&portal) {
-                Box::pin(session.take_portal_snapshot(&portal)).await?;
+                session.take_portal_snapshot(&portal).await?;
             }
             backend::bare(&mut io.output, backend::BIND_COMPLETE);
         }

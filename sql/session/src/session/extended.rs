@@ -77,8 +77,7 @@ fn same_columns(a: Option<&[Field]>, b: Option<&[Field]>) -> bool {
 }
 
 impl Session {
-    /// Parse.
-    pub async fn parse(&mut self, name: &str, sql: &str, types: &[u32]) -> Result<()> {
+    pub(super) async fn on_parse(&mut self, name: &str, sql: &str, types: &[u32]) -> Result<()> {
         let seen = self.env.types.clone();
         let outcome = own::within(&seen, pin!(self.parse_message(name, sql, types))).await;
         self.count_server_error(outcome.as_ref().err());
@@ -230,8 +229,7 @@ impl Session {
         })
     }
 
-    /// Describe of a statement.
-    pub async fn describe_statement(&mut self, name: &str) -> Result<StatementDescription> {
+    pub(super) async fn on_describe_statement(&mut self, name: &str) -> Result<StatementDescription> {
         let types = self.env.types.clone();
         own::within(&types, pin!(self.description(name))).await
     }
@@ -293,8 +291,7 @@ impl Session {
         }
     }
 
-    /// Bind.
-    pub async fn bind(
+    pub(super) async fn on_bind(
         &mut self,
         portal: &str,
         statement: &str,
@@ -402,8 +399,7 @@ impl Session {
         self.portals.get(name).ok_or_else(|| SqlError::new(SqlState::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist")))
     }
 
-    /// Execute. `max_rows` 0: all. `last`: Sync follows directly, so the statement is the whole implicit transaction.
-    pub async fn execute(&mut self, name: &str, max_rows: u32, last: bool, sink: &mut dyn ResultSink) -> Result<Executed> {
+    pub(super) async fn on_execute(&mut self, name: &str, max_rows: u32, last: bool, sink: &mut dyn ResultSink) -> Result<Executed> {
         let types = self.env.types.clone();
         // Only a span needs the text.
         let statement = if trace::is_enabled() { self.portals.get(name).and_then(|portal| portal.parsed.clone()) } else { None };
@@ -580,8 +576,7 @@ impl Session {
         }
     }
 
-    /// Sync: the end of an implicit transaction.
-    pub async fn sync(&mut self, sink: &mut dyn ResultSink) -> Result<()> {
+    pub(super) async fn on_sync(&mut self, sink: &mut dyn ResultSink) -> Result<()> {
         let types = self.env.types.clone();
         let outcome = own::within(&types, pin!(self.sync_message())).await;
         // Deferred triggers have run at the commit.
@@ -605,8 +600,7 @@ impl Session {
         outcome
     }
 
-    /// An extended-protocol message failed: the block fails, or the implicit transaction is gone.
-    pub async fn extended_failed(&mut self) {
+    pub(super) async fn on_extended_failure(&mut self) {
         self.statement_failed().await;
         self.forget_trace_outside_transaction();
         self.show_idle(Instant::now());

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   api            the seam to the wire: results, fields, how an Execute ended
+//!   entry_points   the asynchronous methods that other crates call
 //!   database       what the sessions of a gateway share: catalog, plan cache, counters, the list of sessions
 //!   settings       SET, SHOW, RESET
 //!   temporary      temporary tables at the end of a transaction
@@ -60,6 +61,7 @@ mod database;
 mod ddl;
 mod ddl_locks;
 mod ddl_retry;
+mod entry_points;
 mod environment;
 mod error_redaction;
 mod event_triggers;
@@ -205,8 +207,7 @@ impl Drop for Session {
 }
 
 impl Session {
-    /// Opens a session for an authenticated user. `pid` is what `pg_backend_pid()` shows.
-    pub async fn open(db: Arc<Database>, start: SessionStart, pid: i32) -> Result<Self> {
+    async fn open_session(db: Arc<Database>, start: SessionStart, pid: i32) -> Result<Self> {
         let mut txn = db.kv.begin(meridian_txn::api::TxnOptions::default());
         let snapshot = db.catalog.snapshot(txn.as_mut()).await;
         txn.rollback().await;
@@ -344,8 +345,7 @@ impl Session {
         self.env.functions.system_user = Some(format!("{method}:{identity}"));
     }
 
-    /// Ends the session: an open transaction is rolled back.
-    pub async fn close(&mut self) {
+    async fn close_session(&mut self) {
         self.portals.clear();
         self.abandon().await;
         if self.temporary.has_routines() {

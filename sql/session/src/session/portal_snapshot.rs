@@ -23,8 +23,7 @@ pub struct PortalSnapshot {
 }
 
 impl Session {
-    /// Takes the table locks and the snapshot of a portal that has just been bound, if it is a query that changes no rows.
-    pub async fn take_portal_snapshot(&mut self, name: &str) -> Result<()> {
+    pub(super) async fn on_portal_snapshot(&mut self, name: &str) -> Result<()> {
         let types = self.env.types.clone();
         own::within(&types, pin!(self.lock_and_take_snapshot(name))).await
     }

@@ -17,8 +17,7 @@ use crate::front::{self, Parsed, Transaction};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, own, parse_text};
 
 impl Session {
-    /// A Query message: any number of statements, in one implicit transaction unless they say otherwise.
-    pub async fn simple_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
+    pub(super) async fn on_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         let types = self.env.types.clone();
         let span = self.statement_span(sql);
         let outcome = own::within(&types, pin!(span.scope(pin!(self.query_message(sql, sink))))).await;
@@ -26,9 +25,7 @@ impl Session {
         outcome
     }
 
-    /// Runs one statement for the node's web console. It is left out of the statement statistics and the metrics of statements, errors and
-    /// latency, which the console shows.
-    pub async fn monitoring_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
+    pub(super) async fn on_monitoring_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         let types = self.env.types.clone();
         self.is_monitoring = true;
         let outcome = own::within(&types, pin!(self.query_message(sql, sink))).await;
