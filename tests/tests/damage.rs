@@ -26,10 +26,15 @@ fn logs(data: &Path) -> Result<Vec<PathBuf>> {
     Ok(logs)
 }
 
+/// The largest log, and its size.
+fn largest_log(data: &Path) -> Result<(PathBuf, u64)> {
+    let sized = logs(data)?.into_iter().map(|path| (std::fs::metadata(&path).map_or(0, |file| file.len()), path));
+    sized.max().map(|(size, path)| (path, size)).context("a store without a log")
+}
+
 /// Flips a bit in the middle of the largest log.
 fn flip_a_bit(data: &Path) -> Result<PathBuf> {
-    let size = |path: &PathBuf| std::fs::metadata(path).map_or(0, |file| file.len());
-    let log = logs(data)?.into_iter().max_by_key(size).context("a store without a log")?;
+    let (log, _) = largest_log(data)?;
     let mut bytes = std::fs::read(&log)?;
     let middle = bytes.len() / 2;
     ensure!(middle > 10_000, "{} has {} bytes", log.display(), bytes.len());
@@ -156,8 +161,11 @@ async fn one_of_three_is_built_anew_from_the_others() -> Result<()> {
     let bank = Bank::start(vec![cluster.url(1)], 3, 5);
     bank.next_commit(Instant::now(), &[0], Duration::from_secs(30)).await?;
     tokio::time::sleep(Duration::from_secs(1)).await;
+    // How much a second of load writes depends on the machine, and `flip_a_bit` needs more than 20,000 bytes.
+    let data = scratch.path().join("c/n3/data");
+    wait_until("the log is long enough", Duration::from_secs(60), || largest_log(&data).is_ok_and(|(_, size)| size > 40_000))?;
     cluster.act("kill", 3)?;
-    flip_a_bit(&scratch.path().join("c/n3/data"))?;
+    flip_a_bit(&data)?;
     cluster.act("restart", 3)?;
     wait_until("the node with the damaged store serves again", Duration::from_secs(60), || cluster.is_ready(3))?;
     ensure!(cluster.log(3).contains("was put aside"), "nothing was said of the damage");
