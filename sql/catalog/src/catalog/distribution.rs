@@ -104,6 +104,9 @@ pub struct Known<'s> {
 /// The part of a bucket's width that is left to values beyond the histogram: some may have come since.
 const BEYOND: f64 = 0.01;
 
+/// The share of rows that a range above the histogram is given at most. It may lie above all rows, too.
+const GROWTH_MAX: f64 = 0.01;
+
 impl Known<'_> {
     fn common(&self) -> &[(Value, f32)] {
         self.distribution.map_or(&[], |d| &d.common)
@@ -160,6 +163,28 @@ impl Known<'_> {
             }
         };
         Some((share + rest * among_others).clamp(0.0, 1.0))
+    }
+
+    /// The least and the greatest known value, as numbers. Dates and times count in microseconds.
+    fn extremes(&self) -> Option<(f64, f64)> {
+        let distribution = self.distribution?;
+        let ends = distribution.bounds.first().into_iter().chain(distribution.bounds.last());
+        let mut numbers = ends.chain(distribution.common.iter().map(|(value, _)| value)).map(|value| number(&value.0));
+        let first = numbers.next()??;
+        let (least, greatest) = numbers.try_fold((first, first), |(least, greatest), n| n.map(|n| (n.min(least), n.max(greatest))))?;
+        (greatest > least && (greatest - least).is_finite()).then_some((least, greatest))
+    }
+
+    /// The share of rows in an average range of this width. Dates and times count in microseconds.
+    pub fn share_of_width(&self, width: f64) -> Option<f64> {
+        let (least, greatest) = self.extremes()?;
+        Some((1.0 - self.nulls()).max(0.0) * (width / (greatest - least)).clamp(0.0, 1.0))
+    }
+
+    /// The share of rows between two values that lie above all known ones. A key that grows has such rows, about as densely as the others.
+    pub fn share_above_known(&self, lower: &Datum, upper: &Datum) -> Option<f64> {
+        let (_, greatest) = self.extremes()?;
+        Some(self.share_of_width(number(upper)? - number(lower)?.max(greatest))?.min(GROWTH_MAX)).filter(|share| !share.is_nan())
     }
 
     /// The share of pairs of rows, one of each table, with the same value in both columns: common values meet with their own shares, the others with the average.
@@ -310,6 +335,15 @@ mod tests {
         near(known.below(&Datum::Float8(550.0), false).unwrap(), 0.5 + 0.5 * 2.5 / 3.0);
         assert!(below(5000, false) < 1.0, "later rows may have greater values");
         assert_eq!(known.below(&Datum::text("x"), false), None);
+    }
+
+    #[test]
+    fn a_range_above_the_histogram_is_as_dense_as_the_others() {
+        let distribution = Distribution { bounds: [0, 500, 1000].map(int).to_vec(), ..Distribution::default() };
+        let known = known(&distribution, 1000, 0.0);
+        let above = |lower: i32, upper: i32| known.share_above_known(&Datum::Int4(lower), &Datum::Int4(upper));
+        assert_eq!([above(1200, 1205), above(900, 1004), above(100, 900)], [Some(0.005), Some(0.004), Some(0.0)]);
+        assert_eq!(above(2000, 9000), Some(GROWTH_MAX));
     }
 
     #[test]

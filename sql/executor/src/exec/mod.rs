@@ -331,8 +331,8 @@ fn open_operator(plan: &Plan, analyze: bool, single_rows: bool) -> Box<dyn Opera
             Box::new(counted_window::CountedWindow::new(whole(input)))
         }
         Node::Window { input, .. } => Box::new(window::Window::new(whole(input))),
-        Node::HashJoin { left, right, .. } => Box::new(hash_join::HashJoin::new(singly(left), whole(right))),
-        Node::MergeJoin { left, right, .. } => Box::new(merge_join::MergeJoin::new(singly(left), singly(right))),
+        Node::HashJoin { left, right, .. } => Box::new(adaptive_join::AdaptiveJoin::new(singly(left), whole(right))),
+        Node::MergeJoin { left, right, .. } => Box::new(adaptive_join::AdaptiveJoin::new(singly(left), singly(right))),
         Node::LookupJoin { left, lookup, .. } => Box::new(lookup_join::LookupJoin::new(singly(left), lookup)),
         Node::NestedLoop { left, .. } => Box::new(nested_loop::NestedLoop::new(singly(left), analyze)),
         Node::Append { inputs } => Box::new(basic::Append::new(inputs.iter().map(open).collect())),

@@ -1,10 +1,12 @@
 //! What a look-up join turns to when it has looked up many rows: the whole table, read once and joined in columns.
 //!
 //! A row that is looked up costs as much as dozens that are read in columns, and how many it would be was an estimate. So before the look-ups come to one in [`ROWS_A_LOOKUP`] of the table's rows,
-//! the rest of the left side is joined with all of them, and whatever is right, it costs at most about twice as much. Only a statement that reads and ends its transaction does
-//! so: others would depend on all that they have read.
+//! the rest of the left side is joined with all of them, and whatever is right, it costs at most about twice as much. Only a statement that writes nothing does so.
+//! A serializable transaction that may write later depends on all that it has read, so it waits until [`ROWS_A_VALIDATED_LOOKUP`].
 
 use std::collections::VecDeque;
+
+use meridian_txn::api::Isolation;
 
 use super::basic::mismatch;
 use super::column_join::{Built, ColumnJoin, Join, Room};
@@ -19,6 +21,8 @@ use crate::plan::node::{Derived, Extent, IndexRange, Node, OutputColumn, Plan, S
 
 /// Rows that are read in columns while one is looked up.
 const ROWS_A_LOOKUP: u64 = if cfg!(test) { 4 } else { 32 };
+/// The same where the commit validates what was read.
+const ROWS_A_VALIDATED_LOOKUP: u64 = 2;
 /// Look-ups that are always fine.
 const FEW: u64 = if cfg!(test) { 4 } else { 300 };
 
@@ -99,8 +103,9 @@ impl WholeTable {
     /// Whether so many look-ups are enough.
     pub fn is_due(lookup: &Scan, looked_up: u64, cx: &ExecContext<'_>) -> bool {
         let rows = cx.catalog.row_counts.get(&lookup.table.id).copied().unwrap_or(0);
-        let enough = rows > 0 && looked_up >= (rows / ROWS_A_LOOKUP).max(FEW);
-        enough && cx.autocommit && cx.state.only_reads && cx.pace.wanted == u64::MAX
+        let is_validated = cx.pace.isolation == Isolation::Serializable && !cx.autocommit && !cx.read_only;
+        let enough = rows > 0 && looked_up >= (rows / if is_validated { ROWS_A_VALIDATED_LOOKUP } else { ROWS_A_LOOKUP }).max(FEW);
+        enough && cx.state.only_reads && cx.pace.wanted == u64::MAX
     }
 
     /// Reads the table of a look-up join; `None`: it has to go on as it is.

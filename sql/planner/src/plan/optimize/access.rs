@@ -601,7 +601,7 @@ pub(super) fn path(
     };
     let scanned = scanned.min(rows.max(lists));
     let rest: Vec<&Expr> = request.preds.iter().enumerate().filter(|(n, _)| !touched.contains(n)).map(|(_, p)| p).collect();
-    let pass: f64 = rest.iter().map(|p| estimates.selectivity(p)).product();
+    let pass = estimates.all_independent(&rest);
     let correlated = estimates.conjunction_by_objects(request.preds.iter()).map(|share| share * estimates.table_rows(of));
     let passing = correlated.filter(|_| !unique).unwrap_or(scanned * pass).max(if unique { 0.5 } else { 1.0 });
     let primary = index.id == table.primary.id;
@@ -701,7 +701,7 @@ fn covers_rest(request: &Request<'_>, table: &TableDescriptor, index: &IndexDesc
 }
 
 /// Whether an index gives a column back.
-fn gives(table: &TableDescriptor, index: &IndexDescriptor, id: u32) -> bool {
+pub(super) fn gives(table: &TableDescriptor, index: &IndexDescriptor, id: u32) -> bool {
     let Some(column) = table.column(id) else { return false };
     let in_key = index.keys.iter().any(|k| k.column == id) || table.primary.keys.iter().any(|k| k.column == id);
     index.include.contains(&id) || (in_key && key_is_lossless(column.ty))

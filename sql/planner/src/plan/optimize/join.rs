@@ -33,7 +33,7 @@ const FEW: f64 = 100.0;
 const LATERAL_TRIALS_MAX: usize = 64;
 
 /// By so much looking rows up one by one must be cheaper than reading everything: if there are more of them than was thought, only the former costs more.
-const RISK: f64 = 1.25;
+pub(super) const RISK: f64 = 1.25;
 
 /// An equality between the two sides of a join.
 pub(super) struct Equality {

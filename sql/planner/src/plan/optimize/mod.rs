@@ -16,6 +16,7 @@
 //!   prune       which partitions of a table; regions: where rows are looked for that name their region
 //!   order       join order; classes: equalities that follow from others
 //!   join        join method
+//!   key_lookup  index lookups that replace a scan below a join at run time
 //!   semi        semi joins that begin at their other side
 //!   collated    conditions and orders that an index with sort keys serves
 //!   properties  keys, order and nullability of rows
@@ -23,7 +24,7 @@
 //!   modify      INSERT, UPDATE, DELETE, row locks
 //!   limits      how much planning may copy, repeat and nest
 //!   estimate    rows
-//!   selectivity which share of them passes a condition
+//!   selectivity which share of them passes a condition; range_width: a range whose bounds differ by a constant
 //!   extended_statistics, common_combinations: both from statistics objects
 //!   cost        figures
 //! ```
@@ -44,6 +45,7 @@ mod group;
 mod index_union;
 mod inline;
 mod join;
+mod key_lookup;
 pub(super) mod limits;
 mod lower;
 mod modify;
@@ -51,6 +53,7 @@ mod order;
 mod properties;
 mod prune;
 mod pushdown;
+mod range_width;
 mod regions;
 mod scalar;
 mod selectivity;
@@ -59,6 +62,7 @@ mod skip_scan;
 mod terms;
 mod values;
 
+pub use key_lookup::KeyLookup;
 pub use pushdown::comparison;
 
 use super::bind::{Bound, Finished};

@@ -13,6 +13,7 @@ use super::cost::array_length;
 use super::estimate::Estimates;
 use super::fold::fold;
 use super::pushdown::comparison;
+use super::range_width;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::distribution::{Known, Together};
 use crate::functions::EvalContext;
@@ -35,13 +36,12 @@ const MATCHING: f64 = 0.01;
 const SAMPLE: usize = 20;
 
 /// A condition on one column that ends its values on one side.
-struct Side {
-    column: ColId,
-    /// The share of rows below the value.
-    below: f64,
+struct Side<'e> {
+    column: (ColId, &'e Expr),
+    /// The value, and whether it is included.
+    bound: (&'e Expr, bool),
     /// The condition is that rows are below it.
     is_upper: bool,
-    nulls: f64,
 }
 
 /// `column = value`
@@ -195,10 +195,16 @@ impl Estimates<'_> {
                 share *= self.selectivity(p);
             }
         }
-        share * between(sides) * self.equalities(equalities)
+        share * self.ranges(sides) * self.equalities(equalities)
     }
 
-    fn side(&self, p: &Expr) -> Option<Side> {
+    /// The same for conditions that are independent of each other, except for the ends of ranges.
+    pub fn all_independent(&self, preds: &[&Expr]) -> f64 {
+        let others: f64 = preds.iter().filter(|p| self.side(p).is_none()).map(|p| self.selectivity(p)).product();
+        others * self.ranges(preds.iter().filter_map(|p| self.side(p)).collect())
+    }
+
+    fn side<'e>(&self, p: &'e Expr) -> Option<Side<'e>> {
         let Expr::Call { function, args, .. } = p else { return None };
         let [a, b] = &args[..] else { return None };
         let kind = comparison(*function)?;
@@ -210,10 +216,56 @@ impl Estimates<'_> {
             (None, Some(column)) => ((column, b), a, kind.commuted()),
             _ => return None,
         };
-        let known = self.known(column.1)?;
-        let below = known.below(&self.value(value)?, matches!(kind, ComparisonKind::Le | ComparisonKind::Gt))?;
+        self.known(column.1)?;
         let is_upper = matches!(kind, ComparisonKind::Lt | ComparisonKind::Le);
-        Some(Side { column: column.0, below, is_upper, nulls: f64::from(known.numbers.null_share) })
+        Some(Side { column, bound: (value, matches!(kind, ComparisonKind::Le | ComparisonKind::Ge)), is_upper })
+    }
+
+    /// The share of rows between the ends of ranges.
+    fn ranges(&self, mut sides: Vec<Side<'_>>) -> f64 {
+        let mut share = 1.0;
+        while let Some(first) = sides.first() {
+            let (id, column) = first.column;
+            let (own, others): (Vec<Side>, Vec<Side>) = sides.into_iter().partition(|side| side.column.0 == id);
+            sides = others;
+            share *= self.known(column).map_or(1.0, |known| self.range(&known, &own));
+        }
+        share
+    }
+
+    /// The share of rows that pass all these conditions on one column.
+    fn range(&self, known: &Known<'_>, sides: &[Side<'_>]) -> f64 {
+        if let [a, b] = sides
+            && a.is_upper != b.is_upper
+            && let (lower, upper) = if a.is_upper { (b, a) } else { (a, b) }
+            && let Some(share) = self.between(known, lower.bound, upper.bound)
+        {
+            return share;
+        }
+        let (mut lower, mut upper, mut guessed, mut is_bounded) = (0.0f64, 1.0 - f64::from(known.numbers.null_share), 1.0, false);
+        for side in sides {
+            let (bound, inclusive) = side.bound;
+            let below = self.value(bound).map(|value| (known.below(&value, inclusive == side.is_upper), value.is_null()));
+            match below {
+                Some((Some(below), _)) if side.is_upper => (upper, is_bounded) = (upper.min(below), true),
+                Some((Some(below), _)) => (lower, is_bounded) = (lower.max(below), true),
+                Some((None, true)) => return 0.0,
+                _ => guessed *= ONE_SIDE,
+            }
+        }
+        if is_bounded { guessed * (upper - lower).max(LEAST) } else { guessed }
+    }
+
+    /// The share of rows between two bounds, each with whether it is included. `None`: neither their values nor their distance is known.
+    fn between(&self, known: &Known<'_>, lower: (&Expr, bool), upper: (&Expr, bool)) -> Option<f64> {
+        let share = match (self.value(lower.0), self.value(upper.0)) {
+            (Some(from), Some(to)) => {
+                let in_histogram = known.below(&to, upper.1)? - known.below(&from, !lower.1)?;
+                in_histogram.max(known.share_above_known(&from, &to).unwrap_or(0.0))
+            }
+            _ => range_width::share_between(self, known, lower, upper)?,
+        };
+        Some(share.max(LEAST))
     }
 
     fn equality(&self, p: &Expr) -> Option<Equality> {
@@ -304,21 +356,6 @@ fn of_set(set: &Together, within: &[Equality]) -> f64 {
     (alone * possible / (set.distinct as f64).clamp(1.0, possible)).min(least)
 }
 
-/// The share of rows between the ends of ranges.
-fn between(mut sides: Vec<Side>) -> f64 {
-    let mut share = 1.0;
-    while let Some(first) = sides.first() {
-        let column = first.column;
-        let (own, others): (Vec<Side>, Vec<Side>) = sides.into_iter().partition(|side| side.column == column);
-        sides = others;
-        let nulls = own[0].nulls;
-        let upper = own.iter().filter(|side| side.is_upper).map(|side| side.below).fold(1.0 - nulls, f64::min);
-        let lower = own.iter().filter(|side| !side.is_upper).map(|side| side.below).fold(0.0, f64::max);
-        share *= (upper - lower).max(LEAST);
-    }
-    share
-}
-
 /// What is left to a range that the histogram takes for empty.
 const LEAST: f64 = 1e-5;
 
@@ -344,6 +381,9 @@ pub(super) fn within(
     upper: Option<&(Expr, bool)>,
 ) -> Option<f64> {
     let known = estimates.column(table, column)?;
+    if let (Some(lower), Some(upper)) = (lower, upper) {
+        return estimates.between(&known, (&lower.0, lower.1), (&upper.0, upper.1));
+    }
     let below = |e: &Expr, included: bool| known.below(&estimates.value(e)?, included);
     let upper = match upper {
         Some((e, inclusive)) => below(e, *inclusive)?,
