@@ -1,7 +1,7 @@
 //! Control switches: each takes one mechanism of the protocol out, so that tests can show that its absence is noticed.
 //!
 //! A checker that finds nothing proves something only if it would have found something. So every rule has a switch, and a test that runs with the rule
-//! switched off and demands an anomaly. `docs/verification.md` has the table: mechanism, workload, seeds needed.
+//! switched off and demands an anomaly. `tests/tests/controls.rs` has the workload and the seed of each.
 //!
 //! Switches are per thread, since a simulated cluster lives on one thread. They exist in debug builds only. In a release build [`off`] is the constant
 //! `false`, nothing could set a switch, and the branches that ask vanish.

@@ -1,11 +1,9 @@
 //! `meridian_check()` and `amcheck` on damage that is planted through the key-value layer: it is found, and the repairs remove it.
 
-mod client;
-
 use std::time::Duration;
 
+use crate::client::{Client, Gateways, simulated};
 use bytes::Bytes;
-use client::{Client, Gateways, simulated};
 use meridian_sql::catalog::keys::{index_prefix, table_prefix};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};

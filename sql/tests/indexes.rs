@@ -1,12 +1,11 @@
 //! Indexes that search within values, and constraints that exclude, in several sessions on several gateways, in simulated time.
 
-mod client;
 #[path = "indexes/collated.rs"]
 mod collated;
 
 use std::time::Duration;
 
-use client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated};
 use meridian_clock::Rng;
 use rand::Rng as _;
 use rand::seq::IndexedRandom;

@@ -1,8 +1,6 @@
 //! The front and the planner over damaged SQL: whatever comes, an answer or a clean error, never a panic, never an internal error.
 
-mod fixture;
-
-use fixture::{catalog, context, session};
+use crate::fixture::{catalog, context, session};
 use meridian_sql::front::{Statement, parse};
 use meridian_sql::plan::prepare;
 use proptest::prelude::*;

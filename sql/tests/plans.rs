@@ -3,10 +3,7 @@
 //! A statement ends with `;` at the end of a line; what follows up to a blank line is the answer. `UPDATE_PLANS=1 cargo test -p meridian-sql --test
 //! plans` writes the answers anew, a path instead of 1 the files to a directory: the diff is the review. The catalog is the fixture below.
 
-mod fixture;
-mod released_api;
-
-use fixture::{catalog, context, session};
+use crate::fixture::{catalog, context, session};
 use meridian_sql::front::{ExplainOptions, parse};
 use meridian_sql::plan::{explain, prepare};
 

@@ -4,12 +4,10 @@
 //! remembered. `place` does what leaseholders do of their own accord: ranges are split where wishes differ, and led where it is wished. `UPDATE_REGIONS=1 cargo test -p meridian-sql --test
 //! regions` writes what is answered.
 
-mod client;
-
 use std::path::Path;
 use std::time::Duration;
 
-use client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated};
 use meridian_sql::catalog::keys;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -174,7 +172,8 @@ const FROM_EUROPE: [(&str, &str); 5] = [
 #[test]
 fn the_page_on_regions_is_right() {
     simulated(async {
-        let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/regions.md")).expect("docs/regions.md");
+        let page =
+            std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/sql/regions.md")).expect("docs/sql/regions.md");
         let gateways = Gateways::start(14).await;
         gateways.cluster.set_apply_delay(None);
         let statements = examples(&page);

@@ -1,10 +1,9 @@
 //! Privileges and row security in several sessions on several gateways, in simulated time.
 
-mod client;
 #[path = "rights/limits.rs"]
 mod limits;
 
-use client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated};
 
 /// The answer of one value, or the message of the error.
 async fn one(client: &mut Client, sql: &str) -> String {

@@ -11,12 +11,10 @@
 //!   transfer              every lease is handed over, with its locks
 //! ```
 
-mod client;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated};
 use meridian_clock::controls::{Control, switch_off};
 use meridian_txn::api::Kv as _;
 use meridian_txn::solo::NetworkFaults;

@@ -3,7 +3,6 @@
 //! What must hold (`docs/decisions/0008-catalog.md`): after a change has been committed nobody uses the old schema any more; a transaction that commits has used
 //! the schema of its commit for all that it named; and what it has not named does not concern it.
 
-mod client;
 #[path = "schema_changes/templates.rs"]
 mod templates;
 
@@ -11,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use client::{Gateways, simulated};
+use crate::client::{Gateways, simulated};
 use rand::Rng as _;
 
 const SERIALIZATION_FAILURE: &str = "40001";

@@ -1,11 +1,9 @@
 //! A scan asks all ranges that other nodes lead at the same time. It gives the same rows in the same order wherever they are led, and what it has read counts in
 //! every one of them.
 
-mod client;
-
 use std::time::Duration;
 
-use client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated};
 use meridian_txn::api::Kv as _;
 
 /// The rows of one range fill several pages.

@@ -1,11 +1,9 @@
 //! Table locks between sessions of different gateways, in simulated time: who waits for whom, and what each sees afterwards. The outcomes are PostgreSQL's
 //! unless a test says otherwise.
 
-mod client;
-
 use std::time::Duration;
 
-use client::{Client, Gateways, Rows, simulated};
+use crate::client::{Client, Gateways, Rows, simulated};
 use meridian_clock::controls::{Control, switch_off};
 use meridian_sql::error::Result;
 use meridian_txn::api::Kv as _;

@@ -1,15 +1,13 @@
 //! Trips between regions, counted and not timed: what the usual statements and the five transactions of TPC-C wait for, one after the other, by where the catalog and the rows
 //! are led.
 //!
-//! The table stands in `docs/cost.md`. `UPDATE_COST=1 cargo test -p meridian-sql --test trips` writes it there.
-
-mod client;
+//! The table stands in `docs/evidence/cost.md`. `UPDATE_COST=1 scripts/test trips::` writes it there.
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated};
 use meridian_sql::catalog::keys;
 use meridian_storage::Span;
 use meridian_txn::api::Kv as _;
@@ -202,15 +200,15 @@ fn statements_travel_as_often_as_the_manual_says() {
             columns.push(counting.column().await);
         }
         let table = print(&columns);
-        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cost.md");
-        let text = std::fs::read_to_string(&page).expect("docs/cost.md");
+        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/evidence/cost.md");
+        let text = std::fs::read_to_string(&page).expect("docs/evidence/cost.md");
         let (begin, end) = ("<!-- trips -->\n", "<!-- end of trips -->");
         let (before, rest) = text.split_once(begin).expect("where the table begins");
         let (kept, after) = rest.split_once(end).expect("where it ends");
         if std::env::var_os("UPDATE_COST").is_some() {
             std::fs::write(&page, format!("{before}{begin}{table}{end}{after}")).expect("written");
         } else {
-            assert_eq!(kept, table, "docs/cost.md says otherwise; UPDATE_COST=1 writes what is");
+            assert_eq!(kept, table, "docs/evidence/cost.md says otherwise; UPDATE_COST=1 writes what is");
         }
     });
 }

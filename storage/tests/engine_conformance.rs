@@ -489,7 +489,7 @@ fn sigkill_loses_nothing_that_was_promised() {
     for stop in [5, 90, 170] {
         std::fs::remove_dir_all(dir.path()).unwrap();
         let mut child = std::process::Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "child_that_writes_until_it_is_killed", "--nocapture"])
+            .args(["--exact", "engine_conformance::child_that_writes_until_it_is_killed", "--nocapture"])
             .env(CHILD_DIR, dir.path())
             .stdout(std::process::Stdio::piped())
             .spawn()

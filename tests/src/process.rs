@@ -2,10 +2,10 @@
 //!
 //! [`Server`] is one node process (`start-single-node`, or `start` with the flags the test gives). [`LocalCluster`] drives
 //! `meridian cluster …`, the command that operators use. Both end what they started when they are dropped, also when the test fails.
-//! Ports come from one window (`MERIDIAN_TEST_PORTS`, by default 29000): each test names its own offset, so that tests run side by side.
+//! Each test process reserves a window of ports (the first begins at `MERIDIAN_TEST_PORTS`, by default 10000), and tests name offsets in it.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
@@ -34,19 +34,41 @@ fn find_binary() -> Result<PathBuf> {
     let path = profile.join("meridian");
     if !path.exists() {
         let mut build = Command::new("cargo");
-        build.args(["build", "-p", "meridian"]).env("CARGO_TARGET_DIR", profile.parent().context("a target directory")?);
-        if profile.ends_with("release") {
-            build.arg("--release");
+        build.args(["build", "--bin", "meridian"]).env("CARGO_TARGET_DIR", profile.parent().context("a target directory")?);
+        build.current_dir(crate::pages::root());
+        if let Some(name) = profile.file_name().filter(|name| *name != "debug") {
+            build.arg("--profile").arg(name);
         }
         anyhow::ensure!(build.status()?.success(), "building meridian failed");
     }
     Ok(path)
 }
 
-/// Port number `offset` of the tests' window.
+/// Ports in a window. The process that reserves a window listens on its last port.
+const WINDOW_PORTS: u16 = 1100;
+/// By default the windows end below the ports of a local cluster (26257) and below the ephemeral ports.
+const WINDOWS: u16 = 14;
+
+/// Port number `offset` of this process's window.
 pub fn port(offset: u16) -> u16 {
-    let base: u16 = std::env::var("MERIDIAN_TEST_PORTS").ok().and_then(|v| v.parse().ok()).unwrap_or(29000);
-    base + offset
+    static WINDOW: OnceLock<(u16, TcpListener)> = OnceLock::new();
+    assert!(offset < WINDOW_PORTS - 1, "port offset {offset} is outside the window");
+    WINDOW.get_or_init(|| reserve_window().expect("no window of ports")).0 + offset
+}
+
+/// The first port of a free window, and the listener that reserves it until the process ends.
+fn reserve_window() -> Result<(u16, TcpListener)> {
+    let first: u16 = std::env::var("MERIDIAN_TEST_PORTS").ok().and_then(|v| v.parse().ok()).unwrap_or(10000);
+    let reserve = |window: u16| {
+        let end = first.checked_add((window + 1) * WINDOW_PORTS)?;
+        Some((end - WINDOW_PORTS, TcpListener::bind(("127.0.0.1", end - 1)).ok()?))
+    };
+    let mut reserved = None;
+    wait_until("a window of ports is free", Duration::from_secs(600), || {
+        reserved = (0..WINDOWS).find_map(reserve);
+        reserved.is_some()
+    })?;
+    reserved.context("no window was reserved")
 }
 
 /// A directory for a test's data, removed when dropped unless `MERIDIAN_TEST_KEEP` is set.

@@ -1,7 +1,7 @@
 //! Every mechanism of the protocol taken out, and noticed: what the simulator does not find missing, it does not prove present.
 //!
-//! Each control names the faults and the workload shape in which its absence shows soonest; seeds run from 1 until one of them finds something wrong. The
-//! figures in `docs/verification.md` are what `scripts/verify controls` prints. The model (`tests/model`) has switches of the same names.
+//! Each control names the faults and the workload shape in which its absence shows soonest, and a seed that finds something wrong.
+//! `scripts/verify controls` searches for seeds. The model (`tests/model`) has switches of the same names.
 #![cfg(debug_assertions)]
 
 use std::sync::Mutex;
@@ -12,20 +12,74 @@ use meridian_tests::sim::{Fault, Level, Overrides, Plan, run, watch_panics};
 /// Seeds after which an absence counts as unnoticed, unless `MERIDIAN_SEEDS` says otherwise.
 const SEEDS_MAX: u64 = 200;
 
-/// Late first seeds from `docs/verification.md`. Without `MERIDIAN_CONTROL` the search begins there, so an outdated one only costs time.
-const RECORDED_SEEDS: &[(Control, u64)] = &[
-    (Control::LockValidation, 4),
-    (Control::RecoveryCas, 8),
-    (Control::Prevention, 5),
-    (Control::SeenVersions, 4),
-    (Control::LowWater, 4),
-    (Control::ClosedTimestamp, 5),
-    (Control::GatewayLease, 4),
-    (Control::ConstraintPointReads, 16),
-    (Control::IndexEntryOwner, 4),
-    (Control::ExclusionClaims, 5),
-    (Control::NotificationLoss, 12),
-];
+/// One test for each control, with the seed that notices its absence. A control without a line here does not compile.
+macro_rules! recorded_seeds {
+    ($($test:ident: $control:ident, $seed:literal;)*) => {
+        fn recorded_seed(control: Control) -> u64 {
+            match control {
+                $(Control::$control => $seed,)*
+            }
+        }
+        $(
+            #[test]
+            fn $test() {
+                assert_recorded_seed_notices(Control::$control);
+            }
+        )*
+    };
+}
+
+recorded_seeds! {
+    start_at_latest: StartAtLatest, 2;
+    read_intents: ReadIntents, 1;
+    reply_rule: ReplyRule, 2;
+    timestamp_cache: TimestampCache, 1;
+    validation: Validation, 1;
+    lock_validation: LockValidation, 4;
+    newest_version: NewestVersion, 1;
+    record_first: RecordFirst, 1;
+    recovery_cas: RecoveryCas, 8;
+    prevention: Prevention, 5;
+    push_record: PushRecord, 2;
+    replay: Replay, 1;
+    seen_versions: SeenVersions, 4;
+    lease_promise: LeasePromise, 1;
+    vote_promise: VotePromise, 1;
+    low_water: LowWater, 4;
+    hand_over: HandOver, 1;
+    table_locks: TableLocks, 1;
+    gateway_lease: GatewayLease, 4;
+    catalog_announcement: CatalogAnnouncement, 1;
+    catalog_rebase: CatalogRebase, 1;
+    log_sync: LogSync, 3;
+    closed_timestamp: ClosedTimestamp, 5;
+    split_binding: SplitBinding, 1;
+    checksums: Checksums, 1;
+    protection: Protection, 1;
+    steady_time: SteadyTime, 1;
+    log_damage: LogDamage, 2;
+    counter_row: CounterRow, 1;
+    closed_stays: ClosedStays, 1;
+    merge_together: MergeTogether, 1;
+    disk_failover: DiskFailover, 1;
+    unbroken_locks: UnbrokenLocks, 1;
+    snapshot_after_lock: SnapshotAfterLock, 1;
+    moved_rows: MovedRows, 1;
+    statement_snapshot: StatementSnapshot, 1;
+    constraint_point_reads: ConstraintPointReads, 16;
+    index_entry_owner: IndexEntryOwner, 4;
+    nested_writes: NestedWrites, 1;
+    exclusion_claims: ExclusionClaims, 5;
+    single_change: SingleChange, 1;
+    invalid_indexes: InvalidIndexes, 1;
+    notification_order: NotificationOrder, 1;
+    notification_loss: NotificationLoss, 12;
+    notification_lease: NotificationLease, 1;
+    period_locks: PeriodLocks, 1;
+    partition_exits: PartitionExits, 1;
+    xmin_waits_for_writers: XminWaitsForWriters, 1;
+    ctid_checksum: CtidChecksum, 1;
+}
 
 /// How to see that a mechanism is gone.
 struct Case {
@@ -162,37 +216,47 @@ fn finding(case: &Case, seed: u64) -> Option<String> {
     Some(what.lines().next().unwrap_or_default().chars().take(110).collect())
 }
 
-/// Searches the seeds up to `seeds`, `first` before all others, and prints the one that notices.
-fn is_noticed(case: &Case, first: u64, seeds: u64) -> bool {
-    let mut order = [first].into_iter().chain((1..=seeds).filter(|seed| *seed != first));
-    let Some((seed, what)) = order.find_map(|seed| Some((seed, finding(case, seed)?))) else { return false };
+fn all_cases() -> impl DoubleEndedIterator<Item = Case> {
+    cases().into_iter().chain(sql_cases())
+}
+
+fn is_available(case: &Case) -> bool {
+    cfg!(feature = "sql") || !case.overrides.sql
+}
+
+fn assert_recorded_seed_notices(control: Control) {
+    watch_panics();
+    let case = all_cases().find(|case| case.control == control).expect("every control has a case");
+    let seed = recorded_seed(control);
+    let is_noticed = !is_available(&case) || finding(&case, seed).is_some();
+    assert!(
+        is_noticed,
+        "seed {seed} finds nothing without {control:?}: `scripts/verify controls {control:?}` searches for a seed to record"
+    );
+}
+
+/// Searches the seeds up to `seeds`, and prints the first one that notices.
+fn is_noticed(case: &Case, seeds: u64) -> bool {
+    let Some((seed, what)) = (1..=seeds).find_map(|seed| Some((seed, finding(case, seed)?))) else { return false };
     println!("{:<16} seed {seed:>3} {}: {what}", format!("{:?}", case.control), case.overrides);
     true
 }
 
+/// `MERIDIAN_CONTROL` has the names of controls, separated by commas, or `all`.
 #[test]
-fn every_mechanism_is_missed_when_it_is_gone() {
+#[ignore = "a search for seeds to record: scripts/verify controls"]
+fn search_for_seeds() {
     watch_panics();
-    // The name of one, or `all`, as without it.
-    let named = std::env::var("MERIDIAN_CONTROL").ok();
-    let asked = named.clone().filter(|name| name != "all");
-    let first_seed = |control: Control| {
-        let recorded = RECORDED_SEEDS.iter().find(|(of, _)| *of == control && named.is_none());
-        recorded.map_or(1, |(_, seed)| *seed)
-    };
-    let wanted = |control: Control| asked.as_deref().is_none_or(|name| Control::named(name) == Some(control));
+    let names = std::env::var("MERIDIAN_CONTROL").ok().filter(|names| names != "all");
+    let named = |name: &str| Control::named(name).unwrap_or_else(|| panic!("there is no control {name}"));
+    let wanted: Vec<Control> = names.map_or(Control::ALL.to_vec(), |names| names.split(',').map(named).collect());
     let seeds = std::env::var("MERIDIAN_SEEDS").map_or(SEEDS_MAX, |n| n.parse().expect("MERIDIAN_SEEDS is a number"));
-    let cases: Vec<Case> = cases().into_iter().chain(sql_cases()).collect();
     // The slowest cases stand last.
-    let queue = Mutex::new(cases.iter().rev().filter(|case| wanted(case.control) && (cfg!(feature = "sql") || !case.overrides.sql)));
+    let queue = Mutex::new(all_cases().rev().filter(|case| wanted.contains(&case.control) && is_available(case)));
     let work = || -> Vec<Control> {
         let taken = std::iter::from_fn(|| queue.lock().unwrap().next());
-        taken.filter(|case| !is_noticed(case, first_seed(case.control), seeds)).map(|case| case.control).collect()
+        taken.filter(|case| !is_noticed(case, seeds)).map(|case| case.control).collect()
     };
     let unnoticed = std::thread::scope(|scope| [scope.spawn(work), scope.spawn(work)].map(|worker| worker.join().unwrap()).concat());
     assert!(unnoticed.is_empty(), "{seeds} seeds found nothing without {unnoticed:?}");
-    let is_tested = |control: &Control| cases.iter().any(|case| case.control == *control);
-    let missing: Vec<Control> = Control::ALL.into_iter().filter(|control| !is_tested(control)).collect();
-    assert!(missing.is_empty(), "no test takes out {missing:?}");
-    assert!(cases.iter().any(|case| wanted(case.control)), "there is no control {asked:?}");
 }

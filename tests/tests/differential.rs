@@ -7,8 +7,10 @@
 //! `tests/differential/tables` has templates with tables of operands, which give most of the statements. They are sent many at a time and not described first;
 //! what is known of them stands in a `KNOWN.txt` of their own.
 //!
-//! `DIFFERENTIAL_ONLY=joins` runs one file, `DIFFERENTIAL_REPORT=path` writes all differences there.
+//! Each file is a test with servers of its own: `scripts/test differential::files::scripts::joins`. `differential/files.rs` lists them.
 
+#[path = "differential/files.rs"]
+mod files;
 #[path = "differential/notifications.rs"]
 mod notifications;
 #[path = "differential/release_18.rs"]
@@ -25,14 +27,11 @@ use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER};
 use meridian_tests::differential::sides::Sides;
 use meridian_tests::differential::tables;
 
-/// How many statements there are at least: with those made from seeds (`--test random`) more than 10,000.
+/// How many statements there are at least: with those made from seeds (`random.rs`) more than 10,000.
 const STATEMENTS_MIN: usize = 5_000;
 
 #[derive(Default)]
 struct Tally {
-    statements: usize,
-    equal: usize,
-    listed: usize,
     failures: String,
     failed: usize,
 }
@@ -41,8 +40,7 @@ impl Tally {
     /// Counts what came out of a statement; `known`: the reason for a difference, if one is listed.
     fn count(&mut self, report: Option<String>, known: Option<String>, statement: &str) {
         match (report, known) {
-            (None, None) => self.equal += 1,
-            (Some(_), Some(_)) => self.listed += 1,
+            (None, None) | (Some(_), Some(_)) => {}
             (None, Some(reason)) => {
                 self.failed += 1;
                 self.failures.push_str(&format!("{statement}\n    listed, but equal ({reason})\n"));
@@ -55,40 +53,77 @@ impl Tally {
     }
 }
 
-#[test]
-fn meridian_answers_as_postgresql_15() -> anyhow::Result<()> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("differential");
-    let mut known = corpus::known_differences(&directory.join("KNOWN.txt"))?;
-    let only = std::env::var("DIFFERENTIAL_ONLY").ok();
-    let postgres = Postgres::start()?;
-    let meridian = Meridian::start()?;
+fn directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("differential")
+}
+
+/// The two kinds of files that PostgreSQL 15 answers.
+#[derive(Clone, Copy)]
+enum Kind {
+    Script,
+    Table,
+}
+
+impl Kind {
+    fn files(self) -> anyhow::Result<Vec<PathBuf>> {
+        match self {
+            Kind::Script => files(&directory(), "sql"),
+            Kind::Table => Ok(files(&directory().join("tables"), "txt")?.into_iter().filter(|file| stem(file) != "KNOWN").collect()),
+        }
+    }
+
+    fn known_differences(self) -> anyhow::Result<BTreeMap<String, String>> {
+        match self {
+            Kind::Script => corpus::known_differences(&directory().join("KNOWN.txt")),
+            Kind::Table => tables::known_differences(&directory().join("tables/KNOWN.txt")),
+        }
+    }
+
+    fn statements(self, file: &Path) -> anyhow::Result<Vec<String>> {
+        let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
+        Ok(match self {
+            Kind::Script => corpus::statements(&text).into_iter().map(|statement| statement.sql).collect(),
+            Kind::Table => Vec::from_iter(tables::statements(&text).into_iter().map(|made| made.sql).collect::<BTreeSet<_>>()),
+        })
+    }
+}
+
+/// Runs one file on both servers. A listed difference excuses only the first occurrence of its statement, in the order of the files' names.
+fn answers_as_postgresql_15(kind: Kind, name: &str) -> anyhow::Result<()> {
+    let files = kind.files()?;
+    let position = files.iter().position(|file| stem(file) == name).with_context(|| format!("there is no file {name}"))?;
+    let mut known = kind.known_differences()?;
+    for earlier in &files[..position] {
+        kind.statements(earlier)?.iter().for_each(|sql| _ = known.remove(sql));
+    }
+    let (postgres, meridian) = (Postgres::start()?, Meridian::start()?);
     let mut tally = Tally::default();
-    for file in files(&directory, "sql")? {
-        let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        if only.as_ref().is_some_and(|only| !only.split(',').any(|only| only == name)) {
-            continue;
-        }
-        run_file(&file, &name, [postgres.port, meridian.port], &mut known, &mut tally)?;
-    }
-    let mut known_of_tables = tables::known_differences(&directory.join("tables/KNOWN.txt"))?;
-    let mut sides = Sides::new(postgres.port, meridian.port);
-    for file in files(&directory.join("tables"), "txt")? {
-        let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        if name != "KNOWN" && only.as_ref().is_none_or(|only| only.split(',').any(|only| only == name)) {
-            run_table(&file, &mut sides, &mut known_of_tables, &mut tally)?;
-        }
-    }
-    known.extend(known_of_tables);
-    println!("{} statements, {} equal, {} listed differences", tally.statements, tally.equal, tally.listed);
-    if let Some(path) = std::env::var_os("DIFFERENTIAL_REPORT") {
-        std::fs::write(path, &tally.failures)?;
+    match kind {
+        Kind::Script => run_file(&files[position], name, [postgres.port, meridian.port], &mut known, &mut tally)?,
+        Kind::Table => run_table(&files[position], &mut Sides::new(postgres.port, meridian.port), &mut known, &mut tally)?,
     }
     ensure!(tally.failed == 0, "{} unlisted differences:\n{}", tally.failed, tally.failures);
-    if only.is_none() {
-        ensure!(known.is_empty(), "listed differences that no statement shows any more: {:#?}", known.keys());
-        ensure!(tally.statements >= STATEMENTS_MIN, "only {} statements", tally.statements);
-    }
     Ok(())
+}
+
+#[test]
+fn every_listed_difference_has_its_statement() -> anyhow::Result<()> {
+    let mut count = 0;
+    for kind in [Kind::Script, Kind::Table] {
+        let mut known = kind.known_differences()?;
+        for file in kind.files()? {
+            let statements = kind.statements(&file)?;
+            count += statements.len();
+            statements.iter().for_each(|sql| _ = known.remove(sql));
+        }
+        ensure!(known.is_empty(), "listed differences that no statement shows any more: {:#?}", known.keys());
+    }
+    ensure!(count >= STATEMENTS_MIN, "only {count} statements");
+    Ok(())
+}
+
+fn stem(file: &Path) -> String {
+    file.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 fn files(directory: &Path, kind: &str) -> anyhow::Result<Vec<PathBuf>> {
@@ -119,7 +154,6 @@ fn run_file(file: &Path, name: &str, ports: [u16; 2], known: &mut BTreeMap<Strin
     }
     let mut sides = ports.map(|port| Side { port, database: database.clone(), sessions: BTreeMap::new() });
     for statement in corpus::statements(&text) {
-        tally.statements += 1;
         let [theirs, ours] = sides.each_mut().map(|side| side.ask(&statement));
         let report = compare(&theirs, &ours, &statement);
         tally.count(report, known.remove(&statement.sql), &format!("{name}.sql:{}: {}", statement.line, statement.sql));
@@ -137,7 +171,6 @@ fn run_table(file: &Path, sides: &mut Sides, known: &mut BTreeMap<String, String
     let answers = sides.ask(&made.iter().map(|statement| statement.sql.clone()).collect::<Vec<_>>());
     ensure!(answers.len() == made.len(), "{name}: {} answers to {} statements", answers.len(), made.len());
     for (statement, (theirs, ours)) in made.iter().zip(answers) {
-        tally.statements += 1;
         let report = difference(&theirs, &ours, corpus::is_ordered(&statement.sql));
         tally.count(report, known.remove(&statement.sql), &format!("tables/{name}:{}: {}", statement.line, statement.sql));
     }

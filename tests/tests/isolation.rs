@@ -1,6 +1,6 @@
 //! Isolation levels and locks under interleaved sessions, as transcripts: the "hermitage" suite of anomalies, and row and advisory locks.
 //!
-//! `UPDATE_ISOLATION=1 cargo test -p meridian-tests --test isolation` writes the transcripts anew, with PostgreSQL 15's beside ours
+//! `UPDATE_ISOLATION=1 scripts/test isolation::` writes the transcripts anew, with PostgreSQL 15's beside ours
 //! where the two differ; reading the difference in review is the point of it.
 
 use std::fmt::Write as _;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated};
 
 async fn app(gateways: &Gateways) -> Client {
     gateways.client_as(1, "app", "defaultdb").await

@@ -1,4 +1,4 @@
-//! Merging of ranges, explored to the end; and every rule taken out, found missing. `cargo test -p meridian-model --test merging -- --nocapture` prints the states.
+//! Merging of ranges, explored to the end; and every rule taken out, found missing. `scripts/test --no-capture merging::` prints the states.
 //! With `MERIDIAN_MODEL_WHOLE` in larger worlds (`scripts/verify model`).
 
 use std::time::Instant;

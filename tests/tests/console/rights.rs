@@ -9,7 +9,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port, wait_until};
 use serde_json::{Value, json};
 
-use crate::browser::{Browser, LONG, http};
+use super::browser::{Browser, LONG, http};
 
 const SECURE_NODE: u16 = 910;
 const DRIVER: u16 = 915;

@@ -4,7 +4,7 @@
 //! `RECORD_FROM=DIR`, with the directory of its `initdb`, writes them again before the comparison.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use meridian_tests::differential::client::Client;
@@ -13,41 +13,36 @@ use meridian_tests::differential::corpus;
 use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER};
 use tokio_postgres::NoTls;
 
-use super::{Side, Tally, compare, database_options, files};
+use super::{Side, Tally, compare, database_options, directory, files};
 
 /// A checksum of a statement, with its description and its result.
 type Recorded = (u32, [Outcome; 2]);
 
-#[test]
-fn meridian_answers_as_postgresql_18() -> Result<()> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("differential/pg18");
-    let only = std::env::var("DIFFERENTIAL_ONLY").ok();
-    let postgres = std::env::var_os("RECORD_FROM").map(|bin| Postgres::start_from(Path::new(&bin))).transpose()?;
+pub(super) fn scripts() -> Result<Vec<PathBuf>> {
+    files(&directory().join("pg18"), "sql")
+}
+
+pub(super) fn answers_as_postgresql_18(name: &str) -> Result<()> {
+    let file = directory().join(format!("pg18/{name}.sql"));
+    let (text, answers) = (std::fs::read_to_string(&file)?, file.with_extension("jsonl"));
+    if let Some(programs) = std::env::var_os("RECORD_FROM") {
+        let postgres = Postgres::start_from(Path::new(&programs))?;
+        let lines: Result<Vec<String>, _> = run(postgres.port, name, &text)?.iter().map(serde_json::to_string).collect();
+        std::fs::write(&answers, lines?.join("\n") + "\n")?;
+    }
     let meridian = Meridian::start()?;
     let set = Client::connect(meridian.port, USER, DATABASE)?.simple("ALTER SYSTEM SET postgresql_version = 18")?;
     ensure!(set.error.is_none(), "{:?}", set.error);
+    let recorded = std::fs::read_to_string(&answers).with_context(|| format!("reading {}", answers.display()))?;
+    let theirs: Vec<Recorded> = recorded.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
+    let ours = run(meridian.port, name, &text)?;
+    ensure!(!ours.is_empty(), "no statements in {}", file.display());
+    ensure!(theirs.iter().map(|one| one.0).eq(ours.iter().map(|one| one.0)), "{name}.sql has changed: record its answers again");
     let mut tally = Tally::default();
-    for file in files(&directory, "sql")? {
-        let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        if only.as_ref().is_some_and(|only| !only.split(',').any(|only| only == name)) {
-            continue;
-        }
-        let (text, answers) = (std::fs::read_to_string(&file)?, file.with_extension("jsonl"));
-        if let Some(postgres) = &postgres {
-            let lines: Result<Vec<String>, _> = run(postgres.port, &name, &text)?.iter().map(serde_json::to_string).collect();
-            std::fs::write(&answers, lines?.join("\n") + "\n")?;
-        }
-        let recorded = std::fs::read_to_string(&answers).with_context(|| format!("reading {}", answers.display()))?;
-        let theirs: Vec<Recorded> = recorded.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
-        let ours = run(meridian.port, &name, &text)?;
-        ensure!(theirs.iter().map(|one| one.0).eq(ours.iter().map(|one| one.0)), "{name}.sql has changed: record its answers again");
-        for ((statement, theirs), ours) in corpus::statements(&text).iter().zip(theirs).zip(ours) {
-            tally.statements += 1;
-            tally.count(compare(&theirs.1, &ours.1, statement), None, &format!("pg18/{name}.sql:{}: {}", statement.line, statement.sql));
-        }
+    for ((statement, theirs), ours) in corpus::statements(&text).iter().zip(theirs).zip(ours) {
+        tally.count(compare(&theirs.1, &ours.1, statement), None, &format!("pg18/{name}.sql:{}: {}", statement.line, statement.sql));
     }
     ensure!(tally.failed == 0, "{} differences:\n{}", tally.failed, tally.failures);
-    ensure!(only.is_some() || tally.statements > 0, "no statements in {}", directory.display());
     Ok(())
 }
 

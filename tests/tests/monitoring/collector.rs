@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use meridian_tests::process::wait_until;
 use parking_lot::Mutex;
 
-use crate::DEADLINE;
+use super::DEADLINE;
 
 /// A span as it arrived. Ids are in hexadecimal.
 #[derive(Clone, Debug)]

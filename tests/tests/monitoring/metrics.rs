@@ -9,7 +9,7 @@ use meridian_storage::{Batch, Engine, RocksEngine, RocksOptions, Space};
 use meridian_tests::process::{Scratch, Server, ServerOptions, http_get, port, wait_until};
 use meridian_tests::wire::{self, Raw};
 
-use crate::{DEADLINE, run, sample, start_cluster};
+use super::{DEADLINE, run, sample, start_cluster};
 
 /// The names of the metrics that `promtool check metrics` objects to.
 fn lint(scratch: &Scratch, server: &Server, path: &str) -> Result<Vec<String>> {

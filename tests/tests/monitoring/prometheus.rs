@@ -10,7 +10,7 @@ use meridian_tests::wire::Raw;
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::{DEADLINE, run};
+use super::{DEADLINE, run};
 
 fn deployed(path: &str) -> PathBuf {
     root().join("server/deploy").join(path)
@@ -94,7 +94,7 @@ fn every_alert_is_tested_and_has_a_runbook() -> Result<()> {
     promtool(&["test", "rules", "alerts_test.yml"])?;
     let rules = std::fs::read_to_string(deployed("prometheus/alerts.yml"))?;
     let tests = std::fs::read_to_string(deployed("prometheus/alerts_test.yml"))?;
-    let manual = Page::read("docs/watching.md")?.text;
+    let manual = Page::read("docs/monitoring/watching.md")?.text;
     for rule in rules.split("- alert: ").skip(1) {
         let name = rule.lines().next().unwrap_or_default();
         assert!(rule.contains(" runbook: "), "{name} has no runbook");

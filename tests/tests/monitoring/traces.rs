@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port, wait_until};
 use meridian_tests::wire::{self, Raw};
 
-use crate::collector::{Collector, Mode, Span};
-use crate::{DEADLINE, run, sample, start_cluster};
+use super::collector::{Collector, Mode, Span};
+use super::{DEADLINE, run, sample, start_cluster};
 
 const CALLER_SPAN: &str = "00f067aa0ba902b7";
 const DROPPED: &str = "meridian_trace_spans_dropped_total";

@@ -1,0 +1,17 @@
+//! The integration tests of SQL on simulated clusters: one executable, with a module for each file.
+
+mod adaptive_joins;
+mod client;
+mod consistency_check;
+mod fixture;
+mod indexes;
+mod plan_fuzz;
+mod plans;
+mod regions;
+mod released_api;
+mod rights;
+mod row_races;
+mod schema_changes;
+mod spread;
+mod table_locks;
+mod trips;

@@ -1,0 +1,5 @@
+//! The integration tests of the models: one executable, with a module for each file.
+
+mod exhaustive;
+mod gateway_leases;
+mod merging;

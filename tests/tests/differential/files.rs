@@ -1,0 +1,58 @@
+//! One test for each file of `tests/differential`. A file that is missing from its list fails `every_file_is_listed`.
+
+use super::{Kind, answers_as_postgresql_15, release_18, stem};
+
+/// A module with one test for each name. `$files` finds the files on disk, and `$run` runs one by its name.
+macro_rules! file_tests {
+    ($module:ident, $files:expr, $run:expr; $($name:ident)*) => {
+        mod $module {
+            use super::*;
+
+            const RUN: fn(&str) -> anyhow::Result<()> = $run;
+
+            #[test]
+            fn every_file_is_listed() -> anyhow::Result<()> {
+                let listed = [$(stringify!($name)),*];
+                let missing: Vec<String> = $files?.iter().map(|file| stem(file)).filter(|name| !listed.contains(&name.as_str())).collect();
+                anyhow::ensure!(missing.is_empty(), "add {missing:?} to {}", file!());
+                Ok(())
+            }
+            $(
+                #[test]
+                fn $name() -> anyhow::Result<()> {
+                    RUN(stringify!($name))
+                }
+            )*
+        }
+    };
+}
+
+file_tests! {
+    scripts, Kind::Script.files(), |name| answers_as_postgresql_15(Kind::Script, name);
+    aggregates applications atomic_bodies binder_rules bits bulk call_context call_counts casts_in_functions catalog changed_composites
+    citext_comparison collated_letters collations collections composites conversions_and_collations cube current_of datetimes defaults
+    dml dml_targets domains enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
+    extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
+    intarray introspection inverted joins jsonpath layout_orders locale_ascii locale_indexes locale_language locale_partitions
+    locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
+    notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
+    parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans
+    policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
+    regression rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
+    row_in savepoints schema search sequences settings_within_statements shapes small_conversions sort_operators sql_json_names stored
+    stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates
+    temporary_routines triggers triggers_and_keys triggers_catalog triggers_order triggers_reentrant type_collations user_casts
+    user_operators user_text_search volatile_sources volume whole_rows write_targets
+}
+
+file_tests! {
+    tables, Kind::Table.files(), |name| answers_as_postgresql_15(Kind::Table, name);
+    casts collections datetimes formats numbers sets strings
+}
+
+file_tests! {
+    pg18, release_18::scripts(), release_18::answers_as_postgresql_18;
+    catalog changed_results constraints_of_18 functions infinite_intervals maintain_privilege merge_returning number_syntax
+    partition_constraints period_locks printed_json role_grant_options sql_json_constructors sql_json_queries sql_json_table
+    stricter_rules value_functions virtual_columns
+}

@@ -1,0 +1,16 @@
+//! The integration tests of transactions: one executable, with a module for each file.
+
+mod basics;
+mod bulk;
+mod constraint_reads;
+mod counters;
+mod fill;
+mod histories;
+mod links;
+mod many;
+mod optimistic_reads;
+mod outcomes;
+mod protect;
+mod row_locks;
+mod session_locks;
+mod unused_caches;
