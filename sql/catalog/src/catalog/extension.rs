@@ -13,6 +13,7 @@ use sqlparser::ast::{self, BinaryOperator, Expr, Spanned};
 use super::types::syntax;
 use crate::functions::registry::needs_extension;
 use crate::functions::{all_functions, extension_of, functions_named, operators_named, quote_ident};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::types::{DataType, own};
 
@@ -125,7 +126,7 @@ pub fn unqualify(expr: &mut Expr) {
                 && has_operator(schema, symbol)
             {
                 if is_in("citext", schema) && is_citext_operator(symbol) {
-                    let nested = |operand: &Expr| Box::new(Expr::Nested(Box::new(operand.clone())));
+                    let nested = |operand: &Expr| Box::new(Expr::Nested(Box::new(operand.clone_tree())));
                     let plain = Expr::BinaryOp { left: nested(left), op: BinaryOperator::Custom(symbol.clone()), right: nested(right) };
                     *expr = Expr::Nested(Box::new(plain));
                 } else {
@@ -142,7 +143,7 @@ fn unqualified_prefix_operator(expr: &Expr) -> Option<Expr> {
     let ExprNode::PrefixOperator { name, operand } = ExprNode::of(expr)? else { return None };
     let (_, symbol) = name.rsplit_once('.').filter(|(schema, symbol)| has_operator(schema, symbol))?;
     let name = format!("pg_catalog.{symbol}");
-    Some(ExprNode::PrefixOperator { name: &name, operand: operand.clone() }.into_expr(operand.span()))
+    Some(ExprNode::PrefixOperator { name: &name, operand: operand.clone_tree() }.into_expr(operand.span()))
 }
 
 fn unqualify_type(ty: &mut ast::DataType) {

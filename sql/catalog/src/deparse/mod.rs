@@ -24,6 +24,7 @@ use crate::catalog::pinned::named::name_relations;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references;
 use crate::functions::quote_ident;
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{ExprNode, FrameEnd};
 use crate::types::release::Release;
@@ -330,7 +331,7 @@ impl Printer<'_> {
 
     fn as_written(&self, expr: &Expr) -> Printed {
         self.unsure.set(true);
-        atom(self.named(expr.clone()))
+        atom(self.named(expr.clone_tree()))
     }
 
     /// Syntax as text, with the present names of the relations that it pins and of the table that is `around` it.
@@ -348,7 +349,7 @@ impl Printer<'_> {
         let printed = self.queries.zip(self.scope.or(self.around)).and_then(|(queries, scope)| queries.inner(query, scope));
         printed.unwrap_or_else(|| {
             self.unsure.set(true);
-            self.named(query.clone())
+            self.named(query.clone_tree())
         })
     }
 
@@ -539,15 +540,15 @@ impl Printer<'_> {
             ast::FunctionArguments::None => return atom(name.to_uppercase()),
             ast::FunctionArguments::Subquery(query) if name == "array" => return atom(format!("ARRAY({})", self.query(query))),
             ast::FunctionArguments::List(list) if function.name.0.len() == 1 || self.scope.is_none() => list,
-            _ => return self.as_written(&Expr::Function(function.clone())),
+            _ => return self.as_written(&Expr::Function(function.clone_tree())),
         };
         let star = matches!(&list.args[..], [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Wildcard)]);
         let plain: Option<Vec<&Expr>> = if star { Some(vec![]) } else { list.args.iter().map(plain_argument).collect() };
-        let Some(plain) = plain else { return self.as_written(&Expr::Function(function.clone())) };
+        let Some(plain) = plain else { return self.as_written(&Expr::Function(function.clone_tree())) };
         let upper = matches!(name, "coalesce" | "greatest" | "least" | "nullif" | "grouping" | "row").then(|| name.to_uppercase());
         // `ROW(t.*)` would be the columns of `t`, not its row.
         if name == "row" && plain.iter().any(|e| column_parts(e).is_some() && self.whole_row(e).is_some()) {
-            return self.as_written(&Expr::Function(function.clone()));
+            return self.as_written(&Expr::Function(function.clone_tree()));
         }
         let common = if upper.is_some() && name != "row" { self.common_type(plain.iter().copied()) } else { None };
         let taken = if upper.is_some() { None } else { self.resolved(name, &plain) }.map(|call| call.arg_types);
@@ -567,7 +568,7 @@ impl Printer<'_> {
         for clause in &list.clauses {
             match clause {
                 ast::FunctionArgumentClause::OrderBy(keys) => text += &format!(" ORDER BY {}", self.order(keys)),
-                _ => return self.as_written(&Expr::Function(function.clone())),
+                _ => return self.as_written(&Expr::Function(function.clone_tree())),
             }
         }
         text.push(')');

@@ -22,6 +22,7 @@ use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::deparse::standard::{cte_clauses, standard_sql};
 use crate::deparse::{Objects, Printer, Queries, column_parts, direction};
 use crate::functions::{SessionView, quote_ident, select_common_type};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::{Cycle, ExprNode, Search};
 use crate::plan::bind::extension_calls::ExtensionCalls;
 use crate::plan::bind::name_of;
@@ -54,7 +55,7 @@ pub fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Optio
         return None;
     };
     let ast::Statement::Query(query) = &*tree else { return None };
-    let mut query = query.clone();
+    let mut query = query.clone_tree();
     references::show_with(&mut query, &|value, ty| view.object_text(value, ty));
     if query.settings.is_some() {
         return None;
@@ -129,7 +130,7 @@ fn name_columns(query: &mut ast::Query, names: &[String]) -> bool {
         if may_refer {
             return false;
         }
-        *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: pinned::identifier(name) };
+        *item = SelectItem::ExprWithAlias { expr: expr.clone_tree(), alias: pinned::identifier(name) };
     }
     true
 }
@@ -270,7 +271,7 @@ impl QueryPrinter<'_> {
                 Some(ast::CteAsMaterialized::Materialized) => " AS MATERIALIZED (",
                 Some(ast::CteAsMaterialized::NotMaterialized) => " AS NOT MATERIALIZED (",
             };
-            let query = ast::Query { settings: None, ..(*cte.query).clone() };
+            let query = ast::Query { settings: None, ..(*cte.query).clone_tree() };
             text += &format!("\n        {}\n        )", self.relation(&query, scope)?);
             text += &cte_clauses(&cte.query);
             defined.push(text);
@@ -526,8 +527,8 @@ impl QueryPrinter<'_> {
         let mut out = vec![];
         for item in &select.projection {
             match item {
-                SelectItem::UnnamedExpr(e) => out.push((e.clone(), name_of(e).map_or_else(|| NAMELESS.to_owned(), |name| name.0))),
-                SelectItem::ExprWithAlias { expr, alias } => out.push((expr.clone(), alias.value.clone())),
+                SelectItem::UnnamedExpr(e) => out.push((e.clone_tree(), name_of(e).map_or_else(|| NAMELESS.to_owned(), |name| name.0))),
+                SelectItem::ExprWithAlias { expr, alias } => out.push((expr.clone_tree(), alias.value.clone())),
                 // Stored text keeps a star only where the names of its columns are ambiguous.
                 _ => return None,
             }

@@ -10,11 +10,12 @@ use crate::catalog::types::references;
 use crate::deparse::Objects;
 use crate::deparse::scope::{Scope, ScopeColumn};
 use crate::front::{Statement, parse_one};
+use crate::grammar::CloneTree;
 
 fn query_without_relations(view: &View, text: &str) -> Option<Box<ast::Query>> {
     let Statement::Query { ast: tree, .. } = parse_one(text).ok()??.statement else { return None };
     let ast::Statement::Query(query) = &*tree else { return None };
-    let (mut query, mut has_relations) = (query.clone(), false);
+    let (mut query, mut has_relations) = (query.clone_tree(), false);
     each_factor(&mut query, |_| has_relations = true);
     references::show_with(&mut query, &|value, ty| view.object_text(value, ty));
     (!has_relations && query.settings.is_none()).then_some(query)

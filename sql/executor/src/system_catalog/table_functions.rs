@@ -8,6 +8,7 @@ use crate::deparse::Printer;
 use crate::deparse::json_table::json_table_columns;
 use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::functions::{FunctionBody, functions_named, quote_ident};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction, collation_of};
 use crate::types::DataType;
@@ -51,7 +52,7 @@ fn unnested(call: &ast::Function) -> Option<Vec<&Expr>> {
 
 impl TableFunction {
     fn of(factor: &TableFactor) -> Option<TableFunction> {
-        let mut factor = factor.clone();
+        let mut factor = factor.clone_tree();
         pinned::function::show(&mut factor);
         let (name, args, has_ordinality, alias) = match factor {
             TableFactor::Table { name, alias, args: Some(args), with_ordinality, .. } => (name, args.args, with_ordinality, alias),
@@ -106,7 +107,7 @@ impl QueryPrinter<'_> {
         });
         let mut columns: Vec<ScopeColumn> = fields.iter().map(|(name, ty)| ScopeColumn::new(*name, Some(*ty))).collect();
         if columns.is_empty() {
-            let call = Expr::Function(function.call.clone());
+            let call = Expr::Function(function.call.clone_tree());
             let ty = self.view.print_in(scope, self.pretty, self, |printer: &Printer<'_>| printer.type_of(&call)).0;
             let is_expanded = ty.is_some_and(|ty| ty.base().is_composite());
             columns.push(ScopeColumn::new(name, ty.filter(|_| !is_expanded)));
@@ -138,7 +139,7 @@ impl QueryPrinter<'_> {
             };
             return Some(format!("{lateral}{}{alias}", table.filter(|_| is_sure)?));
         }
-        let call = Expr::Function(function.call.clone());
+        let call = Expr::Function(function.call.clone_tree());
         let text = match function.rows_from() {
             Some(rows) => self.rows_from(&rows.functions, scope)?,
             None if function.is_several() => self.rows_from(&[RowsFromFunction { call: &call, columns: Vec::new().into() }], scope)?,

@@ -23,6 +23,7 @@ use crate::catalog::partition::each_part;
 use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Statement;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 
 /// A relation as stored queries name it.
@@ -254,7 +255,7 @@ fn adapt(text: &str, relation: &StoredName, change: &Change<'_>) -> Result<Strin
     let parsed = crate::front::parse_one(text)?.ok_or_else(|| SqlError::internal("an empty stored query"))?;
     let Statement::Query { ast: tree, .. } = &parsed.statement else { return Err(SqlError::internal("a stored query that is none")) };
     crate::front::with_stack(parsed.depth, || {
-        let mut copy = (**tree).clone();
+        let mut copy = (**tree).clone_tree();
         let mut adapter = Adapter { relation, change, met: false };
         let _ = walk::visit_mut(&mut copy, &mut adapter);
         Ok(if adapter.met { copy.to_string() } else { text.to_owned() })
@@ -314,7 +315,7 @@ impl ast::VisitorMut for Adapter<'_> {
         let old = Ident::with_quote('"', last.value.clone());
         let named = |alias: &mut Option<ast::TableAlias>| {
             let plain = ast::TableAlias { explicit: true, name: old, columns: vec![], at: None };
-            alias.get_or_insert(plain).clone()
+            alias.get_or_insert(plain).clone_tree()
         };
         match self.change {
             Change::Named(new) => {

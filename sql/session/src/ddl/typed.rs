@@ -8,6 +8,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::types::TypeKind;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, AttributeAction, ColumnChange, ColumnDefinition, TableElement, TypeAction};
+use crate::grammar::CloneTree;
 use crate::types::DataType;
 
 impl DdlRun<'_> {
@@ -96,7 +97,7 @@ fn column_action(action: &AttributeAction) -> AlterAction {
         AttributeAction::Add(attribute) => {
             let (ty, collation) = attribute.type_and_collation();
             let column =
-                ColumnDefinition { name: attribute.name.clone(), ty: ty.clone(), collation: collation.cloned(), properties: vec![] };
+                ColumnDefinition { name: attribute.name.clone(), ty: ty.clone_tree(), collation: collation.cloned(), properties: vec![] };
             AlterAction::AddColumn { if_not_exists: false, column: Box::new(column) }
         }
         AttributeAction::Drop { name, if_exists, cascade } => {
@@ -104,7 +105,7 @@ fn column_action(action: &AttributeAction) -> AlterAction {
         }
         AttributeAction::Retype(attribute) => {
             let (ty, collation) = attribute.type_and_collation();
-            let change = ColumnChange::Type { ty: ty.clone(), collation: collation.cloned(), using: None };
+            let change = ColumnChange::Type { ty: ty.clone_tree(), collation: collation.cloned(), using: None };
             AlterAction::AlterColumn { name: attribute.name.clone(), change }
         }
     }

@@ -23,6 +23,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::{SystemTables, TableExpressions};
 use crate::front::{BorderChange, IndexName, Parsed, Source};
 use crate::functions::{CatalogLookup, EvalContext, SessionView, Volatility};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::json::JsonForm;
 use crate::grammar::walk;
 use crate::plan::PlanContext;
@@ -121,7 +122,7 @@ impl Analyzer for SessionAnalyzer {
     ) -> Result<String> {
         let lookup = self.lookup(catalog);
         let columns = table.and_then(|t| t.table()).map(stored::columns_of).unwrap_or_default();
-        let mut expr = table.map_or_else(|| expr.clone(), |t| unqualified(expr, &t.name));
+        let mut expr = table.map_or_else(|| expr.clone_tree(), |t| unqualified(expr, &t.name));
         if !pinned::is_active(catalog) {
             name_sequences(&mut expr, catalog, &|name| lookup.relation_oid(name, &self.view.search_path));
         }
@@ -240,7 +241,7 @@ fn name_sequences(expr: &mut ast::Expr, catalog: &CatalogSnapshot, find: &dyn Fn
 
 /// An expression over one table, with its columns named alone: `t.a`, as some tools write it, is `a`.
 fn unqualified(expr: &ast::Expr, table: &str) -> ast::Expr {
-    let mut out = expr.clone();
+    let mut out = expr.clone_tree();
     let _: std::ops::ControlFlow<()> = walk::visit_expressions_mut(&mut out, |e| {
         if let ast::Expr::CompoundIdentifier(parts) = e
             && let [.., owner, column] = &parts[..]

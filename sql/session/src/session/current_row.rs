@@ -22,6 +22,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::dml::key_changes::{KeyChanges, Watch, lock_fetched_row};
 use crate::front::{Ast, Parsed, Statement};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::{ExprNode, ROW_KEY_COLUMN};
 use crate::plan::bind::cursor_key::table_of_header;
 use crate::plan::node::{Node, Plan};
@@ -131,7 +132,7 @@ pub fn with_row_key(query: &Parsed) -> Option<Parsed> {
     if select.distinct.is_some() || (outer.locks.is_empty() && !one_table) {
         return None;
     }
-    let mut outer = outer.clone();
+    let mut outer = outer.clone_tree();
     if let ast::SetExpr::Select(select) = &mut *outer.body {
         select.projection.push(ast::SelectItem::UnnamedExpr(ExprNode::RowKey.into_expr(Span::empty())));
     }
@@ -156,7 +157,7 @@ pub(super) fn cursor_of(parsed: &Parsed) -> Option<&str> {
 /// The statement with a key in the place of its `WHERE CURRENT OF`. An empty key is that of no row.
 fn with_key(parsed: &Parsed, cursor: &str, table: Oid, key: &[String]) -> Parsed {
     let Statement::Dml(tree) = &parsed.statement else { return parsed.clone() };
-    let mut copy: ast::Statement = (**tree).clone();
+    let mut copy: ast::Statement = (**tree).clone_tree();
     if let ast::Statement::Update(ast::Update { selection, .. }) | ast::Statement::Delete(ast::Delete { selection, .. }) = &mut copy {
         let key = key.iter().map(String::as_str).collect();
         *selection = Some(ExprNode::CurrentRow { cursor, table, key }.into_expr(Span::empty()));

@@ -11,6 +11,7 @@ use crate::catalog::types::references::lasting_text;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Ast, CreateTableAs, Ddl, Declare, Parsed, Statement, parse_expression};
 use crate::functions::quote_literal;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::plan::bind::name_of;
 use crate::types::{DataType, Datum, NO_TYPMOD, format_typed};
@@ -35,11 +36,11 @@ fn rewritten(query: &Parsed, edit: impl FnOnce(&mut ast::Statement) -> Result<()
     let (Statement::Query { ast: tree, .. } | Statement::Dml(tree)) = &query.statement else {
         return Err(SqlError::internal("a statement without a tree has no place for values"));
     };
-    let mut tree: ast::Statement = (**tree).clone();
+    let mut tree: ast::Statement = (**tree).clone_tree();
     edit(&mut tree)?;
     let tree = Ast::new(tree, query.depth + 8);
     let statement = match &query.statement {
-        Statement::Query { as_of, .. } => Statement::Query { ast: tree, as_of: as_of.clone() },
+        Statement::Query { as_of, .. } => Statement::Query { ast: tree, as_of: as_of.clone_tree() },
         _ => Statement::Dml(tree),
     };
     Ok(Parsed { statement, parameters: 0, variables: None, ..query.clone() })
@@ -70,7 +71,7 @@ impl VisitorMut for KeepNames<'_> {
                 && walk::visit_expressions(expr, find).is_break()
             {
                 let name = name_of(expr).map_or_else(|| "?column?".to_owned(), |name| name.0);
-                *item = ast::SelectItem::ExprWithAlias { expr: expr.clone(), alias: ast::Ident::with_quote('"', name) };
+                *item = ast::SelectItem::ExprWithAlias { expr: expr.clone_tree(), alias: ast::Ident::with_quote('"', name) };
             }
         }
         ControlFlow::Continue(())

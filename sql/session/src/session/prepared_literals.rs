@@ -18,6 +18,7 @@ use crate::catalog::types::references::{TypedLiteral, is_read_by_settings};
 use crate::error::Result;
 use crate::front::{Ast, Parsed, Statement};
 use crate::functions::SessionView;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::bind::stored;
@@ -159,7 +160,7 @@ fn with_texts(parsed: &Parsed, texts: &[(Location, String)]) -> Option<Parsed> {
     texts.first()?;
     let texts: BTreeMap<Location, &String> = texts.iter().rev().map(|(at, text)| (*at, text)).collect();
     let rewritten = |tree: &ast::Statement| {
-        let mut copy = tree.clone();
+        let mut copy = tree.clone_tree();
         let _ = walk::visit_expressions_mut(&mut copy, |expr| {
             if let Expr::Value(value) | Expr::TypedString(ast::TypedString { value, .. }) = expr
                 && let Some(text) = texts.get(&value.span.start)
@@ -171,7 +172,7 @@ fn with_texts(parsed: &Parsed, texts: &[(Location, String)]) -> Option<Parsed> {
         Ast::new(copy, parsed.depth)
     };
     let statement = crate::front::with_stack(parsed.depth, || match &parsed.statement {
-        Statement::Query { ast, as_of } => Some(Statement::Query { ast: rewritten(ast), as_of: as_of.clone() }),
+        Statement::Query { ast, as_of } => Some(Statement::Query { ast: rewritten(ast), as_of: as_of.clone_tree() }),
         Statement::Dml(ast) => Some(Statement::Dml(rewritten(ast))),
         _ => None,
     })?;

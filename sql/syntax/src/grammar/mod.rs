@@ -13,7 +13,7 @@
 //!   dml          INSERT, UPDATE, DELETE; merge: MERGE
 //!   template     a text without its literals: what plans are found by
 //!   ast_extensions   typed nodes for the syntax that sqlparser's tree has no place for
-//!   walk         visitors over the trees
+//!   walk         visitors over the trees; clone: copies of them
 //! ```
 //! The parser is written by hand, top down, with one token of lookahead nearly everywhere; nothing is read twice, so its time grows with the
 //! text alone. It builds sqlparser's tree, which the binder reads. `docs/decisions/0009-grammar.md` has the reasons.
@@ -23,6 +23,7 @@
 
 pub mod ast_extensions;
 mod call;
+mod clone;
 mod dml;
 mod expr;
 mod from;
@@ -45,6 +46,7 @@ pub mod walk;
 mod window;
 mod with;
 
+pub use clone::CloneTree;
 pub use parser::Parser;
 pub use source::Source;
 

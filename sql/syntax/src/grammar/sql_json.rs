@@ -17,6 +17,7 @@ use super::names::object;
 use super::parser::{Parser, keyword};
 use super::query::{bare, empty_select};
 use crate::error::{Result, SqlError, SqlState};
+use crate::grammar::CloneTree;
 
 type Node = JsonNode<Expr>;
 
@@ -72,7 +73,7 @@ impl Parser<'_> {
         if let (JsonForm::Array, [JsonOperand { value: Expr::Subquery(first), format: None, .. }]) = (form, &node.operands[..])
             && self.continues_query()
         {
-            return self.nested(|p| p.json_array_of_query(Some(first.clone()), name.span));
+            return self.nested(|p| p.json_array_of_query(Some(first.clone_tree()), name.span));
         }
         let count = node.operands.len();
         let is_plain = !has_pairs && self.is(&Token::RParen) && node.operands.iter().all(|operand| operand.format.is_none());

@@ -15,6 +15,7 @@ use super::{identifier, relation_oid};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::{field_name, field_reference};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::{Arbiter, ArbiterKey, AssignmentPath, ReturningAliases, Step};
 use crate::grammar::walk;
 use crate::types::DataType;
@@ -79,7 +80,7 @@ pub fn each_source(statement: &mut Statement, mut visit: impl FnMut(&mut TableWi
         }
         Statement::Delete(delete) => delete.using.iter_mut().flatten().for_each(visit),
         Statement::Merge(merge) => {
-            let mut from = TableWithJoins { relation: merge.source.clone(), joins: Vec::new() };
+            let mut from = TableWithJoins { relation: merge.source.clone_tree(), joins: Vec::new() };
             visit(&mut from);
             merge.source = from.relation;
         }
@@ -222,7 +223,7 @@ fn spell_returning_aliases(items: &mut Vec<SelectItem>) {
     let prefix = Ident::new(items.remove(0).to_string());
     match &mut items[0] {
         SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => {
-            *expr = Expr::Prefixed { prefix, value: Box::new(expr.clone()) };
+            *expr = Expr::Prefixed { prefix, value: Box::new(expr.clone_tree()) };
         }
         star => *star = SelectItem::UnnamedExpr(Expr::Identifier(Ident::new(format!("{prefix} {star}")))),
     }
@@ -245,6 +246,6 @@ fn spell_arbiter(target: &mut ConflictTarget) {
         ArbiterKey { element, class: Some(class) } => Ident::new(format!("{element} {class}")),
         ArbiterKey { element, class: None } => Ident::new(element.to_string()),
     };
-    let (columns, predicate) = (elements.iter().map(spelled).collect(), predicate.cloned());
+    let (columns, predicate) = (elements.iter().map(spelled).collect(), predicate.map(CloneTree::clone_tree));
     *target = ConflictTarget::Columns { columns, predicate };
 }

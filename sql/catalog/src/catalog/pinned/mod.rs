@@ -35,6 +35,7 @@ use super::types::references;
 use crate::error::{Result, SqlError};
 use crate::front::{Statement, parse_expression, parse_one, with_stack};
 use crate::functions::quote_ident;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::types::DataType;
 pub use definitions::{Definition, definitions, each_definition, has_in_query_or_condition};
@@ -208,7 +209,7 @@ pub fn rewritten(definition: Definition, text: &str, change: impl FnOnce(&mut Tr
     let (Statement::Query { ast: query, .. } | Statement::Dml(query)) = &parsed.statement else {
         return Err(SqlError::internal("a stored query that is none"));
     };
-    Ok(with_stack(parsed.depth, || finish(Tree::Query(Box::new((**query).clone())))))
+    Ok(with_stack(parsed.depth, || finish(Tree::Query(Box::new((**query).clone_tree())))))
 }
 
 /// Calls `visit` with every item of every FROM.

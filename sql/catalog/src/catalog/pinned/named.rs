@@ -20,6 +20,7 @@ use crate::catalog::partition::as_table;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system_18;
 use crate::front::{Statement, parse_one};
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 
 /// Replaces the pinned relations of a tree by their present names.
@@ -209,5 +210,5 @@ pub fn listed_columns<'c>(catalog: &'c CatalogSnapshot, relation: &'c RelationDe
 
 fn query(text: &str) -> Option<Box<ast::Query>> {
     let Statement::Query { ast: tree, .. } = parse_one(text).ok()??.statement else { return None };
-    if let ast::Statement::Query(query) = &*tree { Some(query.clone()) } else { None }
+    if let ast::Statement::Query(query) = &*tree { Some(query.clone_tree()) } else { None }
 }

@@ -15,6 +15,7 @@ use sqlparser::tokenizer::Span;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::routine;
 use crate::catalog::user_objects::UserCast;
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::types::{DataType, own};
 
@@ -109,7 +110,7 @@ pub fn show(expr: &mut Expr) {
     let name = |pin: &Pin| if let Pin::Operator(oid) = pin { own::seen()?.operator_name(*oid) } else { None };
     let operators = Operators(pins.iter().filter_map(name).collect());
     let shown = if operators.0.is_empty() { None } else { operators.spelled_out(inner) };
-    *expr = match shown.unwrap_or_else(|| inner.clone()) {
+    *expr = match shown.unwrap_or_else(|| inner.clone_tree()) {
         shown @ (Expr::Function(_) | Expr::Cast { .. }) => shown,
         shown => Expr::Nested(Box::new(shown)),
     };
@@ -117,7 +118,7 @@ pub fn show(expr: &mut Expr) {
 
 fn nested(expr: &Expr) -> Box<Expr> {
     let is_atom = matches!(expr, Expr::Nested(_) | Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Value(_) | Expr::Function(_));
-    Box::new(if is_atom { expr.clone() } else { Expr::Nested(Box::new(expr.clone())) })
+    Box::new(if is_atom { expr.clone_tree() } else { Expr::Nested(Box::new(expr.clone_tree())) })
 }
 
 /// The names of the operators that one expression uses, each as its parts.
@@ -152,8 +153,10 @@ impl Operators {
         Some(match expr {
             Expr::BinaryOp { left, right, .. } => self.binary(left, symbol, right),
             Expr::UnaryOp { expr, .. } => prefixed(expr),
-            Expr::AnyOp { left, right, .. } => any(left, right.clone()),
-            Expr::AllOp { left, right, .. } => Expr::AllOp { left: nested(left), compare_op: self.named(symbol), right: right.clone() },
+            Expr::AnyOp { left, right, .. } => any(left, right.clone_tree()),
+            Expr::AllOp { left, right, .. } => {
+                Expr::AllOp { left: nested(left), compare_op: self.named(symbol), right: right.clone_tree() }
+            }
             Expr::Like { expr, pattern, escape_char: None, .. } | Expr::ILike { expr, pattern, escape_char: None, .. } => {
                 self.binary(expr, symbol, pattern)
             }
@@ -161,7 +164,7 @@ impl Operators {
                 items.iter().map(|item| self.binary(expr, symbol, item)).reduce(|a, b| joined(a, b, *negated))?
             }
             Expr::In { expr, target: ast::InTarget::Subquery(query), negated, .. } => {
-                let test = any(expr, Box::new(Expr::Subquery(query.clone())));
+                let test = any(expr, Box::new(Expr::Subquery(query.clone_tree())));
                 if *negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: nested(&test) } } else { test }
             }
             // The lower bound of BETWEEN SYMMETRIC is a prefixed expression.

@@ -9,6 +9,7 @@ use sqlparser::ast::{self, Expr, Value, VisitMut};
 
 use super::references::{lasting_text, referenced, string};
 use crate::front::parse_expression;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::types::own::{Seen, attributes, within_now};
 use crate::types::{DataType, NO_TYPMOD, parse_text};
@@ -87,10 +88,10 @@ impl TypeChange {
 /// The fields of a row constructor.
 fn row_fields(expr: &Expr) -> Option<Vec<Expr>> {
     match expr {
-        Expr::Tuple(fields) => Some(fields.clone()),
+        Expr::Tuple(fields) => Some(fields.clone_tree()),
         Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. }) if name.to_string() == "row" => {
             let field = |arg: &ast::FunctionArg| match arg {
-                ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(field)) => Some(field.clone()),
+                ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(field)) => Some(field.clone_tree()),
                 _ => None,
             };
             list.args.iter().map(field).collect()

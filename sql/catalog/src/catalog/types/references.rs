@@ -28,6 +28,7 @@ use crate::catalog::pinned::{each_factor, identifier};
 use crate::catalog::routine;
 use crate::error::Result;
 use crate::functions::{SessionView, functions_named};
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::types::own::{self, KnowsTypes, Label, Seen, Shape, within_now};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, enums, format_typed, parse_text, to_text};
@@ -206,10 +207,11 @@ impl<'a> Literals<'a> {
                 }
                 let is_replaced = literal.is_some() || own_type(&typed.data_type).is_some();
                 let literal = literal.unwrap_or_else(|| Expr::Value(typed.value.clone()));
-                is_replaced.then(|| explicit_cast(&literal, &typed.data_type).unwrap_or_else(|| cast(literal, typed.data_type.clone())))
+                is_replaced
+                    .then(|| explicit_cast(&literal, &typed.data_type).unwrap_or_else(|| cast(literal, typed.data_type.clone_tree())))
             }
             Expr::Interval(interval) => {
-                let bare = typed_literal(&interval.value)?.0.clone();
+                let bare = typed_literal(&interval.value)?.0.clone_tree();
                 let typed = std::mem::replace(&mut *interval.value, bare);
                 let has_modifier =
                     interval.leading_field.is_some() || interval.leading_precision.or(interval.fractional_seconds_precision).is_some();
@@ -271,16 +273,16 @@ fn call_as_cast(call: &ast::Function) -> Option<Expr> {
     let ([ObjectNamePart::Identifier(name)], ast::FunctionArguments::List(list)) = (&call.name.0[..], &call.args) else { return None };
     let [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] = &list.args[..] else { return None };
     let (ty, _) = DataType::from_extension_typname(&name.value).filter(|_| functions_named(&name.value).is_empty())?;
-    Some(cast(argument.clone(), reference(ty)))
+    Some(cast(argument.clone_tree(), reference(ty)))
 }
 
 /// The replacement of `inner::data_type`, if it needs one.
 fn explicit_cast(inner: &Expr, data_type: &ast::DataType) -> Option<Expr> {
     let (to, typmod) = syntax::resolve_written(data_type).ok()?;
     match typed_literal(inner) {
-        Some((_, ty)) if (ty == to && typmod == NO_TYPMOD) || to == DataType::UNKNOWN => Some(inner.clone()),
-        Some((literal, ty)) if ty == to => Some(cast(literal.clone(), data_type.clone())),
-        _ => is_in_schema(to).then(|| cast(inner.clone(), reference(to))),
+        Some((_, ty)) if (ty == to && typmod == NO_TYPMOD) || to == DataType::UNKNOWN => Some(inner.clone_tree()),
+        Some((literal, ty)) if ty == to => Some(cast(literal.clone_tree(), data_type.clone_tree())),
+        _ => is_in_schema(to).then(|| cast(inner.clone_tree(), reference(to))),
     }
 }
 
@@ -311,8 +313,8 @@ fn parenthesised(expr: &Expr) -> Box<Expr> {
         | Expr::Cast { .. }
         | Expr::Nested(_)
         | Expr::Tuple(_)
-        | Expr::Array(_) => Box::new(expr.clone()),
-        _ => Box::new(Expr::Nested(Box::new(expr.clone()))),
+        | Expr::Array(_) => Box::new(expr.clone_tree()),
+        _ => Box::new(Expr::Nested(Box::new(expr.clone_tree()))),
     }
 }
 
@@ -409,7 +411,7 @@ pub fn shown_query(text: &str) -> String {
     }
     match crate::front::parse_one(text) {
         Ok(Some(crate::front::Parsed { statement: crate::front::Statement::Query { ast, .. }, .. })) => {
-            let mut tree = (*ast).clone();
+            let mut tree = (*ast).clone_tree();
             show(&mut tree);
             tree.to_string()
         }

@@ -18,6 +18,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::functions::registry::{functions_named, hiding_functions_named};
 use crate::functions::resolve::{ResolvedCall, resolve_function};
 use crate::functions::{FunctionBody, FunctionDef, json_aggregate_wrapper, spread};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::json::JsonNode;
 use crate::grammar::ast_extensions::{Exclusion, FrameEnd};
 use crate::plan::expr::{Expr, FunctionRef};
@@ -697,7 +698,7 @@ impl Binder<'_> {
         let bound = self.json_aggregate_args(call.def, bound, false, span)?;
         let filter = self.call_filter(f)?;
         let spec = match &f.over {
-            Some(ast::WindowType::WindowSpec(spec)) => spec.clone(),
+            Some(ast::WindowType::WindowSpec(spec)) => spec.clone_tree(),
             Some(ast::WindowType::NamedWindow(ident)) => self.named_window(ident, true)?,
             None => return Err(SqlError::internal("no OVER")),
         };
@@ -722,7 +723,7 @@ impl Binder<'_> {
         self.scope()?.used_windows.insert(ident.value.clone());
         let found = self.scopes.last().and_then(|s| s.named_windows.iter().find(|w| w.0 == ident.value));
         match found {
-            Some((_, spec)) => Ok(spec.clone()),
+            Some((_, spec)) => Ok(spec.clone_tree()),
             None => self.fail(ident.span, SqlState::UNDEFINED_OBJECT, format!("window \"{}\" does not exist", ident.value)),
         }
     }

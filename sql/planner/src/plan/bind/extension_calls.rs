@@ -16,6 +16,7 @@ use crate::catalog::pinned::each_factor;
 use crate::error::{Result, SqlError};
 use crate::front::{self, Statement};
 use crate::functions::functions_named;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::expr::{Expr, SubqueryKind};
@@ -138,7 +139,7 @@ fn qualify_function(name: &mut ObjectName, bound: Option<&String>) {
 }
 
 fn nested(expr: &ast::Expr) -> Box<ast::Expr> {
-    Box::new(if matches!(expr, ast::Expr::Nested(_)) { expr.clone() } else { ast::Expr::Nested(Box::new(expr.clone())) })
+    Box::new(if matches!(expr, ast::Expr::Nested(_)) { expr.clone_tree() } else { ast::Expr::Nested(Box::new(expr.clone_tree())) })
 }
 
 /// The expression with `OPERATOR(schema.…)`. That form has a precedence of its own, so its operands get parentheses.
@@ -152,14 +153,14 @@ fn qualified_operator(expr: &ast::Expr, schema: &str) -> Option<ast::Expr> {
     };
     Some(match expr {
         E::BinaryOp { left, op, right } => binary(left, &operator_name(op)?, right),
-        E::AnyOp { left, compare_op, right, .. } => quantified(left, &operator_name(compare_op)?, (**right).clone(), false),
-        E::AllOp { left, compare_op, right } => quantified(left, &operator_name(compare_op)?, (**right).clone(), true),
+        E::AnyOp { left, compare_op, right, .. } => quantified(left, &operator_name(compare_op)?, (**right).clone_tree(), false),
+        E::AllOp { left, compare_op, right } => quantified(left, &operator_name(compare_op)?, (**right).clone_tree(), true),
         E::Like { negated, expr, pattern, escape_char: None, .. } => binary(expr, if *negated { "!~~" } else { "~~" }, pattern),
         E::ILike { negated, expr, pattern, escape_char: None, .. } => binary(expr, if *negated { "!~~*" } else { "~~*" }, pattern),
         E::In { expr, target, negated, .. } => {
             let right = match target {
-                ast::InTarget::List(items) => E::Array(ast::Array { elem: items.clone(), named: true }),
-                ast::InTarget::Subquery(query) => E::Subquery(query.clone()),
+                ast::InTarget::List(items) => E::Array(ast::Array { elem: items.clone_tree(), named: true }),
+                ast::InTarget::Subquery(query) => E::Subquery(query.clone_tree()),
                 _ => return None,
             };
             quantified(expr, if *negated { "<>" } else { "=" }, right, *negated)

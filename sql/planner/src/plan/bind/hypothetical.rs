@@ -14,6 +14,7 @@ use super::arguments::Args;
 use super::sort_operator::{is_descending, sort_operator};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::parse_expression;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::plan::expr::Expr;
 
@@ -121,9 +122,9 @@ impl Binder<'_> {
         let asked: Vec<String> = (0..given).map(|at| place('a', at)).collect();
         let text = format!("CASE WHEN ROW({}) IS NULL THEN {value} ELSE {value} END", asked.join(", "));
         let part = |what: &str, at: usize| match what {
-            "k" => f.within_group.get(at).map(|key| key.expr.clone()),
-            "a" => args.exprs.get(at).map(|e| (*e).clone()),
-            _ => f.filter.as_deref().cloned(),
+            "k" => f.within_group.get(at).map(|key| key.expr.clone_tree()),
+            "a" => args.exprs.get(at).map(|e| (*e).clone_tree()),
+            _ => f.filter.as_deref().map(CloneTree::clone_tree),
         };
         let tree = with_parts(&text, part)?;
         self.expr(&tree)

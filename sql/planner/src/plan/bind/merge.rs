@@ -28,6 +28,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
 use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::MergeOverriding;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -70,7 +71,7 @@ impl Binder<'_> {
         check_reachable(&merge.clauses).or_else(|(span, message)| self.fail(span, SqlState::SYNTAX_ERROR, message))?;
         let has_kind = |kind: MergeClauseKind| merge.clauses.iter().any(|clause| clause.clause_kind == kind);
         let (keeps_source, keeps_target) = (has_kind(MergeClauseKind::NotMatched), has_kind(MergeClauseKind::NotMatchedBySource));
-        let source = self.bind_from(&[TableWithJoins { relation: merge.source.clone(), joins: Vec::new() }])?;
+        let source = self.bind_from(&[TableWithJoins { relation: merge.source.clone_tree(), joins: Vec::new() }])?;
         let (source, source_marker) = self.marked_if(keeps_target, source);
         if let Some(marker) = source_marker {
             let entries = self.scope()?.entries.iter_mut();
@@ -140,7 +141,7 @@ impl Binder<'_> {
     /// Puts the target into the scope. Returns it with its rows, their columns and their names.
     fn merge_target(&mut self, merge: &ast::Merge) -> Result<(Target, Rel, Vec<ColId>, RelEntry)> {
         let access = self.merge_access(merge)?;
-        let into = TableWithJoins { relation: merge.table.clone(), joins: Vec::new() };
+        let into = TableWithJoins { relation: merge.table.clone_tree(), joins: Vec::new() };
         let (written, rel, target) = self.modified(&into, access)?;
         self.lock_targets.push(object_locks::Target::written(written.relation.id, true, true));
         let entry = self.target_entry()?;
@@ -346,7 +347,7 @@ impl Binder<'_> {
 
 /// The statement for an heir, into which MERGE inserts nothing.
 fn without_insertion(merge: &ast::Merge) -> ast::Merge {
-    let mut merge = merge.clone();
+    let mut merge = merge.clone_tree();
     merge.clauses.retain(|clause| clause.clause_kind != MergeClauseKind::NotMatched);
     merge
 }
@@ -354,7 +355,7 @@ fn without_insertion(merge: &ast::Merge) -> ast::Merge {
 impl Binder<'_> {
     /// The target as an item of FROM, where a CTE of its name would hide it.
     fn target_in_from(&self, table: &ast::TableFactor, written: &Target) -> ast::TableFactor {
-        let mut table = table.clone();
+        let mut table = table.clone_tree();
         if let ast::TableFactor::Table { name, .. } = &mut table
             && let [ast::ObjectNamePart::Identifier(ident)] = &name.0[..]
             && self.ctes.iter().any(|cte| cte.name == ident.value)
@@ -377,11 +378,11 @@ fn unmatched_in_heirs(merge: &ast::Merge, target: ast::TableFactor) -> Result<as
     let ast::SetExpr::Select(select) = &mut *subquery.body else { return Err(SqlError::internal("EXISTS without SELECT")) };
     select.from = vec![TableWithJoins { relation: target, joins: Vec::new() }];
     select.selection = Some(ast::Expr::clone(&merge.on));
-    let mut merge = merge.clone();
+    let mut merge = merge.clone_tree();
     for clause in merge.clauses.iter_mut().filter(|clause| clause.clause_kind == MergeClauseKind::NotMatched) {
-        let left = Box::new(unmatched.clone());
+        let left = Box::new(unmatched.clone_tree());
         let both = |own| ast::Expr::BinaryOp { left, op: ast::BinaryOperator::And, right: Box::new(own) };
-        clause.predicate = Some(clause.predicate.take().map_or_else(|| unmatched.clone(), both));
+        clause.predicate = Some(clause.predicate.take().map_or_else(|| unmatched.clone_tree(), both));
     }
     Ok(merge)
 }

@@ -9,6 +9,7 @@ use super::target::{Source, is_default};
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::assign;
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::Step;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::ColId;
@@ -24,8 +25,12 @@ pub(super) struct Assigned {
 fn subscript_of(step: &Step<'_>) -> Option<Subscript> {
     match step {
         Step::Field { .. } => None,
-        Step::Element { index } => Some(Subscript::Index { index: (*index).clone() }),
-        Step::Slice { lower, upper } => Some(Subscript::Slice { lower_bound: lower.cloned(), upper_bound: upper.cloned(), stride: None }),
+        Step::Element { index } => Some(Subscript::Index { index: (*index).clone_tree() }),
+        Step::Slice { lower, upper } => Some(Subscript::Slice {
+            lower_bound: lower.map(CloneTree::clone_tree),
+            upper_bound: upper.map(CloneTree::clone_tree),
+            stride: None,
+        }),
     }
 }
 

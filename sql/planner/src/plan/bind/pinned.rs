@@ -12,6 +12,7 @@ use crate::catalog::pinned::function::{self, FunctionColumn};
 use crate::catalog::pinned::{self, PinnedRelation};
 use crate::catalog::types::references;
 use crate::error::{Result, SqlError, SqlState};
+use crate::grammar::CloneTree;
 use crate::plan::logical::ColId;
 use crate::types::{DataType, NO_TYPMOD};
 
@@ -85,7 +86,7 @@ impl Binder<'_> {
 
     /// A function in FROM with pinned columns. Names find those only, but its whole row has all present attributes.
     pub(super) fn pinned_function(&mut self, factor: &ast::TableFactor, pinned: &[FunctionColumn]) -> Result<FromItem> {
-        let mut plain = factor.clone();
+        let mut plain = factor.clone_tree();
         function::alias_of(&mut plain).into_iter().flatten().for_each(|alias| alias.columns.clear());
         let mut item = self.plain_factor(&plain)?;
         let Some(entry) = item.entries.first_mut() else { return Err(SqlError::internal("a function without a name in FROM")) };

@@ -18,6 +18,7 @@ use super::whole_row::row_parts;
 use crate::catalog::pinned::function::{self, FunctionColumn};
 use crate::catalog::types::references::type_reference;
 use crate::front::parse_expression;
+use crate::grammar::CloneTree;
 use crate::plan::expr::Expr;
 use crate::plan::logical::{ColId, same};
 use crate::types::casts::CastContext;
@@ -148,7 +149,7 @@ impl Conversion {
         }
         if let Some(ty) = self.implicit {
             let data_type = ast::DataType::Custom(ObjectName::from(vec![type_reference(ty)]), vec![]);
-            *row = ast::Expr::Cast { kind: ast::CastKind::DoubleColon, expr: Box::new(row.clone()), data_type, format: None };
+            *row = ast::Expr::Cast { kind: ast::CastKind::DoubleColon, expr: Box::new(row.clone_tree()), data_type, format: None };
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::catalog::pinned::named::listed_columns;
 use crate::catalog::pinned::{changes, identifier};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::field_name;
+use crate::grammar::CloneTree;
 
 /// Names the target and the assigned columns by id. The stars of the statement must be expanded.
 pub(super) fn pin_target(statement: &mut Statement, relation: &RelationDescriptor, catalog: &CatalogSnapshot) -> Option<()> {
@@ -51,7 +52,7 @@ pub(super) fn name_results(items: &mut [SelectItem]) {
         if let SelectItem::UnnamedExpr(expr @ Expr::CompoundIdentifier(parts)) = &*item
             && let Some(name) = parts.last().and_then(|column| field_name(&column.value))
         {
-            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: identifier(&name) };
+            *item = SelectItem::ExprWithAlias { expr: expr.clone_tree(), alias: identifier(&name) };
         }
     }
 }

@@ -21,6 +21,7 @@ use crate::catalog::pinned::{self, PinnedColumn, PinnedRelation, changes, identi
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::{self, TypedLiteral};
 use crate::deparse::column_parts;
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::ReturningAliases;
 use crate::grammar::walk;
 use crate::plan::PlanContext;
@@ -494,7 +495,10 @@ impl Writer<'_> {
         };
         let selection = |number: u32| {
             let field = AccessExpr::Dot(ast::Expr::Identifier(references::field_reference(ty, number)));
-            ast::Expr::CompoundFieldAccess { root: Box::new(root.clone()), access_chain: chain.iter().cloned().chain([field]).collect() }
+            ast::Expr::CompoundFieldAccess {
+                root: Box::new(root.clone_tree()),
+                access_chain: chain.iter().map(CloneTree::clone_tree).chain([field]).collect(),
+            }
         };
         let attributes = attributes(ty)?;
         let present = attributes.iter().zip(1..).filter_map(|(attribute, number)| Some((attribute.as_ref()?, number)));
@@ -528,7 +532,7 @@ impl Writer<'_> {
         let [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] = &list.args[..] else { return None };
         let ast::Expr::Value(literal) = argument else { return None };
         let is_read = self.recording.literals.iter().any(|read| read.at == literal.span.start && read.ty == ty);
-        (is_read && !matches!(literal.value, ast::Value::Number(..))).then(|| argument.clone())
+        (is_read && !matches!(literal.value, ast::Value::Number(..))).then(|| argument.clone_tree())
     }
 
     fn pin_routine(&self, name: &mut ObjectName) {

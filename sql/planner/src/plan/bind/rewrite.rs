@@ -5,6 +5,7 @@ use sqlparser::ast;
 use super::Binder;
 use super::hypothetical::{place, with_parts};
 use crate::error::Result;
+use crate::grammar::CloneTree;
 use crate::plan::expr::Expr;
 
 impl Binder<'_> {
@@ -12,7 +13,7 @@ impl Binder<'_> {
         let rules = rules.trim().trim_end_matches(';');
         let pairs = format!("ARRAY(SELECT ARRAY[target, substitute] FROM ({rules}) AS rules (target, substitute))");
         let text = format!("ts_rewrite_all({}, {pairs})", place('q', 0));
-        let tree = with_parts(&text, |what, _| (what == "q").then(|| whole.clone()))?;
+        let tree = with_parts(&text, |what, _| (what == "q").then(|| whole.clone_tree()))?;
         self.expr(&tree)
     }
 }

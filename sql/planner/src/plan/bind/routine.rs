@@ -15,6 +15,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::CALL_ALIAS;
 use crate::functions::Volatility;
 use crate::functions::coerce::{is_polymorphic, solve_polymorphic};
+use crate::grammar::CloneTree;
 use crate::plan::Command;
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::{Rel, Subquery, any, volatile};
@@ -325,16 +326,16 @@ fn collecting_call(f: &ast::Function, args: &Args<'_>) -> ast::Function {
     let argument = |value: ast::Expr| ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(value));
     let list = |args: Vec<ast::FunctionArg>| ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] };
     // In parentheses `t.*` stays one value.
-    let field = |value: &&ast::Expr| argument(ast::Expr::Nested(Box::new((*value).clone())));
+    let field = |value: &&ast::Expr| argument(ast::Expr::Nested(Box::new((*value).clone_tree())));
     let fields = ast::FunctionArguments::List(list(args.exprs.iter().map(field).collect()));
-    let row = ast::Expr::Function(ast::Function { name: name(&["row"]), args: fields, filter: None, over: None, ..f.clone() });
-    let mut collected = list(vec![argument(row.clone())]);
+    let row = ast::Expr::Function(ast::Function { name: name(&["row"]), args: fields, filter: None, over: None, ..f.clone_tree() });
+    let mut collected = list(vec![argument(row.clone_tree())]);
     if let ast::FunctionArguments::List(written) = &f.args {
         (collected.duplicate_treatment, collected.clauses) = (written.duplicate_treatment, written.clauses.clone());
     }
     // With DISTINCT the sort key must be the argument.
     if let ([only], [ast::FunctionArgumentClause::OrderBy(keys)], true) = (&args.exprs[..], &mut collected.clauses[..], args.distinct) {
-        keys.iter_mut().filter(|key| key.expr.to_string() == only.to_string()).for_each(|key| key.expr = row.clone());
+        keys.iter_mut().filter(|key| key.expr.to_string() == only.to_string()).for_each(|key| key.expr = row.clone_tree());
     }
-    ast::Function { name: name(&["pg_catalog", "array_agg"]), args: ast::FunctionArguments::List(collected), ..f.clone() }
+    ast::Function { name: name(&["pg_catalog", "array_agg"]), args: ast::FunctionArguments::List(collected), ..f.clone_tree() }
 }

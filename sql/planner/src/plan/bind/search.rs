@@ -16,6 +16,7 @@ use super::query::Tail;
 use super::scope::idents;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Statement;
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::{Cycle, MarkValues, Search, SearchOrder};
 
 /// A name in quotes, whatever it is.
@@ -35,7 +36,7 @@ fn select_over(text: &str, query: ast::Query) -> Result<Box<SetExpr>> {
         return Err(SqlError::internal("a query that is none"));
     };
     let ast::Statement::Query(outer) = &**tree else { return Err(SqlError::internal("a query that is none")) };
-    let mut body = outer.body.clone();
+    let mut body = outer.body.clone_tree();
     if let SetExpr::Select(select) = &mut *body
         && let Some(TableFactor::Derived { subquery, .. }) = select.from.first_mut().map(|t| &mut t.relation)
     {
@@ -150,7 +151,7 @@ impl Binder<'_> {
             );
             return self.fail(name.span, SqlState::FEATURE_NOT_SUPPORTED, message);
         };
-        let mut step = step.clone();
+        let mut step = step.clone_tree();
         // A star means the columns that the query says, not those that are added.
         let alone = matches!(&step.from[..], [item] if item.joins.is_empty());
         let column = |column: &Ident| SelectItem::UnnamedExpr(ast::Expr::CompoundIdentifier(vec![reference.clone(), column.clone()]));
@@ -167,10 +168,10 @@ impl Binder<'_> {
         for column in clauses.added() {
             step.projection.push(SelectItem::UnnamedExpr(ast::Expr::CompoundIdentifier(vec![reference.clone(), column.clone()])));
         }
-        let inner = |body: SetExpr| ast::Query { with: None, body: Box::new(body), settings: None, ..(*cte.query).clone() };
-        let base = select_over(&clauses.base(&columns), inner((**left).clone()))?;
+        let inner = |body: SetExpr| ast::Query { with: None, body: Box::new(body), settings: None, ..(*cte.query).clone_tree() };
+        let base = select_over(&clauses.base(&columns), inner((**left).clone_tree()))?;
         let step = select_over(&clauses.step(&columns), inner(SetExpr::Select(step)))?;
-        let mut out = cte.clone();
+        let mut out = cte.clone_tree();
         *out.query.body = SetExpr::SetOperation { left: base, op: SetOperator::Union, set_quantifier: *set_quantifier, right: step };
         out.alias.columns.clear();
         Ok(Some(out))

@@ -20,6 +20,7 @@ use super::scope::{Scope, SetCall};
 use super::{Binder, MAX_COLUMNS};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::Volatility;
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -122,7 +123,7 @@ impl Binder<'_> {
 
         for ast::NamedWindowDefinition(name, spec) in &s.named_window {
             let spec = match spec {
-                ast::NamedWindowExpr::WindowSpec(spec) => spec.clone(),
+                ast::NamedWindowExpr::WindowSpec(spec) => spec.clone_tree(),
                 ast::NamedWindowExpr::NamedWindow(base) => {
                     ast::WindowSpec { window_name: Some(base.clone()), partition_by: vec![], order_by: vec![], window_frame: None }
                 }
@@ -238,7 +239,12 @@ impl Binder<'_> {
     /// A WINDOW clause that no call uses is checked all the same, and an aggregate in it makes the query group.
     fn bind_unused_windows(&mut self) -> Result<()> {
         let scope = self.scope()?;
-        let unused: Vec<_> = scope.named_windows.iter().filter(|(name, _)| !scope.used_windows.contains(name)).cloned().collect();
+        let unused: Vec<_> = scope
+            .named_windows
+            .iter()
+            .filter(|(name, _)| !scope.used_windows.contains(name))
+            .map(|(name, spec)| (name.clone(), spec.clone_tree()))
+            .collect();
         for (_, spec) in &unused {
             for e in spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr)) {
                 let saved = self.scope()?.no_windows.replace("window definitions");

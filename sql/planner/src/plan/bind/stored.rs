@@ -16,6 +16,7 @@ use crate::catalog::types::{DomainDescriptor, references};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Parsed, Source, Statement};
 use crate::functions::Volatility;
+use crate::grammar::CloneTree;
 use crate::plan::PlanContext;
 use crate::plan::collation::stored::resolve_scalar;
 use crate::plan::expr::Expr;
@@ -121,7 +122,7 @@ pub fn rewritten_text(
         // A user's cast that assigns the value to its column is stored as a written cast.
         (Err(error), Some((_, ty, _))) if error.message.contains(super::user_objects::UNPINNED) => {
             let data_type = ast::DataType::Custom(ObjectName::from(vec![references::type_reference(ty)]), vec![]);
-            let value = Box::new(ast::Expr::Nested(Box::new(expr.clone())));
+            let value = Box::new(ast::Expr::Nested(Box::new(expr.clone_tree())));
             let cast = ast::Expr::Cast { kind: ast::CastKind::DoubleColon, expr: value, data_type, format: None };
             return rewritten_text(cx, &cast, columns, purpose, expected);
         }
@@ -129,7 +130,7 @@ pub fn rewritten_text(
     };
     let recording = recording.unwrap_or_default();
     let write = |pins: bool| {
-        let mut stored = expr.clone();
+        let mut stored = expr.clone_tree();
         recording.write(&mut stored, cx, pins);
         stored.to_string()
     };
@@ -395,7 +396,7 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
         let (shape, recording) = bind_query(cx, parsed, &parsed.source, tree, recording)?;
         let names_18 = std::cell::Cell::new(false);
         let write = |pins: bool| {
-            let mut copy: ast::Statement = (**tree).clone();
+            let mut copy: ast::Statement = (**tree).clone_tree();
             recording.write(&mut copy, cx, pins);
             names_18.set(qualify(cx, &mut copy, &recording, pins));
             copy.to_string()

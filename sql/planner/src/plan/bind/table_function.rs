@@ -14,6 +14,7 @@ use crate::catalog::routine::Routine;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::resolve::resolve_function;
 use crate::functions::{FunctionBody, ORDINALITY, functions_named, runs_queries};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::json::{JsonForm, JsonNode};
 use crate::grammar::ast_extensions::{RowsFrom, RowsFromFunction, collation_of};
 use crate::plan::expr::{Expr, FunctionRef};
@@ -217,8 +218,10 @@ impl Binder<'_> {
     fn named_item(&mut self, mut item: FromItem, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
         if let (Some(alias), Some(entry)) = (alias, item.entries.first_mut()) {
             // Columns that were defined have their names already.
-            let alias =
-                ast::TableAlias { columns: alias.columns.iter().filter(|c| c.data_type.is_none()).cloned().collect(), ..alias.clone() };
+            let alias = ast::TableAlias {
+                columns: alias.columns.iter().filter(|c| c.data_type.is_none()).map(CloneTree::clone_tree).collect(),
+                ..alias.clone_tree()
+            };
             self.rename(entry, &alias)?;
             item.star = entry.cols.clone();
         }

@@ -10,6 +10,7 @@ use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor};
 use crate::catalog::trigger::row_columns;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Source;
+use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::plan::PlanContext;
 use crate::plan::expr::Expr;
@@ -35,7 +36,7 @@ pub fn bind_condition(cx: &PlanContext<'_>, relation: &RelationDescriptor, text:
 /// Checks the `WHEN` condition of a new trigger, and returns its pinned text.
 pub fn stored_condition(cx: &PlanContext<'_>, relation: &RelationDescriptor, source: &Source, condition: &ast::Expr) -> Result<String> {
     let (_, recording) = bind(cx, relation, source, condition, Some(Box::default()))?;
-    let mut stored = condition.clone();
+    let mut stored = condition.clone_tree();
     recording.unwrap_or_default().write(&mut stored, cx, true);
     Ok(stored.to_string())
 }

@@ -23,6 +23,7 @@ use crate::catalog::user_objects::{UserCast, UserObject};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::coerce::{has_user_casts, with_user_casts};
 use crate::functions::{FunctionBody, function_by_oid};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::ExprNode;
 use crate::grammar::walk;
 use crate::plan::expr::Expr;
@@ -102,7 +103,7 @@ impl ast::VisitorMut for Writer<'_> {
                 && !matches!(expr, ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_))
             {
                 let alias = identifier(&column_name(expr, self.star_names));
-                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
+                *item = SelectItem::ExprWithAlias { expr: expr.clone_tree(), alias };
             }
         }
         ControlFlow::Continue(())
@@ -115,7 +116,7 @@ impl ast::VisitorMut for Writer<'_> {
 
     fn post_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<()> {
         if let Some(pins) = self.pending.pop().flatten() {
-            *expr = wrap(expr.clone(), pins);
+            *expr = wrap(expr.clone_tree(), pins);
         }
         ControlFlow::Continue(())
     }

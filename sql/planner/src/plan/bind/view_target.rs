@@ -28,6 +28,7 @@ use crate::catalog::trigger::{TriggerEvent, view_as_target};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Source, Statement};
 use crate::functions::{FunctionBody, functions_named};
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::json::JsonForm;
 use crate::grammar::walk;
 use crate::plan::asked::PlaceId;
@@ -641,10 +642,10 @@ fn level(
             .columns
             .iter()
             .zip(&select.projection)
-            .filter_map(|(column, item)| Some((column.name.clone(), expression(item)?.clone())))
+            .filter_map(|(column, item)| Some((column.name.clone(), expression(item)?.clone_tree())))
             .collect(),
         columns,
-        condition: select.selection.clone(),
+        condition: select.selection.clone_tree(),
         renamed: Vec::new(),
         only: is_only(inheritance.as_ref()),
     };

@@ -17,6 +17,7 @@ use crate::ddl::table::constraints_among;
 use crate::ddl::{Constant, DdlRun, Job, dependents};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ColumnChange, ColumnDefinition, ColumnProperty, ConstraintDefinition, Rule, SequenceOption};
+use crate::grammar::CloneTree;
 use crate::types::DataType;
 use crate::types::casts::{CastContext, find_cast};
 use crate::types::release::Release;
@@ -397,7 +398,7 @@ impl DdlRun<'_> {
         }
         if let (Some(_), Some(sequence)) = (column.identity, column.owned_sequence) {
             may_be_identity(ty)?;
-            self.change_sequence(sequence, &[SequenceOption::As(asked.clone())])?;
+            self.change_sequence(sequence, &[SequenceOption::As(asked.clone_tree())])?;
         }
         if let Some(user) =
             frozen.columns.iter().find(|c| !c.hidden && c.generated.as_deref().is_some_and(|g| names_column(g, &frozen, column.id)))

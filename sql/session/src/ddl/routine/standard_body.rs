@@ -13,6 +13,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::front::variables::{Conflict, Field, Kind, Named, Names, Sight, Variables};
 use crate::front::{Parsed, Statement, parse_expression, parse_one};
 use crate::functions::quote_ident;
+use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::MergeOverriding;
 use crate::grammar::walk;
 use crate::types::own::attributes;
@@ -84,7 +85,7 @@ impl Numbering<'_> {
                 && self.number_of(expr).is_some()
                 && let Some(alias) = last_name(expr)
             {
-                *item = ast::SelectItem::ExprWithAlias { expr: expr.clone(), alias: alias.clone() };
+                *item = ast::SelectItem::ExprWithAlias { expr: expr.clone_tree(), alias: alias.clone() };
             }
         }
     }
@@ -121,7 +122,7 @@ fn printed(parsed: &Parsed) -> Result<String> {
         return Err(as_string(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)));
     };
     crate::front::with_stack(parsed.depth, || {
-        let (mut tree, mut refused) = ((**tree).clone(), None);
+        let (mut tree, mut refused) = ((**tree).clone_tree(), None);
         changes::each_statement(&mut tree, |statement| {
             if matches!(changes::conflict_target(statement), Some(ast::ConflictTarget::OnConstraint(_))) {
                 refused = Some("ON CONFLICT ON CONSTRAINT");

@@ -8,6 +8,7 @@ use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 use super::Parser;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{self, Ast, Parsed, Statement};
+use crate::grammar::CloneTree;
 use crate::grammar::{self, ast_extensions::ExprNode};
 use crate::procedural::code::{Form, IntoClause, Receiver, Sql, SqlId, Target, VariableType};
 
@@ -348,7 +349,7 @@ impl Parser<'_> {
 /// `SELECT value …` with the value put into the target.
 fn assigned_query(tree: &ast::Statement, target: ast::ObjectName, span: Span) -> Option<ast::Statement> {
     let ast::Statement::Query(query) = tree else { return None };
-    let mut query = query.clone();
+    let mut query = query.clone_tree();
     let ast::SetExpr::Select(select) = &mut *query.body else { return None };
     let [ast::SelectItem::UnnamedExpr(value)] = &mut select.projection[..] else { return None };
     let given = std::mem::replace(value, ast::Expr::Value(ast::Value::Null.with_empty_span()));

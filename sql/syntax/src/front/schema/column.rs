@@ -10,6 +10,7 @@ use super::sequence::sequence_options;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::*;
 use crate::front::tokens::Reader;
+use crate::grammar::CloneTree;
 
 /// What [`Rule::ForeignWith`] says beyond a plain foreign key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,7 +89,7 @@ pub(super) fn enforcement(r: &mut Reader<'_>) -> Option<bool> {
 /// Applies `[NOT] ENFORCED` to a rule. `false`: it is neither a check nor a foreign key.
 fn enforce(rule: &mut Rule, enforced: bool) -> bool {
     match rule {
-        Rule::Check(expr) if !enforced => *rule = Rule::UnenforcedCheck(expr.clone()),
+        Rule::Check(expr) if !enforced => *rule = Rule::UnenforcedCheck(expr.clone_tree()),
         Rule::Foreign(key) if !enforced => {
             *rule = Rule::ForeignWith(key.clone(), ForeignClauses { not_enforced: true, ..Default::default() })
         }

@@ -34,6 +34,7 @@ use super::{
     Arbiter, ArbiterKey, AssignmentPath, Cycle, Exclusion, ExprNode, FrameEnd, Locking, MarkValues, MergeOverriding, ReturnedRow,
     ReturningAliases, RowsFrom, RowsFromFunction, Sample, Search, SearchOrder, Step, Strength,
 };
+use crate::grammar::CloneTree;
 use crate::grammar::call::function;
 use crate::grammar::names::{object, object_of};
 use crate::grammar::operators::is_operator_char;
@@ -294,8 +295,8 @@ impl FrameEnd {
             (Tag::CurrentRow, None) => Bound::CurrentRow,
             (Tag::UnboundedPreceding, None) => Bound::Preceding(None),
             (Tag::UnboundedFollowing, None) => Bound::Following(None),
-            (Tag::Preceding, Some(offset)) => Bound::Preceding(Some(Box::new(offset.clone()))),
-            (Tag::Following, Some(offset)) => Bound::Following(Some(Box::new(offset.clone()))),
+            (Tag::Preceding, Some(offset)) => Bound::Preceding(Some(Box::new(offset.clone_tree()))),
+            (Tag::Following, Some(offset)) => Bound::Following(Some(Box::new(offset.clone_tree()))),
             _ => return None,
         };
         Some(FrameEnd { bound: Some(bound), exclusion: Some(exclusion) })
@@ -341,7 +342,11 @@ impl Cycle {
     pub fn of(query: &Query) -> Option<Self> {
         let Setting { key, value } = query.settings.iter().flatten().find(|setting| Tag::of(&setting.key) == Some(Tag::Cycle))?;
         let [columns, Expr::Identifier(mark), Expr::Identifier(path), values @ ..] = as_tuple(value)? else { return None };
-        let values = if let [cycle, default] = values { Some(MarkValues { cycle: cycle.clone(), default: default.clone() }) } else { None };
+        let values = if let [cycle, default] = values {
+            Some(MarkValues { cycle: cycle.clone_tree(), default: default.clone_tree() })
+        } else {
+            None
+        };
         Some(Cycle { columns: as_name_list(columns)?, mark: mark.clone(), values, path: path.clone(), span: key.span })
     }
 }

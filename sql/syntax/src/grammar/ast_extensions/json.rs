@@ -17,6 +17,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::{Span, Token};
 
+use crate::grammar::CloneTree;
 use crate::grammar::call::function;
 use crate::grammar::names::object;
 use crate::grammar::parser::keyword;
@@ -321,7 +322,7 @@ impl<'a> JsonNode<&'a Expr> {
             ("passing", _) => self.passing.push(JsonOperand::plain(value)),
             ("alias", _) => self.passing.last_mut()?.name = text?.to_owned(),
             ("label", _) => self.name = Some(keyword(text?, span)),
-            ("result", Expr::Cast { data_type, .. }) => self.returning = Some(data_type.clone()),
+            ("result", Expr::Cast { data_type, .. }) => self.returning = Some(data_type.clone_tree()),
             ("result_format", _) => self.returning_format = Some(format()?),
             ("on_null", _) => self.on_null = Some(OnNull::from_words(text?)?),
             ("unique_keys", _) => self.has_unique_keys = true,
