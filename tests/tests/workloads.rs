@@ -5,12 +5,14 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use meridian_tests::bank::connect;
 use meridian_tests::differential::servers::Postgres;
 use meridian_tests::history::{Class, Verdict, check};
-use meridian_tests::process::{LocalCluster, Scratch, Server, ServerOptions, port};
+use meridian_tests::process::{LocalCluster, Scratch, Server, ServerOptions, binary, port};
 use meridian_tests::workloads::{Level, LoadPlan, Workload, run_for};
 
 /// How long each workload runs.
@@ -117,4 +119,51 @@ async fn three_nodes_with_skewed_clocks_are_strictly_serializable() -> Result<()
     let cluster = LocalCluster::up(&scratch.path().join("c"), port(330), &flags)?;
     let urls: Vec<String> = (1..=3).map(|node| cluster.url(node)).collect();
     all_clean(&urls, 1, 1_500).await
+}
+
+/// Runs `meridian workload` against the database `shop` of a node. Returns whether it succeeded, and what it printed.
+fn workload_in_shop(sql_port: u16, words: &[&str]) -> Result<(bool, String)> {
+    let mut command = Command::new(binary());
+    command.arg("workload").args(words).args(["--url", &format!("postgresql://root@127.0.0.1:{sql_port}/shop")]);
+    let output = command.output()?;
+    Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn standard_workloads_leave_the_tables_of_others_alone() -> Result<()> {
+    let scratch = Scratch::new("own-tables")?;
+    let server = Server::start_ready(ServerOptions::single(scratch.path(), port(326)))?;
+    connect(&server.url()).await.map_err(anyhow::Error::msg)?.batch_execute("CREATE DATABASE shop").await?;
+    let client = connect(&server.url().replace("/defaultdb", "/shop")).await.map_err(anyhow::Error::msg)?;
+    let listing = "SELECT string_agg(tablename::text, ' ' ORDER BY tablename) FROM pg_tables WHERE schemaname = 'public'";
+    let tables = async || client.query_one(listing, &[]).await.map(|row| row.get::<_, String>(0));
+    let own = "CREATE TABLE customer (id int PRIMARY KEY); CREATE TABLE bank_total (n int); CREATE TYPE usertable AS ENUM ('a'); \
+               CREATE TABLE kv (k int8 PRIMARY KEY, v bytea NOT NULL, note text)";
+    client.batch_execute(own).await?;
+    for (words, name) in [
+        (["tpcc", "init"], "customer"),
+        (["tpch", "init"], "customer"),
+        (["bank", "init"], "bank_total"),
+        (["ycsb", "init"], "usertable"),
+        (["kv", "init"], "kv"),
+        (["kv", "run"], "kv"),
+    ] {
+        let (succeeded, said) = workload_in_shop(port(326), &words)?;
+        ensure!(!succeeded && said.contains(&format!("other objects have: {name}.")), "{words:?}: {said}");
+    }
+    assert_eq!(tables().await?, "bank_total customer kv");
+
+    // An earlier release has left `new_order`, without a mark.
+    client.batch_execute("CREATE TABLE new_order (no_w_id int, no_d_id int, no_o_id int, PRIMARY KEY (no_w_id, no_d_id, no_o_id))").await?;
+    let (succeeded, said) = workload_in_shop(port(326), &["tpcc", "drop"])?;
+    ensure!(succeeded && said.contains("kept customer"), "{said}");
+    assert_eq!(tables().await?, "bank_total customer kv");
+
+    // A marked table stays the workload's own when its columns change.
+    for change in ["DROP TABLE kv", "ALTER TABLE kv ADD COLUMN note text"] {
+        client.batch_execute(change).await?;
+        let (succeeded, said) = workload_in_shop(port(326), &["kv", "init", "--keys", "10"])?;
+        ensure!(succeeded, "after {change}: {said}");
+    }
+    Ok(())
 }

@@ -5,6 +5,7 @@
 //!   frame/connect   sessions, statements prepared once, retries of serialization failures (counted, never hidden)
 //!   frame/pool      connections that users share
 //!   frame/client    one emulated user's loop; what a transaction is says the workload (`User`)
+//!   frame/tables    which tables are a workload's own
 //!   frame/load      tables loaded by COPY, in parts, over several sessions
 //!   frame/random    uniform, zipfian and latest keys
 //!   frame/stats     latencies and errors by transaction and by second

@@ -17,6 +17,7 @@ use crate::frame::load::{Numbers, copy, load_parts, number_parts};
 use crate::frame::outcome::{Outcome, server_name};
 use crate::frame::run::run;
 use crate::frame::stats::Stats;
+use crate::frame::tables::Schema;
 
 /// Kinds of transactions, in the order of the figures.
 pub const KINDS: [&str; 2] = ["transfer", "audit"];
@@ -27,6 +28,14 @@ const AMOUNT_MAX: i64 = 100;
 /// Accounts loaded by one COPY.
 const PART: u64 = 10_000;
 
+const SCHEMA: Schema<'static> = Schema {
+    workload: "bank",
+    statements: &[
+        "create table if not exists bank_accounts (id int8 primary key, balance int8 not null)",
+        "create table if not exists bank_total (accounts int8 primary key, total int8 not null)",
+    ],
+};
+
 const READ: &str = "select id, balance from bank_accounts where id = any($1)";
 const READ_AND_LOCK: &str = "select id, balance from bank_accounts where id = any($1) order by id for update";
 const WRITE: &str = "update bank_accounts set balance = $2 where id = $1";
@@ -35,9 +44,7 @@ const TOTAL: &str = "select count(*), sum(balance)::int8 from bank_accounts";
 /// Makes the accounts, unless they are there. Answers the rows loaded.
 pub async fn init(urls: &[Gateway], accounts: u64, connections: usize) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
-    let create = "create table if not exists bank_accounts (id int8 primary key, balance int8 not null); \
-                  create table if not exists bank_total (accounts int8 primary key, total int8 not null)";
-    session.client.batch_execute(create).await.context("creating the tables")?;
+    SCHEMA.create(&session).await?;
     let mut missing = Vec::new();
     for part in number_parts(accounts, PART) {
         let first = part.from as i64;
@@ -78,6 +85,7 @@ pub struct Options {
 pub async fn measure(run_options: &RunOptions, options: Options) -> Result<Outcome> {
     let urls = &run_options.urls;
     let session = Session::connect(&urls[0]).await?;
+    SCHEMA.ensure_own(&session).await?;
     let row =
         session.client.query_one("select accounts, total from bank_total", &[]).await.context("the bank is made by: workload bank init")?;
     let (accounts, total): (i64, i64) = (row.get(0), row.get(1));

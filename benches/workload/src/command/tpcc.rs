@@ -73,7 +73,7 @@ pub enum TpccCommand {
         #[command(flatten)]
         loading: Loading,
     },
-    /// Drops the tables.
+    /// Drops the workload's own tables. Other tables with their names stay.
     #[command(visible_alias = "cleanup")]
     Drop {
         #[command(flatten)]

@@ -12,6 +12,7 @@ pub mod pool;
 pub mod random;
 pub mod run;
 pub mod stats;
+pub(crate) mod tables;
 mod tls;
 
 use gateway::Gateway;

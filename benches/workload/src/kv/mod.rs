@@ -1,7 +1,7 @@
 //! KV: reads and writes of keys, one or a batch at a time, each statement a transaction of its own. The simplest load there is, to see what a
 //! statement costs.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use rand::{Rng, RngCore, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio_postgres::Error;
@@ -15,11 +15,15 @@ use crate::frame::outcome::{Outcome, server_name};
 use crate::frame::random::{Chooser, Distribution};
 use crate::frame::run::run;
 use crate::frame::stats::Stats;
+use crate::frame::tables::Schema;
 
 /// Kinds of transactions, in the order of the figures.
 pub const KINDS: [&str; 2] = ["read", "write"];
 /// Keys loaded by one COPY.
 const PART: u64 = 10_000;
+
+const SCHEMA: Schema<'static> =
+    Schema { workload: "kv", statements: &["create table if not exists kv (k int8 primary key, v bytea not null)"] };
 
 const READ: &str = "select v from kv where k = $1";
 const READ_BATCH: &str = "select k, v from kv where k = any($1)";
@@ -30,11 +34,7 @@ const WRITE_BATCH: &str =
 /// Loads keys `0..keys`, unless they are there. Answers the rows loaded.
 pub async fn init(urls: &[Gateway], keys: u64, value_bytes: usize, connections: usize, seed: u64) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
-    session
-        .client
-        .batch_execute("create table if not exists kv (k int8 primary key, v bytea not null)")
-        .await
-        .context("creating the table")?;
+    SCHEMA.create(&session).await?;
     let mut missing = Vec::new();
     for part in number_parts(keys, PART) {
         // The last of a part: the first may have been written by a run over fewer keys.
@@ -85,6 +85,7 @@ pub async fn measure(run_options: &RunOptions, options: Options) -> Result<Outco
     ensure!(options.keys > 0 && (1..=options.keys).contains(&(options.batch as u64)), "a batch has between one and all keys");
     let urls = &run_options.urls;
     let session = Session::connect(&urls[0]).await?;
+    SCHEMA.ensure_own(&session).await?;
     let stats = Stats::new(&KINDS);
     let user = Reader { options, keys: Chooser::new(options.distribution, options.keys) };
     let tasks = clients(urls, run_options.connections, run_options.seed, &stats, |_| user.clone()).await?;

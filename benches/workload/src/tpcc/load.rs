@@ -43,9 +43,7 @@ pub struct Load {
 /// Makes the schema and loads what is missing. Answers the number of rows loaded.
 pub async fn init(urls: &[Gateway], what: Load) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
-    for statement in schema::CREATE {
-        session.client.batch_execute(statement).await.with_context(|| statement.to_owned())?;
-    }
+    schema::SCHEMA.create(&session).await?;
     if what.by_region {
         regions::place(urls, &session).await?;
     }
@@ -58,6 +56,7 @@ pub async fn init(urls: &[Gateway], what: Load) -> Result<u64> {
 /// Brings back the population that was loaded, whatever runs have made of it. Answers the number of rows loaded.
 pub async fn reset(urls: &[Gateway], what: Load) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
+    schema::SCHEMA.ensure_own(&session).await?;
     let had = schema::foreign_keys(&session).await?;
     schema::drop_foreign_keys(&session, &had).await?;
     // No transaction changes the items.
@@ -74,11 +73,10 @@ pub async fn warehouses(gateway: &Gateway) -> Result<i32> {
     Ok(row.get(0))
 }
 
-/// Drops the tables.
+/// Drops the workload's own tables. Other tables with their names stay.
 pub async fn clean_up(gateway: &Gateway) -> Result<()> {
     let session = Session::connect(gateway).await?;
-    schema::drop_foreign_keys(&session, &schema::foreign_keys(&session).await?).await?;
-    session.client.batch_execute(&format!("drop table if exists {}", schema::TABLES.join(", "))).await.context("dropping the tables")
+    schema::SCHEMA.drop_own(&session).await
 }
 
 /// Loads what is missing. Tables are loaded side by side, so foreign keys are dropped before and made after it.

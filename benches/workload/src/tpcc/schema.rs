@@ -3,6 +3,9 @@
 use anyhow::{Context, Result};
 
 use crate::frame::connect::Session;
+use crate::frame::tables::Schema;
+
+pub(super) const SCHEMA: Schema<'static> = Schema { workload: "tpcc", statements: &CREATE };
 
 /// Statements that make the schema; harmless if it is there.
 pub const CREATE: [&str; 11] = [

@@ -24,9 +24,7 @@ fn scaled(at_one: u64, scale: f64) -> u64 {
 pub async fn init(urls: &[Gateway], scale: f64, connections: usize, seed: u64) -> Result<u64> {
     ensure!((SCALE_MIN..=SCALE_MAX).contains(&scale), "a scale is between {SCALE_MIN} and {SCALE_MAX}");
     let session = Session::connect(&urls[0]).await?;
-    for statement in schema::CREATE {
-        session.client.batch_execute(statement).await.with_context(|| statement.to_owned())?;
-    }
+    schema::SCHEMA.create(&session).await?;
     let rows_of = |table: Table| match table {
         Table::Region => 5,
         Table::Nation => 25,

@@ -1,5 +1,9 @@
 //! The tables (1.4.1) and indexes on foreign keys (1.5.4), without which some queries take a server hours.
 
+use crate::frame::tables::Schema;
+
+pub(super) const SCHEMA: Schema<'static> = Schema { workload: "tpch", statements: &CREATE };
+
 /// Statements that make the schema; harmless if it is there.
 pub const CREATE: [&str; 14] = [
     "create table if not exists region (r_regionkey int primary key, r_name char(25) not null, r_comment varchar(152))",

@@ -30,6 +30,7 @@ use crate::frame::outcome::{Outcome, server_name};
 use crate::frame::random::{Chooser, Distribution, scatter};
 use crate::frame::run::run;
 use crate::frame::stats::Stats;
+use crate::frame::tables::Schema;
 
 /// Kinds of transactions, in the order of the figures.
 pub const KINDS: [&str; 5] = ["read", "update", "insert", "scan", "read-modify-write"];
@@ -41,6 +42,14 @@ const FIELD_CHARS: usize = 100;
 const SCAN_MAX: i64 = 100;
 /// Records loaded by one COPY.
 const PART: u64 = 5_000;
+
+const SCHEMA: Schema<'static> = Schema {
+    workload: "ycsb",
+    statements: &[
+        "create table if not exists usertable (ycsb_key text primary key, field0 text, field1 text, field2 text, field3 text, field4 text, \
+                   field5 text, field6 text, field7 text, field8 text, field9 text)",
+    ],
+};
 
 const READ: &str = "select * from usertable where ycsb_key = $1";
 const READ_AND_LOCK: &str = "select * from usertable where ycsb_key = $1 for update";
@@ -96,9 +105,7 @@ fn field(rng: &mut impl Rng) -> String {
 /// Loads records `0..records`, unless they are there. Answers the rows loaded.
 pub async fn init(urls: &[Gateway], records: u64, connections: usize, seed: u64) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
-    let fields: String = (0..FIELDS).map(|n| format!(", field{n} text")).collect();
-    let create = format!("create table if not exists usertable (ycsb_key text primary key{fields})");
-    session.client.batch_execute(&create).await.context("creating the table")?;
+    SCHEMA.create(&session).await?;
     let mut missing = Vec::new();
     for part in number_parts(records, PART) {
         if session.client.query_opt(READ, &[&key(part.from)]).await?.is_none() {
@@ -130,6 +137,7 @@ async fn load(session: &Session, part: Numbers, seed: u64) -> Result<u64, Error>
 pub async fn measure(run_options: &RunOptions, letter: Letter) -> Result<Outcome> {
     let urls = &run_options.urls;
     let session = Session::connect(&urls[0]).await?;
+    SCHEMA.ensure_own(&session).await?;
     let count: i64 =
         session.client.query_one("select count(*) from usertable", &[]).await.context("the table is made by: workload ycsb init")?.get(0);
     ensure!(count > 0, "the table is empty: workload ycsb init loads it");
