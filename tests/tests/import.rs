@@ -111,3 +111,26 @@ async fn files_become_tables() -> Result<()> {
     ensure!(one("SELECT count(*) || ' ' || sum(n) || ' ' || sum((tags->>1)::int) FROM many").await? == "5000 12497500 12497500");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_url_commands_connect_where_the_variables_say() -> Result<()> {
+    let scratch = Scratch::new("import-variables")?;
+    let server = Server::start_ready(ServerOptions::single(scratch.path(), port(504)))?;
+    connect(&server.url()).await.map_err(anyhow::Error::msg)?.batch_execute("CREATE DATABASE shop").await?;
+    std::fs::write(scratch.path().join("sales.csv"), "id,name\n1,a\n2,b\n")?;
+    let run = |words: &[&str]| -> Result<String> {
+        let mut command = Command::new(binary());
+        command.env("PGHOST", "127.0.0.1").env("PGPORT", port(504).to_string()).env("PGUSER", "root").env("PGDATABASE", "shop");
+        let output = command.args(words).current_dir(scratch.path()).stdin(Stdio::null()).output()?;
+        ensure!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    };
+    let said = run(&["import", "sales.csv"])?;
+    ensure!(said.contains(&format!("Destination: 127.0.0.1:{}/shop\n", port(504))), "{said}");
+    run(&["workload", "kv", "init", "--keys", "10"])?;
+    let said = run(&["sql", "-e", "SELECT current_database() || (SELECT count(*) FROM sales, kv)::text"])?;
+    ensure!(said.contains("shop20"), "{said}");
+    let said = run(&["import", "sales.csv", "--url", &server.url()])?;
+    ensure!(said.contains("/defaultdb\n"), "--url comes before the variables: {said}");
+    Ok(())
+}

@@ -68,9 +68,10 @@ pub struct ImportOptions {
     /// The table for all files; without it each file has its own, named after it. It is made if it is not there.
     #[arg(long, value_name = "NAME")]
     table: Option<String>,
-    /// Where to connect, in libpq's words, those about TLS included.
-    #[arg(long, default_value = "postgresql://root@127.0.0.1:26257/defaultdb")]
-    url: String,
+    /// Where to connect, in libpq's words, those about TLS included. Without it, libpq's variables (PGHOST, PGPORT, PGDATABASE, …) apply, and then
+    /// postgresql://root@127.0.0.1:26257/defaultdb.
+    #[arg(long)]
+    url: Option<String>,
     /// Says what would be done, and does nothing.
     #[arg(long)]
     dry_run: bool,
@@ -86,7 +87,7 @@ pub struct ImportOptions {
 
 /// Loads files. Answers `true`: what cannot be loaded is an error.
 pub async fn run(options: &ImportOptions) -> Result<bool> {
-    let gateway: Gateway = options.url.parse().map_err(anyhow::Error::msg)?;
+    let gateway = options.url.as_deref().map_or_else(Gateway::of_environment, str::parse).map_err(anyhow::Error::msg)?;
     let (client, connection) = match gateway.dial().await {
         Ok((client, connection)) => (Some(client), Some(connection)),
         // A plan can be made without a server, as for a table that is not there.
@@ -96,6 +97,11 @@ pub async fn run(options: &ImportOptions) -> Result<bool> {
         }
         Err(error) => bail!("connecting to {gateway}: {}", explain(&error)),
     };
+    if let Some(client) = &client {
+        // A URL need not name the database.
+        let database: String = client.query_one("SELECT current_database()::text", &[]).await?.try_get(0)?;
+        println!("Destination: {}", gateway.in_database(&database));
+    }
     let mut reading = options.reading.clone();
     match &options.table {
         Some(table) => import(client.as_ref(), &options.files, table, options, &mut reading).await?,

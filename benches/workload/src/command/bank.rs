@@ -48,13 +48,13 @@ pub async fn run(command: BankCommand) -> Result<bool> {
     match command {
         BankCommand::Init { target, connections, accounts } => {
             let began = std::time::Instant::now();
-            let rows = bank::init(&target.gateways(), accounts, connections).await?;
+            let rows = bank::init(&target.gateways()?, accounts, connections).await?;
             loaded(&format!("{accounts} accounts"), rows, began)
         }
         BankCommand::Run { target, connections, measurement, audit_percent, lock } => {
-            let options = options(target, connections, &measurement);
+            let options = options(target, connections, &measurement)?;
             measured(&measurement, bank::measure(&options, bank::Options { audit_percent, lock })).await
         }
-        BankCommand::Check { target } => bank::check::check(&target.gateways()[0]).await,
+        BankCommand::Check { target } => bank::check::check(&target.gateways()?[0]).await,
     }
 }

@@ -59,12 +59,12 @@ pub async fn run(command: KvCommand) -> Result<bool> {
     match command {
         KvCommand::Init { target, connections, keys, value_bytes, seed } => {
             let began = std::time::Instant::now();
-            let rows = kv::init(&target.gateways(), keys, value_bytes, connections, seed).await?;
+            let rows = kv::init(&target.gateways()?, keys, value_bytes, connections, seed).await?;
             loaded(&format!("{keys} keys"), rows, began)
         }
         KvCommand::Run { target, connections, measurement, keys, read_percent, distribution, value_bytes, batch } => {
             let what = kv::Options { keys, read_percent, distribution, value_bytes, batch };
-            let options = options(target, connections, &measurement);
+            let options = options(target, connections, &measurement)?;
             measured(&measurement, kv::measure(&options, what)).await
         }
     }

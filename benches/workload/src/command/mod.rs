@@ -66,8 +66,8 @@ pub enum WorkloadCommand {
 #[derive(Debug, Args)]
 pub struct Target {
     /// A gateway; may be repeated: sessions are dealt to them, and one whose gateway is lost goes on at the next. TLS as libpq has it: sslmode,
-    /// sslrootcert, sslcert, sslkey.
-    #[arg(long = "url", default_value = "postgresql://root@127.0.0.1:26257/defaultdb")]
+    /// sslrootcert, sslcert, sslkey. Without it, libpq's variables (PGHOST, PGPORT, PGDATABASE, …) apply, and then postgresql://root@127.0.0.1:26257/defaultdb.
+    #[arg(long = "url")]
     urls: Vec<Gateway>,
     /// The level of isolation of all transactions: read-committed, repeatable-read or serializable. The server's own if it is not given.
     #[arg(long, visible_alias = "isolation-level", value_name = "LEVEL")]
@@ -76,12 +76,15 @@ pub struct Target {
 
 impl Target {
     /// All gateways, with sessions of the level that was asked for.
-    fn gateways(self) -> Vec<Gateway> {
+    fn gateways(mut self) -> Result<Vec<Gateway>> {
+        if self.urls.is_empty() {
+            self.urls.push(Gateway::of_environment().map_err(anyhow::Error::msg)?);
+        }
         let at_level = |gateway: Gateway| match self.isolation {
             Some(level) => gateway.at_isolation(level),
             None => gateway,
         };
-        self.urls.into_iter().map(at_level).collect()
+        Ok(self.urls.into_iter().map(at_level).collect())
     }
 }
 
@@ -170,8 +173,8 @@ impl Measurement {
     }
 }
 
-fn options(target: Target, connections: usize, measurement: &Measurement) -> RunOptions {
-    RunOptions { urls: target.gateways(), connections, course: measurement.course(RAMP), seed: measurement.seed }
+fn options(target: Target, connections: usize, measurement: &Measurement) -> Result<RunOptions> {
+    Ok(RunOptions { urls: target.gateways()?, connections, course: measurement.course(RAMP), seed: measurement.seed })
 }
 
 /// Says what a load did.

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::{Measurement, RAMP, Report, Target, loaded, measured, shown};
 use crate::frame::connect::Session;
+use crate::frame::gateway::Gateway;
 use crate::frame::outcome::Outcome;
 use crate::tpcc::check::Of;
 use crate::tpcc::deliveries::Mode;
@@ -152,7 +153,7 @@ pub struct Terminals {
 pub async fn run(command: TpccCommand) -> Result<bool> {
     match command {
         TpccCommand::Init { target, warehouses, loading, split, by_region, scatter } => {
-            let (gateways, began) = (target.gateways(), Instant::now());
+            let (gateways, began) = (target.gateways()?, Instant::now());
             let rows = tpcc::load::init(&gateways, Load { by_region, ..loading.of(warehouses, split) }).await?;
             let well = loaded(&format!("{warehouses} warehouses"), rows, began)?;
             if scatter {
@@ -162,7 +163,7 @@ pub async fn run(command: TpccCommand) -> Result<bool> {
             Ok(well)
         }
         TpccCommand::Run { target, load, measurement, delivery_log, by_region } => {
-            let options = tpcc::run::Options { by_region, ..load.options(target, &measurement, delivery_log) };
+            let options = tpcc::run::Options { by_region, ..load.options(target.gateways()?, &measurement, delivery_log) };
             options.check()?;
             measured(&measurement, tpcc::run::measure(&options)).await
         }
@@ -172,10 +173,10 @@ pub async fn run(command: TpccCommand) -> Result<bool> {
                 (false, true) => Of::All,
                 (false, false) => Of::Warehouses(these),
             };
-            tpcc::check::check(&target.gateways()[0], of).await
+            tpcc::check::check(&target.gateways()?[0], of).await
         }
         TpccCommand::Reset { target, loading } => {
-            let (gateways, began) = (target.gateways(), Instant::now());
+            let (gateways, began) = (target.gateways()?, Instant::now());
             let warehouses = tpcc::load::warehouses(&gateways[0]).await?;
             if warehouses < 1 {
                 bail!("there are no warehouses to bring back: workload tpcc init");
@@ -183,7 +184,7 @@ pub async fn run(command: TpccCommand) -> Result<bool> {
             let rows = tpcc::load::reset(&gateways, loading.of(warehouses, false)).await?;
             loaded(&format!("{warehouses} warehouses"), rows, began)
         }
-        TpccCommand::Drop { target } => tpcc::load::clean_up(&target.gateways()[0]).await.map(|()| true),
+        TpccCommand::Drop { target } => tpcc::load::clean_up(&target.gateways()?[0]).await.map(|()| true),
         TpccCommand::Merge { figures, json, csv } => {
             let outcome = merged(&figures)?;
             if let Some(path) = &csv {
@@ -196,7 +197,7 @@ pub async fn run(command: TpccCommand) -> Result<bool> {
 }
 
 impl Terminals {
-    fn options(self, target: Target, measurement: &Measurement, delivery_log: Option<PathBuf>) -> tpcc::run::Options {
+    fn options(self, urls: Vec<Gateway>, measurement: &Measurement, delivery_log: Option<PathBuf>) -> tpcc::run::Options {
         let wait = if self.no_wait { 0.0 } else { self.wait };
         let active = self.active_warehouses.unwrap_or(self.warehouses - self.first_warehouse + 1);
         let ten_each = (active.max(0) as usize).saturating_mul(TERMINALS as usize);
@@ -207,7 +208,7 @@ impl Terminals {
             (Mode::Synchronous, connections, RAMP)
         };
         tpcc::run::Options {
-            urls: target.gateways(),
+            urls,
             warehouses: self.warehouses,
             active: (self.first_warehouse, active),
             terminals: self.terminals.unwrap_or(terminals),

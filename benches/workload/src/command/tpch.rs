@@ -59,12 +59,12 @@ pub async fn run(command: TpchCommand) -> Result<bool> {
     match command {
         TpchCommand::Init { target, connections, scale, seed } => {
             let began = std::time::Instant::now();
-            let rows = tpch::load::init(&target.gateways(), scale, connections, seed).await?;
+            let rows = tpch::load::init(&target.gateways()?, scale, connections, seed).await?;
             loaded(&format!("scale {scale}"), rows, began)
         }
         TpchCommand::Run { target, connections, rounds, queries, timeout, json, answers, seed } => {
             let queries = if queries.is_empty() { (1..=KINDS.len()).collect() } else { queries };
-            let options = tpch::run::Options { urls: target.gateways(), connections, rounds, queries, timeout, seed, answers };
+            let options = tpch::run::Options { urls: target.gateways()?, connections, rounds, queries, timeout, seed, answers };
             shown(&tpch::run::measure(&options).await?, json.as_deref())
         }
     }

@@ -43,11 +43,11 @@ pub async fn run(command: YcsbCommand) -> Result<bool> {
     match command {
         YcsbCommand::Init { target, connections, records, seed } => {
             let began = std::time::Instant::now();
-            let rows = ycsb::init(&target.gateways(), records, connections, seed).await?;
+            let rows = ycsb::init(&target.gateways()?, records, connections, seed).await?;
             loaded(&format!("{records} records"), rows, began)
         }
         YcsbCommand::Run { target, connections, measurement, workload } => {
-            let options = options(target, connections, &measurement);
+            let options = options(target, connections, &measurement)?;
             measured(&measurement, ycsb::measure(&options, workload)).await
         }
     }
