@@ -28,6 +28,7 @@ use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::system_catalog::login_rules::{LoginRule, LoginRuleSource, UserMapping};
 use parking_lot::RwLock;
 
+use crate::http::Metric;
 use jwt::TokenVerifier;
 use maps::Mapping;
 use rules::{LoginAttempt, Method, Rule, Wanted};
@@ -180,6 +181,11 @@ impl LoginPolicy {
     /// Whether this node accepts tokens.
     pub fn has_tokens(&self) -> bool {
         self.tokens.is_some()
+    }
+
+    /// The state of the keys for tokens.
+    pub(crate) fn token_metrics(&self) -> [Metric; 2] {
+        jwt::metrics(self.tokens.as_ref())
     }
 
     /// Whether the holder of `token` may log in as `user`, who is a member of `roles`. The log says why not.

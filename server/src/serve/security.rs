@@ -79,7 +79,7 @@ impl Security {
     /// Figures.
     pub fn metrics(&self) -> Vec<Metric> {
         let (keys, audit) = (self.keys.as_ref().map(|keys| keys.metrics()), self.audit.as_ref().map(|audit| audit.metrics()));
-        keys.into_iter().chain(audit).flatten().collect()
+        keys.into_iter().chain(audit).flatten().chain(self.door.token_metrics()).collect()
     }
 
     /// Follows the files: certificates whenever they change, everything on SIGHUP. Connections that stand are left alone.

@@ -1,6 +1,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
+use futures::FutureExt;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{EncodingKey, Header};
 use parking_lot::Mutex;
@@ -28,17 +30,22 @@ impl Signer {
 
     /// A valid token for `app`, with these claims changed; null removes one.
     fn token(&self, changes: Value) -> String {
+        self.typed_token(Some("JWT"), changes)
+    }
+
+    fn typed_token(&self, typ: Option<&str>, changes: Value) -> String {
         let mut claims = json!({"iss": "issuer", "aud": "meridian", "sub": "app", "exp": jsonwebtoken::get_current_timestamp() + 600});
         let claims_by_name = claims.as_object_mut().unwrap();
         claims_by_name.extend(changes.as_object().unwrap().clone());
         claims_by_name.retain(|_, value| !value.is_null());
         let mut header = Header::new(self.algorithm);
         header.kid = Some(self.id.into());
+        header.typ = typ.map(str::to_owned);
         jsonwebtoken::encode(&header, &claims, &self.key).unwrap()
     }
 }
 
-/// Serves a key set on loopback, and counts the requests.
+/// Serves a key set on loopback, and counts the requests. It does not answer while `document` is locked.
 struct Issuer {
     document: Arc<Mutex<String>>,
     requests: Arc<AtomicUsize>,
@@ -129,7 +136,77 @@ async fn keys_follow_a_rotation_and_outlast_a_broken_issuer() {
     *issuer.document.lock() = "<html>".into();
     issuer.verifier.forget_keys();
     assert!(issuer.accepts(&new_token).await);
+    until(|| issuer.verifier.keys.failed_reads() == 1).await;
     assert_eq!(issuer.requests.load(Ordering::SeqCst), 3);
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    let polling = async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), polling).await.unwrap();
+}
+
+async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+async fn tokens_for_other_purposes_do_not_log_in() {
+    let signer = Signer::new("one");
+    let issuer = Issuer::start(&[&signer]);
+    for typ in [None, Some("JWT"), Some("at+jwt"), Some("application/AT+JWT")] {
+        assert!(issuer.accepts(&signer.typed_token(typ, json!({}))).await, "{typ:?}");
+    }
+    for typ in ["logout+jwt", "application/Logout+JWT", "secevent+jwt", "dpop+jwt"] {
+        assert!(!issuer.accepts(&signer.typed_token(Some(typ), json!({}))).await, "{typ}");
+    }
+    assert!(!issuer.accepts(&signer.token(json!({"events": {"logout": {}}}))).await, "a logout token without a type of its own");
+}
+
+#[tokio::test]
+async fn a_key_with_key_ops_must_be_for_verifying() {
+    let signer = Signer::new("one");
+    for (operations, verifies) in [(json!(["verify"]), true), (json!(["encrypt", "wrapKey"]), false), (json!([]), false)] {
+        let issuer = Issuer::start(&[]);
+        let mut key = serde_json::to_value(signer.jwk()).unwrap();
+        key["key_ops"] = operations;
+        *issuer.document.lock() = json!({"keys": [key]}).to_string();
+        assert_eq!(issuer.accepts(&signer.token(json!({}))).await, verifies);
+    }
+}
+
+#[tokio::test]
+async fn keys_that_cannot_be_read_again_expire() {
+    let signer = Signer::new("one");
+    let (issuer, token) = (Issuer::start(&[&signer]), signer.token(json!({})));
+    assert!(issuer.accepts(&token).await);
+    *issuer.document.lock() = "<html>".into();
+    skip(key_set::VALIDITY_MAX / 2).await;
+    assert!(issuer.accepts(&token).await);
+    skip(key_set::VALIDITY_MAX / 2).await;
+    assert!(!issuer.accepts(&token).await);
+    let [age, failures] = metrics(Some(&issuer.verifier));
+    assert!(age.value >= 3600 && failures.value > 0, "{age:?} {failures:?}");
+
+    issuer.publish(&[&signer]);
+    issuer.verifier.forget_keys();
+    assert!(issuer.accepts(&token).await);
+}
+
+#[tokio::test]
+async fn a_hanging_issuer_delays_no_login_with_a_cached_key() {
+    let signer = Signer::new("one");
+    let (issuer, token) = (Issuer::start(&[&signer]), signer.token(json!({})));
+    assert!(issuer.accepts(&token).await);
+    std::mem::forget(issuer.document.lock());
+    skip(Duration::from_secs(600)).await;
+    until(|| issuer.requests.load(Ordering::SeqCst) == 2).await;
+    assert_eq!(issuer.accepts(&token).now_or_never(), Some(true));
 }
 
 #[test]
