@@ -24,7 +24,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use meridian_replication::transport::certificate::{CLIENT, Certificate};
+use meridian_sql::catalog::predefined;
 use meridian_sql::error::{SqlError, SqlState};
+use meridian_sql::rights::Members;
+use meridian_sql::session::Database;
 use meridian_sql::system_catalog::login_rules::{LoginRule, LoginRuleSource, UserMapping};
 use parking_lot::RwLock;
 
@@ -33,6 +36,14 @@ use jwt::TokenVerifier;
 use maps::Mapping;
 use rules::{LoginAttempt, Method, Rule, Wanted};
 pub use throttle::LoginThrottle;
+
+/// Whether a role has the privileges of `pg_monitor` as SQL decides it, in the newest catalog that this node has read. `Login::roles` cannot tell: it also
+/// lists memberships that are not inherited, because login rules count them.
+pub(crate) fn is_monitor(database: &Database, user: &str) -> bool {
+    let catalog = database.catalog.latest();
+    let members = Members { catalog: &catalog, database: 0 };
+    catalog.role_named(user).is_some_and(|role| members.has_privileges_of(role.id, predefined::MONITOR))
+}
 
 /// The authentication that a client has to complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use meridian_sql::session::Database;
 
 use super::Config;
 use super::logins::{Credential, Viewer, read_role};
-use crate::auth::jwt;
+use crate::auth::{is_monitor, jwt};
 use crate::http::login::{Claim, Refusal};
 use crate::http::port::Caller;
 
@@ -40,5 +40,5 @@ pub(super) async fn authenticate(config: &Config, database: &Database, caller: &
         Claim::Password { .. } => Credential::Password,
         Claim::Certificate { .. } => Credential::Certificate,
     };
-    Ok(Viewer { user: user.clone(), credential, certificate: caller.certificate.clone(), role })
+    Ok(Viewer { user: user.clone(), credential, certificate: caller.certificate.clone(), role, is_monitor: is_monitor(database, user) })
 }

@@ -16,7 +16,7 @@ use rand::Rng;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use crate::auth::RequiredAuth;
+use crate::auth::{RequiredAuth, is_monitor};
 
 /// A session ends this long after its login.
 const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
@@ -71,12 +71,14 @@ pub(super) struct Viewer {
     pub certificate: Option<Certificate>,
     /// The role as last read; `None` only on an insecure node that has never read the catalog.
     pub role: Option<Login>,
+    /// Whether it had the privileges of `pg_monitor` then.
+    pub is_monitor: bool,
 }
 
 impl Viewer {
     /// Whether the role may see node health. The metrics of an insecure node are public, so it may until the catalog says otherwise.
     pub fn may_monitor(&self) -> bool {
-        self.role.as_ref().is_none_or(Login::may_monitor)
+        self.role.is_none() || self.is_monitor
     }
 }
 
@@ -142,7 +144,7 @@ impl Logins {
             for user in self.remove_expired() {
                 let read_at = Instant::now();
                 let Some(role) = read_role(&database, &user).await else { break };
-                self.apply_role(&user, role.as_ref(), read_at);
+                self.apply_role(&user, role.as_ref(), is_monitor(&database, &user), read_at);
             }
         }
     }
@@ -154,7 +156,7 @@ impl Logins {
         sessions.values().map(|session| session.viewer.user.clone()).collect()
     }
 
-    fn apply_role(&self, user: &str, role: Option<&Login>, read_at: Instant) {
+    fn apply_role(&self, user: &str, role: Option<&Login>, is_monitor: bool, read_at: Instant) {
         self.0.lock().retain(|_, Session { viewer, started, .. }| {
             // A session that started after the read knows a newer state of the role.
             if viewer.user != user || *started > read_at {
@@ -163,6 +165,7 @@ impl Logins {
             let Some(role) = role else { return false };
             let has_same_password = viewer.role.as_ref().is_none_or(|known| known.verifier == role.verifier);
             viewer.role = Some(role.clone());
+            viewer.is_monitor = is_monitor;
             has_same_password
         });
     }
@@ -177,7 +180,13 @@ mod tests {
     }
 
     fn log_in(logins: &Logins, user: &str) -> String {
-        let viewer = Viewer { user: user.into(), credential: Credential::Password, certificate: None, role: Some(role("a", true)) };
+        let viewer = Viewer {
+            user: user.into(),
+            credential: Credential::Password,
+            certificate: None,
+            role: Some(role("a", true)),
+            is_monitor: true,
+        };
         logins.open(viewer).unwrap()
     }
 
@@ -185,9 +194,9 @@ mod tests {
     fn sessions_follow_their_roles() {
         let logins = Logins::default();
         let [demoted, dropped, changed] = ["demoted", "dropped", "changed"].map(|user| log_in(&logins, user));
-        logins.apply_role("demoted", Some(&role("a", false)), Instant::now());
-        logins.apply_role("dropped", None, Instant::now());
-        logins.apply_role("changed", Some(&role("b", true)), Instant::now());
+        logins.apply_role("demoted", Some(&role("a", false)), false, Instant::now());
+        logins.apply_role("dropped", None, false, Instant::now());
+        logins.apply_role("changed", Some(&role("b", true)), true, Instant::now());
         assert!(!logins.find(&demoted).unwrap().may_monitor());
         assert!(logins.find(&dropped).is_none() && logins.find(&changed).is_none() && logins.find("").is_none());
     }

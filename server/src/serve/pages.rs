@@ -12,7 +12,7 @@ use meridian_sql::session::login::Login;
 use super::security::Security;
 use super::status::Status;
 use crate::audit::Attempt;
-use crate::auth::{jwt, verifier};
+use crate::auth::{is_monitor, jwt, verifier};
 use crate::http::login::{Claim, Judge, Refusal};
 
 /// The verifier for users without a password. The comparison then takes the same time, and does not tell who has one.
@@ -82,8 +82,9 @@ impl Administrators {
             }
             throttle.succeeded(user, from);
         }
+        let node = self.status.node.lock().as_ref().map(|(node, _)| node.clone()).ok_or(Refusal::NotNow)?;
         match login {
-            Some(login) if login.may_monitor() => Ok(()),
+            Some(_) if is_monitor(&node.database, user) => Ok(()),
             Some(_) => Err(Refusal::NotAllowed),
             None => Err(Refusal::Wrong),
         }

@@ -103,6 +103,8 @@ fn a_role_sees_only_what_it_may_query() -> Result<()> {
 
     node.as_root("GRANT pg_monitor TO guest")?;
     wait_until("the grant applies", LONG, || status_of(&browser, "request('overview')").is_ok_and(|status| status == 200))?;
+    node.as_root("REVOKE pg_monitor FROM guest; CREATE ROLE team NOINHERIT IN ROLE pg_monitor ROLE guest")?;
+    wait_until("only inherited rights count", LONG, || status_of(&browser, "request('overview')").is_ok_and(|status| status == 403))?;
     node.as_root("ALTER ROLE guest NOLOGIN")?;
     browser.wait_for(&["Password"])?;
     node.as_root("ALTER ROLE guest LOGIN; CREATE ROLE ann LOGIN PASSWORD 'her password'")?;

@@ -47,6 +47,8 @@ fn a_token_logs_in_as_the_role_that_its_claim_maps_to() -> Result<()> {
     for (user, password, status) in [("ann", &ann, "200"), ("bob", &bob, "403"), ("ann", &bob, "401"), ("ann", &expired, "401")] {
         assert_eq!(node.page(&["-u", &format!("{user}:{password}")])?, status, "{user}");
     }
+    node.psql("root", "", &node.certificate(), "CREATE ROLE cy LOGIN NOINHERIT PASSWORD 'right' IN ROLE pg_monitor")?;
+    assert_eq!(node.page(&["-u", "cy:right"])?, "403", "a member that does not inherit is no monitor");
 
     let audit = std::fs::read_to_string(file("audit.json"))?;
     ensure!(audit.contains("\"method\":\"jwt\""), "{audit}");
