@@ -5,7 +5,7 @@ mod manual;
 
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand};
+use clap::{Arg, ArgAction, Parser, Subcommand};
 
 use crate::cert::CertCommand;
 use crate::check::CheckOptions;
@@ -25,6 +25,15 @@ pub struct Cli {
     pub command: Command,
 }
 
+/// The id and the long name of `init --require-majority`.
+pub(crate) const REQUIRE_MAJORITY: &str = "require-majority";
+
+/// This flag is no field of [`Command::Init`], because a new field would break programs that match on that variant.
+fn require_majority() -> Arg {
+    let help = "Fail if no majority of the node's --join addresses answers within 30 seconds. Without this flag the cluster is then founded anyway";
+    Arg::new(REQUIRE_MAJORITY).long(REQUIRE_MAJORITY).action(ArgAction::SetTrue).conflicts_with("alone").help(help)
+}
+
 /// What the binary can do.
 #[derive(Subcommand)]
 pub enum Command {
@@ -38,6 +47,7 @@ pub enum Command {
         member: MemberFlags,
     },
     /// Founds a cluster on a node that waits for it, or has it join the one that is there.
+    #[command(arg = require_majority())]
     Init {
         /// The node's node-to-node address.
         #[arg(long)]

@@ -5,31 +5,43 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 use futures::future::LocalBoxFuture;
 
-use crate::cli::{Cli, Command};
+use crate::cli::{Cli, Command, REQUIRE_MAJORITY};
+use crate::init::WithoutMajority;
 use crate::serve::ServeOptions;
+
+/// A parsed command line.
+pub struct Invocation {
+    /// The command, with the flags that are its fields.
+    pub command: Command,
+    require_majority: bool,
+}
 
 /// The command of this process's arguments. Prints help or an error and exits if they name none.
 #[inline(never)]
-pub fn parse_arguments() -> Command {
-    Cli::parse().command
+pub fn parse_arguments() -> Invocation {
+    let matches = Cli::command().get_matches();
+    let Cli { command } = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    Invocation { command, require_majority: matches.subcommand_matches("init").is_some_and(|init| init.get_flag(REQUIRE_MAJORITY)) }
 }
 
 /// Runs a command. `Ok(false)`: it has failed, and has said why.
 #[inline(never)]
-pub fn run(command: Command) -> LocalBoxFuture<'static, Result<bool>> {
-    Box::pin(run_command(command))
+pub fn run(invocation: Invocation) -> LocalBoxFuture<'static, Result<bool>> {
+    Box::pin(run_command(invocation))
 }
 
-async fn run_command(command: Command) -> Result<bool> {
+async fn run_command(invocation: Invocation) -> Result<bool> {
+    let Invocation { command, require_majority } = invocation;
     match command {
         Command::StartSingleNode(node) => crate::serve::run(ServeOptions { node, member: None }).await.map(|()| true),
         Command::Start { node, member } => crate::serve::run(ServeOptions { node, member: Some(member) }).await.map(|()| true),
         Command::Init { host, certs_dir, alone } => {
             let tls = certs_dir.as_deref().map(crate::serve::tls_paths);
-            crate::init::run(&host, Duration::from_secs(30), tls, alone).await.map(|()| true)
+            let without_majority = if require_majority { WithoutMajority::Refuse } else { WithoutMajority::Found };
+            crate::init::run_with(&host, Duration::from_secs(30), tls, alone, without_majority).await.map(|()| true)
         }
         Command::Upgrade(command) => crate::upgrade::run(command).await.map(|()| true),
         Command::Node(command) => crate::node_command::run(command).await.map(|()| true),

@@ -10,9 +10,27 @@ use meridian_replication::transport::LatencyMatrix;
 use meridian_replication::transport::grpc::{GrpcConfig, GrpcTransport, TlsPaths, TransportLimits};
 use meridian_storage::{ActiveVersion, Version};
 
+/// What `init` does if no majority of the node's join addresses has answered at the end of its wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WithoutMajority {
+    Found,
+    Refuse,
+}
+
 /// Asks the node that listens at `address` to found the cluster, trying until `limit` while it is not up yet, over TLS if material is given. `alone`: although most of
 /// the node's join addresses do not answer. Without it they have until `limit`: scripts may start and found one node before they start the others.
-pub async fn run(address: &str, limit: Duration, tls: Option<TlsPaths>, mut alone: bool) -> Result<()> {
+pub async fn run(address: &str, limit: Duration, tls: Option<TlsPaths>, alone: bool) -> Result<()> {
+    run_with(address, limit, tls, alone, WithoutMajority::Found).await
+}
+
+/// Like [`run`], with a choice of what happens after `limit`.
+pub(crate) async fn run_with(
+    address: &str,
+    limit: Duration,
+    tls: Option<TlsPaths>,
+    mut alone: bool,
+    without_majority: WithoutMajority,
+) -> Result<()> {
     let (transport, tasks) = client(tls).await?;
     let deadline = tokio::time::Instant::now() + limit;
     let outcome = loop {
@@ -20,7 +38,7 @@ pub async fn run(address: &str, limit: Duration, tls: Option<TlsPaths>, mut alon
             Ok(outcome) => break Ok(outcome),
             Err(error) if error.is_final() => break Err(error),
             Err(error) if tokio::time::Instant::now() >= deadline => {
-                if alone || !error.is_too_few() {
+                if alone || without_majority == WithoutMajority::Refuse || !error.is_too_few() {
                     break Err(error);
                 }
                 eprintln!(

@@ -23,8 +23,8 @@ const WORKER_STACK_BYTES: usize = 16 << 20;
 const HEAVY_END_LIMIT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    let command = dispatch::parse_arguments();
-    let is_node = matches!(command, Command::Start { .. } | Command::StartSingleNode(_));
+    let invocation = dispatch::parse_arguments();
+    let is_node = matches!(invocation.command, Command::Start { .. } | Command::StartSingleNode(_));
     if !is_node {
         logging::start_direct();
     } else if let Err(error) = logging::start_queued() {
@@ -47,7 +47,7 @@ fn main() -> ExitCode {
         if is_node {
             allocator::watch().context("starting the thread that watches memory")?;
         }
-        dispatch::run(command).await
+        dispatch::run(invocation).await
     };
     let outcome = runtime.block_on(running);
     meridian_clock::heavy::end(HEAVY_END_LIMIT);

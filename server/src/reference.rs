@@ -134,7 +134,7 @@ MERIDIAN_FLAGS="--data-dir /var/lib/meridian --certs-dir /etc/meridian/certs"
 # One of three nodes, here the one on host db1:
 #   MERIDIAN_COMMAND=start
 #   MERIDIAN_FLAGS="--data-dir /var/lib/meridian --certs-dir /etc/meridian/certs --listen 0.0.0.0:26257 --rpc-listen 0.0.0.0:26357 --http 0.0.0.0:8080 --advertise db1:26357 --join db1:26357,db2:26357,db3:26357 --locality region=eu-west,zone=a"
-# When all of them run, once: meridian init --host db1:26357 --certs-dir /etc/meridian/certs
+# When all of them run, once: meridian init --host db1:26357 --certs-dir /etc/meridian/certs --require-majority
 
 # Every flag, with its default:
 "#;

@@ -6,7 +6,7 @@ metadata:
   name: {{ include "meridian.name" . }}-init
   labels: {{- include "meridian.labels" . | nindent 4 }}
 spec:
-  # Each attempt waits 30 s for the first node, whose volume may take minutes.
+  # Each attempt waits 30 s for a majority of the nodes, whose volumes may take minutes.
   backoffLimit: 20
   template:
     metadata:
@@ -19,6 +19,7 @@ spec:
           {{- include "meridian.container" . | nindent 10 }}
           args:
             - init
+            - --require-majority
             - --host={{ include "meridian.name" . }}-0.{{ include "meridian.peerDomain" . }}:26357
       {{- if .Values.tls.enabled }}
             - --certs-dir=/etc/meridian/certs
