@@ -3,7 +3,7 @@
 //! ```text
 //!   span ends ─▶ bounded queue ─▶ thread "otlp-export" ─▶ batch ─▶ POST /v1/traces
 //! ```
-//! A statement never waits for the collector. A span that finds the queue full, or whose batch fails, is dropped and counted.
+//! A statement never waits for the collector. A span that finds the queue full, or whose batch fails for good, is dropped and counted.
 
 mod client;
 mod encode;
@@ -112,11 +112,15 @@ struct Worker {
 impl Worker {
     fn run(mut self, queued: &Receiver<SpanData>, stopped: &Receiver<()>) {
         loop {
-            let is_last = stopped.recv_timeout(EXPORT_INTERVAL) != Err(RecvTimeoutError::Timeout);
+            let mut is_last = stopped.recv_timeout(EXPORT_INTERVAL) != Err(RecvTimeoutError::Timeout);
+            let mut wait = |pause: Duration| {
+                is_last = is_last || stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
+                !is_last
+            };
             loop {
                 let batch: Vec<SpanData> = queued.try_iter().take(BATCH_SPANS_MAX).collect();
                 let is_full = batch.len() == BATCH_SPANS_MAX;
-                if batch.is_empty() || !self.export(batch) || !is_full {
+                if batch.is_empty() || !self.export(batch, &mut wait) || !is_full {
                     break;
                 }
             }
@@ -126,10 +130,11 @@ impl Worker {
         }
     }
 
-    /// Sends one batch, once. Returns whether the collector answered with success.
-    fn export(&mut self, batch: Vec<SpanData>) -> bool {
+    /// Sends one batch. Returns whether the collector answered with success. `wait` is as for [`Collector::send`].
+    fn export(&mut self, batch: Vec<SpanData>, wait: impl FnMut(Duration) -> bool) -> bool {
         let count = batch.len() as u64;
-        let outcome = self.collector.post(&encode::request(self.transport.local(), &self.locality, batch));
+        let request = encode::request(self.transport.local(), &self.locality, batch);
+        let outcome = self.collector.send(&request, wait);
         let dropped = outcome.as_ref().map_or(count, |rejected| count.min(*rejected));
         EXPORTED.fetch_add(count - dropped, Relaxed);
         DROPPED.fetch_add(dropped, Relaxed);

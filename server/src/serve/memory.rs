@@ -114,17 +114,19 @@ fn proc_bytes(file: &str, label: &str) -> Option<usize> {
     kib.checked_mul(1024)
 }
 
-/// The lowest memory limit of the cgroups in `groups` (the text of `/proc/self/cgroup`) and their ancestors, in version 1 or 2. `read` reads a
-/// file below the mount point.
+/// The lowest memory limit of the cgroups in `groups` (the text of `/proc/self/cgroup`) and their ancestors, in version 1 or 2. Above
+/// `memory.high` the kernel throttles the process, so that is a limit too. `read` reads a file below the mount point.
 fn cgroup_limit(groups: &str, read: impl Fn(&Path) -> Option<String>) -> Option<usize> {
     let limit_of = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        let (mount, file) = match controllers {
-            "" => ("", "memory.max"),
-            _ if controllers.split(',').any(|name| name == "memory") => ("memory", "memory.limit_in_bytes"),
+        let (mount, files) = match controllers {
+            "" => ("", &["memory.max", "memory.high"][..]),
+            _ if controllers.split(',').any(|name| name == "memory") => ("memory", &["memory.limit_in_bytes"][..]),
             _ => return None,
         };
-        let limit = |group: &Path| read(&Path::new(mount).join(group).join(file))?.trim().parse::<usize>().ok();
+        let limit = |group: &Path| {
+            files.iter().filter_map(|file| read(&Path::new(mount).join(group).join(file))?.trim().parse::<usize>().ok()).min()
+        };
         Path::new(group.trim_start_matches('/')).ancestors().filter_map(limit).min()
     };
     groups.lines().filter_map(limit_of).min()
@@ -154,5 +156,12 @@ mod tests {
         assert_eq!(cgroup_limit("0::/a/b\n", read), Some(2000));
         assert_eq!(cgroup_limit("5:cpu:/a\n4:memory:/not/mounted\n", read), Some(1000));
         assert_eq!(cgroup_limit("0::/\n", read), None);
+    }
+
+    #[test]
+    fn memory_high_is_a_limit() {
+        let files = [("a/memory.max", "2000\n"), ("a/memory.high", "max\n"), ("a/b/memory.max", "max\n"), ("a/b/memory.high", "1500\n")];
+        let read = |path: &Path| files.iter().find(|(file, _)| path == Path::new(file)).map(|(_, text)| text.to_string());
+        assert_eq!((cgroup_limit("0::/a\n", read), cgroup_limit("0::/a/b/c\n", read)), (Some(2000), Some(1500)));
     }
 }
