@@ -33,6 +33,11 @@ init: true
 # Node-to-node addresses of nodes outside this release.
 join: []
 
+# After each change a job evicts outdated pods, one at a time and only while all others are ready. true leaves that to you, and creates no Role.
+manualUpdates: false
+# The image of that job, with bash, curl and jq. Empty: the nodes' image.
+updateImage: ""
+
 storage:
   size: 100Gi
   # Empty: the default class.

@@ -1,6 +1,5 @@
-{{- /* What the pods of the nodes and of `init` have in common. */ -}}
+{{- /* What the pods of the nodes and of the jobs have in common. */ -}}
 {{- define "meridian.pod" -}}
-automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
@@ -16,6 +15,10 @@ tolerations: {{ toJson .Values.tolerations }}
 {{- define "meridian.container" -}}
 image: {{ include "meridian.image" . | quote }}
 command: [/usr/bin/meridian]
+{{ include "meridian.containerSecurity" . }}
+{{- end -}}
+
+{{- define "meridian.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true

@@ -13,6 +13,7 @@ spec:
       labels: {{- include "meridian.labels" . | nindent 8 }}
     spec:
       {{- include "meridian.pod" . | nindent 6 }}
+      automountServiceAccountToken: false
       restartPolicy: OnFailure
       containers:
         - name: init

@@ -7,8 +7,19 @@ metadata:
 spec:
   serviceName: {{ include "meridian.name" . }}-peers
   replicas: {{ .Values.replicas }}
-  # No node is ready before a majority runs, so they must start together. Updates still go one pod at a time.
+  # No node is ready before a majority runs, so they must start together.
   podManagementPolicy: Parallel
+  # Under Parallel a rolling update stops a pod while another is down, whatever the disruption budget says. The update job evicts pods instead.
+  updateStrategy:
+    {{- if include "meridian.jobSwitchesStrategy" . }}
+    type: RollingUpdate
+    # Above every pod's number.
+    rollingUpdate: {partition: 100000}
+    {{- else }}
+    type: OnDelete
+    # Removes the default that Kubernetes has filled in for earlier charts.
+    rollingUpdate: null
+    {{- end }}
   # Time for a restarted node's replicas to catch up before the next one stops.
   minReadySeconds: 30
   selector:
@@ -19,6 +30,7 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "meridian.pod" . | nindent 6 }}
+      automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ add .Values.shutdown.delaySeconds .Values.shutdown.drainSeconds 30 }}
       affinity:
         podAntiAffinity:
