@@ -19,7 +19,7 @@ use crate::upgrade::UpgradeCommand;
 
 /// A globally distributed, strictly serializable SQL database that speaks PostgreSQL.
 #[derive(Parser)]
-#[command(name = "meridian", version)]
+#[command(name = "meridian", version = crate::VERSION)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,

@@ -62,6 +62,12 @@ pub mod upgrade;
 pub mod url;
 pub mod wire;
 
+/// The version of this release. `scripts/package` sets it; other builds have the workspace's.
+pub(crate) const VERSION: &str = match option_env!("MERIDIAN_VERSION") {
+    Some(version) => version,
+    None => env!("CARGO_PKG_VERSION"),
+};
+
 /// The former name of [`auth`].
 #[deprecated(note = "renamed to `auth`")]
 pub mod door {

@@ -29,6 +29,9 @@ const JOURNALCTL: &str = r#"#!/bin/sh
 [ ! -e "$MOCK/stopped" ] || echo "$(cat "$MOCK/stopped") host systemd[1]: Stopped meridian.service."
 "#;
 
+/// The user `meridian` does not exist here, so the mock leaves out `-d -o meridian -g meridian`.
+const INSTALL: &str = "#!/bin/sh\nshift 5\nexec /usr/bin/install -d \"$@\"\n";
+
 fn write_script(path: &Path, text: &str) -> Result<()> {
     std::fs::write(path, text)?;
     Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
@@ -45,7 +48,7 @@ impl Host {
         }
         std::fs::write(host.path("root/var/lib/dpkg/status"), "")?;
         let succeeds = "#!/bin/sh\n";
-        for (name, text) in [("systemctl", SYSTEMCTL), ("journalctl", JOURNALCTL), ("getent", succeeds), ("install", succeeds)] {
+        for (name, text) in [("systemctl", SYSTEMCTL), ("journalctl", JOURNALCTL), ("getent", succeeds), ("install", INSTALL)] {
             write_script(&host.path("bin").join(name), text)?;
         }
         Ok(host)
@@ -56,11 +59,15 @@ impl Host {
     }
 
     fn run(&self, command: &mut Command) -> Result<()> {
+        self.output(command).map(drop)
+    }
+
+    fn output(&self, command: &mut Command) -> Result<String> {
         let path = format!("{}:{}", self.path("bin").display(), std::env::var("PATH")?);
         let output = command.env("PATH", path).env("MOCK", self.0.path()).output().with_context(|| format!("running {command:?}"))?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success() && !errors.contains("unexpected"), "{command:?}: {errors}");
-        Ok(())
+        Ok(String::from_utf8(output.stdout)?)
     }
 
     fn systemctl(&self, verb: &str) -> Result<()> {
@@ -87,7 +94,7 @@ impl Host {
             write_script(&control.join("prerm"), RELEASED_PRERM)?;
         } else {
             let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/package.d");
-            for name in ["preinst", "postinst", "prerm"] {
+            for name in ["preinst", "postinst", "prerm", "postrm"] {
                 write_script(&control.join(name), &std::fs::read_to_string(scripts.join(name))?)?;
             }
         }
@@ -134,5 +141,46 @@ fn installing_starts_no_node_and_removing_stops_it() -> Result<()> {
     host.systemctl("start")?;
     host.run(host.dpkg().args(["--remove", "meridian"]))?;
     ensure!(host.running().is_none());
+    Ok(())
+}
+
+#[test]
+fn policy_rc_d_can_forbid_restarting_and_stopping() -> Result<()> {
+    let host = Host::new("package-policy")?;
+    host.install(2)?;
+    host.systemctl("start")?;
+    std::fs::create_dir_all(host.path("root/usr/sbin"))?;
+    write_script(&host.path("root/usr/sbin/policy-rc.d"), "#!/bin/sh\nexit 101\n")?;
+    host.install(3)?;
+    host.run(host.dpkg().args(["--remove", "meridian"]))?;
+    assert_eq!(host.running(), Some(2));
+    Ok(())
+}
+
+#[test]
+fn the_targets_of_symbolic_links_keep_their_modes() -> Result<()> {
+    for link in ["root/etc/meridian/certs", "root/etc/meridian", "root/var/lib/meridian"] {
+        let host = Host::new("package-links")?;
+        let (link, target) = (host.path(link), host.path("elsewhere"));
+        std::fs::create_dir_all(link.parent().context("a parent")?)?;
+        std::fs::create_dir(&target)?;
+        std::fs::set_permissions(&target, std::fs::Permissions::from_mode(0o755))?;
+        std::os::unix::fs::symlink(&target, &link)?;
+        host.install(2)?;
+        host.install(3)?;
+        assert_eq!(target.metadata()?.permissions().mode() & 0o777, 0o755, "{}", link.display());
+    }
+    Ok(())
+}
+
+#[test]
+fn a_purge_keeps_data_and_keys_and_says_so() -> Result<()> {
+    let host = Host::new("package-purge")?;
+    host.install(2)?;
+    let files = ["root/var/lib/meridian/CURRENT", "root/etc/meridian/certs/ca.key"].map(|name| host.path(name));
+    files.iter().try_for_each(|file| std::fs::write(file, ""))?;
+    let said = host.output(host.dpkg().args(["--purge", "meridian"]))?;
+    ensure!(said.contains("kept /var/lib/meridian") && said.contains("ca.key"), "{said}");
+    ensure!(files.iter().all(|file| file.exists()));
     Ok(())
 }

@@ -17,7 +17,7 @@ pub(super) fn request(node: NodeId, locality: &Locality, spans: Vec<SpanData>) -
     let node = node.0.to_string();
     let identity = [
         ("service.name", Some("meridian")),
-        ("service.version", Some(env!("CARGO_PKG_VERSION"))),
+        ("service.version", Some(crate::VERSION)),
         ("service.instance.id", Some(node.as_str())),
         ("cloud.region", locality.tier("region")),
         ("cloud.availability_zone", locality.tier("zone")),
