@@ -158,3 +158,29 @@ fn a_range_is_estimated_by_the_distance_of_its_bounds() {
         }
     });
 }
+
+#[test]
+fn a_lookup_join_ignores_a_filter_that_fails_on_other_rows() {
+    simulated(async {
+        let (_gateways, mut client) = shop(20, 3000).await;
+        client.all("update item set price = -1 where id = (select min(id) from item where id not in (select item from line))").await;
+        let query = format!("{JOIN} where 1000 / (price + 1) > 0");
+        assert!(plan(&mut client, &query).await.contains("Lookup Join"));
+        assert_eq!(client.run(&query).await.expect("the row has no partner"), [["3000"]]);
+    });
+}
+
+#[test]
+fn a_system_table_makes_only_the_rows_for_the_keys() {
+    simulated(async {
+        let gateways = Gateways::start(4).await;
+        let mut client = gateways.client(0).await;
+        let table = "create table watched (relation oid, tag int); insert into watched select g, g from generate_series(100000, 106000) g; \
+                     insert into watched values ('watched'::regclass, -1); create index on watched (relation); analyze watched";
+        client.all(table).await;
+        let plan = plan(&mut client, "analyze select count(*) from pg_attribute join watched on relation = attrelid where tag < 0").await;
+        let scan = plan.lines().find(|line| line.contains("on pg_attribute")).unwrap_or_else(|| panic!("{plan}"));
+        let rows: u64 = scan.rsplit("rows=").next().and_then(|rest| rest.split([' ', '.']).next()?.parse().ok()).expect(scan);
+        assert!(rows < 20, "{plan}");
+    });
+}

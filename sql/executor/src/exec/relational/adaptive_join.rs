@@ -81,11 +81,18 @@ impl<'p> Shape<'p> {
         let lookup = |side: usize| {
             let (table, other) = (&self.sides[side], &self.sides[1 - side]);
             let lookup = KeyLookup::find(table.plan, &table.keys, self.is_merge, &cx.catalog)?;
-            (lookup.keys_max(table.plan) > 0 && may_read_ahead(other, wants_all)).then_some((side, lookup))
+            // The join would not begin its left side if the right one has no rows.
+            let may_be_wasted = side == RIGHT && other.plan.cost > table.plan.cost && reads_all_first(other.plan);
+            (lookup.keys_max(table.plan) > 0 && !may_be_wasted && may_read_ahead(other, wants_all)).then_some((side, lookup))
         };
         let order = if self.sides[LEFT].plan.cost > self.sides[RIGHT].plan.cost { [LEFT, RIGHT] } else { [RIGHT, LEFT] };
         order.into_iter().filter(|side| drops_unmatched(*side)).find_map(lookup)
     }
+}
+
+/// Whether a plan goes through all of an input before it yields its first row.
+fn reads_all_first(plan: &Plan) -> bool {
+    walk::any_node(plan, &mut |part| matches!(part.node, Node::Sort { .. } | Node::Aggregate(_) | Node::Window { .. } | Node::SetOp { .. }))
 }
 
 /// Whether reading a side earlier or further than the join would has no visible effect.
@@ -95,7 +102,8 @@ fn may_read_ahead(side: &Side<'_>, wants_all: bool) -> bool {
         walk::for_each_expr(plan, &mut |expr| calls_volatile |= has_effects(expr));
         calls_volatile
             || match &plan.node {
-                Node::LockRows { .. } => true,
+                // A system table makes only the rows for the join's keys, if it has not begun when those are known.
+                Node::LockRows { .. } | Node::SystemScan { .. } => true,
                 Node::Scan(scan) => scan.lock.is_some(),
                 // These may have no end, and rely on a LIMIT above the join.
                 Node::CteScan { .. } | Node::RecursiveUnion { .. } | Node::FunctionScan { .. } => !wants_all,

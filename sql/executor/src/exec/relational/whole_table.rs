@@ -115,11 +115,14 @@ impl WholeTable {
         let Some((right, keys)) = whole(lookup, rows)? else { return Ok(None) };
         let mut operator = open_node(&right, false);
         // The left side is large by now, whatever the plan says of it, and however few rows the table's filter lets through.
-        let built = ColumnJoin::build_large(&join(plan, &right, &keys)?, &mut *operator, Order::Oldest, Room::Budget, cx).await?;
-        Ok(match built {
-            Built::Table(join) => Some(WholeTable { plan: right, keys, join, ahead: VecDeque::new() }),
-            Built::Rows(_) => None,
-        })
+        let built = ColumnJoin::build_large(&join(plan, &right, &keys)?, &mut *operator, Order::Oldest, Room::Budget, cx).await;
+        match built {
+            Ok(Built::Table(join)) => Ok(Some(WholeTable { plan: right, keys, join, ahead: VecDeque::new() })),
+            Ok(Built::Rows(_)) => Ok(None),
+            // The filter has failed on a row that the lookups may never meet.
+            Err(error) if error.code.as_str().starts_with("22") => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Takes left rows that come before those which the left side has yet to give.
