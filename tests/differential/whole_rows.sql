@@ -171,3 +171,16 @@ alter table thinned drop b;
 select t = any (array[t]), t <> all (array[t]), row(1, 3) = any (array[t]), t = any (array[row(1, 3)]), t = any (array[null::thinned]) from thinned t;
 select (nullif(t, '(0,0)'::thinned)).c, nullif(t, t), pg_typeof(nullif(t, t)) from thinned t;
 drop table thinned;
+
+-- A star in parentheses expands in a row and in VALUES, also in a view. As an argument of an aggregate it is one value.
+create table starred (a int, b text);
+insert into starred values (1, 'x');
+select row((u.*)), row(((u.*)), 2), ((u.*), 3) from starred u;
+select row((u.*)) = row(1, 'x'::text) from starred u;
+select v.* from starred u, lateral (values ((u.*))) v;
+create function count_starred(n int, r starred) returns int language sql as 'select n + r.a';
+create aggregate sum_starred(starred) (sfunc = count_starred, stype = int, initcond = '0');
+select sum_starred(u.*), sum_starred((u.*)) from starred u;
+create view starred_rows as select row((u.*), 1)::text as r, v.column2 from starred u, lateral (values ((u.*)) union all values (2, 'y')) v;
+alter table starred add c int;
+select * from starred_rows order by column2;

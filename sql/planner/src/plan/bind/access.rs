@@ -4,6 +4,7 @@ use sqlparser::ast::{self, AccessExpr, Spanned, Subscript};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::row_subquery::bare;
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
 use crate::types::array::MAX_DIMENSIONS;
@@ -12,6 +13,15 @@ use crate::types::{DataType, Datum};
 
 /// A bound subscript: lower and upper bound, and whether it is a slice.
 pub(super) type Index = (Option<Expr>, Option<Expr>, bool);
+
+/// Wraps an expression so that it is one value in a row that the binder builds. Parentheses do not keep `t.*` from expanding, but an empty
+/// access chain does.
+pub(super) fn one_value(e: ast::Expr) -> ast::Expr {
+    if matches!(bare(&e), ast::Expr::QualifiedWildcard(..)) {
+        return ast::Expr::CompoundFieldAccess { root: Box::new(e), access_chain: Vec::new() };
+    }
+    ast::Expr::Nested(Box::new(e))
+}
 
 impl Binder<'_> {
     pub(super) fn array(&mut self, elements: &[ast::Expr], span: Span) -> Result<Expr> {
@@ -92,7 +102,7 @@ impl Binder<'_> {
         Ok(Expr::Row { fields })
     }
 
-    /// The columns that `t.*` or `(r).*` stands for, with their names. `None`: it is neither.
+    /// The columns that `t.*`, `(t.*)` or `(r).*` stands for, with their names. `None`: it is none of these.
     pub(super) fn expanded(&mut self, e: &ast::Expr) -> Result<Option<Vec<(String, Expr)>>> {
         match e {
             ast::Expr::QualifiedWildcard(name, _) => {
@@ -104,6 +114,11 @@ impl Binder<'_> {
                 self.record_star(super::scope::name_span(name), &entry.cols);
                 entry.cols.iter().for_each(|c| self.asked.read(c.id));
                 Ok(Some(entry.cols.into_iter().map(|c| (c.name, self.column_expr(c.id))).collect()))
+            }
+            ast::Expr::Nested(_) if self.is_star_in_parentheses(e) => {
+                let columns = self.expanded(bare(e))?;
+                self.check_recorded_star(bare(e))?;
+                Ok(columns)
             }
             ast::Expr::CompoundFieldAccess { root, access_chain } => match access_chain.split_last() {
                 Some((AccessExpr::Dot(ast::Expr::Wildcard(_)), before)) => {

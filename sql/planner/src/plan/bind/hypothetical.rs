@@ -35,7 +35,7 @@ pub(super) fn with_parts(text: &str, part: impl Fn(&str, usize) -> Option<ast::E
             && ident.quote_style.is_some()
             && let Some(part) = part(ident)
         {
-            *e = ast::Expr::Nested(Box::new(part));
+            *e = super::access::one_value(part);
         }
         ControlFlow::<()>::Continue(())
     });

@@ -186,7 +186,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Whether an item of a select list is `(t.*)`, which stands for the columns. In a definition of an earlier release it is the row.
+    /// Whether an item of a select list or a row is `(t.*)`, which stands for the columns. In a definition of an earlier release it is the row.
     pub(super) fn is_star_in_parentheses(&self, item: &ast::Expr) -> bool {
         matches!(super::row_subquery::bare(item), ast::Expr::QualifiedWildcard(..))
             && self.is_client_text()
@@ -297,6 +297,18 @@ struct Writer<'a> {
 
 impl ast::VisitorMut for Writer<'_> {
     type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
+        let mut bodies = vec![&mut *query.body];
+        while let Some(body) = bodies.pop() {
+            match body {
+                ast::SetExpr::Values(values) => self.expand_rows(values),
+                ast::SetExpr::SetOperation { left, right, .. } => bodies.extend([&mut **left, &mut **right]),
+                _ => {}
+            }
+        }
+        ControlFlow::Continue(())
+    }
 
     fn pre_visit_select(&mut self, select: &mut ast::Select) -> ControlFlow<()> {
         select.from.iter_mut().for_each(|from| self.join(from, false));
@@ -468,6 +480,10 @@ impl Writer<'_> {
     fn row_items(&self, item: ast::Expr) -> Vec<ast::Expr> {
         let expanded = match &item {
             ast::Expr::QualifiedWildcard(name, _) => self.columns_of(name_span(name)),
+            ast::Expr::Nested(inner) => match super::row_subquery::bare(inner) {
+                ast::Expr::QualifiedWildcard(name, _) => self.columns_of(name_span(name)),
+                _ => None,
+            },
             ast::Expr::CompoundFieldAccess { root, access_chain } => match access_chain.split_last() {
                 Some((AccessExpr::Dot(ast::Expr::Wildcard(_)), [])) if self.recording.stars.contains_key(&root.span().start) => {
                     self.columns_of(root.span())

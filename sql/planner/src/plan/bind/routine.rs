@@ -325,8 +325,7 @@ fn collecting_call(f: &ast::Function, args: &Args<'_>) -> ast::Function {
     let name = |parts: &[&str]| ast::ObjectName::from(parts.iter().map(|part| ast::Ident::new(*part)).collect::<Vec<_>>());
     let argument = |value: ast::Expr| ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(value));
     let list = |args: Vec<ast::FunctionArg>| ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] };
-    // In parentheses `t.*` stays one value.
-    let field = |value: &&ast::Expr| argument(ast::Expr::Nested(Box::new((*value).clone_tree())));
+    let field = |value: &&ast::Expr| argument(super::access::one_value((*value).clone_tree()));
     let fields = ast::FunctionArguments::List(list(args.exprs.iter().map(field).collect()));
     let row = ast::Expr::Function(ast::Function { name: name(&["row"]), args: fields, filter: None, over: None, ..f.clone_tree() });
     let mut collected = list(vec![argument(row.clone_tree())]);
