@@ -232,6 +232,8 @@ fn tables_with_blank_padded_attributes_are_rewritten_by_the_upgrade() -> Result<
     ensure!(sql(port(978), "INSERT INTO single VALUES ('(a,1)')")?.contains("duplicate key"));
     let is_reported = |line: &str| line.contains("is not rewritten") && line.contains("twins");
     wait_until("the report of the duplicates", Duration::from_secs(60), || server.log().lines().any(is_reported))?;
+    // The keys of this table still have the blanks.
+    answers(r#"SELECT id FROM twins WHERE k = '("a ",1)'::padded ORDER BY id"#, "1\n2")?;
     answers("DELETE FROM twins WHERE id = 2 RETURNING k", "(\"a  \",1)")?;
     restart(&mut server)?;
     wait_until("the second rewrite", Duration::from_secs(60), || is_found("twins"))?;

@@ -5,7 +5,7 @@
 
 use std::cmp::Ordering;
 
-use super::own::attributes;
+use super::own::{Attribute, attributes};
 use super::{DataType, Datum, Other};
 use crate::cancel::{self, Steps};
 use crate::error::Result;
@@ -36,8 +36,12 @@ pub fn has_key_order(ty: DataType) -> bool {
 }
 
 /// Whether equal values of a type have the same key. The key of a `tsquery` has its weights and prefix flags, which `=` ignores.
+///
+/// A composite value that cluster version 7 stored has the trailing blanks of a `bpchar` attribute in its key. It keeps them until its table
+/// is rewritten, which duplicates can delay without limit, and no descriptor tells whether that has happened.
 pub fn has_key_equality(ty: DataType) -> bool {
-    !any_part(ty, &|part| part == DataType::TSQUERY)
+    let is_padded = |part: DataType| attributes(part).is_some_and(|all| all.iter().flatten().any(Attribute::is_unsized_bpchar));
+    !any_part(ty, &|part| part == DataType::TSQUERY || is_padded(part))
 }
 
 /// Whether the order can have cycles among these values: one of them contains a `cube` that is no point.
