@@ -127,6 +127,28 @@ fn ranges_of_a_language_are_pruned_and_read_in_order() {
     });
 }
 
+/// Earlier releases ordered `tsvector` by its keys, and their rows stay where that order put them.
+#[test]
+fn rows_that_another_order_has_routed_are_found() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(1).await;
+        client.all("create table document (v tsvector, n int) partition by range (v)").await;
+        client.all("create table low partition of document for values from (minvalue) to ('a b')").await;
+        client.all("create table high partition of document for values from ('a b') to (maxvalue)").await;
+        client.all("insert into document values ('b', 1), ('a c', 2)").await;
+        let table = client.run("select 'document'::regclass::oid").await.unwrap()[0][0].parse().unwrap();
+        change_table(&gateways, table, |relation| {
+            let [low, high] = &mut relation.partitioned.as_mut().expect("partitions").division.parts[..] else { panic!("two partitions") };
+            std::mem::swap(&mut low.bound, &mut high.bound);
+        })
+        .await;
+        for condition in ["v = 'b'", "v in ('a', 'b')", "v = (select 'b'::tsvector)"] {
+            assert_eq!(client.run(&format!("select n from document where {condition}")).await.unwrap(), [["1"]], "{condition}");
+        }
+    });
+}
+
 #[test]
 fn partitions_of_another_version_are_read_whole_until_they_are_verified() {
     simulated(async {

@@ -11,7 +11,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::access::{Request, Sarg, Test};
+use super::access::{Request, Sarg, Test, has_key_order};
 use super::regions;
 use crate::catalog::collation::Order;
 use crate::catalog::descriptor::*;
@@ -82,7 +82,8 @@ impl Partitions {
 /// What `sargs` leave of a table's partitions.
 pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: &[Sarg]) -> Partitions {
     let Some(partitioned) = request.table.table.divided() else { return Partitions::default() };
-    let sargs = &sargs.iter().filter(|s| fits_bounds(table, s)).cloned().collect::<Vec<Sarg>>()[..];
+    let is_usable = |sarg: &&Sarg| fits_bounds(table, sarg) && !may_be_misrouted(table, partitioned, sarg.column);
+    let sargs = &sargs.iter().filter(is_usable).cloned().collect::<Vec<Sarg>>()[..];
     let mut wanted: Vec<i32> = partitioned.leaves().into_iter().map(|(number, _)| number).collect();
     let total = wanted.len();
     let mut answered = vec![];
@@ -104,7 +105,8 @@ pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: 
     let Pruner { mut numbers, mut leaves, .. } = pruner;
     let by_row = request.table.table.by_row();
     let home_first = by_row.is_some_and(|by_row| regions::begin_at_home(request.cx, table, by_row, &mut numbers, &mut leaves));
-    let key = ordered_by(&partitioned.division, &leaves).and_then(|id| table.column(id)).filter(|column| has_current_order(column));
+    let key = ordered_by(&partitioned.division, &leaves).filter(|id| !may_be_misrouted(table, partitioned, *id));
+    let key = key.and_then(|id| table.column(id)).filter(|column| has_current_order(column));
     let (ordered_by, locale) = (key.map(|column| column.id), key.and_then(|column| column.bound_locale()).map(str::to_owned));
     if numbers.is_empty() {
         // NULL equals nothing.
@@ -116,6 +118,11 @@ pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: 
 /// Whether this node orders the bounds over a column as the nodes did that routed the rows.
 fn has_current_order(column: &ColumnDescriptor) -> bool {
     column.bound_order.as_ref().is_none_or(|order| order.is_current())
+}
+
+/// Whether a column is a range key of a type that earlier releases ordered by its keys. Rows that they routed may lie outside their bounds.
+fn may_be_misrouted(table: &TableDescriptor, partitioned: &Partitioned, id: u32) -> bool {
+    table.column(id).is_some_and(|column| !has_key_order(column.ty)) && partitioned.has_range_key(id)
 }
 
 /// Whether a condition compares its column in the order of the bounds.
