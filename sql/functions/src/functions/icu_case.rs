@@ -7,6 +7,7 @@ use unicode_normalization::char::canonical_combining_class;
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::collation::is_turkic;
+use crate::types::case::full_lower_text;
 
 const DOT_ABOVE: char = '\u{307}';
 const DIAERESIS: char = '\u{308}';
@@ -42,11 +43,11 @@ pub(super) fn has_own_lower_case(locale: &str) -> bool {
 /// `Σ` at the end of a word becomes `ς`.
 pub(super) fn lower(text: &str, locale: &str) -> String {
     if is_turkic(locale) {
-        text.replace("I\u{307}", "i").replace('I', "ı").replace('İ', "i").to_lowercase()
+        full_lower_text(&text.replace("I\u{307}", "i").replace('I', "ı").replace('İ', "i"))
     } else if is_language(locale, "lt") {
-        with_lithuanian_dots(text).to_lowercase()
+        full_lower_text(&with_lithuanian_dots(text))
     } else {
-        text.to_lowercase()
+        full_lower_text(text)
     }
 }
 

@@ -7,6 +7,7 @@ pub mod array;
 pub mod binary_io;
 pub mod bytes;
 pub mod case;
+mod case_tables;
 mod cast_table;
 pub mod casts;
 pub mod codec;

@@ -39,7 +39,7 @@ impl CaseFolding {
     /// The lower case of a text.
     pub fn lower(self, text: &str) -> String {
         match self {
-            CaseFolding::Full => text.to_lowercase(),
+            CaseFolding::Full => case::full_lower_text(text),
             CaseFolding::Simple => case::unicode_lower_text(text),
             CaseFolding::Ascii => text.to_ascii_lowercase(),
         }
