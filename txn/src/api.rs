@@ -817,6 +817,10 @@ pub trait KvTxn: Send {
     }
     /// Whether anything is buffered or was written.
     fn has_writes(&self) -> bool;
+    /// A count that rises with every read, lock and write, over all attempts. While it stands still, a restart loses nothing.
+    fn accesses(&self) -> u64 {
+        u64::from(self.has_writes())
+    }
     /// Whether it had to begin again, since it met others.
     fn has_restarted(&self) -> bool {
         false

@@ -108,6 +108,11 @@ impl WriteBuffer {
             .filter_map(move |(key, entries)| self.pick(entries, all).map(|value| (key, value)))
     }
 
+    /// How many of the first `most` own values in `span` are deletes.
+    pub fn deletes(&self, span: &Span, most: usize) -> usize {
+        self.range(span, false).take(most).filter(|(_, value)| value.is_none()).count()
+    }
+
     /// Whether anything visible lies in `span`.
     pub fn overlaps(&self, span: &Span, all: bool) -> bool {
         !self.keys.is_empty() && !span.is_empty() && self.range(span, all).next().is_some()

@@ -403,8 +403,14 @@ impl Txn {
         let mut left = Some(scan.span.clone()).filter(|s| !s.is_empty());
         let (mut bytes, mut moved_to) = (0u64, Timestamp::ZERO);
         let bytes_max = if scan.limit_bytes == 0 { PAGE_BYTES } else { scan.limit_bytes };
+        let mut deleted_ahead = 0;
         while let Some(span) = left {
             let mut request = range_scan(&scan, &span, lock, overlay && !there, page.rows.len() as u64, bytes_max - bytes);
+            if overlay && lock.is_none() && request.limit_rows > 0 {
+                // Each request that finds only rows which this transaction has deleted doubles the next one.
+                request.limit_rows += self.buffer.deletes(&span, deleted_ahead) as u64;
+                deleted_ahead = deleted_ahead.saturating_mul(2).max(1);
+            }
             request.snapshot = lock.is_some() && self.options.isolation == Isolation::RepeatableRead;
             request.recorded = self.records_reads() || self.insists;
             let (part, mut reply) = match self.scan_logged(request).await {

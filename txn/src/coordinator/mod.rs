@@ -170,6 +170,12 @@ pub(crate) struct Txn {
     started: Timestamp,
     attempt: AttemptId,
     restarts: u32,
+    /// [`KvTxn::accesses`].
+    accesses: u64,
+    /// A statement of this attempt began while it held locks.
+    continued_under_locks: bool,
+    /// Such a statement has read rows that it did not lock by key. What it read may rest on the earlier locks (R1).
+    read_under_locks: bool,
     read_ts: Timestamp,
     /// Tells the garbage collector that the transaction reads at `read_ts`, until it is over.
     open: Option<Open>,
@@ -248,6 +254,9 @@ impl Txn {
             started: now,
             attempt,
             restarts: 0,
+            accesses: 0,
+            continued_under_locks: false,
+            read_under_locks: false,
             buffer: WriteBuffer::default(),
             buffer_charge: Charge::default(),
             bulk: None,
@@ -404,7 +413,14 @@ impl Txn {
         outcome
     }
 
+    /// `locks_by_key`: the read locks exactly the keys that it asks for, so the commit validates its answer.
+    fn count_read(&mut self, locks_by_key: bool) {
+        self.accesses += 1;
+        self.read_under_locks |= self.continued_under_locks && !locks_by_key;
+    }
+
     async fn scan_page(&mut self, scan: Scan, rows: LockedRows) -> Result<Page, KvError> {
+        self.count_read(false);
         self.check_open()?;
         self.check_past()?;
         self.note_scans(std::slice::from_ref(&scan));
@@ -422,6 +438,7 @@ impl Txn {
     }
 
     fn buffer_write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError> {
+        self.accesses += 1;
         let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
         check_size(bytes)?;
         self.check_open()?;
@@ -504,6 +521,7 @@ impl KvTxn for Txn {
 
     fn begin_statement(&mut self) {
         (self.glances, self.insists, self.unbroken_locks) = (false, false, false);
+        self.continued_under_locks |= !self.locked.is_empty();
         self.buffer.begin_statement();
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
             // T3: what an earlier statement has seen, this one sees too.
@@ -569,6 +587,7 @@ impl KvTxn for Txn {
     }
 
     async fn get(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError> {
+        self.count_read(gets.iter().all(|get| get.lock.is_some()));
         self.check_open()?;
         self.check_past()?;
         if self.notes_snapshot_reads() {
@@ -581,6 +600,7 @@ impl KvTxn for Txn {
     }
 
     fn read_known(&mut self, key: &Key) -> Option<Bytes> {
+        self.count_read(false);
         // `get` finds the error again, and can report it.
         self.check_open().ok()?;
         let value = self.known_here(key)?;
@@ -632,6 +652,7 @@ impl KvTxn for Txn {
     }
 
     async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>, KvError> {
+        self.count_read(false);
         self.check_open()?;
         self.check_past()?;
         self.note_scans(&scans);
@@ -672,6 +693,7 @@ impl KvTxn for Txn {
     }
 
     async fn lay(&mut self, within: &Span, rows: Vec<(Key, Bytes)>, keep: bool) -> Result<(), KvError> {
+        self.accesses += 1;
         self.check_open()?;
         let outcome = self.lay_portion(within, rows, keep).await;
         self.bulk_step(outcome)
@@ -746,6 +768,7 @@ impl KvTxn for Txn {
     }
 
     async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>, KvError> {
+        self.accesses += 1;
         self.check_open()?;
         let outcome = self.list_locks(span).await;
         self.settle(outcome)
@@ -853,6 +876,7 @@ impl KvTxn for Txn {
         (self.guesses, self.guessed) = (false, 0);
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
         (self.wrote_bulk, self.pinned) = (false, false);
+        (self.continued_under_locks, self.read_under_locks) = (false, false);
         (self.snapshot_reads, self.lease_epoch) = (SnapshotReads::default(), None);
         (self.reads, self.long_reads) = (ReadSet::default(), false);
         (self.hint, self.commit_floor) = (Timestamp::ZERO, Timestamp::ZERO);
@@ -874,6 +898,10 @@ impl KvTxn for Txn {
 
     fn has_writes(&self) -> bool {
         !self.buffer.is_empty() || self.wrote_bulk
+    }
+
+    fn accesses(&self) -> u64 {
+        self.accesses
     }
 
     fn has_restarted(&self) -> bool {

@@ -29,7 +29,7 @@ pub enum LockCheck {
     None,
     /// A child's lock on its parent: it is taken again if it was lost.
     Reference,
-    /// It must be unbroken, unless the row is written: then it protected that write, which C4 checks.
+    /// It must be unbroken, unless it has protected nothing but the write of its row, which C4 checks ([`Txn::checks_written_lock`]).
     UnlessWritten,
     /// It must be unbroken.
     Always,
@@ -69,6 +69,13 @@ impl Txn {
     /// Whether the commit checks locks.
     pub(super) fn checks_locks(&self) -> bool {
         self.gateway.router.all_know(LOCK_CHECKS) && !controls::off(Control::UnbrokenLocks) && !controls::off(Control::LockValidation)
+    }
+
+    /// Whether the commit checks the lock of a row that it writes. A later statement may rely on that lock to keep other rows still. A serializable
+    /// transaction validates those reads themselves.
+    pub(super) fn checks_written_lock(&self, lock: RowLock) -> bool {
+        let least = if self.read_under_locks && !self.strict() { LockCheck::UnlessWritten } else { LockCheck::Always };
+        lock.check >= least && self.checks_locks()
     }
 
     /// R1 for the locks of the session, before a round of the commit that aims at `at`. The round may end above that (C11).

@@ -11,6 +11,7 @@
 //! ```
 //! To acquire a lock, a session takes the first and then writes the second. To release it, it goes the other way round. If a leaseholder dies, the queue
 //! is lost and the rows are not. Whoever comes first in the new queue finds the row, and looks at it again and again until it is gone.
+//! Meanwhile it reports that wait to the search for deadlocks itself.
 //!
 //! **Whose row counts.** An owner is an attempt like any other (`router::registry`), so its node answers whether it lives.
 //!
@@ -43,7 +44,7 @@ use crate::api::{
 };
 use crate::attempt;
 use crate::leaseholder::conflicts;
-use crate::request::{Header, PointGet, Request, Response};
+use crate::request::{Header, NodeMessage, PointGet, Request, Response};
 use crate::router::{Backoff, Live, SendError, unexpected};
 
 /// How long a node's owners live without a word from it.
@@ -330,9 +331,9 @@ async fn queue(gateway: &Arc<Gateway>, attempt: AttemptId, key: &Key, lock: Lock
     }
 }
 
-/// Writes the row of `attempt`, unless another row is in the way (`false`).
-async fn claim(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], strength: LockStrength) -> Result<bool, KvError> {
-    let mut txn = short(gateway);
+/// Writes the row of `attempt`, unless the row of another owner is in the way. Returns the owners of such rows.
+async fn claim(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], strength: LockStrength) -> Result<Vec<AttemptId>, KvError> {
+    let (mut txn, mut others) = (short(gateway), Vec::new());
     let mut left = Some(Span::prefix(holders(name)));
     while let Some(span) = left {
         let page = txn.scan(all_of(span)).await?;
@@ -343,16 +344,30 @@ async fn claim(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], strength
             if owner == attempt || !conflicts(theirs, strength) {
                 continue;
             }
-            if !is_gone(gateway, &mut txn, owner).await? {
-                txn.rollback().await;
-                return Ok(false);
+            if is_gone(gateway, &mut txn, owner).await? {
+                txn.delete(key)?;
+            } else {
+                others.push(owner);
             }
-            txn.delete(key)?;
         }
         left = page.resume;
     }
+    if !others.is_empty() {
+        txn.rollback().await;
+        return Ok(others);
+    }
     txn.put(holder_key(name, attempt), encoded(strength), Expect::AsRead)?;
-    txn.commit().await.map(|_| true)
+    txn.commit().await.map(|_| others)
+}
+
+/// Pauses for owners that hold a lock by their rows alone. No lock table knows of this wait, so the waiter reports it.
+async fn wait_for_rows(gateway: &Gateway, waiter: AttemptId, live: &Live, key: &Key, holders: Vec<AttemptId>) -> Result<(), KvError> {
+    gateway.router.registry.hear(NodeMessage::Waiting { waiter, holders, key: key.clone() }, &gateway.router);
+    tokio::select! {
+        biased;
+        verdict = live.condemned() => Err(verdict),
+        () = sleep(LOOK_AGAIN) => Ok(()),
+    }
 }
 
 /// Whether an owner is certainly dead.
@@ -410,16 +425,18 @@ impl SessionLocks for Locks {
                 gateway.lease.ensure(&gateway).await?;
                 generation = gateway.lease.generation.load(Ordering::Acquire);
                 match claim(&gateway, attempt, name, strength).await {
-                    Ok(true) => return Ok(true),
-                    Ok(false) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
-                    Ok(false) if deadline.is_some_and(|d| Instant::now() >= d) => return Err(KvError::LockTimeout { key: key.clone() }),
-                    Ok(false) => sleep(LOOK_AGAIN).await,
+                    Ok(holders) if holders.is_empty() => return Ok(true),
+                    Ok(_) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
+                    Ok(_) if deadline.is_some_and(|d| Instant::now() >= d) => return Err(KvError::LockTimeout { key: key.clone() }),
+                    Ok(holders) => wait_for_rows(&gateway, attempt, &live, &key, holders).await?,
                     Err(KvError::Retry { .. }) if tries < TRIES_MAX => tries += 1,
                     Err(error) => return Err(error),
                 }
             }
         }
         .await;
+        gateway.router.registry.goes_on(attempt);
+        live.acquit();
         match outcome {
             Ok(true) => {
                 half.turn = None;

@@ -36,7 +36,6 @@ use smallvec::SmallVec;
 pub(super) use self::finish::Written;
 use self::progress::{Cleanup, Progress};
 use super::Txn;
-use super::row_locks::LockCheck;
 use crate::api::{Expect, KvError, RetryCause};
 use crate::request::{Fate, Landing, Reads, Request, Response, Write};
 use crate::router::{Backoff, unexpected};
@@ -175,7 +174,7 @@ impl Txn {
                     (Some(_), Expect::Absent) if !self.wrote_bulk => return Err(KvError::KeyExists { key: key.clone() }),
                     (Some(read), _) if read.is_guess() => Landing::Unlocked(read.version),
                     (Some(read), _) => match read.lock {
-                        Some(lock) if lock.check == LockCheck::Always && self.checks_locks() => Landing::Locked(read.version, lock.granted),
+                        Some(lock) if self.checks_written_lock(lock) => Landing::Locked(read.version, lock.granted),
                         _ => Landing::Version(read.version),
                     },
                     (None, Expect::Absent) => Landing::Absent,

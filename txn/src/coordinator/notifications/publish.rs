@@ -100,14 +100,18 @@ async fn announce(
 }
 
 impl Announced {
-    /// Makes the transaction take effect above the floor, and within the lease under which the subscriptions were looked up (G3).
+    /// Gives the notifications their place above the floor, and makes the transaction commit within the lease under which the subscriptions were looked up (G3).
     async fn bind(&mut self, txn: &mut dyn KvTxn) -> Result<(), KvError> {
-        if txn.has_writes() {
+        if txn.has_writes() && !txn.is_strict() {
             let cover = self.barriers.cover()?;
             return txn.cover(LockCover { floor: cover.floor.max(self.floor), ..cover });
         }
-        // A commit without writes has no timestamp of its own. It takes effect here, while it still has its row locks.
+        // A commit without writes has no timestamp of its own. It takes effect here, while it still has its row locks. A serializable one keeps its
+        // timestamp, because its reads may not hold at the floor. Every transaction that sees its writes then begins to commit above the floor.
         self.gateway.wait_past(self.floor.next()).await;
+        if txn.has_writes() {
+            return txn.cover(self.barriers.cover()?);
+        }
         self.barriers.wait_for_lease().await?;
         self.barriers.cover().map(|_| ())
     }
