@@ -7,6 +7,7 @@ mod fixture;
 mod indexes;
 mod plan_fuzz;
 mod plans;
+mod race_script;
 mod regions;
 mod released_api;
 mod rights;
