@@ -87,7 +87,7 @@ fn sets(records: &[Record]) -> BTreeMap<&'static str, Set> {
 }
 
 fn affects_nothing(claim: &Claim, sent: &Sent) -> bool {
-    matches!(claim, Claim::Adds(..)) && sent.answer().is_some_and(|answer| answer.count == 0)
+    matches!(claim, Claim::Adds(..)) && sent.answer().is_some_and(|answer| answer.count == 0 && answer.rows.is_empty())
 }
 
 impl Set {
