@@ -108,11 +108,15 @@ pub enum Control {
     XminWaitsForWriters,
     /// A row's `ctid` changes with its values. Off: it is the key alone.
     CtidChecksum,
+    /// A transaction restarts inside the server only if the retry repeats all that it has read. Off: the reads of a routine's cursor do not count.
+    RestartReads,
+    /// V1: a statement reads only indexes and storage that its snapshot has. Off: a stable function plans with the newest catalog.
+    PlanSnapshot,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 49] = [
+    pub const ALL: [Control; 51] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -162,6 +166,8 @@ impl Control {
         Control::PartitionExits,
         Control::XminWaitsForWriters,
         Control::CtidChecksum,
+        Control::RestartReads,
+        Control::PlanSnapshot,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

@@ -11,6 +11,7 @@ mod race_script;
 mod regions;
 mod released_api;
 mod rights;
+mod routine_races;
 mod row_races;
 mod schema_changes;
 mod spread;

@@ -79,6 +79,8 @@ recorded_seeds! {
     partition_exits: PartitionExits, 1;
     xmin_waits_for_writers: XminWaitsForWriters, 1;
     ctid_checksum: CtidChecksum, 1;
+    restart_reads: RestartReads, 1;
+    plan_snapshot: PlanSnapshot, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -199,6 +201,8 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::PartitionExits, "partition_references", ReadCommitted, &[]),
         sql_case(Control::XminWaitsForWriters, "optimistic_locks", ReadCommitted, &[]),
         sql_case(Control::CtidChecksum, "optimistic_locks", ReadCommitted, &[]),
+        sql_case(Control::RestartReads, "procedures", Serializable, &[]),
+        sql_case(Control::PlanSnapshot, "stable_functions", ReadCommitted, &[]),
         unknown_outcome,
         sql_case(Control::NotificationLease, "notifications", ReadCommitted, &[Fault::Pause, Fault::Isolate]),
     ]

@@ -89,14 +89,14 @@ impl Kind {
 }
 
 /// Runs one file on both servers. A listed difference excuses only the first occurrence of its statement, in the order of the files' names.
-fn answers_as_postgresql_15(kind: Kind, name: &str) -> anyhow::Result<()> {
+fn answers_as_postgresql_15(kind: Kind, name: &str, server_env: &[(&str, &str)]) -> anyhow::Result<()> {
     let files = kind.files()?;
     let position = files.iter().position(|file| stem(file) == name).with_context(|| format!("there is no file {name}"))?;
     let mut known = kind.known_differences()?;
     for earlier in &files[..position] {
         kind.statements(earlier)?.iter().for_each(|sql| _ = known.remove(sql));
     }
-    let (postgres, meridian) = (Postgres::start()?, Meridian::start()?);
+    let (postgres, meridian) = (Postgres::start()?, Meridian::start_with_env(server_env)?);
     let mut tally = Tally::default();
     match kind {
         Kind::Script => run_file(&files[position], name, [postgres.port, meridian.port], &mut known, &mut tally)?,

@@ -139,6 +139,11 @@ pub struct Meridian {
 
 impl Meridian {
     pub fn start() -> anyhow::Result<Self> {
+        Self::start_with_env(&[])
+    }
+
+    /// Starts the node with these environment variables.
+    pub fn start_with_env(variables: &[(&str, &str)]) -> anyhow::Result<Self> {
         let binary = crate::process::binary();
         let directory = tempfile::Builder::new().prefix("meridian-differential").tempdir()?;
         let (port, http) = (free_port()?, free_port()?);
@@ -149,6 +154,7 @@ impl Meridian {
             .arg("--data-dir")
             .arg(directory.path().join("data"))
             .args(["--listen", &format!("127.0.0.1:{port}"), "--http", &format!("127.0.0.1:{http}"), "--insecure"])
+            .envs(variables.iter().copied())
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)

@@ -28,7 +28,7 @@ macro_rules! file_tests {
 }
 
 file_tests! {
-    scripts, Kind::Script.files(), |name| answers_as_postgresql_15(Kind::Script, name);
+    scripts, Kind::Script.files(), |name| answers_as_postgresql_15(Kind::Script, name, &[]);
     aggregates applications atomic_bodies binder_rules bits bulk call_context call_counts casts_in_functions catalog changed_composites
     citext_comparison collated_letters collations collections composites conversions_and_collations cube current_of datetimes defaults
     dml dml_targets domains enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
@@ -46,7 +46,7 @@ file_tests! {
 }
 
 file_tests! {
-    tables, Kind::Table.files(), |name| answers_as_postgresql_15(Kind::Table, name);
+    tables, Kind::Table.files(), |name| answers_as_postgresql_15(Kind::Table, name, &[]);
     casts collections datetimes formats numbers sets strings
 }
 
@@ -55,4 +55,24 @@ file_tests! {
     catalog changed_results constraints_of_18 functions infinite_intervals maintain_privilege merge_returning number_syntax
     partition_constraints period_locks printed_json role_grant_options sql_json_constructors sql_json_queries sql_json_table
     stricter_rules value_functions virtual_columns
+}
+
+/// The files about the state of a session, on a node that runs everything twice that it may retry. `MERIDIAN_FORCE_RETRIES=1 scripts/test differential`
+/// runs every file so.
+mod forced_retries {
+    use super::*;
+
+    macro_rules! forced_tests {
+        ($($name:ident)*) => {$(
+            #[test]
+            fn $name() -> anyhow::Result<()> {
+                answers_as_postgresql_15(Kind::Script, stringify!($name), &[("MERIDIAN_FORCE_RETRIES", "1")])
+            }
+        )*};
+    }
+
+    forced_tests! {
+        call_context current_of dml event_triggers loops queue routines savepoints sequences settings_within_statements temporary_routines
+        triggers triggers_reentrant
+    }
 }

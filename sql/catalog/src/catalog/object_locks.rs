@@ -19,6 +19,7 @@ use rustc_hash::FxHashSet;
 use super::changes::CatalogChanges;
 use super::descriptor::{DatabaseDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use super::objects::Kind;
+use super::routine::{Routine, stored_routines};
 use super::snapshot::CatalogSnapshot;
 use super::table_locks::{Mode, is_written_with, with_rows};
 use super::trigger::TriggerEvent;
@@ -26,6 +27,9 @@ use super::uses::{self, Use, Uses};
 
 /// The first byte of the names of these locks. No stored key begins with it.
 const PREFIX: u8 = b'O';
+
+/// The name of the lock of [`ChangeLocks::stored_results_mode`].
+const STORED_RESULTS: &str = "stored results of functions";
 
 /// What can be locked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -227,6 +231,9 @@ impl<'a> ChangeLocks<'a> {
             if kind == Kind::Relation {
                 self.statistics_names(oid);
             }
+            if let Some(mode) = uses::unnoted(|| self.stored_results_mode(kind, oid)) {
+                self.locks.insert(Lockable::Name(Kind::Routines, 0, STORED_RESULTS.to_owned()).lock(mode));
+            }
             // A comment has the OID of its object, which two transactions may comment on.
             if kind != Kind::Comment && !self.is_shared(kind, oid) {
                 continue;
@@ -248,6 +255,24 @@ impl<'a> ChangeLocks<'a> {
             if self.is_shared(container, within) {
                 self.locks.insert(Lockable::Name(kind, within, name.to_owned()).lock(LockMode::Exclusive));
             }
+        }
+    }
+
+    /// A function cannot be changed while a table stores its results, directly or through other functions. So a transaction that changes a function and
+    /// one that makes a table store results wait for each other. Two of one kind do not.
+    fn stored_results_mode(&self, kind: Kind, oid: Oid) -> Option<LockMode> {
+        let (before, after) = (self.before, self.changes.snapshot());
+        match kind {
+            Kind::Routines if self.is_shared(kind, oid) => {
+                let is_changed = |old: &Routine| after.routine(old.id).is_some_and(|new| !old.has_definition_of(new));
+                before.routines.get(&oid)?.routines.iter().any(|old| is_changed(old)).then_some(LockMode::Share)
+            }
+            Kind::Relation => {
+                let stored =
+                    |catalog: &CatalogSnapshot| catalog.relations.get(&oid).map(|table| stored_routines(table)).unwrap_or_default();
+                (!stored(after).is_subset(&stored(before))).then_some(LockMode::RowExclusive)
+            }
+            _ => None,
         }
     }
 

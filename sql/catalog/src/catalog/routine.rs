@@ -323,6 +323,23 @@ pub fn pinned(name: &ObjectName) -> Option<Oid> {
     only.as_ident()?.value.strip_prefix("@f")?.parse().ok()
 }
 
+impl Routine {
+    /// Whether two forms of a routine are the same in all that its results can depend on.
+    pub(crate) fn has_definition_of(&self, other: &Routine) -> bool {
+        (&self.name, self.language, &self.body) == (&other.name, other.language, &other.body)
+            && (&self.parameters, &self.options) == (&other.parameters, &other.options)
+    }
+}
+
+/// The routines whose results a table stores: in indexes, generated columns and partition keys.
+pub fn stored_routines(relation: &super::descriptor::RelationDescriptor) -> std::collections::BTreeSet<Oid> {
+    let Some(table) = relation.table() else { return Default::default() };
+    let computed = table.columns.iter().filter_map(|column| column.generated.as_ref());
+    let predicates =
+        table.indexes.iter().flat_map(|index| index.predicate.iter().chain(index.only.iter().flat_map(|only| &only.predicate)));
+    computed.chain(predicates).flat_map(|text| pinned_in(text)).collect()
+}
+
 /// The routines that a pinned text calls.
 pub fn pinned_in(text: &str) -> impl Iterator<Item = Oid> {
     text.match_indices("\"@f").filter_map(|(at, found)| text[at + found.len()..].split_once("\"(")?.0.parse().ok())

@@ -42,13 +42,24 @@ const NUMBERS_MAX: u64 = 1 << 16;
 #[derive(Debug, Default)]
 pub struct Sequences {
     cached: FxHashMap<Oid, Cached>,
-    current: FxHashMap<Oid, i64>,
+    current: imbl::OrdMap<Oid, i64>,
     last: Option<Oid>,
+    /// How many numbers were given out or set.
+    given: u64,
     allowed: Allowed,
     /// Sequences from which more numbers were taken than CACHE says, for the rows that are being computed.
     ahead: Vec<Oid>,
     /// The last transaction ID that the session has taken, and the attempt that has it.
     pub(super) transaction_id: Option<(AttemptId, u64)>,
+}
+
+/// What `currval` and `lastval` answered at some moment.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct CurrentValues {
+    current: imbl::OrdMap<Oid, i64>,
+    last: Option<Oid>,
+    given: u64,
 }
 
 /// Numbers that a session has taken.
@@ -81,7 +92,7 @@ impl Cached {
 impl Sequences {
     /// Forgets everything (`DISCARD SEQUENCES`).
     pub fn discard(&mut self) {
-        *self = Sequences { transaction_id: self.transaction_id, ..Sequences::default() };
+        *self = Sequences { transaction_id: self.transaction_id, given: self.given, ..Sequences::default() };
     }
 
     /// Forgets the values that were taken of a sequence and not given out. `currval` stays.
@@ -89,7 +100,23 @@ impl Sequences {
         self.cached.remove(&sequence);
     }
 
+    /// The values to return to if a statement runs again.
+    pub fn current_values(&self) -> CurrentValues {
+        CurrentValues { current: self.current.clone(), last: self.last, given: self.given }
+    }
+
+    /// Makes `currval` and `lastval` answer as they did. The numbers that were given out since stay used.
+    pub fn restore(&mut self, values: &CurrentValues) {
+        (self.current, self.last) = (values.current.clone(), values.last);
+    }
+
+    /// Whether a number was given out or set since then.
+    pub fn has_given_since(&self, values: &CurrentValues) -> bool {
+        self.given != values.given
+    }
+
     fn gave(&mut self, sequence: Oid, value: i64) {
+        self.given += 1;
         self.current.insert(sequence, value);
         self.last = Some(sequence);
     }

@@ -8,6 +8,9 @@ use crate::front::variables::{Field, FieldCollations, Kind, Use, no_field, not_a
 use crate::types::own::attributes;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
+/// An array grows in place up to this length. Beyond it `Array::set` checks the limits of arrays.
+const IN_PLACE_ELEMENTS_MAX: usize = 1 << 24;
+
 /// A value with its type.
 #[derive(Clone, Debug)]
 pub struct Typed {
@@ -176,6 +179,42 @@ impl Frame {
             _ => return Err(SqlError::internal("a value for a record")),
         };
         self.hold(target.slot, new)
+    }
+
+    /// Whether a variable holds an array of one dimension, and is of no domain.
+    pub(super) fn has_list(&self, slot: usize) -> bool {
+        matches!(&self.held[slot], Held::Value(Typed { value: Datum::Array(array), ty, .. }) if array.dims.len() == 1 && !ty.is_domain())
+    }
+
+    /// Sets an element of such an array, or appends one if there is no `index`. Takes constant time within the array and at its end.
+    pub(super) fn set_element(&mut self, slot: usize, index: Option<Datum>, value: Datum) -> Result<()> {
+        let Held::Value(Typed { value: Datum::Array(array), .. }) = &mut self.held[slot] else {
+            return Err(SqlError::internal("an element for a variable without an array"));
+        };
+        let (length, lower) = array.dims.first().copied().unwrap_or((0, 1));
+        let out_of_range = || SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "integer out of range");
+        let index = match index {
+            None => lower.checked_add(length).ok_or_else(out_of_range)?,
+            Some(Datum::Int4(index)) => index,
+            Some(_) => return Err(SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, "array subscript in assignment must not be null")),
+        };
+        let bytes = self.bytes + value.size();
+        match usize::try_from(i64::from(index) - i64::from(lower)) {
+            Ok(at) if at <= array.elements.len() && at < IN_PLACE_ELEMENTS_MAX && bytes <= self.bytes_max => {
+                let array = Arc::make_mut(array);
+                if at == array.elements.len() {
+                    array.elements.push(value);
+                    (array.dims[0].0, self.bytes) = (length + 1, bytes);
+                } else {
+                    self.bytes = bytes.saturating_sub(std::mem::replace(&mut array.elements[at], value).size());
+                }
+                Ok(())
+            }
+            _ => {
+                let changed = Datum::Array(Arc::new(array.set(&[index], value)?));
+                self.set(&Target { slot, field: None }, changed)
+            }
+        }
     }
 
     /// The fields that a record has by its declaration; `None`: it takes those of any row.

@@ -60,6 +60,8 @@ pub struct Rows {
     store: RowStore,
     batch: RowBatch,
     at: usize,
+    /// The host's state of a query that has more rows than these ([`Host::more_rows`]).
+    pub(crate) rest: Option<parking_lot::Mutex<Box<dyn std::any::Any + Send>>>,
 }
 
 impl Rows {
@@ -69,7 +71,34 @@ impl Rows {
     /// The store cannot be read.
     pub fn new(columns: Arc<[Field]>, mut store: RowStore, changes: bool) -> Result<Self> {
         store.rewind()?;
-        Ok(Rows { columns, changes, collations: FieldCollations::OfTypes, store, batch: RowBatch::default(), at: 0 })
+        Ok(Rows { columns, changes, collations: FieldCollations::OfTypes, store, batch: RowBatch::default(), at: 0, rest: None })
+    }
+
+    /// Whether the host must compute the next row first.
+    pub(super) fn needs_more(&mut self) -> Result<bool> {
+        Ok(self.rest.is_some() && !self.fill()?)
+    }
+
+    /// Continues with the rows of `store` after those that are left.
+    pub(crate) fn append(&mut self, mut store: RowStore) -> Result<()> {
+        store.rewind()?;
+        self.fill()?;
+        while let Some(batch) = self.store.take_next()? {
+            batch.rows().for_each(|row| self.batch.push(row));
+        }
+        self.store = store;
+        Ok(())
+    }
+
+    /// Whether a row is at hand, after reading from the store if necessary.
+    fn fill(&mut self) -> Result<bool> {
+        while self.at >= self.batch.len {
+            match self.store.take_next()? {
+                Some(batch) => (self.batch, self.at) = (batch, 0),
+                None => return Ok(false),
+            }
+        }
+        Ok(true)
     }
 
     /// The next one.
@@ -77,11 +106,8 @@ impl Rows {
     /// # Errors
     /// The store cannot be read.
     pub fn next_row(&mut self) -> Result<Option<Vec<Datum>>> {
-        while self.at >= self.batch.len {
-            match self.store.take_next()? {
-                Some(batch) => (self.batch, self.at) = (batch, 0),
-                None => return Ok(None),
-            }
+        if !self.fill()? {
+            return Ok(None);
         }
         self.at += 1;
         Ok(Some(self.batch.row(self.at - 1).to_vec()))
@@ -105,6 +131,22 @@ pub trait Host {
     async fn rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows>;
     /// The same with a text that the block has made.
     async fn rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows>;
+    /// The rows of a loop's query. The host may return only the first ones, and compute the others in [`Self::more_rows`].
+    async fn loop_rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows> {
+        self.rows(sql, frame).await
+    }
+    /// The same with a text that the block has made.
+    async fn loop_rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows> {
+        self.rows_of_text(text, values).await
+    }
+    /// Computes further rows of a loop. `may_end`: the transaction may end next, so none may be left to compute if it can.
+    async fn more_rows(&mut self, _rows: &mut Rows, _may_end: bool) -> Result<()> {
+        Ok(())
+    }
+    /// If the expression is `variable[index] := value` or `array_append(variable, value)` and is ready: the index (`None` to append) and the value.
+    fn ready_element(&mut self, _sql: SqlId, _variable: usize, _frame: &Frame) -> Option<Result<(Option<Datum>, Datum)>> {
+        None
+    }
     /// The domain of an expression that has been evaluated, if it has one. [`Self::value`] returns the base type.
     fn domain_of(&self, _sql: SqlId) -> Option<DataType> {
         None

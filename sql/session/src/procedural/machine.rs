@@ -205,6 +205,9 @@ impl Machine {
             Step::Close(cursor) => host.close(&self.cursor(*cursor)?)?,
             Step::Through { cursor, query, scroll, .. } => self.begin_cursor(*cursor, *query, *scroll, host).await?,
             Step::Next { end } => {
+                if let (true, Some(Entry::Rows { rows, .. })) = (self.needs_more_rows()?, self.stack.last_mut()) {
+                    host.more_rows(rows, false).await?;
+                }
                 let over_cursor = matches!(self.stack.last(), Some(Entry::Cursor { .. }));
                 let goes_on = if over_cursor { self.next_of_cursor(host).await? } else { self.next_round(&code, host)? };
                 if !goes_on {
@@ -235,6 +238,7 @@ impl Machine {
             }
             Step::Diagnose { stacked, items } => diagnostics::diagnose(self, *stacked, items, host)?,
             Step::End { commit, chain } => {
+                self.finish_loop_queries(host).await?;
                 let around = self.around();
                 host.end_transaction(*commit, *chain, around).await?;
             }
@@ -242,7 +246,10 @@ impl Machine {
                 let signature = code.signature.as_ref().ok_or_else(|| SqlError::internal("a result without a routine"))?;
                 self.give_result(step, signature, host).await?;
             }
-            Step::Call { sql, arguments } => Box::pin(self.call(*sql, arguments, host)).await?,
+            Step::Call { sql, arguments } => {
+                self.finish_loop_queries(host).await?;
+                Box::pin(self.call(*sql, arguments, host)).await?
+            }
             Step::Return => {
                 self.leave(0, host)?;
                 return Ok(Flow::End);
@@ -376,9 +383,38 @@ impl Machine {
     }
 
     async fn begin_rows(&mut self, query: &Query, host: &mut impl Host) -> Result<()> {
-        let mut rows = self.rows_of(query, host).await?;
+        let mut rows = match query {
+            Query::Static(sql) => host.loop_rows(*sql, &self.frame).await?,
+            Query::Dynamic(text, using) => {
+                let (text, using) = self.text_and_values(*text, using, host).await?;
+                host.loop_rows_of_text(&text, &using).await?
+            }
+        };
         rows.collations = host.column_collations();
         self.stack.push(Entry::Rows { rows: Box::new(rows), step: self.at, looped: false });
+        Ok(())
+    }
+
+    /// Whether the innermost loop has used the rows that are computed so far.
+    fn needs_more_rows(&mut self) -> Result<bool> {
+        match self.stack.last_mut() {
+            Some(Entry::Rows { rows, .. }) => rows.needs_more(),
+            _ => Ok(false),
+        }
+    }
+
+    /// Before a step that may end the transaction, which the queries of loops do not outlast.
+    async fn finish_loop_queries(&mut self, host: &mut impl Host) -> Result<()> {
+        // No commit is possible then. And a handler's rollback would release the locks of rows that the loop has yet to reach.
+        let around = self.around();
+        if around.guarded || around.changes {
+            return Ok(());
+        }
+        for entry in &mut self.stack {
+            if let Entry::Rows { rows, .. } = entry {
+                host.more_rows(rows, true).await?;
+            }
+        }
         Ok(())
     }
 

@@ -144,7 +144,7 @@ impl Session {
     /// # Errors
     /// `53000` after [`WAIT_MAX`]; `57014` if the statement is cancelled or times out first.
     pub(super) async fn await_admission(&mut self) -> Result<()> {
-        let begins = self.txn.as_ref().is_none_or(|txn| !txn.explicit && txn.answered == 0);
+        let begins = self.begins_implicit();
         if !begins || !self.db.admission.overloaded.load(Ordering::Relaxed) {
             return Ok(());
         }

@@ -84,6 +84,13 @@ pub struct Mark {
     transaction: usize,
 }
 
+impl Mark {
+    /// Whether any lock was held.
+    pub fn has_locks(&self) -> bool {
+        !self.held.is_empty()
+    }
+}
+
 /// The advisory locks of a session.
 pub struct Advisory {
     locks: Box<dyn SessionLocks>,
@@ -193,7 +200,12 @@ impl Advisory {
         Mark { held: self.held.clone(), transaction: self.transaction.len() }
     }
 
-    /// Takes back what a statement did that runs again.
+    /// Whether every lock of `mark` is still held. Another session may have had one that was released since.
+    pub(super) fn still_holds(&self, mark: &Mark) -> bool {
+        mark.held.iter().all(|(name, before)| self.held.get(name).and_then(|held| held.strength()) >= before.strength())
+    }
+
+    /// Takes back what a statement did that runs again. The caller has checked [`Advisory::still_holds`].
     pub async fn take_back(&mut self, mark: &Mark) -> Result<()> {
         if self.held == mark.held && self.transaction.len() == mark.transaction {
             return Ok(());
@@ -204,10 +216,6 @@ impl Advisory {
         names.dedup();
         for name in names {
             let before = mark.held.get(&name).copied().unwrap_or_default();
-            // What it had given up it takes again; nobody is promised that nobody else had it meanwhile, as in any unlock.
-            if let Some(strength) = before.strength() {
-                self.locks.acquire(&name.bytes(), strength, LockWait::Block(None)).await?;
-            }
             self.held.insert(name, before);
             self.settle(name).await?;
         }

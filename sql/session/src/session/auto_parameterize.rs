@@ -83,7 +83,7 @@ impl Session {
             // What a literal names in the catalog is part of the statement as much as what its text names.
             self.rely_on(&catalog.known(&looked), !planned.prepared.read_only);
         }
-        let implicit = !self.txn.as_ref().is_some_and(|txn| txn.explicit || txn.answered > 0);
+        let implicit = self.begins_implicit();
         let commit = if implicit { Commit::WithStatement } else { Commit::Later };
         let values: Arc<[Datum]> = values.into();
         let other = self.fitting(planned, statement, types, &values).await?;
@@ -93,9 +93,6 @@ impl Session {
             Ran::Complete(rows) => sink.complete(&tag(planned.prepared.command, rows)).await?,
             Ran::Outdated => return Ok(false),
             Ran::Suspended(_) => return Err(SqlError::internal("a statement without a row limit was suspended")),
-        }
-        if let Some(txn) = &mut self.txn {
-            txn.answered += 1;
         }
         Ok(true)
     }

@@ -129,9 +129,9 @@ impl Session {
             return;
         }
         if txn.isolation == Isolation::ReadCommitted {
-            txn.kv.begin_statement();
+            self.begin_statement();
         } else if txn.explicit
-            && txn.answered == 0
+            && txn.is_unused()
             && txn.changes.is_none()
             && txn.is_outside_savepoints()
             && self.portals.values().all(|portal| portal.snapshot.is_none())
@@ -146,6 +146,9 @@ impl Session {
 
     /// The catalog that the next statement sees.
     pub(super) async fn catalog(&mut self) -> Result<Arc<CatalogSnapshot>> {
+        if let Some(catalog) = self.passed_catalog() {
+            return Ok(catalog);
+        }
         let txn = self.transaction();
         // It is that of the snapshot, which moves: in READ COMMITTED with every statement, else to a row that others had changed before it was locked.
         let frozen = txn.changes.is_some() && controls::off(Control::CatalogRebase);
@@ -157,19 +160,20 @@ impl Session {
         if self.transaction().view.present_is_due {
             self.look_at_present().await?;
         }
-        Ok(catalog)
+        Ok(self.readable_catalog(catalog))
     }
 
     /// Makes the transaction's catalog that of its snapshot.
     async fn follow_snapshot(&mut self) -> Result<Arc<CatalogSnapshot>> {
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
-        let (store, at) = (&self.db.catalog, txn.kv.read_timestamp());
+        let (store, at, accesses) = (&self.db.catalog, txn.kv.read_timestamp(), txn.kv.accesses());
         let shared = match store.current(txn.kv.as_mut()) {
             Some(catalog) => catalog,
             // Boxed: it is rare, and its future is large. A transaction that has written descriptors would read its own.
             None if txn.changes.is_some() => Box::pin(self.cancel.run(store.snapshot_at(at))).await??,
             None => Box::pin(self.cancel.run(store.snapshot(txn.kv.as_mut()))).await??,
         };
+        txn.repeatable_accesses += txn.kv.accesses() - accesses;
         if let Some(relation) = txn.view.first_invalid(&shared).filter(|_| txn.leased) {
             return Err(txn.view.changed(relation));
         }

@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use meridian_clock::controls::{self, Control};
+
 use super::Session;
 use super::api::{Executed, Field, Format, ResultSink};
 use super::current_row::{RowKey, with_row_key};
@@ -79,7 +81,30 @@ pub struct CursorState {
     listed: Cursor,
 }
 
+/// Where a cursor stood.
+pub(super) struct CursorPosition {
+    position: usize,
+    pulled: usize,
+    failed: bool,
+    key: RowKey,
+}
+
 impl CursorState {
+    pub(super) fn mark(&self) -> CursorPosition {
+        CursorPosition { position: self.position, pulled: self.pulled, failed: self.failed, key: self.key.clone() }
+    }
+
+    /// Whether it still has the rows since `mark`, and computing them has done nothing that a retry takes back.
+    pub(super) fn can_return_to(&self, mark: &CursorPosition, has_side_effects: impl FnOnce() -> bool) -> bool {
+        let has_rows = self.seen.is_some() || self.position == mark.position;
+        let is_untouched = (self.position, self.pulled) == (mark.position, mark.pulled);
+        self.failed == mark.failed && has_rows && (is_untouched || self.settled || !has_side_effects())
+    }
+
+    pub(super) fn return_to(&mut self, mark: &CursorPosition) {
+        (self.position, self.key) = (mark.position, mark.key.clone());
+    }
+
     /// A row that has been pulled.
     fn row(&mut self, position: usize) -> Result<Option<&[Datum]>> {
         if let Some(seen) = &mut self.seen {
@@ -124,16 +149,16 @@ impl Session {
         self.enter_past(&declare.query, false).await?;
         // With the key of its rows if they are rows of a table, and have one in this query.
         let keyed = match with_row_key(&declare.query) {
-            Some(query) if self.plan(&query, types, false).await.is_ok_and(|planned| planned.prepared.denied.is_none()) => {
-                Some(self.plan_and_lock(&query, types).await?)
-            }
+            Some(query) if self.plan(&query, types, false).await.is_ok_and(|planned| planned.prepared.denied.is_none()) => Some(query),
             _ => None,
         };
-        let planned = match keyed {
-            Some(planned) => planned,
-            None => self.plan_and_lock(&declare.query, types).await?,
+        let planned = loop {
+            let planned = self.plan_and_lock(keyed.as_ref().unwrap_or(&declare.query), types).await?;
+            self.may_run(&planned.prepared)?;
+            if self.begin_locked(&planned).await? {
+                break planned;
+            }
         };
-        self.may_run(&planned.prepared)?;
         let Some(fields) = &planned.fields else {
             return Err(SqlError::new(SqlState::INVALID_CURSOR_DEFINITION, "a cursor needs a query that returns rows"));
         };
@@ -145,7 +170,9 @@ impl Session {
         let (width, mut key) = (fields.len(), RowKey::new(fields, &mut self.transaction().key_changes));
         let fields: Arc<[Field]> = fields[..key.visible].iter().map(|f| Field { format, ..f.clone() }).collect();
         if let Some(txn) = &mut self.txn {
-            txn.kv.begin_statement();
+            if !controls::off(Control::RestartReads) {
+                txn.note_statement();
+            }
             if locks.is_none() {
                 key.reads_in(txn.kv.view());
             }
@@ -187,6 +214,7 @@ impl Session {
             state: PortalState::Running(Box::new(running)),
             cursor: Some(cursor),
             snapshot: None,
+            identity: Arc::default(),
         };
         self.portals.insert(declare.name.clone(), portal);
         if declare.hold && !(self.is_in_block() && depends_on_time(&planned.prepared.plan)) {
@@ -275,6 +303,8 @@ impl Session {
             sink.begin(&fields).await?;
         }
         if portal.cursor.is_none() {
+            // It cannot go back, so no checkpoint can restore it.
+            portal.identity = Arc::default();
             return self.fetch_from_portal(portal, fetch, sink).await;
         }
         let FetchDirection::Forward(mut left @ 1..) = fetch.direction else {
@@ -347,7 +377,7 @@ impl Session {
             PortalState::Running(running) => running,
             PortalState::Ready if planned.prepared.command == crate::plan::Command::Select => {
                 self.may_run(&planned.prepared)?;
-                self.transaction().kv.begin_statement();
+                self.begin_statement();
                 let mut running = self.running(&planned, false);
                 running.view = Box::pin(self.snapshot_of(portal)).await?.map(|snapshot| snapshot.view);
                 Box::new(running)
@@ -480,12 +510,13 @@ impl Session {
     pub(super) async fn close_cursor(&mut self, name: Option<&str>, sink: &mut dyn ResultSink) -> Result<()> {
         match name {
             None => {
-                self.portals.retain(|_, p| p.cursor.is_none());
+                let cursors: Vec<String> = self.portals.iter().filter(|(_, p)| p.cursor.is_some()).map(|(name, _)| name.clone()).collect();
+                cursors.iter().for_each(|name| _ = self.close_in_statement(name));
                 self.list_cursors();
                 sink.complete("CLOSE CURSOR ALL").await
             }
             Some(name) => {
-                if self.portals.remove(name).is_none() {
+                if !self.close_in_statement(name) {
                     return Err(SqlError::new(SqlState::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist")));
                 }
                 self.list_cursors();

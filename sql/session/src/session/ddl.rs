@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_storage::{Key, Span, Version};
-use meridian_txn::api::{CountState, Expect, KvError, LockMode, ObjectLocks, Queueing, SessionId};
+use meridian_txn::api::{CountState, Expect, LockMode, ObjectLocks, Queueing, SessionId};
 
 use super::Session;
 use super::analyze::SessionAnalyzer;
@@ -22,6 +22,7 @@ use super::ddl_locks::{DdlLocking, runs_query};
 use super::ddl_retry::Tries;
 use super::event_triggers::WatchedCommand;
 use super::extras::standing;
+use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use super::upkeep::pin;
@@ -68,7 +69,7 @@ impl Session {
             }
             return self.split_at(relation, index.as_ref(), *change, rows, sink).await;
         }
-        let whole = alone && !self.txn.as_ref().is_some_and(|t| t.explicit || t.answered > 0);
+        let whole = alone && self.begins_implicit();
         if matches!(ddl, Ddl::CreateDatabase { .. } | Ddl::DropDatabase { .. }) && !whole {
             let word = if matches!(ddl, Ddl::CreateDatabase { .. }) { "CREATE DATABASE" } else { "DROP DATABASE" };
             let message = format!("{word} cannot run inside a transaction block");
@@ -110,36 +111,22 @@ impl Session {
 
     /// A schema change that is a `whole` transaction runs again after a conflict. `notices` gets those of the last try, also if that fails.
     async fn ddl_until_done(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries, notices: &mut Notices) -> Result<String> {
+        let point = whole.then(|| Box::new(self.restart_point()));
         loop {
             notices.clear();
-            let advisory_locks = self.env.functions.advisory.mark();
-            let error = match self.ddl_once(ddl, text, whole, tries, notices).await {
+            let outside = self.env.routines.retries_outside;
+            self.env.routines.retries_outside |= whole;
+            let outcome = self.ddl_once(ddl, text, point.as_deref(), tries, notices).await;
+            self.env.routines.retries_outside = outside;
+            let error = match outcome {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
             tries.failed += 1;
-            let again = whole && matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }));
-            if !again || tries.failed > MAX_DDL_RETRIES || self.txn.is_none() {
-                return Err(self.explain_commit_error(error));
+            match point.as_deref().filter(|point| tries.failed <= MAX_DDL_RETRIES && self.may_retry(point, &error, tries.failed)) {
+                Some(point) => Box::pin(self.return_to(point, &error)).await?,
+                None => return Err(self.explain_commit_error(error)),
             }
-            self.db.counters.retried(&error);
-            self.env.functions.statistics.count_retry(&error);
-            self.undo_nested_calls();
-            Box::pin(self.env.functions.advisory.take_back(&advisory_locks)).await?;
-            if let Some(txn) = &mut self.txn {
-                txn.begin_anew();
-                txn.changes = None;
-            }
-            self.env.functions.notifications.restart();
-            self.see_temporary();
-        }
-    }
-
-    /// Takes back what the routines and triggers of a failed try did to the session, and drops the notices of that try.
-    fn undo_nested_calls(&mut self) {
-        self.env.routines.notices = Default::default();
-        if let Some(undo) = self.env.routines.undo.take() {
-            self.undo_calls(*undo);
         }
     }
 
@@ -158,7 +145,16 @@ impl Session {
         if current || !may_go { Ok(()) } else { self.clear_database(name, force).await }
     }
 
-    async fn ddl_once(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries, notices: &mut Notices) -> Result<String> {
+    /// `point`: where the schema change begins, if it is a whole transaction.
+    async fn ddl_once(
+        &mut self,
+        ddl: &Ddl,
+        text: &str,
+        point: Option<&RetryPoint>,
+        tries: &mut Tries,
+        notices: &mut Notices,
+    ) -> Result<String> {
+        let whole = point.is_some();
         // Without table locks, the statement locks the rows that it indexes after two failed tries.
         let locks = !self.transaction().leased && (!whole || tries.failed > 1);
         self.transaction().ddl = DdlLocking::of(ddl, whole, tries.failed);
@@ -207,7 +203,10 @@ impl Session {
             Box::pin(self.describe_command(command, ddl, text)).await?;
             Box::pin(self.end_command(command)).await?;
         }
-        if whole {
+        if let Some(point) = point {
+            if tries.failed == 0 && self.forces_retry(point) {
+                return Err(forced_conflict());
+            }
             self.commit_kv().await?;
             SqlCounters::add(&self.db.counters.commits);
             self.finish_transaction(true);
@@ -679,17 +678,14 @@ impl Session {
                 let options = BeginOptions { level: Some("read committed"), read_only: Some(false), ..BeginOptions::default() };
                 self.txn = Some(self.new_transaction(false, &options));
             }
-            self.transaction();
+            let checkpoint = Box::new(self.take_checkpoint());
             let notices = std::mem::take(&mut self.env.routines.notices);
-            self.env.routines.undo = None;
             let outcome = match self.step(step).await {
                 Ok(value) => self.commit_kv().await.map(|()| value),
                 Err(error) => Err(error),
             };
-            let again = outcome.as_ref().is_err_and(|error| matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. })));
-            if again {
-                self.undo_nested_calls();
-            }
+            let again =
+                outcome.as_ref().is_err_and(is_conflict) && self.can_restore(&checkpoint) && self.restore(&checkpoint).await.is_ok();
             let later = std::mem::replace(&mut self.env.routines.notices, notices);
             self.env.routines.notices.append(later);
             match outcome {

@@ -62,7 +62,8 @@ impl Session {
         }
         if let Some(txn) = &mut self.txn {
             // It has failed, and holds the locks still.
-            txn.begin_anew();
+            txn.restart();
+            txn.deferred.forget_checks();
             txn.changes = None;
         }
         if let Err(error) = self.db.catalog.make_unlockable(&tries.marked).await {

@@ -44,7 +44,7 @@ pub struct Environment {
     /// The same, as functions and value input see them; made anew when a setting changes.
     pub view: Arc<SessionView>,
     /// The values that had been set when it was made.
-    viewed: Arc<BTreeMap<String, String>>,
+    pub(super) viewed: Arc<BTreeMap<String, String>>,
     /// What plans depend on besides text and catalog.
     pub plan_environment: Arc<str>,
     /// Cached sequence values.
@@ -57,8 +57,8 @@ pub struct Environment {
     pub functions: SessionFunctions,
     /// `statement_timestamp()`.
     pub statement_micros: i64,
-    database: String,
-    pid: i32,
+    pub(super) database: String,
+    pub(super) pid: i32,
     /// Procedural blocks that run within each other.
     pub blocks: usize,
     /// Calls of routines.
@@ -73,13 +73,13 @@ pub struct Environment {
     pub types: Seen,
     /// `transaction_timeout`; `None`: off.
     pub(super) transaction_timeout: Option<std::time::Duration>,
-    encoding: Arc<ClientEncoding>,
-    told: ReportedSettings,
+    pub(super) encoding: Arc<ClientEncoding>,
+    pub(super) told: ReportedSettings,
 }
 
 /// The reported settings as the client knows them, and of which revision that is.
 #[derive(Default)]
-struct ReportedSettings {
+pub(super) struct ReportedSettings {
     revision: u64,
     parameters: Vec<(String, String)>,
 }

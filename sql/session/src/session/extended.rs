@@ -39,11 +39,20 @@ pub struct Statement {
     contained: Option<Box<Statement>>,
     /// Its literals, as they were read when it was prepared.
     literals: PreparedLiterals,
+    /// Its row of `pg_prepared_statements`, if it has a name.
+    listed: Option<PreparedStatement>,
 }
 
 impl Statement {
     fn new(parsed: Option<Parsed>, declared: Vec<Option<DataType>>) -> Self {
-        Statement { parsed, declared, planned: parking_lot::Mutex::new(None), contained: None, literals: PreparedLiterals::default() }
+        Statement {
+            parsed,
+            declared,
+            planned: parking_lot::Mutex::new(None),
+            contained: None,
+            literals: PreparedLiterals::default(),
+            listed: None,
+        }
     }
 }
 
@@ -59,6 +68,8 @@ pub struct Portal {
     pub(super) cursor: Option<super::cursor::CursorState>,
     /// What it saw at Bind, unless Execute followed directly.
     pub(super) snapshot: Option<super::portal_snapshot::PortalSnapshot>,
+    /// Tells it from another portal of the same name. Checkpoints hold a reference.
+    pub(super) identity: Arc<()>,
 }
 
 /// Where a portal stands.
@@ -95,7 +106,7 @@ impl Session {
         self.keep_statement(name, statement, sql, false)
     }
 
-    pub(super) fn keep_statement(&mut self, name: &str, statement: Statement, text: &str, from_sql: bool) -> Result<()> {
+    pub(super) fn keep_statement(&mut self, name: &str, mut statement: Statement, text: &str, from_sql: bool) -> Result<()> {
         if self.statements.len() >= MAX_NAMED {
             return Err(SqlError::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, format!("more than {MAX_NAMED} prepared statements")));
         }
@@ -105,7 +116,7 @@ impl Session {
             let parameters = statement.planned.lock().as_ref().map(|p| p.parameters.clone()).unwrap_or_default();
             let prepared = Some(self.env.statement_micros);
             let row = PreparedStatement { name: name.to_owned(), statement: text.to_owned(), prepared, parameters, from_sql };
-            entry.prepared.insert(name.to_owned(), row);
+            entry.prepared.insert(name.to_owned(), statement.listed.insert(row).clone());
         }
         if !name.is_empty()
             && let Some(details) = self.db.roster.details.lock().get_mut(&self.pid)
@@ -116,7 +127,7 @@ impl Session {
             let fields = statement.planned.lock().as_ref().and_then(|planned| planned.fields.clone());
             details.result_types.insert(name.to_owned(), fields.map(|fields| fields.iter().map(|field| field.ty).collect()));
         }
-        self.statements.insert(name.to_owned(), Arc::new(statement));
+        Arc::make_mut(&mut self.statements).insert(name.to_owned(), Arc::new(statement));
         Ok(())
     }
 
@@ -211,8 +222,15 @@ impl Session {
         }
     }
 
+    /// Tells `pg_prepared_statements` what statements there are.
+    pub(super) fn list_statements(&self) {
+        if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
+            entry.prepared = self.statements.iter().filter_map(|(name, kept)| Some((name.clone(), kept.listed.clone()?))).collect();
+        }
+    }
+
     pub(super) fn forget_statement(&mut self, name: &str) {
-        self.statements.remove(name);
+        Arc::make_mut(&mut self.statements).remove(name);
         if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
             entry.prepared.remove(name);
         }
@@ -330,6 +348,7 @@ impl Session {
             state: PortalState::Ready,
             cursor: None,
             snapshot: None,
+            identity: Arc::default(),
         };
         let expected = match &statement.parsed {
             Some(parsed) if plannable(parsed) => {
@@ -465,7 +484,7 @@ impl Session {
             (None, _) => current,
         };
         let command = planned.prepared.command;
-        let implicit = !self.txn.as_ref().is_some_and(|t| t.explicit || t.answered > 0);
+        let implicit = self.begins_implicit();
         let commit = if last && implicit && max_rows == 0 { Commit::WithStatement } else { Commit::Later };
         if !matches!(portal.state, PortalState::Ready) {
             self.env.functions.statistics.note_resumed();
@@ -540,7 +559,7 @@ impl Session {
             }
             None => None,
         };
-        let is_first = !self.txn.as_ref().is_some_and(|txn| txn.explicit || txn.answered > 0);
+        let is_first = self.begins_implicit();
         let commits = !last && is_first && is_own_transaction(parsed);
         Box::pin(self.run_statement(filled.as_ref().unwrap_or(parsed), last || commits, sink)).await?;
         if commits && self.txn.is_some() {

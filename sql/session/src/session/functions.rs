@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use meridian_txn::api::SessionId;
 use parking_lot::Mutex;
 
-use super::advisory::Advisory;
+use super::advisory::{self, Advisory};
 use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::lending::Lent;
@@ -87,6 +87,30 @@ impl SessionFunctions {
     /// Lets go of all advisory locks at once: the session ends.
     pub fn forget_locks(&mut self) {
         self.advisory = Advisory::new(self.db.kv.session_locks(SessionId(self.pid)));
+    }
+
+    /// Its part of a checkpoint.
+    pub(super) fn checkpoint(&self) -> advisory::Mark {
+        #[rustfmt::skip]
+        let SessionFunctions {
+            advisory,
+            // In the transaction's state, or derived from its settings.
+            notifications: _, settings: _, role: _, lock_timeout: _,
+            // Empty between batches. `restore` empties those of a batch that has failed.
+            changes: _, pending: _, warnings: _, lent: _, newer_catalog: _,
+            // A retry counts in the statistics, and gets new UUIDs.
+            statistics: _, uuids: _, uuid_rng: _,
+            // No statement changes these.
+            db: _, cancel: _, pid: _, database: _, system_user: _,
+        } = self;
+        advisory.mark()
+    }
+
+    /// Returns to a checkpoint.
+    pub(super) async fn restore(&mut self, advisory: &advisory::Mark) -> Result<()> {
+        self.take_changes();
+        self.warnings.clear();
+        self.advisory.take_back(advisory).await
     }
 
     /// Warnings of the batch.

@@ -40,7 +40,7 @@ impl Session {
         self.transaction();
         let (Some(txn), Some(version)) = (&mut self.txn, newest.stored.whole()) else { return false };
         // Only what can be taken back whole may turn out to be wrong.
-        let whole = txn.answered == 0 || txn.isolation == Isolation::ReadCommitted;
+        let whole = txn.is_unused() || txn.isolation == Isolation::ReadCommitted;
         let at = txn.kv.read_timestamp();
         let known = txn.catalog.is_some() && (txn.changes.is_some() || txn.catalog_at == at);
         if txn.leased || !whole || known || txn.failed || txn.in_the_past || txn.looks || !txn.kv.presume(version) {

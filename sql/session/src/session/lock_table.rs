@@ -131,7 +131,7 @@ impl Session {
             txn.kv.begin_statement();
             return Ok(());
         }
-        if txn.isolation == Isolation::RepeatableRead && txn.answered == 0 {
+        if txn.isolation == Isolation::RepeatableRead && txn.is_unused() {
             txn.kv.look_now();
             return Ok(());
         }
@@ -153,7 +153,7 @@ impl Session {
         self.db.catalog.make_lockable(&tables).await?;
         let untouched = self.savepoints() == 0;
         let txn = self.transaction();
-        if untouched && txn.answered == 0 && txn.changes.is_none() && !txn.kv.has_writes() {
+        if untouched && txn.is_unused() && txn.changes.is_none() && !txn.kv.has_writes() {
             txn.kv.restart();
             txn.catalog = None;
         } else {

@@ -130,13 +130,13 @@ impl Session {
         }
         let before = txn.catalog.as_ref().map(|catalog| catalog.stored.version);
         if txn.isolation == Isolation::ReadCommitted {
-            txn.kv.begin_statement();
+            self.begin_statement();
         } else {
             let catalog = self.catalog().await?;
             self.look_at_present().await?;
             let txn = self.transaction();
             let changed = txn.view.present().is_some_and(|present| locks.iter().any(|lock| has_changed(&catalog, present, lock)));
-            let unused = txn.answered == 0 || (strong && txn.view.has_read_nothing());
+            let unused = !txn.has_statements() || (strong && txn.view.has_read_nothing());
             let moves = changed || unused || txn.isolation == Isolation::Serializable;
             let advanced = moves && self.advance().await?;
             if changed && !advanced {

@@ -8,6 +8,8 @@
 //!   temporary      temporary tables at the end of a transaction
 //!   transaction    BEGIN to COMMIT: savepoints, isolation, failed blocks
 //!   run            one planned statement: execution, retries inside the server, the reply rule for rows
+//!   retry          when work runs again inside the server; checkpoint, cursor_marks: the state that it returns to
+//!   plan_snapshot  a plan reads only what its snapshot has
 //!   catalog_view   the catalog that a transaction sees, and when its snapshot moves to a newer one
 //!   locking        locks on tables; ddl_locks: those of schema changes; lock_table: LOCK TABLE
 //!   granted        the catalog taken for granted while its version is looked at
@@ -50,12 +52,14 @@ mod auto_parameterize;
 mod background;
 mod block;
 mod catalog_view;
+mod checkpoint;
 mod clear_database;
 mod conflict;
 mod copy;
 mod cumulative;
 mod current_row;
 mod cursor;
+mod cursor_marks;
 mod custom_plan;
 mod database;
 mod ddl;
@@ -82,11 +86,13 @@ pub mod login;
 mod notifications;
 pub mod peers;
 mod plan_cache;
+mod plan_snapshot;
 mod portal_snapshot;
 mod prepared_literals;
 mod range_names;
 pub mod redact;
 mod regions;
+mod retry;
 pub mod role_limits;
 mod routine;
 mod run;
@@ -157,8 +163,11 @@ pub struct Session {
     /// Settings as they were when the transaction began, and SET LOCAL's: what rollback and commit go back to.
     settings_at_begin: Option<Settings>,
     local_settings: BTreeMap<String, String>,
-    statements: BTreeMap<String, Arc<Statement>>,
+    /// Shared with checkpoints.
+    statements: Arc<BTreeMap<String, Arc<Statement>>>,
     portals: BTreeMap<String, Portal>,
+    /// Portals that the running statement has closed, and that a retry opens again.
+    closed_portals: Vec<Portal>,
     cancel: CancelToken,
     deadlines: timeouts::Deadlines,
     limits: role_limits::SessionLimits,
@@ -261,8 +270,9 @@ impl Session {
             open_changes: Vec::new(),
             settings_at_begin: None,
             local_settings: BTreeMap::new(),
-            statements: BTreeMap::new(),
+            statements: Arc::default(),
             portals: BTreeMap::new(),
+            closed_portals: Vec::new(),
             cancel,
             in_pipeline: false,
             is_monitoring: false,
@@ -386,6 +396,7 @@ impl Session {
 
     /// A statement has ended.
     fn end_activity(&mut self, failed: Option<&SqlError>, now: Instant) {
+        self.closed_portals.clear();
         heavy::leave();
         if let Some(error) = failed.filter(|_| !self.is_monitoring) {
             self.db.counters.shown_to_client(error);

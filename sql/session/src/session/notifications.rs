@@ -64,8 +64,6 @@ pub(super) struct Notifications {
     distinct: BTreeSet<Notification>,
     /// Bytes of all actions.
     bytes: usize,
-    /// How many actions came before the transaction's first query. A restart of the transaction does not repeat their statements.
-    before_first_query: usize,
 }
 
 impl Notifications {
@@ -80,7 +78,6 @@ impl Notifications {
             actions: Vec::new(),
             distinct: BTreeSet::new(),
             bytes: 0,
-            before_first_query: 0,
         }
     }
 
@@ -149,12 +146,6 @@ impl Notifications {
                 self.distinct.remove(&notification);
             }
         }
-        self.before_first_query = self.before_first_query.min(mark);
-    }
-
-    /// The transaction runs again from its first query.
-    pub fn restart(&mut self) {
-        self.rollback_to(self.before_first_query);
     }
 
     /// Whether the commit has anything to do here.
@@ -217,7 +208,7 @@ impl Notifications {
     /// After a commit or a rollback.
     pub fn end_transaction(&mut self) {
         if self.has_actions() {
-            (self.actions, self.distinct, self.bytes, self.before_first_query) = Default::default();
+            (self.actions, self.distinct, self.bytes) = Default::default();
         }
         if self.unsettled.is_empty() {
             return;
@@ -307,13 +298,8 @@ impl Session {
 
     /// Records the action of a statement in the open transaction, or in a new one.
     fn record_action(&mut self, record: impl FnOnce(&mut Notifications) -> Result<()>) -> Result<()> {
-        let is_before_first_query = self.transaction().answered == 0;
-        let notifications = &mut self.env.functions.notifications;
-        record(notifications)?;
-        if is_before_first_query {
-            notifications.before_first_query = notifications.mark();
-        }
-        Ok(())
+        self.transaction();
+        record(&mut self.env.functions.notifications)
     }
 
     /// The session's inbox, while it is between transactions.

@@ -18,8 +18,8 @@ use crate::types::own;
 #[derive(Clone, Copy, Debug)]
 pub struct PortalSnapshot {
     pub(super) view: View,
-    /// The statements that its transaction had answered by then.
-    pub(super) answered: u64,
+    /// The statements that its transaction had run by then.
+    pub(super) statements: u64,
 }
 
 impl Session {
@@ -49,7 +49,7 @@ impl Session {
             }
         };
         let txn = self.transaction();
-        let snapshot = PortalSnapshot { view: txn.kv.view(), answered: txn.answered };
+        let snapshot = PortalSnapshot { view: txn.kv.view(), statements: txn.statements };
         if let Some(portal) = self.portals.get_mut(name) {
             (portal.planned, portal.snapshot) = (Some(planned), Some(snapshot));
         }

@@ -1,7 +1,7 @@
 //! Runs one planned statement: it sends the rows to the sink, and repeats the statement inside the server when a retry is called for.
 //!
-//! A statement may be repeated as long as none of its output has left. How far it is rolled back depends on its transaction. An implicit transaction is
-//! restarted whole, as is a block whose first statement this is. A READ COMMITTED statement goes back to its own beginning. The client handles every
+//! A statement may be repeated as long as none of its output has left. How far it is rolled back depends on its transaction. A transaction that has
+//! done nothing else is restarted whole. A READ COMMITTED statement goes back to its own beginning. The client handles every
 //! other serialization failure.
 
 use std::pin::pin;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use meridian_clock::heavy;
 use meridian_clock::memory::Level;
-use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, Savepoint, View};
+use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, View};
 
 use super::Session;
 use super::api::{Field, Format, ResultSink};
@@ -19,6 +19,8 @@ use super::environment::{Environment, Names};
 use super::error_redaction::redact_row_values;
 use super::lending::Lender;
 use super::plan_cache::{PlanKey, Planned};
+use super::plan_snapshot::StatementSnapshot;
+use super::retry::{RetryPoint, forced_conflict};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::table_locks;
@@ -35,8 +37,6 @@ use crate::types::{DataType, Datum, Io, own};
 
 /// Runs inside the server before a serialization failure is shown.
 const MAX_STATEMENT_RETRIES: u32 = 50;
-/// Runs of the first statement of a block before a deadlock is shown.
-const MAX_DEADLOCK_RETRIES: u32 = 3;
 /// Times that one statement marks tables to record `xmin`. A concurrent rewrite undoes a mark.
 const MAX_XMIN_MARKS: u32 = 3;
 /// Rows a statement of ours may give.
@@ -84,6 +84,8 @@ pub struct Running {
     whole_rows: Arc<[Oid]>,
     /// What it saw last: other statements may come between two portions.
     pub(super) view: Option<View>,
+    /// The snapshot for whose catalog its plan is known to be right.
+    snapshot: Option<StatementSnapshot>,
 }
 
 impl Session {
@@ -202,7 +204,7 @@ impl Session {
         // Only the first statement of a transaction queues: a later one may hold the locks or the memory that others wait for.
         if self.db.memory.exceeds(Level::Queue)
             && (!planned.light || buffers_rows(&planned.prepared.plan))
-            && self.transaction().answered == 0
+            && self.transaction().is_unused()
         {
             let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::MemoryQueue);
             Box::pin(self.cancel.run(self.db.memory.wait_for_room())).await?;
@@ -222,18 +224,18 @@ impl Session {
                 return Ok(Ran::Outdated);
             }
             let txn = self.transaction();
-            let (first, key_changes) = (txn.answered == 0, txn.key_changes.mark());
             // Another run has a new snapshot, which would show what the transaction has done since Bind.
-            let is_repeatable = snapshot.is_none_or(|snapshot| snapshot.answered == txn.answered);
-            // Only READ COMMITTED goes back to the beginning of a statement. A mark would keep its many new rows from being written while it runs.
-            let mark = (!first && txn.isolation == Isolation::ReadCommitted).then(|| txn.kv.savepoint());
-            // Its nested statements may defer checks and trigger events.
-            let deferred = mark.map(|_| txn.deferred.clone());
+            let is_repeatable = snapshot.is_none_or(|snapshot| snapshot.statements == txn.statements);
+            let (is_first, is_read_committed) = (txn.is_unused(), txn.isolation == Isolation::ReadCommitted);
             if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit && !planned.prepared.asked.calls_routines() {
                 txn.kv.only_reads();
             }
-            let locks = self.env.functions.advisory.mark();
-            let notifications = self.env.functions.notifications.mark();
+            let point = match is_repeatable && self.env.routines.frozen.is_none() {
+                true if is_first => Some(self.restart_point()),
+                // Only READ COMMITTED goes back to the beginning of a statement. Its savepoint keeps new rows from being written while it runs.
+                true if is_read_committed => Some(self.statement_point()),
+                _ => None,
+            };
             let mut running = self.running(planned, false);
             if follows_settings {
                 running.execution.follow_settings();
@@ -242,80 +244,47 @@ impl Session {
             if let Some(fields) = fields {
                 sink.begin(fields).await?;
             }
-            let outer_undo = self.env.routines.undo.take();
-            let pulled = pin!(self.pull(&mut running, params.clone(), max_rows, commit, sink)).await;
+            let retries_outside = self.env.routines.retries_outside;
+            self.env.routines.retries_outside |= point.as_ref().is_some_and(RetryPoint::restarts);
+            let mut outcome = pin!(self.pull(&mut running, params.clone(), max_rows, commit, sink)).await;
+            if tries == 0 && outcome.is_ok() && point.as_ref().is_some_and(|point| self.forces_retry(point)) && sink.rewind() {
+                outcome = Err(forced_conflict());
+            }
             // The rows of a statement that is complete, and then fails a deferred constraint.
-            let mut completed = None;
-            let outcome = match pulled {
-                Ok((rows, true)) if commit == Commit::WithStatement => match self.run_deferred_checks(false).await {
-                    Ok(()) => pin!(self.commit_kv()).await.map(|()| (rows, true)),
-                    Err(error) => {
-                        completed = Some(if planned.prepared.command == Command::Select { rows } else { running.execution.affected() });
-                        Err(error)
-                    }
-                },
-                other => other,
-            };
-            let undo = std::mem::replace(&mut self.env.routines.undo, outer_undo);
+            let (mut completed, mut is_committing) = (None, false);
+            if let (Ok((rows, true)), Commit::WithStatement) = (&outcome, commit) {
+                let rows = *rows;
+                if let Err(error) = self.run_deferred_checks(false).await {
+                    completed = Some(if planned.prepared.command == Command::Select { rows } else { running.execution.affected() });
+                    outcome = Err(error);
+                } else if let Err(error) = pin!(self.commit_kv()).await {
+                    (outcome, is_committing) = (Err(error), true);
+                }
+            }
+            self.env.routines.retries_outside = retries_outside;
             let returned = outcome.as_ref().map_or(0, |(rows, _)| *rows);
             self.note_rows(if planned.fields.is_some() { returned } else { running.execution.affected() });
             let error = match outcome {
-                Ok((_, false)) => {
-                    let txn = self.transaction();
-                    // The client has seen rows, so the transaction cannot begin again.
-                    txn.answered += 1;
-                    mark.into_iter().for_each(|mark| txn.kv.release(mark));
-                    return Ok(Ran::Suspended(Box::new(running)));
-                }
-                Ok((rows, true)) => {
-                    if commit == Commit::WithStatement {
-                        SqlCounters::add(&self.db.counters.commits);
-                        self.free_advisory_locks().await;
-                        let changes_catalog = self.txn.as_ref().is_some_and(|txn| txn.changes.is_some());
-                        self.finish_transaction(true);
-                        if changes_catalog {
-                            Box::pin(self.tell_of_commit()).await;
-                        }
-                        if !self.env.routines.notices.is_empty() {
-                            Box::pin(self.send_queued_notices(sink)).await?;
-                        }
-                    } else if let Some(txn) = &mut self.txn {
-                        txn.answered += 1;
-                        mark.into_iter().for_each(|mark| txn.kv.release(mark));
+                Ok((rows, is_complete)) => {
+                    self.release_point(point);
+                    self.transaction().note_statement();
+                    if !is_complete {
+                        return Ok(Ran::Suspended(Box::new(running)));
                     }
-                    let writes = planned.prepared.command != Command::Select;
-                    if writes {
-                        let counted = self.txn.as_ref().map_or(&self.db.changes, |txn| &txn.written);
-                        counted.of_statement(&planned.prepared.plan, running.execution.affected());
-                    }
-                    return Ok(Ran::Complete(if writes { running.execution.affected() } else { rows }));
+                    return self.complete(planned, rows, running.execution.affected(), commit, sink).await.map(Ran::Complete);
                 }
                 Err(error) if self.is_granted() || self.has_guessed() => Box::pin(self.blame(error)).await?,
                 Err(error) => error,
             };
             tries += 1;
-            if tries > MAX_STATEMENT_RETRIES || !is_repeatable || !self.may_retry(&error, first, commit, tries) || !sink.rewind() {
-                // T3: an error tells of what was seen, too.
-                if let Some(txn) = &mut self.txn {
-                    let _ = Box::pin(self.cancel.run(txn.kv.wait_reply())).await;
-                }
-                Box::pin(self.send_queued_notices(sink)).await?;
-                // In the extended protocol that error is the answer to Sync, and Execute has its own.
-                if let Some(rows) = completed.filter(|_| self.in_pipeline) {
-                    sink.complete(&tag(planned.prepared.command, rows)).await?;
-                }
-                return Err(self.explain_commit_error(error));
-            }
-            self.db.counters.retried(&error);
-            self.env.functions.statistics.count_retry(&error);
-            self.take_back(mark)?;
-            undo.into_iter().for_each(|undo| self.undo_calls(*undo));
-            if let Some(deferred) = deferred {
-                self.transaction().deferred = deferred;
-            }
-            self.transaction().key_changes.rollback_to(key_changes);
-            self.env.functions.notifications.rollback_to(notifications);
-            Box::pin(self.env.functions.advisory.take_back(&locks)).await?;
+            // After a failed commit only a restart is possible.
+            let is_possible = |point: &&RetryPoint| tries <= MAX_STATEMENT_RETRIES && (point.restarts() || !is_committing);
+            let Some(back) = point.as_ref().filter(is_possible).filter(|point| self.may_retry(point, &error, tries) && sink.rewind())
+            else {
+                return Err(Box::pin(self.give_up(error, completed.map(|rows| tag(planned.prepared.command, rows)), sink)).await);
+            };
+            Box::pin(self.return_to(back, &error)).await?;
+            self.release_point(point);
             self.look_anew();
             let catalog = self.catalog().await?;
             if !planned.fits(&catalog) {
@@ -324,40 +293,51 @@ impl Session {
         }
     }
 
+    /// Ends a statement that has returned `rows` and changed `affected` rows. Returns the number for its tag.
+    async fn complete(&mut self, planned: &Planned, rows: u64, affected: u64, commit: Commit, sink: &mut dyn ResultSink) -> Result<u64> {
+        if commit == Commit::WithStatement {
+            SqlCounters::add(&self.db.counters.commits);
+            self.free_advisory_locks().await;
+            let changes_catalog = self.txn.as_ref().is_some_and(|txn| txn.changes.is_some());
+            self.finish_transaction(true);
+            if changes_catalog {
+                Box::pin(self.tell_of_commit()).await;
+            }
+            if !self.env.routines.notices.is_empty() {
+                Box::pin(self.send_queued_notices(sink)).await?;
+            }
+        }
+        if planned.prepared.command == Command::Select {
+            return Ok(rows);
+        }
+        let counted = self.txn.as_ref().map_or(&self.db.changes, |txn| &txn.written);
+        counted.of_statement(&planned.prepared.plan, affected);
+        Ok(affected)
+    }
+
+    /// The error to report for a statement that does not run again. `completed`: its tag, if only a deferred constraint has failed.
+    async fn give_up(&mut self, error: SqlError, completed: Option<String>, sink: &mut dyn ResultSink) -> SqlError {
+        // T3: an error tells of what was seen, too.
+        if let Some(txn) = &mut self.txn {
+            let _ = self.cancel.run(txn.kv.wait_reply()).await;
+        }
+        let mut sent = self.send_queued_notices(sink).await;
+        // In the extended protocol that error is the answer to Sync, and Execute has its own.
+        if let Some(tag) = completed.filter(|_| self.in_pipeline && sent.is_ok()) {
+            sent = sink.complete(&tag).await;
+        }
+        sent.err().unwrap_or_else(|| self.explain_commit_error(error))
+    }
+
     /// Takes the statement's table locks, then its snapshot. `false`: the plan does not fit the catalog of that snapshot.
     pub(super) async fn begin_locked(&mut self, planned: &Planned) -> Result<bool> {
         self.lock_for_statement(planned.prepared.object_locks()).await?;
-        let txn = self.transaction();
-        txn.kv.begin_statement();
-        if txn.leased && !planned.fits(&*self.catalog().await?) {
+        self.begin_statement();
+        if self.transaction().leased && !planned.fits(&*self.catalog().await?) {
             return Ok(false);
         }
         self.transaction().note_reads(&planned.relations, &planned.whole_rows);
         Ok(true)
-    }
-
-    /// Whether this error calls for running the statement again, and taking back what it is part of is possible.
-    fn may_retry(&self, error: &SqlError, first: bool, commit: Commit, tries: u32) -> bool {
-        let Some(txn) = &self.txn else { return false };
-        let whole = (!txn.explicit && commit == Commit::WithStatement) || first;
-        match error.kv() {
-            Some(KvError::Retry { .. }) => whole || txn.isolation == Isolation::ReadCommitted,
-            // The first statement of a block holds no lock that its client knows of. A cycle that comes back runs through the session's advisory locks.
-            Some(KvError::Deadlock { .. }) => whole && (!txn.explicit || tries <= MAX_DEADLOCK_RETRIES),
-            _ => false,
-        }
-    }
-
-    /// Takes back what a statement has done: all since `mark`, or the whole transaction.
-    fn take_back(&mut self, mark: Option<Savepoint>) -> Result<()> {
-        let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction to take back")) };
-        if let Some(mark) = mark {
-            txn.kv.rollback_to(mark)?;
-            txn.kv.release(mark);
-            return Ok(());
-        }
-        txn.begin_anew();
-        Ok(())
     }
 
     /// Pulls rows until the end or `max_rows`; answers with their number and whether it was the end.
@@ -450,6 +430,7 @@ impl Session {
             relations: planned.relations.clone(),
             whole_rows: planned.whole_rows.clone(),
             view: None,
+            snapshot: self.snapshot_of_plan(planned),
         }
     }
 
@@ -487,6 +468,7 @@ impl Session {
         if !running.light {
             self.cancel.enter().await;
         }
+        let is_first_batch = running.relies_on.is_some();
         if let Some(known) = running.relies_on.take() {
             self.rely_on(&known, running.writes);
             if !running.table_locks.is_empty() && !self.transaction().leased {
@@ -509,6 +491,14 @@ impl Session {
         let (memory, spill) = (running.memory.clone(), running.spill.clone());
         let catalog = self.planned_with().await?;
         let (present, leased) = (self.look_from(running.view), self.transaction().leased);
+        if is_first_batch
+            && self.may_differ_from(running.snapshot.as_ref())
+            && let Err(error) = Box::pin(self.check_snapshot(running.execution.plan())).await
+        {
+            self.look_from(present);
+            return Err(error);
+        }
+        let caller = std::mem::replace(&mut self.env.routines.caller, running.snapshot.take());
         // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
         let looked = (running.writes && !leased).then(Recorder::default);
         let batch = {
@@ -520,6 +510,7 @@ impl Session {
                 None => running.execution.next(&mut cx).await,
             }
         };
+        running.snapshot = std::mem::replace(&mut self.env.routines.caller, caller);
         running.view = self.txn.as_ref().map(|txn| txn.kv.view());
         self.look_from(present);
         self.env.functions.statistics.count_spill(&running.spill);

@@ -140,7 +140,7 @@ impl Session {
                     return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "DISCARD ALL cannot run inside a transaction block"));
                 }
                 self.portals.clear();
-                self.statements.clear();
+                self.statements = Default::default();
                 if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
                     entry.prepared.clear();
                     entry.cursors.clear();

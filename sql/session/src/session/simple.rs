@@ -35,7 +35,7 @@ impl Session {
 
     async fn query_message(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         // PostgreSQL: a simple query drops the unnamed statement and portal.
-        self.statements.remove("");
+        Arc::make_mut(&mut self.statements).remove("");
         self.portals.remove("");
         self.in_pipeline = false;
         self.begin_activity(sql);
@@ -104,7 +104,7 @@ impl Session {
         self.check_usable()?;
         self.enter_past(parsed, false).await?;
         self.look_anew();
-        let implicit = !self.txn.as_ref().is_some_and(|t| t.explicit || t.answered > 0);
+        let implicit = self.begins_implicit();
         let commit = if alone && implicit { Commit::WithStatement } else { Commit::Later };
         if !begins_light(&parsed.statement) {
             self.cancel.enter().await;
@@ -125,7 +125,7 @@ impl Session {
         if let Some(txn) = &mut self.txn
             && looked
         {
-            txn.answered += 1;
+            txn.note_statement();
         }
         Ok(())
     }
@@ -221,10 +221,10 @@ impl Session {
     }
 
     async fn enter_time(&mut self, expr: &Expr, only_to_plan: bool) -> Result<()> {
-        if only_to_plan && self.txn.as_ref().is_some_and(|t| t.explicit || t.answered > 0 || t.in_the_past) {
+        if only_to_plan && self.txn.as_ref().is_some_and(|t| !t.is_new_implicit() || t.in_the_past) {
             return Ok(());
         }
-        if self.txn.as_ref().is_some_and(|t| t.answered > 0) {
+        if self.txn.as_ref().is_some_and(|t| t.has_statements()) {
             let message = "AS OF SYSTEM TIME must be set before any query of a transaction";
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, message));
         }
@@ -367,7 +367,7 @@ impl Session {
     async fn deallocate(&mut self, name: Option<&str>, sink: &mut dyn ResultSink) -> Result<()> {
         match name {
             None => {
-                self.statements.clear();
+                self.statements = Arc::default();
                 if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
                     entry.prepared.clear();
                 }

@@ -3,20 +3,20 @@
 //! Outside a block every statement (or query string, or pipeline up to Sync) is an implicit transaction. The KV transaction is begun
 //! by the first statement that needs one, which is also when `now()` stands still.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
+use meridian_clock::controls::{self, Control};
 use meridian_txn::api::{Isolation, Known, KvError, KvTxn, LockWait, ObjectLocks, RetryCause, Savepoint, SessionId, TxnOptions};
 
 use super::Session;
 use super::api::ResultSink;
 use super::catalog_view::CatalogView;
+use super::checkpoint::TransactionState;
 use super::database::SqlCounters;
 use super::ddl_locks::DdlLocking;
 use super::portal_snapshot::PortalSnapshot;
-use super::settings::Settings;
 use super::telemetry::CommitObservation;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
@@ -83,38 +83,27 @@ pub struct OpenTransaction {
     pub portal_snapshot: Option<PortalSnapshot>,
     /// The portal that is about to start can outlast other statements, which may change settings.
     pub portal_follows_settings: bool,
-    /// Statements that have been answered: while there is none the transaction can be run again inside the server.
-    pub answered: u64,
+    /// Queries, and other statements that look at data, which the present attempt has run or is running nested statements for.
+    pub(super) statements: u64,
+    /// Those of [`KvTxn::accesses`] that a restart does not lose: reads of the catalog, and all of earlier attempts.
+    pub(super) repeatable_accesses: u64,
     /// Reads in the past.
     pub in_the_past: bool,
     /// Begun in the past only to plan a query (Parse, Bind); a statement that is executed meanwhile and does not ask for the past begins anew.
     pub only_planned: bool,
-    savepoints: Vec<NamedSavepoint>,
+    pub(super) savepoints: Vec<NamedSavepoint>,
 }
 
-struct NamedSavepoint {
+pub(super) struct NamedSavepoint {
     name: String,
     kv: Savepoint,
-    catalog: Option<Arc<CatalogSnapshot>>,
-    changes: Option<CatalogChanges>,
-    /// The checks that were put off by then, and what SET CONSTRAINTS had said.
-    deferred: DeferredChecks,
-    /// Reading was all that the transaction might do then already.
-    read_only: bool,
-    /// Settings, and what SET LOCAL put aside.
-    settings: (Settings, BTreeMap<String, String>),
+    state: TransactionState,
     /// Portals there were: later ones go with what the savepoint takes back.
     portals: Vec<String>,
     /// How many advisory locks the transaction had taken.
     locks: usize,
     /// How many object locks.
     object_locks: usize,
-    /// How many primary keys it had changed.
-    key_changes: usize,
-    /// How many LISTEN, UNLISTEN and NOTIFY it had run.
-    notifications: usize,
-    /// How many of its changes were in the audit log.
-    audited: usize,
 }
 
 /// What BEGIN may say, resolved.
@@ -131,22 +120,35 @@ pub struct BeginOptions {
 }
 
 impl OpenTransaction {
-    /// Begins again, as long as no statement has been answered. Savepoints stand at the new beginning, and what SET CONSTRAINTS has said holds.
-    pub(super) fn begin_anew(&mut self) {
-        self.restart();
-        self.deferred.forget_checks();
-        for savepoint in &mut self.savepoints {
-            (savepoint.kv, savepoint.object_locks, savepoint.key_changes) = (self.kv.savepoint(), 0, 0);
-        }
-    }
-
-    /// Begins a new attempt, without locks and with a new snapshot.
+    /// Begins a new attempt, without locks and with a new snapshot. Savepoints stand at the new beginning.
     pub(super) fn restart(&mut self) {
         self.kv.restart();
+        (self.statements, self.repeatable_accesses) = (0, self.kv.accesses());
         self.key_changes.rollback_to(0);
         self.locks.release_to(0);
         (self.catalog, self.view) = (None, CatalogView::default());
         (self.leased, self.locked_marked_table) = (self.locks.is_active(), false);
+        for savepoint in &mut self.savepoints {
+            (savepoint.kv, savepoint.object_locks, savepoint.state.key_changes) = (self.kv.savepoint(), 0, 0);
+        }
+    }
+
+    pub(super) fn note_statement(&mut self) {
+        self.statements += 1;
+    }
+
+    pub(super) fn has_statements(&self) -> bool {
+        self.statements > 0
+    }
+
+    /// Whether it began without BEGIN, and no statement belongs to it yet.
+    pub(super) fn is_new_implicit(&self) -> bool {
+        !self.explicit && !self.has_statements()
+    }
+
+    /// Whether a restart would lose nothing. The key-value transaction counts what is read, locked and written, whichever part of the session does it.
+    pub(super) fn is_unused(&self) -> bool {
+        !self.has_statements() && (self.kv.accesses() == self.repeatable_accesses || controls::off(Control::RestartReads))
     }
 
     pub(super) fn is_outside_savepoints(&self) -> bool {
@@ -202,6 +204,11 @@ impl Session {
             // Invariant: set just above.
             None => unreachable!("a transaction was just begun"),
         }
+    }
+
+    /// Whether the next statement is the first of an implicit transaction.
+    pub(super) fn begins_implicit(&self) -> bool {
+        self.txn.as_ref().is_none_or(OpenTransaction::is_new_implicit)
     }
 
     pub(super) fn new_transaction(&mut self, explicit: bool, options: &BeginOptions) -> OpenTransaction {
@@ -262,7 +269,8 @@ impl Session {
             key_changes: KeyChanges::default(),
             portal_snapshot: None,
             portal_follows_settings: false,
-            answered: 0,
+            statements: 0,
+            repeatable_accesses: 0,
             in_the_past: as_of.is_some(),
             only_planned: false,
             savepoints: vec![],
@@ -279,7 +287,7 @@ impl Session {
         let options = self.begin_options(modes).await?;
         match &mut self.txn {
             // Earlier statements of this query string belong to the block, as in PostgreSQL.
-            Some(txn) if txn.answered > 0 => {
+            Some(txn) if txn.has_statements() => {
                 txn.change_later(&options)?;
                 txn.explicit = true;
             }
@@ -339,7 +347,7 @@ impl Session {
     /// Gives the open transaction, if there is one, other modes; most only before its first query.
     pub(super) fn change_modes(&mut self, options: &BeginOptions) -> Result<()> {
         let Some(txn) = &mut self.txn else { return Ok(()) };
-        let untouched = txn.answered == 0 && !txn.kv.has_writes() && txn.savepoints.is_empty();
+        let untouched = !txn.has_statements() && !txn.kv.has_writes() && txn.savepoints.is_empty();
         if !untouched {
             return txn.change_later(options);
         }
@@ -551,28 +559,12 @@ impl Session {
 
     /// SAVEPOINT.
     pub(super) fn savepoint(&mut self, name: &str) -> Result<()> {
-        let settings = (self.env.settings.clone(), self.local_settings.clone());
-        let portals = self.portals.keys().cloned().collect();
+        self.block("SAVEPOINT", name)?;
+        let (state, portals) = (self.transaction_state(), self.portals.keys().cloned().collect());
         let locks = self.env.functions.advisory.in_transaction();
-        let notifications = self.env.functions.notifications.mark();
-        let audited = self.open_changes.len();
-        let txn = self.block("SAVEPOINT", name)?;
-        let kv = txn.kv.savepoint();
-        txn.savepoints.push(NamedSavepoint {
-            name: name.to_owned(),
-            kv,
-            catalog: txn.catalog.clone(),
-            changes: txn.changes.clone(),
-            deferred: txn.deferred.clone(),
-            read_only: txn.read_only,
-            settings,
-            portals,
-            locks,
-            object_locks: txn.locks.count(),
-            key_changes: txn.key_changes.mark(),
-            notifications,
-            audited,
-        });
+        let txn = self.transaction();
+        let (kv, object_locks) = (txn.kv.savepoint(), txn.locks.count());
+        txn.savepoints.push(NamedSavepoint { name: name.to_owned(), kv, state, portals, locks, object_locks });
         Ok(())
     }
 
@@ -581,7 +573,7 @@ impl Session {
         let txn = self.block("RELEASE SAVEPOINT", name)?;
         let at = find_savepoint(txn, name)?;
         // What was said of it since the savepoint ends with that.
-        txn.read_only = txn.savepoints[at].read_only;
+        txn.read_only = txn.savepoints[at].state.read_only;
         txn.savepoints.drain(at..).for_each(|savepoint| txn.kv.release(savepoint.kv));
         Ok(())
     }
@@ -593,25 +585,14 @@ impl Session {
         let savepoint = &txn.savepoints[at];
         txn.kv.rollback_to(savepoint.kv)?;
         txn.kv.unlock_since(savepoint.kv).await;
-        txn.changes = savepoint.changes.clone();
         txn.locks.release_to(savepoint.object_locks);
-        // The snapshot may have moved since.
-        (txn.catalog, txn.catalog_at) = (savepoint.catalog.clone().filter(|_| txn.changes.is_some()), Timestamp::ZERO);
-        txn.deferred = savepoint.deferred.clone();
-        txn.key_changes.rollback_to(savepoint.key_changes);
-        txn.read_only = savepoint.read_only;
-        let ((settings, local), portals) = (savepoint.settings.clone(), savepoint.portals.clone());
-        let (locks, notifications, audited) = (savepoint.locks, savepoint.notifications, savepoint.audited);
         txn.savepoints.truncate(at + 1);
         txn.failed = false;
-        if settings != self.env.settings {
-            (self.env.settings, self.local_settings) = (settings, local);
-            self.env.refresh();
-        }
-        self.see_temporary();
-        self.portals.retain(|name, _| portals.contains(name));
+        let Some(savepoint) = txn.savepoints.pop() else { return Ok(()) };
+        let (audited, locks) = (self.restore_transaction(&savepoint.state), savepoint.locks);
+        self.portals.retain(|name, _| savepoint.portals.contains(name));
+        self.transaction().savepoints.push(savepoint);
         self.list_cursors();
-        self.env.functions.notifications.rollback_to(notifications);
         self.env.functions.advisory.rollback_to(locks).await;
         self.tell_of_rollback(audited).await;
         Ok(())
@@ -640,26 +621,6 @@ impl Session {
         {
             txn.savepoints.drain(keep..).for_each(|savepoint| txn.kv.release(savepoint.kv));
         }
-    }
-
-    /// An implicit transaction begins again, with nothing of what it has done.
-    pub(super) async fn begin_again(&mut self) {
-        if let Some(settings) = self.settings_at_begin.clone().filter(|settings| *settings != self.env.settings) {
-            self.env.settings = settings;
-            self.env.refresh();
-        }
-        self.local_settings.clear();
-        self.portals.retain(|_, portal| portal.cursor.as_mut().is_some_and(|cursor| cursor.outlives(false)));
-        self.list_cursors();
-        self.env.functions.advisory.rollback_to(0).await;
-        self.env.functions.notifications.restart();
-        if let Some(txn) = &mut self.txn {
-            txn.savepoints.clear();
-            txn.restart();
-            (txn.changes, txn.deferred) = (None, DeferredChecks::default());
-        }
-        self.tell_of_rollback(0).await;
-        self.see_temporary();
     }
 
     /// After a schema change, a commit or a rollback: the schema of temporary objects is the first of the search path, if there is one.

@@ -55,7 +55,7 @@ impl Session {
         if is_temporary || txn.changes.is_some() || txn.kv.has_writes() {
             return Ok(true);
         }
-        if !txn.explicit && txn.answered == 0 && !is_nested {
+        if txn.is_new_implicit() && !is_nested {
             // Only Parse has taken them, and Execute takes them again.
             txn.locks.release_to(0);
         }
@@ -66,10 +66,10 @@ impl Session {
         self.mark(table, Queueing::Fair).await?;
         // A version from before the last writer's would show the same `xmin` as that writer's.
         self.see_locked_work().await?;
-        let is_nested = self.env.routines.depth > 0;
         let txn = self.transaction();
-        // A restart inside the server would lose the change.
-        txn.answered += u64::from(txn.explicit && !is_nested);
+        if txn.explicit {
+            txn.note_statement();
+        }
         Ok(())
     }
 

@@ -58,7 +58,7 @@ const SESSIONS_MIN: usize = 3;
 
 /// The names of all scenarios.
 pub fn scenario_names() -> impl Iterator<Item = &'static str> {
-    scenarios::ALL.iter().chain(&scenarios::ON_REQUEST).map(|(name, _)| *name).chain([upgrade::NAME])
+    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME])
 }
 
 /// What the seed of a run with SQL stands for.
@@ -79,12 +79,8 @@ impl Workload {
         let drawn = scenarios::draw(plan.seed, rng);
         let mut scenarios = Vec::new();
         for asked in plan.overrides.scenarios.clone().unwrap_or(drawn) {
-            let (name, make) = scenarios::ALL
-                .iter()
-                .chain(&scenarios::ON_REQUEST)
-                .find(|(name, _)| *name == asked)
-                .ok_or(format!("there is no scenario {asked}"))?;
-            scenarios.push((*name, make(setting, &mut Entropy::seeded(plan.seed).fork(name).rng())));
+            let (name, make) = scenarios::named().find(|(name, _)| *name == asked).ok_or(format!("there is no scenario {asked}"))?;
+            scenarios.push((name, make(setting, &mut Entropy::seeded(plan.seed).fork(name).rng())));
         }
         let mut schema = Vec::new();
         if setting.regions {

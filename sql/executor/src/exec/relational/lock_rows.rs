@@ -34,7 +34,7 @@ use crate::exec::dml::reentry::already_modified;
 use crate::exec::dml::written_rows::{may_be_written_later, written_later};
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::exec::{Operator, value, walk};
-use crate::plan::logical::TABLEOID_COLUMN;
+use crate::plan::logical::{TABLEOID_COLUMN, has_effects};
 use crate::plan::node::{LockTarget, Node, Plan, ScanLocks};
 use crate::types::Datum;
 
@@ -341,6 +341,15 @@ fn name_relation(mut error: SqlError, cx: &ExecContext<'_>) -> SqlError {
     error
 }
 
+/// Whether the last condition of a plan calls a volatile function, which must run for no more rows than it takes to find the wanted ones.
+fn has_volatile_filter(input: &Plan) -> bool {
+    match &input.node {
+        Node::Project { input, .. } => has_volatile_filter(input),
+        Node::Filter { predicate, .. } => has_effects(predicate),
+        _ => false,
+    }
+}
+
 /// Whether conditions have subqueries of their own.
 fn asks(input: &Plan) -> bool {
     walk::any_node(input, &mut |node| {
@@ -366,7 +375,8 @@ impl Operator for LockRows {
         loop {
             if self.next == self.read.len {
                 // A scan reads a little ahead; a sort reads everything anyway.
-                let wanted = if below || alone && matches!(input.node, Node::Scan(_)) { asked.wanted } else { u64::MAX };
+                let is_paced = below || alone && matches!(input.node, Node::Scan(_)) || has_volatile_filter(input);
+                let wanted = if is_paced { asked.wanted } else { u64::MAX };
                 cx.pace = Pace { wanted, locked_above: alone && !below, ..asked };
                 cx.txn.glance(glances);
                 let read = self.input.next(input, cx).await;

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::catalog::descriptor::{Oid, RelationDescriptor};
-use crate::catalog::routine::{Body, Routine, pinned_in};
+use crate::catalog::descriptor::Oid;
+use crate::catalog::routine::{Body, Routine, stored_routines};
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError};
 
@@ -33,14 +33,6 @@ fn may_call_by_name(caller: &Routine, callee: &Routine) -> bool {
     })
 }
 
-fn stores_result_of(relation: &RelationDescriptor, routines: &BTreeSet<Oid>) -> bool {
-    let Some(table) = relation.table() else { return false };
-    let computed = table.columns.iter().filter_map(|column| column.generated.as_ref());
-    let predicates =
-        table.indexes.iter().flat_map(|index| index.predicate.iter().chain(index.only.iter().flat_map(|only| &only.predicate)));
-    computed.chain(predicates).flat_map(|text| pinned_in(text)).any(|oid| routines.contains(&oid))
-}
-
 impl DdlRun<'_> {
     /// `0A000` if the new form of a routine could give other results than those that a table stores.
     pub(super) fn keep_stored_results(&self, new: &Routine) -> Result<()> {
@@ -48,7 +40,9 @@ impl DdlRun<'_> {
             return Ok(());
         }
         let callers = self.with_callers(new.id);
-        let Some(table) = self.catalog().relations.values().find(|relation| stores_result_of(relation, &callers)) else { return Ok(()) };
+        let Some(table) = self.catalog().relations.values().find(|relation| !stored_routines(relation).is_disjoint(&callers)) else {
+            return Ok(());
+        };
         let detail = format!("An index, a generated column or the partition key of table {} uses it.", self.shown(table));
         let error = SqlError::unsupported(format!("a change of function {}, whose results are stored,", self.shown_routine(new)));
         Err(error.detail(detail).hint("Drop what uses the function, change the function, and create it again."))

@@ -4,7 +4,7 @@
 
 use super::{Entry, Machine, is_true};
 use crate::error::Result;
-use crate::procedural::code::Step;
+use crate::procedural::code::{SqlId, Step, Target};
 use crate::procedural::host::Host;
 
 impl Machine {
@@ -18,11 +18,11 @@ impl Machine {
                     Some(value) => (is_true(value?, host)?, *to),
                     None => return Ok(ran),
                 },
-                Some(Step::Assign { target, value }) if target.field.is_none() => match host.ready_value(*value, &self.frame) {
-                    Some(given) => (self.assign(target, given?, *value, host).map(|()| true)?, self.at),
-                    None => return Ok(ran),
+                Some(Step::Assign { target, value }) if target.field.is_none() => match self.assign_ready(target, *value, host)? {
+                    true => (true, self.at),
+                    false => return Ok(ran),
                 },
-                Some(Step::Next { end }) if !matches!(self.stack.last(), Some(Entry::Cursor { .. })) => {
+                Some(Step::Next { end }) if !matches!(self.stack.last(), Some(Entry::Cursor { .. })) && !self.needs_more_rows()? => {
                     (self.next_round(&code, host)?, *end)
                 }
                 _ => return Ok(ran),
@@ -30,5 +30,19 @@ impl Machine {
             self.at = if goes_on { self.at + 1 } else { otherwise };
         }
         Ok(most)
+    }
+
+    /// Assigns the value of an expression, if the host has it ready. An array whose element is assigned is not copied.
+    fn assign_ready(&mut self, target: &Target, value: SqlId, host: &mut impl Host) -> Result<bool> {
+        if self.frame.has_list(target.slot)
+            && let Some(element) = host.ready_element(value, target.slot, &self.frame)
+        {
+            let (index, element) = element?;
+            return self.frame.set_element(target.slot, index, element).map(|()| true);
+        }
+        match host.ready_value(value, &self.frame) {
+            Some(given) => self.assign(target, given?, value, host).map(|()| true),
+            None => Ok(false),
+        }
     }
 }

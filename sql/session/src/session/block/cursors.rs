@@ -83,7 +83,7 @@ impl BlockHost<'_> {
     }
 
     pub(super) fn close_cursor(&mut self, cursor: &str) -> Result<()> {
-        if self.session.portals.remove(cursor).is_none() {
+        if !self.session.close_in_statement(cursor) {
             return Err(SqlError::new(SqlState::INVALID_CURSOR_NAME, format!("cursor \"{cursor}\" does not exist")));
         }
         self.session.list_cursors();

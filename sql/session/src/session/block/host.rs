@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 use sqlparser::ast;
 
 use super::is_conflict;
+use super::loops::{self, LoopQuery, acts_per_row};
 use super::place::{in_piece, in_text};
 use super::sink::{Inner, Wanted};
 use crate::ddl::command_tag;
@@ -268,6 +269,8 @@ impl<'a> BlockHost<'a> {
 
     async fn run_each(&mut self, statements: Vec<Parsed>, values: &[Typed], wanted: &Wanted, rows_max: u64) -> Result<Option<Done>> {
         let mut last = None;
+        // Only the last statement's rows are looped over, so the others run to their end.
+        let rows_max = if statements.len() > 1 && matches!(wanted, Wanted::All(..)) { 0 } else { rows_max };
         for mut parsed in statements {
             self.session.look_anew();
             if !is_planned(&parsed) {
@@ -292,6 +295,32 @@ impl<'a> BlockHost<'a> {
         Ok(last)
     }
 
+    /// The rows of a query. `portion`: only so many at first, if it locks rows or has a volatile condition; 0: all.
+    async fn first_rows(&mut self, sql: SqlId, frame: &Frame, portion: u64) -> Result<Rows> {
+        let wanted = self.all();
+        let piece = &self.pieces[sql.0].sql;
+        let other = piece.parsed.as_ref().ok().filter(|parsed| !is_planned(parsed)).cloned();
+        let done = match other {
+            // It must not run before it is refused: COMMIT would end the caller's transaction.
+            Some(Parsed { statement: Statement::Transaction(_), .. }) => return Err(no_cursor(&self.pieces[sql.0].sql.text)),
+            Some(parsed) => {
+                let done = self.run_other(&parsed, wanted).await;
+                done.map_err(|error| in_piece(error, &self.pieces[sql.0].sql))?
+            }
+            None => self.run_piece(sql, frame, wanted, portion).await?,
+        };
+        done.rows()?.ok_or_else(|| no_cursor(&self.pieces[sql.0].sql.text))
+    }
+
+    async fn first_rows_of_text(&mut self, text: &str, values: &[Typed], portion: u64) -> Result<Rows> {
+        let wanted = self.all();
+        let done = self.run_any_text(text, values, &wanted, portion).await?;
+        match done {
+            Some(done) => done.rows()?.ok_or_else(|| no_cursor(text)),
+            None => Err(no_cursor(text)),
+        }
+    }
+
     fn all(&self) -> Wanted {
         Wanted::All(self.session.memory_budget(), self.session.db.spill.anew())
     }
@@ -304,11 +333,13 @@ pub(super) struct Done {
     columns: Option<Arc<[Field]>>,
     first: Vec<Vec<Datum>>,
     all: Option<crate::exec::spill::RowStore>,
+    /// The query of a loop, if it has more rows.
+    rest: Option<LoopQuery>,
 }
 
 impl Done {
     pub fn of(inner: Inner<'_>, ran: Ran, count: Option<u64>) -> Self {
-        Done { ran, count: count.unwrap_or(inner.count), columns: inner.columns, first: inner.first, all: inner.all }
+        Done { ran, count: count.unwrap_or(inner.count), columns: inner.columns, first: inner.first, all: inner.all, rest: None }
     }
 
     pub fn outcome(self) -> Outcome {
@@ -318,7 +349,11 @@ impl Done {
     /// All rows, for a loop.
     fn rows(self) -> Result<Option<Rows>> {
         match (self.columns, self.all) {
-            (Some(columns), Some(store)) => Rows::new(columns, store, self.ran == Ran::Change).map(Some),
+            (Some(columns), Some(store)) => {
+                let mut rows = Rows::new(columns, store, self.ran == Ran::Change)?;
+                self.rest.into_iter().for_each(|query| query.attach(&mut rows));
+                Ok(Some(rows))
+            }
             _ => Ok(None),
         }
     }
@@ -338,12 +373,17 @@ async fn run_planned(
     let (wanted, rows_max) = match (ran, wanted) {
         (Ran::Change, Wanted::First(most)) if most > 0 => (Wanted::First(2), 0),
         (Ran::Change, wanted) => (wanted, 0),
+        (_, wanted @ Wanted::All(..)) if rows_max > 0 && !acts_per_row(&planned.prepared.plan) => (wanted, 0),
         (_, wanted) => (wanted, rows_max),
     };
+    let of_loop = matches!(wanted, Wanted::All(..)).then(|| params.clone());
     let mut inner = Inner::new(client, wanted);
     match session.run_planned(planned, params, planned.fields.as_ref(), rows_max, Commit::Later, &mut inner).await? {
         Run::Complete(count) => Ok(Some(Done::of(inner, ran, Some(count)))),
-        Run::Suspended(_) => Ok(Some(Done::of(inner, ran, None))),
+        Run::Suspended(running) => {
+            let rest = of_loop.map(|params| LoopQuery { running, params, planned: planned.clone() });
+            Ok(Some(Done { rest, ..Done::of(inner, ran, None) }))
+        }
         Run::Outdated => Ok(None),
     }
 }
@@ -411,28 +451,46 @@ impl Host for BlockHost<'_> {
     }
 
     async fn rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows> {
-        let wanted = self.all();
-        let piece = &self.pieces[sql.0].sql;
-        let other = piece.parsed.as_ref().ok().filter(|parsed| !is_planned(parsed)).cloned();
-        let done = match other {
-            // It must not run before it is refused: COMMIT would end the caller's transaction.
-            Some(Parsed { statement: Statement::Transaction(_), .. }) => return Err(no_cursor(&self.pieces[sql.0].sql.text)),
-            Some(parsed) => {
-                let done = self.run_other(&parsed, wanted).await;
-                done.map_err(|error| in_piece(error, &self.pieces[sql.0].sql))?
-            }
-            None => self.run_piece(sql, frame, wanted, 0).await?,
-        };
-        done.rows()?.ok_or_else(|| no_cursor(&self.pieces[sql.0].sql.text))
+        self.first_rows(sql, frame, 0).await
     }
 
     async fn rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows> {
-        let wanted = self.all();
-        let done = self.run_any_text(text, values, &wanted, 0).await?;
-        match done {
-            Some(done) => done.rows()?.ok_or_else(|| no_cursor(text)),
-            None => Err(no_cursor(text)),
+        self.first_rows_of_text(text, values, 0).await
+    }
+
+    async fn loop_rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows> {
+        self.first_rows(sql, frame, loops::first_portion(self.whole)).await
+    }
+
+    async fn loop_rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows> {
+        self.first_rows_of_text(text, values, loops::first_portion(self.whole)).await
+    }
+
+    async fn more_rows(&mut self, rows: &mut Rows, may_end: bool) -> Result<()> {
+        if rows.rest.is_none() || may_end && !self.whole {
+            return Ok(());
         }
+        self.checked = None;
+        let (wanted, portion) = (self.all(), if may_end { 0 } else { loops::later_portion(self.whole) });
+        loops::continue_query(self.session, rows, portion, Inner::new(&mut *self.client, wanted)).await
+    }
+
+    fn ready_element(&mut self, sql: SqlId, variable: usize, frame: &Frame) -> Option<Result<(Option<Datum>, Datum)>> {
+        let (ready, checked) = (self.pieces[sql.0].ready.as_ref()?, self.checked.as_ref()?);
+        let Expr::Call { function, args, ty } = ready.alone.as_ref()? else { return None };
+        let (array, index, value) = match (function.0.name, &args[..]) {
+            ("array_assign_element", [array, value, _, index]) => (array, Some(index), value),
+            ("array_append", [array, value]) if matches!(frame.kind(variable), Kind::Value(_, NO_TYPMOD)) => (array, None, value),
+            _ => return None,
+        };
+        let is_variable = |at: &usize| ready.used.get(*at) == Some(&Use { slot: variable, field: None });
+        let is_in_place = matches!(array, Expr::Param { index, ty: of } if is_variable(index) && of == ty);
+        if !is_in_place || !checked.pieces[sql.0] || !ready.kinds.iter().all(|(slot, kind)| frame.is_still(*slot, kind)) {
+            return None;
+        }
+        let params: SmallVec<[Datum; 4]> = ready.used.iter().map(|used| frame.used(*used)).collect();
+        let mut compute = |expr: &Expr| self.session.computed_with(&checked.lookup, expr, &params);
+        Some(compute(value).and_then(|value| Ok((index.map(&mut compute).transpose()?, value))))
     }
 
     fn domain_of(&self, sql: SqlId) -> Option<DataType> {
@@ -541,8 +599,7 @@ impl Host for BlockHost<'_> {
 
     async fn savepoint(&mut self) -> Result<()> {
         // What begins the transaction again would forget the savepoint.
-        let txn = self.session.transaction();
-        txn.answered = txn.answered.max(1);
+        self.session.transaction().note_statement();
         self.session.savepoint(GUARD)
     }
 

@@ -4,6 +4,7 @@
 //!   types    types that a block names, by the catalog
 //!   host     what the block's machine asks for: SQL with variables, savepoints, notices
 //!   cursors  its cursors, which are those of the session
+//!   loops    queries of FOR loops that are computed as the loop goes
 //!   place    where errors of that SQL stand
 //!   sink     where the results of the block's own statements go
 //! ```
@@ -12,18 +13,18 @@
 
 mod cursors;
 mod host;
+mod loops;
 mod place;
 mod sink;
 mod types;
 
 use std::sync::Arc;
 
-use meridian_txn::api::KvError;
-
 use super::Session;
 use super::api::Field;
 use super::api::ResultSink;
 use super::database::SqlCounters;
+use super::retry::{forced_conflict, is_conflict};
 use super::routine::Control;
 use super::settings::boolean;
 use crate::error::{Result, SqlError, SqlState};
@@ -84,7 +85,7 @@ impl Session {
 
     async fn run_once(&mut self, program: Program<'_>, control: &mut Control, sink: &mut dyn ResultSink) -> Result<Outputs> {
         // A statement within the block is not the transaction's first: none begins the transaction again by itself.
-        self.transaction().answered += 1;
+        self.transaction().note_statement();
         let block = match program {
             Program::Block(block) => block,
             Program::Call(query) => return self.call_once(query, control, sink).await,
@@ -97,8 +98,9 @@ impl Session {
     }
 
     async fn run_until_done(&mut self, program: Program<'_>, alone: bool, sink: &mut dyn ResultSink) -> Result<Outputs> {
-        let whole = alone && !self.txn.as_ref().is_some_and(|txn| txn.explicit || txn.answered > 0);
+        let whole = alone && self.begins_implicit();
         let outside = self.env.routines.retries_outside;
+        let point = whole.then(|| Box::new(self.restart_point()));
         sink.mark();
         for tries in 0.. {
             let savepoints = self.savepoints();
@@ -106,9 +108,10 @@ impl Session {
             self.env.routines.retries_outside = control.retries;
             let outcome = self.run_once(program, &mut control, sink).await;
             self.env.routines.retries_outside = outside;
-            let again = whole && control.retries;
+            let point = point.as_deref().filter(|_| control.retries);
             let changes_catalog = self.txn.as_ref().is_some_and(|txn| txn.changes.is_some());
             let error = match outcome {
+                Ok(_) if tries == 0 && point.is_some_and(|point| self.forces_retry(point)) && sink.rewind() => forced_conflict(),
                 Ok(outputs) if whole && self.txn.is_some() => match self.commit_kv().await {
                     Ok(()) => {
                         SqlCounters::add(&self.db.counters.commits);
@@ -125,13 +128,10 @@ impl Session {
                 Err(error) => error,
             };
             self.forget_savepoints(savepoints);
-            if !again || !is_conflict(&error) || self.txn.is_none() || !sink.rewind() {
-                return Err(self.explain_commit_error(error));
+            match point {
+                Some(point) if self.may_retry(point, &error, tries + 1) && sink.rewind() => self.return_to(point, &error).await?,
+                _ => return Err(self.explain_commit_error(error)),
             }
-            self.db.counters.retried(&error);
-            self.env.functions.statistics.count_retry(&error);
-            self.env.routines.notices = Default::default();
-            self.begin_again().await;
         }
         Err(SqlError::internal("a block that was run again without end"))
     }
@@ -167,11 +167,6 @@ impl Session {
             asserts: on("check_asserts").unwrap_or(true),
         }
     }
-}
-
-/// Whether the transaction has to begin again.
-fn is_conflict(error: &SqlError) -> bool {
-    matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. }))
 }
 
 fn check_language(language: &str) -> Result<()> {

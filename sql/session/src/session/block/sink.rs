@@ -121,8 +121,10 @@ impl ResultSink for Inner<'_> {
     }
 
     fn rewind(&mut self) -> bool {
-        self.first.clear();
-        (self.all, self.count) = (None, 0);
+        if !self.told {
+            self.first.clear();
+            (self.all, self.count) = (None, 0);
+        }
         !self.told
     }
 }

@@ -1,5 +1,6 @@
 //! What is in force during a call: the owner's role, the routine's own settings, and the caller's snapshot.
 
+use meridian_clock::Timestamp;
 use meridian_txn::api::View;
 
 use crate::catalog::descriptor::Oid;
@@ -10,11 +11,16 @@ use crate::functions::Volatility;
 use crate::rights::Rights;
 use crate::rights::check::refused;
 use crate::session::Session;
+use crate::session::plan_snapshot::StatementSnapshot;
 use crate::session::settings::Identity;
 
 /// What was in force before.
 pub(super) struct Outside {
     frozen: Option<View>,
+    caller: Option<StatementSnapshot>,
+    frozen_snapshot: Option<StatementSnapshot>,
+    /// The timestamp of the transaction's catalog, before a function that is not volatile.
+    catalog_at: Option<Timestamp>,
     is_definer: bool,
     fixed_release: Option<crate::types::release::Release>,
     identity: Option<Identity>,
@@ -52,11 +58,23 @@ impl Session {
     pub(super) async fn enter_routine(&mut self, routine: &Routine) -> Result<Outside> {
         let is_frozen = routine.volatility() != Volatility::Volatile && routine.kind != RoutineKind::Procedure;
         let view = is_frozen.then(|| self.transaction().kv.view());
+        let (snapshot, catalog_at) = (view.and_then(|view| self.callers_snapshot(view)), is_frozen.then(|| self.transaction().catalog_at));
         let routines = &mut self.env.routines;
         routines.depth += 1;
+        let caller = routines.caller.take();
         let frozen = std::mem::replace(&mut routines.frozen, view);
+        let frozen_snapshot = std::mem::replace(&mut routines.frozen_snapshot, snapshot);
         let fixed_release = std::mem::replace(&mut routines.fixed_release, routine.fixed_release());
-        let mut outside = Outside { frozen, fixed_release, is_definer: routines.is_definer, identity: None, settings: vec![] };
+        let mut outside = Outside {
+            frozen,
+            frozen_snapshot,
+            caller,
+            catalog_at,
+            fixed_release,
+            is_definer: routines.is_definer,
+            identity: None,
+            settings: vec![],
+        };
         if routine.options.security_definer || !routine.options.settings.is_empty() {
             outside.identity = Some(self.env.settings.identity().clone());
             if let Err(error) = Box::pin(self.apply_options(routine, &mut outside)).await {
@@ -88,7 +106,9 @@ impl Session {
     pub(super) fn leave_routine(&mut self, outside: Outside) {
         let routines = &mut self.env.routines;
         (routines.depth, routines.frozen, routines.is_definer) = (routines.depth - 1, outside.frozen, outside.is_definer);
-        routines.fixed_release = outside.fixed_release;
+        (routines.fixed_release, routines.caller) = (outside.fixed_release, outside.caller);
+        routines.frozen_snapshot = outside.frozen_snapshot;
+        outside.catalog_at.into_iter().for_each(|before| self.forget_older_catalog(before));
         let Some(identity) = outside.identity else { return };
         for (name, before, local) in outside.settings.into_iter().rev() {
             // A SET without LOCAL in the body has removed the entry, and outlasts the call.

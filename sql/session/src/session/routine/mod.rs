@@ -9,7 +9,6 @@
 //!   notices    notices that wait for the calling statement
 //!   restricted what the functions of a materialized view may not do
 //!   table_functions  `crosstab` and `connectby`
-//!   undo       what a retry of the calling statement takes back
 //! ```
 //! The statements of a routine are statements of the session, in its transaction. They never restart that transaction: a conflict goes up to
 //! the client's statement, which runs again as a whole.
@@ -22,7 +21,6 @@ mod procedure;
 mod reentry;
 mod restricted;
 mod table_functions;
-mod undo;
 
 use std::sync::Arc;
 
@@ -68,7 +66,10 @@ pub struct Routines {
     pub(super) retries_outside: bool,
     /// The relations of the statements that have called the routines in progress.
     pub(super) in_use: Vec<Arc<[Oid]>>,
-    pub(in crate::session) undo: Option<Box<undo::Undo>>,
+    /// The snapshot of [`Self::frozen`] with its catalog, if that is known.
+    pub(super) frozen_snapshot: Option<super::plan_snapshot::StatementSnapshot>,
+    /// The snapshot of the statement that is computing a batch, for the functions that it calls.
+    pub(super) caller: Option<super::plan_snapshot::StatementSnapshot>,
     /// The transition tables of the innermost routine, if it runs as a trigger that has some.
     pub(super) transition: Option<Arc<TransitionNames>>,
     /// [`Routine::fixed_release`] of the innermost routine.
@@ -83,8 +84,8 @@ pub struct Routines {
 impl Routines {
     /// A statement of the client begins. The calls of the last one may have been dropped unfinished.
     pub(super) fn forget_calls(&mut self) {
-        (self.depth, self.frozen, self.is_definer, self.retries_outside, self.undo) = (0, None, false, false, None);
-        self.is_restricted = false;
+        (self.depth, self.frozen, self.is_definer, self.retries_outside, self.caller) = (0, None, false, false, None);
+        (self.is_restricted, self.frozen_snapshot) = (false, None);
         self.fixed_release = None;
         self.in_use.clear();
         self.stack.truncate(0);
@@ -119,8 +120,7 @@ impl Session {
         if let RoutineCall::Function(callee, _) = call {
             self.must_execute(callee.routine).await?;
         }
-        let retries = self.transaction().answered == 0;
-        self.run_nested(Nested::Executor(call), retries).await
+        self.run_nested(Nested::Executor(call), false).await
     }
 
     /// Runs the function of an event trigger. `retries`: a conflict makes the schema change run again.
@@ -135,11 +135,10 @@ impl Session {
     /// Runs a routine inside the current statement, which goes on afterwards.
     async fn run_nested(&mut self, call: Nested<'_>, retries: bool) -> Result<Returned> {
         self.apply_function_effects()?;
-        self.prepare_undo();
         let txn = self.transaction();
-        let (statement, answered, ddl) = (txn.kv.statement_state(), txn.answered, txn.ddl);
+        let (statement, ddl) = (txn.kv.statement_state(), txn.ddl);
         // No nested statement is the first of the transaction.
-        txn.answered += 1;
+        txn.note_statement();
         let retries_outside = self.env.routines.retries_outside;
         self.env.routines.retries_outside |= retries;
         let outcome = match call {
@@ -150,7 +149,7 @@ impl Session {
         self.env.routines.retries_outside = retries_outside;
         let txn = self.transaction();
         txn.kv.resume_statement(statement);
-        (txn.answered, txn.ddl) = (answered, ddl);
+        txn.ddl = ddl;
         outcome
     }
 

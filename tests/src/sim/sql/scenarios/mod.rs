@@ -19,7 +19,9 @@ mod optimistic_locks;
 mod partition_references;
 mod periods;
 mod privileges;
+mod procedures;
 mod snapshots;
+mod stable_functions;
 mod triggers;
 mod writing_ctes;
 
@@ -82,6 +84,14 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
     ("periods", periods::new),
     ("optimistic_locks", optimistic_locks::new),
 ];
+
+/// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
+const ROUTINES: [(&str, Constructor); 2] = [("procedures", procedures::new), ("stable_functions", stable_functions::new)];
+
+/// Every scenario that can be asked for by name.
+pub(super) fn named() -> impl Iterator<Item = (&'static str, Constructor)> {
+    ALL.into_iter().chain(ON_REQUEST).chain(ROUTINES)
+}
 
 /// The scenarios of a seed: consecutive seeds take turns, and some get a second one, whose DDL and locks must not disturb the first.
 pub fn draw(seed: u64, rng: &mut Rng) -> Vec<String> {

@@ -1,0 +1,70 @@
+//! Where portals and cursors stood at a checkpoint, so that a statement that fetches from them or closes them can run again.
+
+use std::sync::Arc;
+
+use super::Session;
+use super::cursor::CursorPosition;
+use super::extended::Portal;
+use crate::plan::logical::has_effects;
+use crate::plan::walk;
+
+/// One portal at a checkpoint.
+pub(super) struct PortalMark {
+    name: String,
+    /// [`Portal::identity`]
+    identity: Arc<()>,
+    cursor: Option<CursorPosition>,
+}
+
+impl PortalMark {
+    pub fn of(name: &str, portal: &Portal) -> Self {
+        PortalMark { name: name.to_owned(), identity: portal.identity.clone(), cursor: portal.cursor.as_ref().map(|cursor| cursor.mark()) }
+    }
+
+    fn is_of(&self, portal: &Portal) -> bool {
+        Arc::ptr_eq(&self.identity, &portal.identity)
+    }
+}
+
+/// Whether computing the rows of a portal does something that a rollback takes back.
+fn has_side_effects(portal: &Portal) -> bool {
+    portal.planned.as_ref().is_some_and(|planned| {
+        walk::any_node(&planned.prepared.plan, &mut |node| {
+            let mut found = planned.prepared.asked.calls_routines();
+            walk::for_each_expr(node, &mut |expr| found |= has_effects(expr));
+            found
+        })
+    })
+}
+
+impl Session {
+    /// Closes a portal for a statement, and keeps it while a checkpoint has it. `false`: there is none of this name.
+    pub(super) fn close_in_statement(&mut self, name: &str) -> bool {
+        let Some(portal) = self.portals.remove(name) else { return false };
+        self.closed_portals.push(portal);
+        self.closed_portals.retain(|portal| Arc::strong_count(&portal.identity) > 1);
+        true
+    }
+
+    pub(super) fn can_restore_portal(&self, mark: &PortalMark) -> bool {
+        let found = self.portals.get(&mark.name).into_iter().chain(&self.closed_portals).find(|portal| mark.is_of(portal));
+        found.is_some_and(|portal| match (&portal.cursor, &mark.cursor) {
+            (Some(cursor), Some(position)) => cursor.can_return_to(position, || has_side_effects(portal)),
+            _ => true,
+        })
+    }
+
+    /// Makes the marked portals the only ones, each where it stood.
+    pub(super) fn restore_portals(&mut self, marks: &[PortalMark]) {
+        let mut open = std::mem::take(&mut self.portals);
+        for mark in marks {
+            let closed = self.closed_portals.iter().position(|portal| mark.is_of(portal)).map(|at| self.closed_portals.swap_remove(at));
+            let Some(mut portal) = closed.or_else(|| open.remove(&mark.name)) else { continue };
+            if let (Some(cursor), Some(position)) = (&mut portal.cursor, &mark.cursor) {
+                cursor.return_to(position);
+            }
+            self.portals.insert(mark.name.clone(), portal);
+        }
+        self.list_cursors();
+    }
+}
