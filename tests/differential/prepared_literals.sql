@@ -21,3 +21,16 @@ execute again;
 -- A text that becomes a range or a row is read when the statement runs.
 create type stamped as (at timestamptz);
 select lower('[now,)'::text::tstzrange) = now(), lower('{[today,)}'::text::datemultirange) = current_date, ('(now)'::text::stamped).at = now();
+-- 'now' is the time of PREPARE. A text that is cast at run time reads the clock at each execution.
+create table clock_readings (literal timestamptz, typed timestamp, list timestamptz[], late timestamptz);
+prepare read_clock as insert into clock_readings values ('now', timestamp 'NOW', '{now}', 'now'::text::timestamptz);
+prepare clock_is_past as select 'now'::timestamptz < now() as past;
+execute read_clock;
+select pg_sleep(0.01);
+set timezone = 'Asia/Tokyo';
+execute read_clock;
+reset timezone;
+select count(distinct literal), count(distinct typed), count(distinct list), count(distinct late) from clock_readings;
+execute clock_is_past;
+create table clock_copy as execute clock_is_past;
+select * from clock_copy;

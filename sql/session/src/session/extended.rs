@@ -38,7 +38,7 @@ pub struct Statement {
     /// What a statement without a plan contains whose parameters are its own: the query of DECLARE, for instance.
     contained: Option<Box<Statement>>,
     /// Its literals, as they were read when it was prepared.
-    literals: PreparedLiterals,
+    pub(super) literals: PreparedLiterals,
     /// Its row of `pg_prepared_statements`, if it has a name.
     listed: Option<PreparedStatement>,
 }
@@ -150,7 +150,7 @@ impl Session {
             }
             if plannable(parsed) {
                 let planned = self.planned_and_locked(&statement).await?;
-                statement.literals = self.prepared_literals(parsed, &planned.parameters).await?;
+                statement.literals = self.prepared_literals(parsed, &planned).await?;
                 // The client was told of these types: they stay, whatever becomes of the columns.
                 let declared = |at: usize| statement.declared.get(at).copied().flatten();
                 let types = planned.parameters.iter().enumerate();

@@ -144,7 +144,9 @@ impl Session {
         };
         let planned = self.planned(&statement).await?;
         let values = self.arguments(name, &planned, args).await?;
-        let query = with_variables(parsed, |expr| parameter(expr, &planned.parameters, &values))?;
+        let catalog = self.catalog().await?;
+        let present = self.with_present_literals(parsed, &statement.literals, &planned.parameters, &catalog);
+        let query = with_variables(present.as_ref().unwrap_or(parsed), |expr| parameter(expr, &planned.parameters, &values))?;
         if create.with_data {
             return Ok(Some(of_query(create, query)));
         }

@@ -2,6 +2,7 @@
 //!
 //! A statement is bound again after a schema change or a `SET`. A composite literal lists its fields by position, so its type may have gained or
 //! lost attributes since, and the label of an enum may have been renamed. A date or a time may be read under another time zone or style. Such literals get a text that means their first value.
+//! So do `'now'`, `'today'`, `'tomorrow'` and `'yesterday'`, whose statements are bound again at every execution.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -11,6 +12,7 @@ use sqlparser::ast::{self, Expr, Value};
 use sqlparser::tokenizer::Location;
 
 use super::Session;
+use super::plan_cache::Planned;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::TypeKind;
@@ -30,6 +32,8 @@ use crate::value::neutral_session;
 pub(super) struct PreparedLiterals {
     /// Each composite or enum literal, with the text that its value had when it was read.
     catalog_values: Vec<(TypedLiteral, String)>,
+    /// Each literal that reads the clock, with the text of its first value.
+    clock_values: Vec<(Location, String)>,
     /// `TimeZone`, `DateStyle` and `IntervalStyle`. `None`: the statement has no string literal.
     settings: Option<[String; 3]>,
 }
@@ -50,6 +54,20 @@ fn may_have_label(text: &str, catalog: &CatalogSnapshot, database: Oid) -> bool 
         TypeKind::Enum(labels) => labels.iter().any(|label| text.contains(&*label.name) || label.name.contains(['\'', '"', '\\'])),
         _ => false,
     })
+}
+
+/// Whether a text has a word that the input of a date or time reads from the clock.
+fn has_clock_word(text: &str) -> bool {
+    let lower = text.to_ascii_lowercase();
+    ["now", "today", "tomorrow", "yesterday"].iter().any(|word| lower.contains(word))
+}
+
+/// Texts that mean the values of date and time literals under all settings. `timezone` is the one in which they were read.
+fn time_texts(mut literals: Vec<TypedLiteral>, timezone: &str) -> Vec<(Location, String)> {
+    let printing = SessionView { timezone: timezone.to_owned(), ..neutral_session().clone() };
+    // `'…' BETWEEN day AND moment` reads one literal as two types. The text of the more exact one serves both.
+    literals.sort_by_key(|literal| (literal.ty != DataType::TIMESTAMPTZ, literal.ty != DataType::TIMETZ, literal.ty == DataType::DATE));
+    literals.iter().map(|literal| (literal.at, to_text(&literal.value, literal.ty, &printing))).collect()
 }
 
 fn input_settings(view: &SessionView) -> [&String; 3] {
@@ -78,16 +96,24 @@ impl Session {
         stored::literals(&cx, parsed, types)
     }
 
-    /// The literals of a statement whose parameters have these types.
-    pub(super) async fn prepared_literals(&mut self, parsed: &Parsed, parameters: &[DataType]) -> Result<PreparedLiterals> {
-        let text = parsed.text();
+    /// The literals of a statement whose first plan is `planned`.
+    pub(super) async fn prepared_literals(&mut self, parsed: &Parsed, planned: &Planned) -> Result<PreparedLiterals> {
+        let (text, parameters) = (parsed.text(), &planned.parameters[..]);
         let settings = (text.contains('\'') || text.contains("$$")).then(|| input_settings(&self.env.view).map(String::clone));
         if settings.is_none() {
             return Ok(PreparedLiterals::default());
         }
         let (catalog, view) = (self.catalog().await?, self.env.view.clone());
+        // A plan with a literal that reads the clock is never cacheable, so a call of `now()` costs no second binding.
+        let clock_values = if !planned.prepared.cacheable && has_clock_word(text) {
+            let mut literals = self.read_literals(parsed, parameters, &catalog, &view);
+            literals.retain(|literal| is_read_by_settings(literal.ty) && has_clock_word(&literal.written));
+            time_texts(literals, &view.timezone)
+        } else {
+            Vec::new()
+        };
         if !["'(", "\"(", "{("].iter().any(|start| text.contains(start)) && !may_have_label(text, &catalog, self.database) {
-            return Ok(PreparedLiterals { catalog_values: Vec::new(), settings });
+            return Ok(PreparedLiterals { catalog_values: Vec::new(), clock_values, settings });
         }
         let is_of_catalog = |literal: &TypedLiteral| {
             let ty = literal.ty.element().unwrap_or(literal.ty).base();
@@ -99,7 +125,7 @@ impl Session {
         };
         let catalog_values =
             self.read_literals(parsed, parameters, &catalog, &view).into_iter().filter(is_of_catalog).map(with_text).collect();
-        Ok(PreparedLiterals { catalog_values, settings })
+        Ok(PreparedLiterals { catalog_values, clock_values, settings })
     }
 
     /// The statement with literals that mean their first values under `catalog` and the present settings. `None`: they do as they are.
@@ -111,6 +137,7 @@ impl Session {
         catalog: &Arc<CatalogSnapshot>,
     ) -> Option<Parsed> {
         let mut texts = self.changed_catalog_values(literals, catalog);
+        texts.extend_from_slice(&literals.clock_values);
         if let Some(settings) = literals.settings.as_ref().filter(|first| first.each_ref() != input_settings(&self.env.view)) {
             let reshaped = with_texts(parsed, &texts);
             texts.extend(self.changed_times(reshaped.as_ref().unwrap_or(parsed), settings, parameters, catalog));
@@ -137,7 +164,6 @@ impl Session {
     ) -> Vec<(Location, String)> {
         let present = self.env.view.clone();
         let [timezone, datestyle, intervalstyle] = first.clone();
-        let printing = SessionView { timezone: timezone.clone(), ..neutral_session().clone() };
         let mut literals =
             self.read_literals(parsed, parameters, catalog, &SessionView { timezone, datestyle, intervalstyle, ..(*present).clone() });
         literals.retain(|literal| is_read_by_settings(literal.ty));
@@ -149,9 +175,7 @@ impl Session {
         if literals.iter().map(|literal| &literal.value).eq(now.map(|literal| &literal.value)) {
             return Vec::new();
         }
-        // `'…' BETWEEN day AND moment` reads one literal as two types. The text of the more exact one serves both.
-        literals.sort_by_key(|literal| (literal.ty != DataType::TIMESTAMPTZ, literal.ty != DataType::TIMETZ, literal.ty == DataType::DATE));
-        literals.iter().map(|literal| (literal.at, to_text(&literal.value, literal.ty, &printing))).collect()
+        time_texts(literals, &first[0])
     }
 }
 
