@@ -190,8 +190,9 @@ impl Leaseholders {
                         suspicion.len() - 1
                     }
                 };
-                if suspicion[at].1.look(&*router, other).await != Coordinator::Alive {
-                    state.revoke(other, self.clock.now().latest);
+                let coordinator = suspicion[at].1.look(&*router, other).await;
+                if coordinator != Coordinator::Alive {
+                    state.revoke(other, coordinator == Coordinator::Gone, self.clock.now().latest);
                 }
             }
         }

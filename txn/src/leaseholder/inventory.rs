@@ -81,7 +81,7 @@ impl Leaseholders {
                 };
                 for (attempt, alive) in attempts.into_iter().zip(alive) {
                     if !alive && attempt != NOBODY {
-                        self.all().iter().for_each(|state| state.revoke(attempt, self.clock.now().latest));
+                        self.all().iter().for_each(|state| state.revoke(attempt, !silent.contains_key(&node), self.clock.now().latest));
                     }
                 }
             }

@@ -53,8 +53,11 @@ pub(super) fn least_hint(inner: &Inner) -> Timestamp {
 
 impl RangeState {
     /// Takes all locks from an attempt whose gateway has ended it or does not answer.
-    pub(super) fn revoke(&self, attempt: AttemptId, now: Timestamp) {
-        self.lock().locks.note_loss(attempt, now);
+    pub(super) fn revoke(&self, attempt: AttemptId, has_ended: bool, now: Timestamp) {
+        match has_ended {
+            true => self.lock().locks.note_end(attempt, now),
+            false => self.lock().locks.note_loss(attempt, now),
+        }
         self.release(attempt, true);
     }
 

@@ -147,7 +147,12 @@ pub struct LockTable {
     next: u64,
     /// When locks were last lost here. No lock that is granted from then on is answered with a lower hint.
     epoch: Timestamp,
+    /// Attempts whose locks were taken after their gateway had ended them, and when. See [`LockTable::note_end`].
+    ended: VecDeque<(AttemptId, Timestamp)>,
 }
+
+/// Ended attempts that a table remembers one by one.
+const ENDED_MAX: usize = 16;
 
 /// The epochs of a table and of its holders, in the order of [`LockTable::hand_over`].
 pub type Epochs = (Timestamp, Vec<Timestamp>);
@@ -170,6 +175,31 @@ impl LockTable {
         }
     }
 
+    /// [`LockTable::note_loss`] for an attempt that its gateway has ended. Only delayed requests of it can still come.
+    ///
+    /// The new epoch begins when the table forgets the attempt. An epoch that began now would refuse the present waiters, if they date their
+    /// locks by their requests.
+    pub(super) fn note_end(&mut self, attempt: AttemptId, now: Timestamp) {
+        if !self.held.contains_key(&attempt) {
+            return;
+        }
+        self.ended.push_back((attempt, now));
+        if self.ended.len() > ENDED_MAX {
+            self.forget_ended(1);
+        }
+    }
+
+    /// Begins the epochs of the `count` oldest ended attempts. The locks that they have taken again count as granted then.
+    pub(super) fn forget_ended(&mut self, count: usize) {
+        for (attempt, at) in self.ended.drain(..count.min(self.ended.len())) {
+            self.epoch = self.epoch.max(at);
+            for key in self.held.get(&attempt).into_iter().flatten() {
+                let holders = self.entries.get_mut(key).into_iter().flat_map(|entry| entry.holders.iter_mut());
+                holders.filter(|holder| holder.attempt == attempt).for_each(|holder| holder.epoch = self.epoch);
+            }
+        }
+    }
+
     /// Counts every lock as granted at `epoch`: another leaseholder may have granted it to other attempts in between.
     pub fn restart_epoch(&mut self, epoch: Timestamp) {
         self.epoch = self.epoch.max(epoch);
@@ -178,7 +208,8 @@ impl LockTable {
 
     /// Whether `attempt` holds the very lock on `key` that was answered with the hint `granted`.
     pub fn is_held_since(&self, key: &[u8], attempt: AttemptId, granted: Timestamp) -> bool {
-        self.entries.get(key).is_some_and(|entry| entry.holders.iter().any(|h| h.attempt == attempt && h.epoch <= granted))
+        let is_held = self.entries.get(key).is_some_and(|entry| entry.holders.iter().any(|h| h.attempt == attempt && h.epoch <= granted));
+        is_held && self.ended.iter().all(|(ended, _)| *ended != attempt)
     }
 
     /// Whether any attempt holds or waits for `key`.
@@ -459,8 +490,8 @@ impl LockTable {
 
     /// Locks of keys in `span` leave for the right side of a split; their waiters are sent to ask there.
     pub fn split_off(&mut self, span: &Span) -> LockTable {
-        let mut right =
-            LockTable { entries: self.entries.split_off(&span.start), held: FxHashMap::default(), next: self.next, epoch: self.epoch };
+        let (entries, ended) = (self.entries.split_off(&span.start), self.ended.clone());
+        let mut right = LockTable { entries, held: FxHashMap::default(), next: self.next, epoch: self.epoch, ended };
         for (key, entry) in &mut right.entries {
             entry.waiters.clear();
             for holder in &entry.holders {
@@ -500,6 +531,18 @@ mod tests {
 
     fn key(k: &'static str) -> Key {
         Key::from_static(k.as_bytes())
+    }
+
+    #[test]
+    fn an_ended_attempt_never_holds_its_lock_again() {
+        let (mut table, attempt, end) = (LockTable::default(), AttemptId(1), Timestamp::ZERO.next());
+        table.acquire(&key("a"), attempt, Update, false);
+        table.note_end(attempt, end);
+        while table.release_some(attempt) {}
+        table.acquire(&key("a"), attempt, Update, false);
+        assert_eq!((table.epoch(), table.is_held_since(b"a", attempt, Timestamp::ZERO)), (Timestamp::ZERO, false));
+        table.forget_ended(1);
+        assert_eq!((table.epoch(), table.is_held_since(b"a", attempt, Timestamp::ZERO)), (end, false));
     }
 
     fn queued(a: Acquired) -> Queued {

@@ -670,6 +670,7 @@ impl RangeEvents for Leaseholders {
             state.stir(&mut inner);
             // From here on nothing raises the cache, takes a lock or counts here any more.
             inner.ended = true;
+            inner.locks.forget_ended(usize::MAX);
             let handover = HandOver { tscache: inner.tscache.hand_over(), locks: inner.locks.hand_over(), closed: inner.closed };
             (handover, inner.counters.hand_over(), inner.locks.epochs())
         };
