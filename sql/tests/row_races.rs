@@ -284,6 +284,19 @@ fn overlapping_bookings_never_both_commit() {
 }
 
 #[test]
+fn a_booking_beside_a_newer_one_commits_at_repeatable_read() {
+    passes(&format!(
+        "{BOOKINGS}
+        A: begin isolation level repeatable read; select count(*) from b
+        B: insert into b values (0, 1, '[4,6)')
+        A: insert into b values (1, 1, '[6,8)')
+        A: select id from b => 1
+        B: insert into b values (2, 1, '[8,9)')
+        A: commit"
+    ));
+}
+
+#[test]
 fn rollback_to_releases_the_locks_taken_since_the_savepoint() {
     let locks = ["update t set v = 2", "delete from t where id = 2", "select * from t for update", "insert into t values (3, 0)"];
     for (level, lock) in LEVELS.into_iter().flat_map(|level| locks.map(|lock| (level, lock))) {

@@ -92,6 +92,15 @@ fn temporal_keys_and_optimistic_locks_hold_under_faults() {
 }
 
 #[test]
+fn procedures_and_stable_functions_hold_under_faults() {
+    watch_panics();
+    for (scenario, seed) in ["procedures", "stable_functions"].into_iter().flat_map(|scenario| (1..=2).map(move |seed| (scenario, seed))) {
+        let report = run(Plan::with(seed, Overrides { scenarios: Some(vec![scenario.into()]), ..sql() }), false);
+        assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
+    }
+}
+
+#[test]
 fn keys_to_one_partition_and_event_triggers_hold_under_faults() {
     watch_panics();
     for seed in 1..=2 {
@@ -126,7 +135,8 @@ fn a_slice_of_seeds() {
 /// 151: sessions in two regions deadlocked over one row of a `REGIONAL BY ROW` table.
 /// 113: the read locks of a restarted transaction caused a deadlock. 643: a lease move reordered a queue, which looked like a deadlock.
 /// 1498: two commits that validated each other gave `40P01`. 1885: two `DROP INDEX` gave way to each other for ever.
+/// 895: waiters for a row of a `GLOBAL` table lost their locks without a fault. 960: a distant client's bookings never committed.
 #[test]
 fn seeds_that_once_failed() {
-    all_right(&[44, 57, 113, 151, 643, 1498, 1885]);
+    all_right(&[44, 57, 113, 151, 643, 895, 960, 1498, 1885]);
 }

@@ -616,6 +616,12 @@ pub trait KvTxn: Send {
     fn insist(&mut self, on: bool) {
         let _ = on;
     }
+    /// While `on`, the plain scans of a REPEATABLE READ transaction read the present, as those of READ COMMITTED do, and it commits above that. The snapshot
+    /// stays. Returns whether they do. Off at the beginning of every statement.
+    fn scan_present(&mut self, on: bool) -> bool {
+        let _ = on;
+        false
+    }
     /// Reads, or locks and reads, many keys at once. Answers in request order. Keys need not be sorted or distinct.
     async fn get(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError>;
     /// What [`KvTxn::get`] would answer to a plain read of all of `key`, if there is a value and this node knows it without waiting for anything. `None`: ask.

@@ -209,6 +209,8 @@ pub(crate) struct Txn {
     pinned: bool,
     /// [`KvTxn::insist`].
     insists: bool,
+    /// [`KvTxn::scan_present`]: where requests read instead of at `read_ts`.
+    present: Option<Timestamp>,
     /// Some of the reads took long, so that validating them may, too.
     long_reads: bool,
     /// The spans of the ranges in which locks may be held.
@@ -274,6 +276,7 @@ impl Txn {
             glances: false,
             pinned: false,
             insists: false,
+            present: None,
             long_reads: false,
             locked: Vec::new(),
             live: None,
@@ -294,7 +297,13 @@ impl Txn {
     }
 
     fn header(&self) -> Header {
-        Header { attempt: self.attempt, read_ts: self.read_ts }
+        Header { attempt: self.attempt, read_ts: self.present.unwrap_or(self.read_ts) }
+    }
+
+    /// A snapshot of the present. T3: what an earlier statement has seen, it has too.
+    fn statement_snapshot(&self) -> Timestamp {
+        let previous_holders = if controls::off(Control::SnapshotAfterLock) { Timestamp::ZERO } else { self.previous_holders };
+        snapshot(&self.gateway.clock).max(self.seen).max(previous_holders)
     }
 
     fn strict(&self) -> bool {
@@ -520,13 +529,11 @@ impl KvTxn for Txn {
     }
 
     fn begin_statement(&mut self) {
-        (self.glances, self.insists, self.unbroken_locks) = (false, false, false);
+        (self.glances, self.insists, self.unbroken_locks, self.present) = (false, false, false, None);
         self.continued_under_locks |= !self.locked.is_empty();
         self.buffer.begin_statement();
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
-            // T3: what an earlier statement has seen, this one sees too.
-            let previous_holders = if controls::off(Control::SnapshotAfterLock) { Timestamp::ZERO } else { self.previous_holders };
-            self.read_at(snapshot(&self.gateway.clock).max(self.seen).max(previous_holders));
+            self.read_at(self.statement_snapshot());
             self.reads.forget_plain();
         }
     }
@@ -577,6 +584,13 @@ impl KvTxn for Txn {
 
     fn insist(&mut self, on: bool) {
         self.insists = on && !self.strict() && self.options.as_of.is_none();
+    }
+
+    fn scan_present(&mut self, on: bool) -> bool {
+        let is_possible = self.options.isolation == Isolation::RepeatableRead && self.options.as_of.is_none() && self.checks_locks();
+        self.present = (on && is_possible).then(|| self.statement_snapshot().max(self.read_ts));
+        self.commit_floor = self.commit_floor.max(self.present.unwrap_or(Timestamp::ZERO));
+        self.present.is_some()
     }
 
     fn only_reads(&mut self) {
@@ -875,7 +889,7 @@ impl KvTxn for Txn {
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
-        (self.wrote_bulk, self.pinned) = (false, false);
+        (self.wrote_bulk, self.pinned, self.present) = (false, false, None);
         (self.continued_under_locks, self.read_under_locks) = (false, false);
         (self.snapshot_reads, self.lease_epoch) = (SnapshotReads::default(), None);
         (self.reads, self.long_reads) = (ReadSet::default(), false);

@@ -11,8 +11,8 @@
 //! Writers note each new row. The notes are worked off at the end of the statement, or at the end of the transaction if the constraint is deferred.
 //!
 //! **(E1) Two transactions never both commit rows that exclude each other.** Before it reads a group, a transaction waits for all others that have
-//! written a row there which excludes one of its own ([`claims`]). READ COMMITTED then reads a snapshot from after their commits. The other levels cannot
-//! simply move the snapshot, and validate what they have read of the group at the commit.
+//! written a row there which excludes one of its own ([`claims`]). READ COMMITTED and REPEATABLE READ then read the group as it is after their commits.
+//! SERIALIZABLE validates what it has read of the group at the commit, and so does REPEATABLE READ until all nodes check locks.
 //!
 //! **(E2) Comparing neighbours is enough**, if the only other operator is `&&` between ranges. Let A and B overlap, let A come before B in the index, and
 //! let C lie between them. C begins no later than B does, so C begins within A: A already overlaps its next neighbour. Rows that were there before do not
@@ -226,9 +226,12 @@ impl<'a> Rule<'a> {
         let there: Vec<(usize, Vec<Datum>, &Key)> =
             present.iter().map(|number| (*number, self.key_of(&rows[*number]), &keys[*number])).collect();
         cx.txn.begin_statement();
-        cx.txn.insist(cx.pace.isolation == Isolation::RepeatableRead);
-        let others = self.others(&there, cx).await?;
+        let reads_present = cx.txn.scan_present(true);
+        cx.txn.insist(cx.pace.isolation == Isolation::RepeatableRead && !reads_present);
+        let others = self.others(&there, cx).await;
+        cx.txn.scan_present(false);
         cx.txn.insist(false);
+        let others = others?;
         let primary = IndexLayout::new(self.table, &self.table.primary)?;
         let mut first: Option<(usize, Met)> = None;
         for (number, key, value) in others {
