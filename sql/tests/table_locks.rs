@@ -539,7 +539,8 @@ fn a_temporary_table_does_not_freeze_the_catalog() {
         b.all("truncate t").await;
         at_once(&mut a, "select count(*) from t").await
     };
-    needs(Control::CatalogRebase, scenario, "0", "1");
+    // Without the rule the plan has the truncated storage, which the check of V1 refuses.
+    needs(Control::CatalogRebase, scenario, "0", "40001");
 }
 
 /// A gateway that another cannot reach is evicted. Its writer has lost its lock and cannot commit; the gateway joins again.
