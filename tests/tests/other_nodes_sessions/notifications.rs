@@ -87,6 +87,8 @@ fn a_retry_sends_nothing_twice() -> Result<()> {
         let waiters = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted";
         wait_until("the statement waits", LONG, || ok(&mut other, waiters).is_ok_and(|rows| !rows.is_empty()))?;
         let changed = ok(&mut other, "UPDATE counter SET n = n + 1 RETURNING n")?.pop();
+        // After this read the insert cannot commit below the update.
+        ok(&mut other, "SELECT count(*) FROM copies")?;
         ok(&mut other, "SELECT pg_advisory_unlock(0)")?;
         let (_, outcome) = end(waiting)?;
         ensure!(outcome.code.is_empty(), "{outcome:?}");
