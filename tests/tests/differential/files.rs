@@ -72,7 +72,7 @@ mod forced_retries {
     }
 
     forced_tests! {
-        call_context current_of dml event_triggers loops queue routines savepoints sequences settings_within_statements temporary_routines
-        triggers triggers_reentrant
+        call_context current_of dml event_triggers loops queue regression routines savepoints sequences settings_within_statements
+        temporary_routines triggers triggers_reentrant
     }
 }

@@ -46,6 +46,8 @@ pub(super) struct Checkpoint {
     advisory: advisory::Mark,
     sequences: CurrentValues,
     rng: Rng,
+    /// The state of `random()` after `setseed`.
+    seeded: Option<[u64; 2]>,
 }
 
 impl Checkpoint {
@@ -126,9 +128,9 @@ impl Session {
         } = self;
         #[rustfmt::skip]
         let Environment {
-            sequences, rng, functions,
+            sequences, rng, functions, view,
             // In `transaction`, or derived from the settings and the catalog.
-            settings: _, view: _, viewed: _, plan_environment: _, role: _, temporary_schema: _, names: _, types: _, transaction_timeout: _, encoding: _,
+            settings: _, viewed: _, plan_environment: _, role: _, temporary_schema: _, names: _, types: _, transaction_timeout: _, encoding: _,
             // A call restores these when it returns.
             blocks: _, routines: _,
             // They hold for all tries of a statement.
@@ -141,6 +143,7 @@ impl Session {
             advisory: functions.checkpoint(),
             sequences: sequences.current_values(),
             rng: rng.clone(),
+            seeded: *view.seeded.0.lock(),
         }
     }
 
@@ -156,7 +159,7 @@ impl Session {
 
     /// Returns to a checkpoint, and drops the notices and warnings that wait to be sent. The caller has rolled the writes back.
     pub(super) async fn restore(&mut self, checkpoint: &Checkpoint) -> Result<()> {
-        let Checkpoint { transaction, statements, portals, advisory, sequences, rng } = checkpoint;
+        let Checkpoint { transaction, statements, portals, advisory, sequences, rng, seeded } = checkpoint;
         self.env.routines.notices = Default::default();
         let audited = self.restore_transaction(transaction);
         if !Arc::ptr_eq(statements, &self.statements) {
@@ -166,6 +169,7 @@ impl Session {
         self.restore_portals(portals);
         self.env.sequences.restore(sequences);
         self.env.rng = rng.clone();
+        *self.env.view.seeded.0.lock() = *seeded;
         self.tell_of_rollback(audited).await;
         self.env.functions.restore(advisory).await
     }
