@@ -288,10 +288,11 @@ impl LockTable {
                 let (wake, granted) = oneshot::channel();
                 self.next += 1;
                 let waiter = Waiter { id: self.next, attempt, strength, wake };
-                if holds.is_some() {
-                    entry.waiters.push_front(waiter)
-                } else {
-                    entry.waiters.push_back(waiter)
+                // A request that was sent again shares the place of the first. Behind others it would wait for those who wait for it.
+                match entry.waiters.iter().position(|w| w.attempt == attempt && w.strength >= strength) {
+                    _ if holds.is_some() => entry.waiters.push_front(waiter),
+                    Some(first) => entry.waiters.insert(first + 1, waiter),
+                    None => entry.waiters.push_back(waiter),
                 }
                 Acquired::Queued(Queued { id: self.next, granted })
             }
@@ -531,6 +532,16 @@ mod tests {
 
     fn key(k: &'static str) -> Key {
         Key::from_static(k.as_bytes())
+    }
+
+    #[test]
+    fn a_repeated_request_is_granted_with_the_first() {
+        let (mut table, [holder, repeating, other]) = (LockTable::default(), [1, 2, 3].map(AttemptId));
+        table.acquire(&key("a"), holder, Update, true);
+        let mut places = [repeating, other, repeating].map(|attempt| queued(table.acquire(&key("a"), attempt, Update, true)));
+        assert_eq!(table.waits_for(b"a", places[2].id), [holder]);
+        while table.release_some(holder) {}
+        assert_eq!(places.each_mut().map(|place| place.granted.try_recv().is_ok()), [true, false, true]);
     }
 
     #[test]
