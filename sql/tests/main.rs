@@ -1,6 +1,7 @@
 //! The integration tests of SQL on simulated clusters: one executable, with a module for each file.
 
 mod adaptive_joins;
+mod allocations;
 mod client;
 mod consistency_check;
 mod fixture;

@@ -6,6 +6,7 @@ use meridian_clock::controls::Control;
 use meridian_txn::api::Kv as _;
 use tokio::time::Instant;
 
+use crate::allocations::allocated_bytes;
 use crate::client::{Gateways, simulated};
 use crate::race_script::{needs, passes};
 
@@ -39,6 +40,22 @@ fn a_cursor_after_commit_loses_no_update() {
         A: select n from t => 100"
     );
     needs(Control::RestartReads, &script);
+}
+
+/// A retry of the `UPDATE` alone would release the cursor's lock, and another worker could take the same job.
+#[test]
+fn a_cursor_after_commit_does_not_continue_without_its_lock() {
+    passes(&format!(
+        "{COUNTER}
+        S: create table job (id int primary key); insert into job values (1)
+        S: create procedure p() language plpgsql as $$ declare c cursor for select id from job for update skip locked; v int; begin commit; open c; fetch c into v; update t set n = n + 1 where (select sum(n) from t) >= 0; delete from job where id = v; end $$
+        B: begin; update t set n = n + 100
+        A: call p() => waits
+        B: select count(*) from (select id from job for update skip locked) free => 0
+        B: commit
+        A: ... => 40001
+        B: select id from job for update skip locked => 1"
+    ));
 }
 
 #[test]
@@ -85,6 +102,37 @@ fn a_retry_starts_from_the_same_settings_and_sequence_values() {
         "perform set_config('app.seen', current_setting('app.seen') || currval('s'), false); perform nextval('s')",
         "A: show app.seen => 1",
     );
+}
+
+#[test]
+fn a_retry_draws_the_same_random_numbers_after_setseed() {
+    retried_call(
+        "select setseed(0.5)",
+        "perform set_config('app.drawn', random()::text, false)",
+        "A: select setseed(0.5)\nA: select random()::text = current_setting('app.drawn') => t",
+    );
+}
+
+#[test]
+fn a_retry_keeps_a_setting_that_precedes_it_in_a_pipeline() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let (mut caller, mut other) = (gateways.client(1).await, gateways.client(2).await);
+        caller.all("create table t (id int primary key, n int); insert into t values (1, 0); create sequence tries").await;
+        let body = "perform nextval('tries'); select n into v from t; update t set n = v + current_setting('app.step')::int";
+        caller.run(&format!("create procedure p() language plpgsql as $$ declare v int; begin {body}; end $$")).await.unwrap();
+        caller.all("set default_transaction_isolation = 'serializable'; set app.step = 1").await;
+        other.all("begin; update t set n = n + 100").await;
+        let call = tokio::spawn(async move {
+            caller.pipeline(&["set app.step = 5", "call p()"]).await.unwrap();
+            caller
+        });
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        other.all("commit").await;
+        let mut caller = call.await.unwrap();
+        assert_eq!(caller.run("select currval('tries') > 1").await.unwrap(), [["t"]], "the call was not retried");
+        assert_eq!(caller.run("select n, current_setting('app.step') from t").await.unwrap(), [["105", "5"]]);
+    });
 }
 
 /// The function waits for B's advisory lock before it reads, so the schema changes after the caller's snapshot.
@@ -325,6 +373,27 @@ fn taking_and_deleting_the_first_row_is_not_quadratic() {
         client.run(&format!("do $$ declare i int; begin loop {take}; end loop; end $$")).await.unwrap();
         assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
         assert_eq!(client.run("select count(*) from job").await.unwrap(), [["0"]]);
+    });
+}
+
+/// Four times the elements allocate at most four times the bytes, or sixteen times if each assignment copies the array.
+#[test]
+fn filling_an_array_is_not_quadratic() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(1).await;
+        // The last case is the control: an array that another variable shares must be copied.
+        for (step, is_linear) in [("a[i] := i", true), ("a := array_append(a, i)", true), ("b := a; a[i] := i", false)] {
+            let mut bytes = Vec::new();
+            // The first run fills the caches.
+            for length in [10, 1000, 4000] {
+                let fill = format!("for i in 1..{length} loop {step}; end loop; assert cardinality(a) = {length}");
+                let before = allocated_bytes();
+                client.run(&format!("do $$ declare a int[]; b int[]; begin {fill}; end $$")).await.unwrap();
+                bytes.push(allocated_bytes() - before);
+            }
+            assert_eq!(bytes[2] < 8 * bytes[1], is_linear, "{step}: {bytes:?}");
+        }
     });
 }
 

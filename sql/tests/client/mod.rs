@@ -119,6 +119,19 @@ impl Client {
         self.execute("").await
     }
 
+    /// Runs statements without parameters in one pipeline, with a single Sync after the last.
+    pub async fn pipeline(&mut self, statements: &[&str]) -> Result<Rows> {
+        let mut answer = Answer::default();
+        for (n, sql) in statements.iter().enumerate() {
+            self.0.parse("", sql, &[]).await?;
+            self.0.bind("", "", &[], &[], &[]).await?;
+            answer.fields = self.0.describe_portal("")?;
+            self.0.execute("", 0, n + 1 == statements.len(), &mut answer).await?;
+        }
+        self.0.sync(&mut answer).await?;
+        Ok(answer.rows)
+    }
+
     /// Prepares one.
     pub async fn prepare(&mut self, name: &str, sql: &str) -> Result<()> {
         self.0.parse(name, sql, &[]).await?;
