@@ -136,7 +136,8 @@ fn a_slice_of_seeds() {
 /// 113: the read locks of a restarted transaction caused a deadlock. 643: a lease move reordered a queue, which looked like a deadlock.
 /// 1498: two commits that validated each other gave `40P01`. 1885: two `DROP INDEX` gave way to each other for ever.
 /// 895: waiters for a row of a `GLOBAL` table lost their locks without a fault. 960: a distant client's bookings never committed.
+/// 466: a routine's client stalled. 1918: a repeated lock request queued behind its own first copy.
 #[test]
 fn seeds_that_once_failed() {
-    all_right(&[44, 57, 113, 151, 643, 895, 960, 1498, 1885]);
+    all_right(&[44, 57, 113, 151, 466, 643, 895, 960, 1498, 1885, 1918]);
 }
