@@ -3,3 +3,4 @@
 mod exhaustive;
 mod gateway_leases;
 mod merging;
+mod spilled_writes;
