@@ -11,6 +11,9 @@ use anyhow::{Context, Result, ensure};
 use meridian_storage::Version;
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, http_get, port, wait_until};
 
+/// The version at which an upgrade ends.
+const NEWEST: u64 = Version::NEWEST.0 as u64;
+
 /// Output and errors of psql, errors without their details.
 fn psql(port: u16, arguments: &[&str]) -> Result<String> {
     let url = format!("host=127.0.0.1 port={port} user=root dbname=defaultdb");
@@ -118,7 +121,7 @@ fn stores_of_f8569f15_open_whole() -> Result<()> {
         let has_format_3 = || std::fs::read_to_string(data_dir.join("STORE")).is_ok_and(|identity| identity.contains("\nformat 3\n"));
         ensure!(has_format_3() && !open_to_others(&data_dir)?.is_empty(), "this is not a store as f8569f15 leaves it");
         let server = Server::start_ready(options)?;
-        let expected = Some(if finishes { 8 } else { 7 });
+        let expected = Some(if finishes { NEWEST } else { 7 });
         wait_until("the cluster version", Duration::from_secs(30), || version(server.http_port()) == expected)?;
         ensure_no_findings(&server)?;
         answers_as_released(port(980), "f8569f15-questions", name)?;
@@ -324,7 +327,7 @@ fn stores_of_the_release_before_open_whole() -> Result<()> {
             server.options_mut().flags.extend(["--finish-upgrade-after", "0s", "--certs-dir", certs].map(str::to_owned));
             server.restart()?;
             server.wait_ready(Duration::from_secs(30))?;
-            wait_until("the version rises", Duration::from_secs(30), || version(port(at + 1)) == Some(8))?;
+            wait_until("the version rises", Duration::from_secs(30), || version(port(at + 1)) == Some(NEWEST))?;
             ensure!(!may_go_back(&options.data_dir)?);
             wait_until_pinned(&server)?;
             let login = |password: &str, statement: &str| {
@@ -448,7 +451,7 @@ fn nodes_are_replaced_one_by_one_and_can_go_back_until_the_upgrade_is_finished()
         })
     })
     .with_context(|| said.clone())?;
-    wait_until("everybody hears of it", Duration::from_secs(10), || (0..3).all(|node| version(Trio::sql(node) + 1) == Some(8)))?;
+    wait_until("everybody hears of it", Duration::from_secs(10), || (0..3).all(|node| version(Trio::sql(node) + 1) == Some(NEWEST)))?;
     ensure!(sql(Trio::sql(0), "COMMENT ON INDEX i IS 'by b'")?.is_empty());
     ensure!(sql(Trio::sql(2), "SELECT obj_description('i'::regclass)")? == "by b");
 
