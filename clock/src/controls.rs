@@ -112,11 +112,19 @@ pub enum Control {
     RestartReads,
     /// V1: a statement reads only indexes and storage that its snapshot has. Off: a stable function plans with the newest catalog.
     PlanSnapshot,
+    /// W1: a transaction reads the writes that it has spilled. Off: it reads the committed rows.
+    SpilledReads,
+    /// W2: a rollback to a savepoint takes back spilled writes too. Off: only buffered ones.
+    SpilledRollback,
+    /// W3: a spilled intent keeps other lockers out, like the lock that it replaces. Off: they pass it.
+    SpilledLocks,
+    /// W5: a reader takes the unresolved intents of a committed transaction for versions. Off: it skips them.
+    CommittedIntents,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 51] = [
+    pub const ALL: [Control; 55] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -168,6 +176,10 @@ impl Control {
         Control::CtidChecksum,
         Control::RestartReads,
         Control::PlanSnapshot,
+        Control::SpilledReads,
+        Control::SpilledRollback,
+        Control::SpilledLocks,
+        Control::CommittedIntents,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

@@ -120,6 +120,11 @@ pub trait Reader: Send + Sync {
     /// A cursor over `[lower, upper)`, on a state that does not change while the cursor lives. It stands nowhere until a seek.
     fn cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>>;
 
+    /// [`Reader::cursor`] for background work that reads much, once. It leaves the engine's cache as it is.
+    fn uncached_cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
+        self.cursor(space, lower, upper)
+    }
+
     /// [`Reader::first_in`] for many bounds, in their order. Each answer is that of some moment during the call.
     fn firsts(&self, space: Space, bounds: &[Bounds]) -> Result<Vec<Option<(Bytes, Bytes)>>> {
         bounds.iter().map(|(lower, upper)| self.first_in(space, lower, upper)).collect()
@@ -175,6 +180,10 @@ pub trait Engine: Reader + std::fmt::Debug + 'static {
     /// The same for a proposal that writes only cluster state or the catalog. It may use a part of the disk's reserve, since dropping a table is such a write.
     fn admit_metadata_proposal(&self, bytes: u64) -> Result<()> {
         self.admit_proposal(bytes)
+    }
+    /// Whether flushes or compactions lag so far that the engine will soon stall all writers. Bulk writers wait then.
+    fn is_backlogged(&self) -> bool {
+        false
     }
     /// Writes log records: readable now, durable after [`Engine::sync`].
     fn append(&self, batch: &Batch) -> Result<()>;

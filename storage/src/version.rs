@@ -40,8 +40,10 @@ impl Version {
     pub const NEGOTIATED: Version = Version(7);
     /// The first in which gateways hold leases and table locks.
     pub const GATEWAY_LEASES: Version = Version(8);
+    /// The first in which running transactions spill their writes and locks as intents.
+    pub const SPILLED_WRITES: Version = Version(9);
     /// The newest that this release reads and writes.
-    pub const NEWEST: Version = Version::GATEWAY_LEASES;
+    pub const NEWEST: Version = Version::SPILLED_WRITES;
 
     /// The newest that this process reads and writes: [`Version::NEWEST`], save that a debug build can be told to be an older release, for tests of upgrades.
     pub fn newest() -> Version {

@@ -81,6 +81,10 @@ recorded_seeds! {
     ctid_checksum: CtidChecksum, 1;
     restart_reads: RestartReads, 1;
     plan_snapshot: PlanSnapshot, 1;
+    spilled_reads: SpilledReads, 1;
+    spilled_rollback: SpilledRollback, 1;
+    spilled_locks: SpilledLocks, 1;
+    committed_intents: CommittedIntents, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -159,6 +163,7 @@ fn cases() -> Vec<Case> {
             o.faults = Some(Vec::new());
             (o.ttl, o.slow) = (Some(1000), Some(0.3));
         }),
+        case(Control::CommittedIntents, |o| o.spill = true),
         case(Control::SteadyTime, |o| {
             (o.nodes, o.faults) = (Some(1), Some(vec![Fault::Step]));
         }),
@@ -171,6 +176,13 @@ fn sql_case(control: Control, scenario: &str, level: Level, faults: &[Fault]) ->
         (o.sql, o.scenarios, o.level, o.faults) = (true, Some(vec![scenario.to_owned()]), Some(level), Some(faults.to_vec()));
         o.millis = faults.is_empty().then_some(3000);
     })
+}
+
+/// The same with transactions that spill, and without faults.
+fn spill_case(control: Control, scenario: &str) -> Case {
+    let mut case = sql_case(control, scenario, Level::ReadCommitted, &[]);
+    case.overrides.spill = true;
+    case
 }
 
 fn sql_cases() -> Vec<Case> {
@@ -203,6 +215,9 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::CtidChecksum, "optimistic_locks", ReadCommitted, &[]),
         sql_case(Control::RestartReads, "procedures", Serializable, &[]),
         sql_case(Control::PlanSnapshot, "stable_functions", ReadCommitted, &[]),
+        spill_case(Control::SpilledReads, "constraints"),
+        spill_case(Control::SpilledRollback, "constraints"),
+        spill_case(Control::SpilledLocks, "locks"),
         unknown_outcome,
         sql_case(Control::NotificationLease, "notifications", ReadCommitted, &[Fault::Pause, Fault::Isolate]),
     ]

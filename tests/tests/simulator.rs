@@ -103,6 +103,13 @@ fn replicas_answer_where_timestamps_are_closed_ahead() {
     all_right((1..=12).map(|seed| Plan::with(seed, overrides.clone())).collect());
 }
 
+/// Transactions that spill their writes and locks after a few rows, with key-value clients and with SQL sessions.
+#[test]
+fn transactions_spill() {
+    let overrides = |sql| Overrides { spill: true, sql, ..Overrides::default() };
+    all_right((1..=12).flat_map(|seed| [false, cfg!(feature = "sql")].map(|sql| Plan::with(seed, overrides(sql)))).collect());
+}
+
 #[test]
 fn a_slice_of_seeds() {
     let seeds = std::env::var("MERIDIAN_SIM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(SEEDS);

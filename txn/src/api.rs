@@ -629,8 +629,28 @@ pub trait KvTxn: Send {
         let _ = key;
         None
     }
-    /// What the transaction itself is going to write at `key`, whichever statement that was of: a value, or `None` for a delete.
+    /// What the transaction's buffer has for `key`, whichever statement that was of: a value, or `None` for a delete. Where it has nothing and
+    /// [`KvTxn::may_have_spilled`] says so, ask [`KvTxn::spilled_write`].
     fn own_write(&self, key: &Key) -> Option<Option<Bytes>>;
+    /// Whether a write of `key` may have left the buffer. Keys of the catalog and of sequences never do.
+    fn may_have_spilled(&self, key: &Key) -> bool {
+        let _ = key;
+        false
+    }
+    /// The last write of `key` that has left the buffer, as in [`KvTxn::own_write`].
+    async fn spilled_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>, KvError> {
+        let _ = key;
+        Ok(None)
+    }
+    /// Whether the transaction has so many writes or locks in memory that [`KvTxn::spill`] is due.
+    fn is_spill_due(&self) -> bool {
+        false
+    }
+    /// Moves writes and locks from memory to their leaseholders, if that is due. Every read does so first; a caller that only writes must call this now
+    /// and then. An error may be that of an earlier spill.
+    async fn spill(&mut self) -> Result<(), KvError> {
+        Ok(())
+    }
     /// The caller knows that these keys had these values at `at`, without having read them in this transaction, and acts on it. If the transaction writes, they must
     /// still have them where it commits, at every level of isolation. For as long as `whole` has its value all of them have theirs: one look spares many. To be said
     /// again after a restart.
@@ -698,7 +718,7 @@ pub trait KvTxn: Send {
         let _ = most;
         Ok(vec![span])
     }
-    /// Buffers a write; without a value the key is deleted. Nothing is sent before the commit.
+    /// Buffers a write; without a value the key is deleted. Nothing is sent before the commit or a spill.
     fn write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError>;
     /// Buffers a value.
     fn put(&mut self, key: Key, value: Bytes, expect: Expect) -> Result<(), KvError> {
@@ -716,7 +736,7 @@ pub trait KvTxn: Send {
     /// Bulk load: writes rows whose keys must be new as intents right away, without lock, read or (unless `keep`) buffer. Only where
     /// [`KvTxn::can_lay`] says so. A few portions are on their way at a time: an error may be that of an earlier one. After an error only
     /// `rollback` is allowed; [`KvError::KeyExists`] names the key that was there, in the store or in an earlier portion. `rows` ascend by key.
-    /// Without `keep` the transaction must not read `within` again.
+    /// Without `keep` the transaction must not read `within` again. From [`Version::SPILLED_WRITES`] on, `keep` costs no memory.
     async fn lay(&mut self, within: &Span, rows: Vec<(Key, Bytes)>, keep: bool) -> Result<(), KvError> {
         let _ = (within, rows, keep);
         Err(KvError::Internal("this transaction lays nothing early".into()))

@@ -10,11 +10,12 @@ use meridian_clock::memory::Budget;
 /// Limits and periods of the transactional layer.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Bytes that one transaction may buffer.
+    /// Bytes that one transaction may buffer of what it cannot spill.
     pub buffer_bytes_max: usize,
     /// The memory that the buffers of all transactions share with the statements of the node.
     pub memory: Arc<Budget>,
     /// Bytes of writes that one proposal carries at most. A transaction with more lays intents, also where all of them are in one range.
+    /// With four times as much it spills them while it runs.
     pub proposal_bytes_max: usize,
     /// Old versions are kept at least this long. The same on all nodes.
     pub gc_ttl: Duration,

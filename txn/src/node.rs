@@ -100,6 +100,7 @@ impl Node {
         });
         on.transport.serve(Service::Kv, Arc::new(KvService { gateway: gateway.clone() }));
         on.tasks.spawn(leaseholders.clone().sweep_locks());
+        on.tasks.spawn(leaseholders.clone().sweep_intents());
         on.tasks.spawn(leaseholders.clone().run_cache_eviction());
         let node = Arc::new(Node { gateway, version, broadcast });
         let system = System::new(node.clone());

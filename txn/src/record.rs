@@ -7,6 +7,8 @@
 //!     │             └──────────▶ ABORTED ◀──────────┘
 //!     └──────────────────────────▶  final
 //! ```
+//! A large transaction may go from PENDING to VALIDATING before it commits. That is PENDING without pushes.
+//!
 //! It lives at the anchor, the first key that the transaction wrote, beside the data (`mvcc::put_record`), so it moves with
 //! the anchor's range. Final states are never overwritten (C6).
 
@@ -25,6 +27,8 @@ pub enum Status {
     Committed { at: Timestamp },
     /// Aborted, for good.
     Aborted,
+    /// Running, and validating its reads: readers wait instead of pushing it. From `Version::SPILLED_WRITES` on.
+    Validating,
 }
 
 /// A transaction record.

@@ -167,6 +167,52 @@ pub struct Write {
     pub landing: Landing,
 }
 
+/// What a spilled [`Write`] has beside its value.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Sequenced {
+    /// Its place among the writes of its transaction, from 1.
+    pub seq: u64,
+    /// The lock that its intent stands for.
+    pub strength: LockStrength,
+    /// Earlier writes of the key that a statement or a savepoint may still need, with their sequence numbers.
+    pub history: Vec<(u64, Option<Bytes>)>,
+}
+
+/// The lock of a row that is to become a lock-only intent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SpilledLock {
+    /// The row's key.
+    pub key: Key,
+    /// The version that was read under the lock.
+    pub version: VersionId,
+    /// How strong it is.
+    pub strength: LockStrength,
+    /// The hint that it was granted with (R1).
+    pub granted: Timestamp,
+}
+
+/// A write that a transaction has spilled.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SpilledRow {
+    /// The key.
+    pub key: Key,
+    /// `None`: a delete.
+    pub value: Option<Bytes>,
+    /// The lock that its intent stands for.
+    pub strength: LockStrength,
+}
+
+/// The answer to [`Request::GetSpilled`] and [`Request::ScanSpilled`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SpilledPage {
+    /// The writes that were found.
+    pub rows: Vec<SpilledRow>,
+    /// What is left of the span.
+    pub resume: Option<Span>,
+    /// The transaction's record lies in this range, and did not say that it was aborted.
+    pub is_checked: bool,
+}
+
 /// A request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
@@ -232,6 +278,19 @@ pub enum Request {
     UnlockSpan { span: Span, keep: Vec<(Key, LockStrength)> },
     /// Which keys in `span` have other attempts locked `FOR UPDATE`? From `LOCK_CHECKS` on.
     LockedKeys { span: Span },
+    /// Writes intents of a running transaction, ascending by key. Answered with `Pushed` and their highest timestamp. This and the following from
+    /// `Version::SPILLED_WRITES` on.
+    Spill { anchor: Key, writes: Vec<Write>, marks: Vec<Sequenced> },
+    /// Replaces locks by lock-only intents, ascending by key. Answered with `Filled`.
+    SpillLocks { anchor: Key, locks: Vec<SpilledLock> },
+    /// Takes back a portion of the writes in `span` that were spilled after `savepoint`, by writes numbered `seq`. Answered with what is left.
+    RollBackSpilled { span: Span, savepoint: u64, seq: u64 },
+    /// The attempt's spilled writes of `keys`, as of the sequence number `view`. Without keys it goes to the anchor's range.
+    GetSpilled { anchor: Key, view: u64, keys: Vec<Key> },
+    /// The same for the first `limit` intents of `span`.
+    ScanSpilled { anchor: Key, view: u64, span: Span, direction: Direction, limit: u64 },
+    /// The record takes no more pushes. Answered with `Pushed` and the least timestamp at which it can commit, `at` or above.
+    BeginValidation { at: Timestamp, anchor: Key },
 }
 
 impl Request {
@@ -241,6 +300,7 @@ impl Request {
             Request::Get { gets } => gets.iter().any(|g| g.lock.is_some()),
             Request::Scan(scan) => scan.lock.is_some(),
             Request::OnePhase { .. } | Request::CheckedOnePhase { .. } | Request::Intents { .. } | Request::Fill { .. } => true,
+            Request::Spill { .. } => true,
             _ => false,
         }
     }
@@ -360,6 +420,8 @@ pub enum Response {
     Filled { at: Timestamp, left_out: Vec<u32> },
     /// To `LockedKeys`. `keys`: `None` if there are too many locks. `floor`: above the commit of every previous holder of a lock in the span.
     LockedKeys { keys: Option<Vec<Key>>, floor: Timestamp },
+    /// To `GetSpilled`, `ScanSpilled`.
+    Spilled(SpilledPage),
 }
 
 /// Why a range did not do as asked.

@@ -13,4 +13,5 @@ mod outcomes;
 mod protect;
 mod row_locks;
 mod session_locks;
+mod spill;
 mod unused_caches;

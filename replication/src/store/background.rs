@@ -300,23 +300,8 @@ async fn size_splits(ctx: Arc<Context>) {
 
 /// The key at which a range with more than `most` bytes is best split; `None` if it is not that large or cannot be split.
 fn middle_key(ctx: &Context, span: &Span, most: u64) -> Result<Option<Key>, StorageError> {
-    let (start, end) = mvcc::engine_span(span);
-    if ctx.engine.approximate_size(Space::Data, &start, &end)? <= most {
+    if mvcc::stored_bytes(&*ctx.engine, span)? <= most {
         return Ok(None);
     }
-    // Halve the span's engine keys by size: walk from the start until half the limit has passed. The walk touches at most half a range
-    // and happens once per split.
-    let half = most / 2;
-    let mut seen = 0;
-    let mut found = None;
-    let mut visit = |key: &[u8], version: mvcc::VersionRef<'_>| {
-        if seen >= half && key > span.start.as_ref() {
-            found = Some(Key::copy_from_slice(key));
-            return false;
-        }
-        seen += (key.len() + version.value.map_or(0, <[u8]>::len)) as u64;
-        true
-    };
-    mvcc::scan(&*ctx.engine, span, meridian_clock::Timestamp::MAX, mvcc::Direction::Forward, &mut visit)?;
-    Ok(found)
+    mvcc::split_key(&*ctx.engine, span)
 }

@@ -19,6 +19,11 @@ use crate::api::{RangeId, ReplicaId};
 const TAIL_ENTRIES: usize = 1024;
 const TAIL_BYTES: usize = 1 << 20;
 
+/// Bytes of applied entries that a log keeps for followers that lag. Beyond that they get a snapshot.
+const KEPT_BYTES_MAX: usize = 128 << 20;
+/// The size of a log is noted in steps of this many bytes.
+const SIZE_STEP_BYTES: usize = 1 << 20;
+
 /// A position in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Position {
@@ -39,6 +44,10 @@ pub(crate) struct RaftLog {
     /// The newest entries, contiguous up to `last`.
     tail: VecDeque<Entry>,
     tail_bytes: usize,
+    /// The entries that each completed another [`SIZE_STEP_BYTES`] since this process started, with the bytes of their step.
+    size_steps: VecDeque<(u64, usize)>,
+    /// Bytes appended since the last step.
+    step_bytes: usize,
     /// What a snapshot taken now would cover.
     applied: Position,
     /// The replica once had state and a log and lost them to a snapshot that broke off.
@@ -85,6 +94,8 @@ impl RaftLog {
             last,
             tail: VecDeque::new(),
             tail_bytes: 0,
+            size_steps: VecDeque::new(),
+            step_bytes: 0,
             applied,
             wiped: applied.index == 0 && had_log,
         };
@@ -118,6 +129,7 @@ impl RaftLog {
         batch.delete_range(Space::Log, start, end);
         self.tail.clear();
         self.tail_bytes = 0;
+        self.size_steps.clear();
         self.truncated = at;
         self.last = at;
         self.put_truncated(batch);
@@ -135,6 +147,7 @@ impl RaftLog {
         let (Some(first), Some(new_last)) = (entries.first(), entries.last()) else { return };
         let new_last = Position { index: new_last.index, term: new_last.term };
         if first.index <= self.last.index {
+            self.size_steps.retain(|(index, _)| *index < first.index);
             while self.tail.back().is_some_and(|e| e.index >= first.index) {
                 self.pop_tail();
             }
@@ -146,6 +159,10 @@ impl RaftLog {
         for entry in entries {
             batch.put(Space::Log, layout::entry_key(self.range, self.replica, entry.index), record(&entry, commit));
             self.tail_bytes += entry.data.len() + 64;
+            self.step_bytes += entry.data.len();
+            if self.step_bytes >= SIZE_STEP_BYTES {
+                self.size_steps.push_back((entry.index, std::mem::take(&mut self.step_bytes)));
+            }
             self.tail.push_back(entry);
         }
         self.last = new_last;
@@ -189,6 +206,17 @@ impl RaftLog {
         self.conf = conf;
     }
 
+    /// The index up to which the log must be cut so that about [`KEPT_BYTES_MAX`] are left at or below `applied`. Zero if it is smaller.
+    pub(crate) fn size_floor(&self, applied: u64) -> u64 {
+        let mut kept = 0;
+        let mut steps = self.size_steps.iter().rev().filter(|(index, _)| *index <= applied);
+        let too_much = steps.find(|(_, bytes)| {
+            kept += bytes;
+            kept > KEPT_BYTES_MAX
+        });
+        too_much.map_or(0, |(index, _)| *index)
+    }
+
     /// Cuts the log at and below `index`, which must be applied and flushed.
     pub(crate) fn truncate(&mut self, index: u64, batch: &mut Batch) -> Result<(), StorageError> {
         let index = index.min(self.applied.index);
@@ -198,6 +226,7 @@ impl RaftLog {
         let term = self.term(index).map_err(|e| StorageError::Corruption(format!("term of {index}: {e}")))?;
         let (start, end) = layout::entry_bounds(self.range, self.replica, self.truncated.index + 1, index + 1);
         self.truncated = Position { index, term };
+        self.size_steps.retain(|(step, _)| *step > index);
         batch.delete_range(Space::Log, start, end);
         self.put_truncated(batch);
         while self.tail.front().is_some_and(|e| e.index <= index) {
@@ -346,6 +375,18 @@ mod tests {
     use meridian_storage::memory::MemoryEngine;
 
     use super::*;
+
+    #[test]
+    fn a_log_of_large_entries_is_cut_by_its_size() {
+        let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
+        let mut log =
+            RaftLog::load(engine, RangeId(3), ReplicaId(1), ConfState::default(), Position::default(), &mut Batch::new()).unwrap();
+        for index in 1..=40 {
+            log.append(vec![Entry { index, term: 1, data: vec![0; KEPT_BYTES_MAX / 32], ..Entry::default() }], index, &mut Batch::new());
+            log.set_applied(Position { index, term: 1 });
+        }
+        assert_eq!([32, 33, 40].map(|applied| log.size_floor(applied)), [0, 1, 8]);
+    }
 
     /// What a crash must not take back: a membership change whose end is in the log has a beginning that is committed.
     #[test]

@@ -639,7 +639,7 @@ impl Replica {
         }
         if !self.is_alone() {
             // A leader waits for its followers within bounds; a follower keeps as much, since it may lead next.
-            let floor = cut.saturating_sub(self.ctx.config.log_keep_entries);
+            let floor = cut.saturating_sub(self.ctx.config.log_keep_entries).max(self.raw.store().size_floor(cut));
             let slowest = match self.is_leader() {
                 true => self.raw.raft.prs().iter().map(|(_, p)| p.matched).min().unwrap_or(cut),
                 // Quiet: its leader has said that all who are there have everything.

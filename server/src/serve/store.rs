@@ -197,6 +197,7 @@ pub(super) fn txn_config(flags: &StoreFlags, memory: &MemoryPlan, collected_belo
         snapshot_age_max: flags.snapshot_age_max,
         collected_below,
         gc_period,
+        proposal_bytes_max: proposal_bytes_of_tests().unwrap_or(defaults.proposal_bytes_max),
         scan_tasks,
         row_cache_bytes: memory.cache / 8 * 5,
         column_cache_bytes: memory.cache / 8,
@@ -204,6 +205,11 @@ pub(super) fn txn_config(flags: &StoreFlags, memory: &MemoryPlan, collected_belo
         unused_caches: flags.without_cache.clone(),
         ..defaults
     }
+}
+
+/// The test switch of debug builds: with `MERIDIAN_PROPOSAL_BYTES`, transactions spill after a few rows.
+fn proposal_bytes_of_tests() -> Option<usize> {
+    std::env::var("MERIDIAN_PROPOSAL_BYTES").ok().filter(|_| cfg!(debug_assertions))?.parse().ok()
 }
 
 /// Figures of the storage engine.

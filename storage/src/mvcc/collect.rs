@@ -55,12 +55,23 @@ pub fn collection_horizon(now: Timestamp, ttl: Duration, protected: impl IntoIte
 ///
 /// Stops at the limits; the removals so far are complete in themselves and `resume` says where to go on.
 pub fn collect(reader: &dyn Reader, span: &Span, horizon: Timestamp, limits: CollectLimits, batch: &mut Batch) -> Result<Collected> {
-    let mut done = Collected::default();
+    collect_until_due(reader, span, horizon, limits, batch).map(|(done, _)| done)
+}
+
+/// [`collect`], and the least horizon at which the keys that it has looked at have more to remove. That is [`Timestamp::MAX`] if they never will.
+pub fn collect_until_due(
+    reader: &dyn Reader,
+    span: &Span,
+    horizon: Timestamp,
+    limits: CollectLimits,
+    batch: &mut Batch,
+) -> Result<(Collected, Timestamp)> {
+    let (mut done, mut due) = (Collected::default(), Timestamp::MAX);
     if span.is_empty() {
-        return Ok(done);
+        return Ok((done, due));
     }
     let (lower, upper) = format::engine_span(span);
-    let mut cursor = reader.cursor(Space::Data, &lower, &upper)?;
+    let mut cursor = reader.uncached_cursor(Space::Data, &lower, &upper)?;
     let (mut prefix, mut unescaped) = (KeyBuf::new(), Vec::new());
     cursor.seek_to_first();
     while cursor.valid() {
@@ -69,14 +80,20 @@ pub fn collect(reader: &dyn Reader, span: &Span, horizon: Timestamp, limits: Col
         prefix.extend_from_slice(&cursor.key()[..n]);
         if done.visited >= limits.visits_max || done.removed >= limits.removals_max {
             done.resume = Some(Bytes::copy_from_slice(format::user_key(&prefix, &mut unescaped)?));
-            return Ok(done);
+            return Ok((done, due));
         }
         // The newest at or below the horizon shields the older ones. If it is a tombstone it goes too, but only when no older version is left.
         let mut shield: Option<Option<Bytes>> = None;
-        let mut cut_short = false;
+        let (mut cut_short, mut newer) = (false, Timestamp::MAX);
         while cursor.valid() && cursor.key().starts_with(&prefix) {
             done.visited += 1;
             let (_, ts) = format::split_data_key(cursor.key())?;
+            // A version goes when the horizon reaches the next one, and a tombstone when it reaches the tombstone itself.
+            due = due.min(newer);
+            newer = if ts > horizon { ts } else { Timestamp::MAX };
+            if ts > horizon && format::decode_version(cursor.value(), ts, cursor.key())?.value.is_none() {
+                due = due.min(ts);
+            }
             if ts <= horizon {
                 if shield.is_none() {
                     let tombstone = format::decode_version(cursor.value(), ts, cursor.key())?.value.is_none();
@@ -93,7 +110,7 @@ pub fn collect(reader: &dyn Reader, span: &Span, horizon: Timestamp, limits: Col
         }
         if cut_short {
             done.resume = Some(Bytes::copy_from_slice(format::user_key(&prefix, &mut unescaped)?));
-            return Ok(done);
+            return Ok((done, due));
         }
         if let Some(Some(tombstone)) = shield {
             batch.delete(Space::Data, tombstone);
@@ -101,7 +118,7 @@ pub fn collect(reader: &dyn Reader, span: &Span, horizon: Timestamp, limits: Col
         }
     }
     cursor.status()?;
-    Ok(done)
+    Ok((done, due))
 }
 
 /// A digest to compare between replicas.

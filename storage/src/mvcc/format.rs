@@ -4,12 +4,14 @@
 //!   Data   escape(key) 00 00 │ !timestamp (8, big endian)          newest version first
 //!   Lock   escape(key) 00 00 │ 01                                   the intent on key
 //!          escape(anchor) 00 00 │ 02 │ attempt (16, big endian)     a transaction record at its anchor
+//!          escape(key) 00 00 │ 03 │ !sequence (8, big endian)       the history of a spilled intent, newest first
 //!
 //!   value  crc32 (4, little endian, of all that follows) │ kind (1) │ …
 //!          kind 0  tombstone      writer (16)
 //!          kind 1  version        writer (16) │ value
-//!          kind 2  intent         postcard
+//!          kind 2  intent         postcard │ sequence (varint, only if spilled)
 //!          kind 3  record         the transaction layer's bytes
+//!          kind 4  history        postcard: no write, a delete or a value
 //! ```
 //! `escape` writes a zero byte as `00 FF`; with the `00 00` at the end the engine's order is the order of the keys whatever
 //! bytes they hold, and a span of keys is a span of the engine: `[escape(start), escape(end))`. Key encodings that avoid zero
@@ -22,7 +24,7 @@ use smallvec::SmallVec;
 
 use crate::engine::{Result, StorageError};
 use crate::key::Span;
-use crate::mvcc::{AttemptId, Intent, VersionRef};
+use crate::mvcc::{AttemptId, Intent, IntentHead, VersionRef};
 
 /// A short-lived engine key: on the stack unless the user's key is long.
 pub(super) type KeyBuf = SmallVec<[u8; KEY_BUF_BYTES]>;
@@ -38,11 +40,13 @@ const CRC_BYTES: usize = 4;
 
 const LOCK_INTENT: u8 = 1;
 const LOCK_RECORD: u8 = 2;
+const LOCK_HISTORY: u8 = 3;
 
 const KIND_TOMBSTONE: u8 = 0;
 const KIND_VERSION: u8 = 1;
 const KIND_INTENT: u8 = 2;
 const KIND_RECORD: u8 = 3;
+const KIND_HISTORY: u8 = 4;
 
 fn escape_into(out: &mut impl Extend<u8>, key: &[u8]) {
     for &byte in key {
@@ -145,6 +149,8 @@ pub(super) enum LockKey {
     Intent,
     /// The record of this attempt, anchored there.
     Record(AttemptId),
+    /// An earlier write of the transaction that has the intent.
+    History,
 }
 
 /// The `Lock` key of the intent on `key`.
@@ -167,6 +173,22 @@ pub(super) fn record_key(anchor: &[u8], attempt: AttemptId) -> KeyBuf {
     out
 }
 
+/// The `Lock` key of the write with the sequence number `seq` in the history of `key`.
+pub(super) fn history_key(key: &[u8], seq: u64) -> KeyBuf {
+    let mut out = key_prefix(key);
+    out.push(LOCK_HISTORY);
+    out.extend_from_slice(&(!seq).to_be_bytes());
+    out
+}
+
+/// The bounds of the history of the key with this prefix. Neither is a stored key.
+pub(super) fn history_bounds(mut prefix: KeyBuf) -> (KeyBuf, KeyBuf) {
+    let mut behind = prefix.clone();
+    behind.push(LOCK_HISTORY + 1);
+    prefix.push(LOCK_HISTORY);
+    (prefix, behind)
+}
+
 /// Splits a `Lock` key into the length of its prefix and what it stands for. The attempt of a record may hold any bytes, so the
 /// terminator is sought from the front.
 pub(super) fn split_lock_key(engine_key: &[u8]) -> Result<(usize, LockKey)> {
@@ -177,6 +199,7 @@ pub(super) fn split_lock_key(engine_key: &[u8]) -> Result<(usize, LockKey)> {
             Some(&ESCAPED_ZERO) => {}
             Some(&ESCAPE) => match &engine_key[at..] {
                 [LOCK_INTENT] => return Ok((at, LockKey::Intent)),
+                [LOCK_HISTORY, seq @ ..] if seq.len() == size_of::<u64>() => return Ok((at, LockKey::History)),
                 [LOCK_RECORD, attempt @ ..] => match <[u8; WRITER_BYTES]>::try_from(attempt) {
                     Ok(attempt) => return Ok((at, LockKey::Record(AttemptId(u128::from_be_bytes(attempt))))),
                     Err(_) => break,
@@ -241,8 +264,7 @@ pub(super) fn push_intent(out: &mut Vec<u8>, shared: &[u8], value: Option<&Bytes
     out.extend_from_slice(&[0, 0, 0, 0, KIND_INTENT]);
     out.extend_from_slice(shared);
     // An encoded struct is its encoded fields in order.
-    let encoded = postcard::to_extend(&(value, portion), std::mem::take(out));
-    *out = encoded.unwrap_or_else(|error| unreachable!("encoding an intent: {error}"));
+    push_postcard(out, &(value, portion));
     seal_behind(out, start);
 }
 
@@ -250,6 +272,50 @@ pub(super) fn push_intent(out: &mut Vec<u8>, shared: &[u8], value: Option<&Bytes
 pub(super) fn encode_shared(intent: &Intent) -> Vec<u8> {
     let encoded = postcard::to_extend(&(intent.attempt, &intent.anchor, intent.ts), Vec::new());
     encoded.unwrap_or_else(|error| unreachable!("encoding an intent: {error}"))
+}
+
+/// The fields of an intent before its timestamp.
+pub(super) fn encode_owner(attempt: AttemptId, anchor: &Bytes) -> Vec<u8> {
+    let mut out = Vec::new();
+    push_postcard(&mut out, &(attempt, anchor));
+    out
+}
+
+/// Appends a spilled intent. `owner` is from [`encode_owner`]; `rest` is the timestamp, the value, the portion and the sequence number.
+pub(super) fn push_sequenced_intent(out: &mut Vec<u8>, owner: &[u8], rest: (Timestamp, Option<&Bytes>, u32, u64)) {
+    let start = out.len();
+    out.extend_from_slice(&[0, 0, 0, 0, KIND_INTENT]);
+    out.extend_from_slice(owner);
+    push_postcard(out, &rest);
+    seal_behind(out, start);
+}
+
+/// An intent and its sequence number, which is zero if it has none.
+pub(super) fn decode_sequenced_intent(stored: &[u8], engine_key: &[u8]) -> Result<(Intent, u64)> {
+    let (KIND_INTENT, body) = open(stored, engine_key)? else { return Err(corrupt("a value is no intent", engine_key)) };
+    let decoded = postcard::take_from_bytes::<Intent>(body)
+        .and_then(|(intent, rest)| Ok((intent, if rest.is_empty() { 0 } else { postcard::from_bytes(rest)? })));
+    decoded.map_err(|_| corrupt("an intent does not decode", engine_key))
+}
+
+/// Appends a write of an intent's history.
+pub(super) fn push_history(out: &mut Vec<u8>, write: Option<Option<&Bytes>>) {
+    let start = out.len();
+    out.extend_from_slice(&[0, 0, 0, 0, KIND_HISTORY]);
+    push_postcard(out, &write);
+    seal_behind(out, start);
+}
+
+pub(super) fn decode_history(stored: &[u8], engine_key: &[u8]) -> Result<Option<Option<Bytes>>> {
+    match open(stored, engine_key)? {
+        (KIND_HISTORY, body) => postcard::from_bytes(body).map_err(|_| corrupt("an intent's history does not decode", engine_key)),
+        _ => Err(corrupt("a value is no history of an intent", engine_key)),
+    }
+}
+
+fn push_postcard(out: &mut Vec<u8>, fields: &impl serde::Serialize) {
+    // Writing to a Vec has no failure, and these fields hold nothing that postcard refuses.
+    *out = postcard::to_extend(fields, std::mem::take(out)).unwrap_or_else(|error| unreachable!("encoding an intent: {error}"));
 }
 
 /// Appends what [`encode_version`] makes.
@@ -272,10 +338,16 @@ pub(super) struct IntentRef<'a> {
     pub attempt: AttemptId,
     #[serde(borrow)]
     _anchor: &'a [u8],
-    _ts: Timestamp,
+    ts: Timestamp,
     #[serde(borrow)]
     pub value: Option<&'a [u8]>,
     pub portion: u32,
+}
+
+impl IntentRef<'_> {
+    pub fn head(&self) -> IntentHead {
+        IntentHead { attempt: self.attempt, ts: self.ts, portion: self.portion }
+    }
 }
 
 /// What [`decode_intent`] reads, without a copy.

@@ -8,12 +8,15 @@
 //! comparing values (C8).
 //!
 //! `format` says how all this looks on disk, `read` how it is found, `collect` how old versions go, `cut` where a span
-//! is cut so that several can read it.
+//! is cut so that several can read it. `intent_cursor` walks over intents, `spill` has those of running transactions, and `split_key` halves a range.
 
 mod collect;
 mod cut;
 mod format;
+mod intent_cursor;
 mod read;
+mod spill;
+mod split_key;
 #[cfg(test)]
 mod tests;
 
@@ -29,9 +32,12 @@ use crate::engine::{Batch, BatchOp, Reader, Result, Space};
 use crate::key::{INDEX_PREFIX_BYTES, Key, Span, TABLE_PREFIX};
 use format::KeyBuf;
 
-pub use collect::{Checksum, CollectLimits, Collected, checksum, checksum_state, collect, collection_horizon};
+pub use collect::{Checksum, CollectLimits, Collected, checksum, checksum_state, collect, collect_until_due, collection_horizon};
 pub use cut::cuts;
 pub use format::{engine_bound, engine_span};
+pub use intent_cursor::{IntentReading, find_intent, scan_with_intents};
+pub use spill::{IntentHead, SequencedIntent, SpillBatch};
+pub use split_key::{split_key, stored_bytes};
 
 /// The id of one attempt of a transaction; a restart takes a new one (C1). Unique in the cluster for ever.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -66,7 +72,7 @@ pub struct Intent {
     /// The provisional value; `None` deletes.
     pub value: Option<Bytes>,
     /// Which request of the attempt laid it: 0 at the commit, else the number of the early portion. Tells a replay from a second row of the
-    /// same key (C8: by id, never by comparing values).
+    /// same key (C8: by id, never by comparing values). A spilled intent has flags here: see [`IntentHead`].
     pub portion: u32,
 }
 
@@ -176,23 +182,7 @@ pub fn intent(reader: &dyn Reader, key: &[u8]) -> Result<Option<Intent>> {
 
 /// The intents in `span`, ascending, until `visit` answers `false`.
 pub fn intents(reader: &dyn Reader, span: &Span, visit: &mut dyn FnMut(&[u8], Intent) -> bool) -> Result<()> {
-    if span.is_empty() {
-        return Ok(());
-    }
-    let (lower, upper) = format::engine_span(span);
-    let mut cursor = reader.cursor(Space::Lock, &lower, &upper)?;
-    let mut unescaped = Vec::new();
-    cursor.seek_to_first();
-    while cursor.valid() {
-        if let (n, format::LockKey::Intent) = format::split_lock_key(cursor.key())? {
-            let intent = format::decode_intent(cursor.value(), cursor.key())?;
-            if !visit(format::user_key(&cursor.key()[..n], &mut unescaped)?, intent) {
-                return Ok(());
-            }
-        }
-        cursor.next();
-    }
-    cursor.status()
+    SequencedIntent::scan(reader, span, Direction::Forward, &mut |key, found| Ok(visit(key, found.intent)))
 }
 
 /// Whether a stored value of the data or lock space is as it was written. What copies values without looking into them asks before it passes
@@ -278,33 +268,49 @@ pub fn lock_portion(reader: &dyn Reader, span: &Span, entries: usize, bytes: usi
 pub fn resolve_span(reader: &dyn Reader, batch: &mut Batch, span: &Span, target: AttemptId, at: Option<Timestamp>) -> Result<usize> {
     let (lower, upper) = format::engine_span(span);
     let mut cursor = reader.cursor(Space::Lock, &lower, &upper)?;
-    let (mut versions, mut found, mut alone) = (Packed::default(), Packed::default(), true);
+    let (mut versions, mut found, mut long_histories) = (Packed::default(), Packed::default(), Vec::new());
+    // `history`: entries of the present key's history so far, if its intent is the target's.
+    let (mut count, mut alone, mut history) = (0, true, None);
     cursor.seek_to_first();
     while let Some((key, value)) = cursor.entry() {
-        if let (n, format::LockKey::Intent) = format::split_lock_key(key)?
-            && let intent = format::decode_intent_ref(value, key)?
-            && intent.attempt == target
-        {
-            if let Some(at) = at {
-                // Both spaces begin their keys alike.
-                let version = versions.next();
-                version.extend_from_slice(&key[..n]);
-                format::push_ts(version, at);
-                format::push_version(versions.next(), target, intent.value);
+        match (format::split_lock_key(key)?, &mut history) {
+            ((n, format::LockKey::Intent), _) => {
+                let intent = format::decode_intent_ref(value, key)?;
+                history = (intent.attempt == target).then_some(0);
+                alone &= intent.attempt == target;
+                if intent.attempt == target {
+                    if let Some(at) = at.filter(|at| intent.head().commits_at(*at)) {
+                        // Both spaces begin their keys alike.
+                        let version = versions.next();
+                        version.extend_from_slice(&key[..n]);
+                        format::push_ts(version, at);
+                        format::push_version(versions.next(), target, intent.value);
+                    }
+                    found.next().extend_from_slice(key);
+                    count += 1;
+                }
             }
-            found.next().extend_from_slice(key);
-        } else {
-            alone = false;
+            ((_, format::LockKey::History), Some(entries)) if *entries < RANGE_DELETION_FROM => {
+                *entries += 1;
+                found.next().extend_from_slice(key);
+            }
+            ((n, format::LockKey::History), Some(_)) => {
+                let (first, behind) = format::history_bounds(KeyBuf::from_slice(&key[..n]));
+                cursor.seek(&behind);
+                long_histories.push((first, behind));
+                continue;
+            }
+            _ => alone = false,
         }
         cursor.next();
     }
     cursor.status()?;
     versions.put_all(batch, Space::Data);
-    let count = found.starts.len();
     if alone && count > RANGE_DELETION_FROM {
         batch.delete_range(Space::Lock, lower, upper);
     } else {
         found.into_pieces().for_each(|key| batch.delete(Space::Lock, key));
+        long_histories.into_iter().for_each(|(first, behind)| batch.delete_range(Space::Lock, first.into_vec(), behind.into_vec()));
     }
     Ok(count)
 }
@@ -397,7 +403,7 @@ pub fn clear(batch: &mut Batch, span: &Span) {
     batch.delete_range(Space::Data, start, end);
 }
 
-/// Adds the removal of the intent on `key` to `batch`.
+/// Adds the removal of the intent on `key` to `batch`. A spilled intent needs [`resolve_span`], which removes its history too.
 pub fn delete_intent(batch: &mut Batch, key: &[u8]) {
     batch.delete(Space::Lock, format::intent_key(key).into_vec());
 }

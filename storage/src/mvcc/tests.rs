@@ -237,3 +237,22 @@ proptest! {
         prop_assert_eq!(together, single);
     }
 }
+
+#[test]
+fn collection_says_when_there_will_be_garbage() {
+    let due = |versions: &[(u64, bool)], horizon| {
+        let (engine, mut batch) = (crate::MemoryEngine::new(), Batch::new());
+        for (ts, is_live) in versions {
+            put_version(&mut batch, b"key", Timestamp::from_raw(*ts), AttemptId(1), is_live.then_some(&b"value"[..]));
+        }
+        crate::Engine::apply(&engine, &batch).unwrap();
+        let (_, due) =
+            collect_until_due(&engine, &Span::all(), Timestamp::from_raw(horizon), CollectLimits::default(), &mut batch).unwrap();
+        due.as_raw()
+    };
+    assert_eq!(due(&[(10, true)], 5), u64::MAX);
+    assert_eq!(due(&[(10, true), (20, true), (30, true)], 5), 20);
+    assert_eq!(due(&[(10, true), (20, true), (30, true)], 25), 30);
+    assert_eq!(due(&[(10, true), (20, true), (30, true)], 30), u64::MAX);
+    assert_eq!(due(&[(10, false)], 5), 10);
+}

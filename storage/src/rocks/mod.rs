@@ -36,8 +36,8 @@
 //! | appends that only delete, since they bring space back | a quarter |
 //!
 //! The reserve must never be zero. Measured on a full tmpfs: nothing synced was lost, but RocksDB refused every later write until the store was opened
-//! again. The file system is asked again as it fills, and at every refused write, so the store recovers by itself. Near the reserve the
-//! store compacts what was deleted and drops its old WAL files (`reclaim`).
+//! again. The file system is asked again as it fills, and at every refused write, so the store recovers by itself. The store
+//! compacts what was deleted and drops its old WAL files (`reclaim`).
 //!
 //! # Reads
 //!
@@ -106,6 +106,10 @@ const SMALL_RECORD_BYTES: u64 = 4096;
 const METADATA_MARGIN_BYTES: u64 = 1 << 20;
 /// RocksDB goes on by itself after some full disks. When there has been space for so long and it has not, it never will.
 const RESUMES_WITHIN: Duration = Duration::from_secs(5);
+/// Memtables of one family that wait for their flush in a backlog. RocksDB slows all writers at three.
+const BACKLOG_MEMTABLES: u64 = 2;
+/// Files of one family in level 0 in a backlog. RocksDB slows all writers at twenty.
+const BACKLOG_LEVEL0_FILES: u64 = 16;
 
 /// How a store is opened.
 #[derive(Clone, Debug)]
@@ -522,6 +526,12 @@ impl Reader for RocksEngine {
         Ok(Box::new(RocksCursor { engine: self, space, iterator }))
     }
 
+    fn uncached_cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
+        let mut options = bounded(lower, upper);
+        options.fill_cache(false);
+        Ok(Box::new(RocksCursor { engine: self, space, iterator: self.db.raw_iterator_cf_opt(self.family(space)?, options) }))
+    }
+
     fn first_in(&self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
         let options = point_options(space, lower, upper).unwrap_or_else(|| bounded(lower, upper));
         first(&mut self.db.raw_iterator_cf_opt(self.family(space)?, options), lower, upper).map_err(|error| self.unread(space, error))
@@ -554,6 +564,11 @@ impl Engine for RocksEngine {
         self.guard.admit(bytes + METADATA_MARGIN_BYTES, kind)
     }
 
+    fn is_backlogged(&self) -> bool {
+        let reaches = |name: &str, limit: u64| Space::ALL.into_iter().any(|space| self.property_sum(&[space], name) >= limit);
+        reaches("rocksdb.num-immutable-mem-table", BACKLOG_MEMTABLES) || reaches("rocksdb.num-files-at-level0", BACKLOG_LEVEL0_FILES)
+    }
+
     fn append(&self, batch: &Batch) -> Result<()> {
         let bytes = batch.bytes();
         let grows = batch.ops.iter().any(|op| matches!(op, BatchOp::Put { .. }));
@@ -570,6 +585,7 @@ impl Engine for RocksEngine {
             self.db.write_opt(encoded, &self.log_writes)
         });
         written.map_err(|error| self.unwritten(error))?;
+        self.reclaim.note_deletions(batch);
         self.bytes_appended.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
     }
@@ -603,9 +619,7 @@ impl Engine for RocksEngine {
             self.locks.forget()
         }
         written?;
-        if frees {
-            self.reclaim.note_deletions(batch);
-        }
+        self.reclaim.note_deletions(batch);
         self.bytes_applied.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
     }
@@ -621,7 +635,7 @@ impl Engine for RocksEngine {
     }
 
     fn tend(&self, since_last: Duration) {
-        if let Err(error) = self.reclaim_space() {
+        if let Err(error) = self.reclaim_space(since_last) {
             tracing::warn!(%error, "disk space could not be reclaimed; the store tries again");
         }
         self.look_at_files();

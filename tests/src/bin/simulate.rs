@@ -32,7 +32,7 @@ simulate [--seeds N] [--first S] [--threads T] [--until-found] [--no-shrink] [--
 simulate --seed S [--log FILTER] [--trace]
     one seed, with its story
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
-    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead
+    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill
 With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
 
@@ -93,6 +93,7 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--counters" => plan.counters = true,
             "--wishes" => plan.wishes = true,
             "--ahead" => plan.ahead = true,
+            "--spill" => plan.spill = true,
             "--sql" => plan.sql = true,
             "--scenarios" => plan.scenarios = Some(list(&value()?, |word| Some(word.to_owned()))?),
             "--level" => plan.level = Some(Level::named(&value()?).context("--level wants rc, rr or ser")?),

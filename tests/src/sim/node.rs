@@ -202,6 +202,9 @@ impl Machine {
 fn txn_config(plan: &Plan) -> Config {
     // Little is much in such small tables.
     let mut config = Config { column_block_rows: 3, many_writes: 2, ..Config::default() };
+    if plan.overrides.spill {
+        config.proposal_bytes_max = plan.seed as usize % 4 * 40;
+    }
     if !plan.ahead.is_empty() {
         (config.closed_lead, config.settled_after) = (plan.closed_lead, Duration::ZERO);
     }

@@ -287,6 +287,8 @@ pub struct Overrides {
     pub wishes: bool,
     /// With ranges that close timestamps ahead, and clients that take what they know for granted.
     pub ahead: bool,
+    /// With transactions that spill their writes and locks after a few rows.
+    pub spill: bool,
     /// With SQL sessions instead of key-value clients.
     pub sql: bool,
     /// Which scenarios they run.
@@ -344,6 +346,9 @@ impl fmt::Display for Overrides {
         }
         if self.ahead {
             write!(f, " --ahead")?;
+        }
+        if self.spill {
+            write!(f, " --spill")?;
         }
         if self.sql {
             write!(f, " --sql")?;

@@ -76,3 +76,22 @@ mod forced_retries {
         temporary_routines triggers triggers_reentrant
     }
 }
+
+/// The files that change rows, on a node whose transactions spill after a few rows. `MERIDIAN_PROPOSAL_BYTES=64 scripts/test differential` runs every file so.
+mod spilled {
+    use super::*;
+
+    macro_rules! spilled_tests {
+        ($($name:ident)*) => {$(
+            #[test]
+            fn $name() -> anyhow::Result<()> {
+                answers_as_postgresql_15(Kind::Script, stringify!($name), &[("MERIDIAN_PROPOSAL_BYTES", "64")])
+            }
+        )*};
+    }
+
+    spilled_tests! {
+        current_of dml exclusion merge_moved_rows migrations partition_foreign_keys row_changed_once savepoints schema triggers_and_keys
+        triggers_reentrant
+    }
+}

@@ -39,6 +39,19 @@ pub struct WriteBuffer {
     bytes: usize,
 }
 
+/// The writes of one key that leave the buffer.
+#[derive(Debug)]
+pub struct Drained {
+    pub key: Key,
+    /// What the first of them expected.
+    pub expect: Expect,
+    /// The sequence number and the value of the last.
+    pub seq: u64,
+    pub value: Option<Bytes>,
+    /// The others, oldest first.
+    pub history: Vec<(u64, Option<Bytes>)>,
+}
+
 /// What a key costs beside its bytes, about.
 const OVERHEAD_BYTES: usize = 96;
 
@@ -73,6 +86,30 @@ impl WriteBuffer {
         of_key.or_default().push(Entry { seq: self.seq, value, expect, laid: false });
         self.undo.extend(undone.map(|key| (self.seq, key)));
         Ok(())
+    }
+
+    /// A sequence number for writes that bypass the buffer.
+    pub fn next_seq(&mut self) -> u64 {
+        self.seq += 1;
+        self.seq
+    }
+
+    /// Takes out the keys that `goes` chooses, given what their first write expected. They ascend.
+    pub fn drain(&mut self, goes: &dyn Fn(&Key, Expect) -> bool) -> Vec<Drained> {
+        let (mut drained, mut kept) = (Vec::with_capacity(self.keys.len()), Vec::new());
+        for (key, mut entries) in std::mem::take(&mut self.keys) {
+            let Some(expect) = entries.first().map(|first| first.expect).filter(|expect| goes(&key, *expect)) else {
+                kept.push((key, entries));
+                continue;
+            };
+            let size = |entry: &Entry| key.len() + entry.value.as_ref().map_or(0, Bytes::len) + OVERHEAD_BYTES;
+            self.bytes = self.bytes.saturating_sub(entries.iter().map(size).sum());
+            let Some(Entry { seq, value, .. }) = entries.pop() else { continue };
+            drained.push(Drained { key, expect, seq, value, history: entries.into_iter().map(|entry| (entry.seq, entry.value)).collect() });
+        }
+        self.keys = kept.into_iter().collect();
+        self.undo.retain(|(_, key)| self.keys.contains_key(key));
+        drained
     }
 
     /// Keeps a row whose intent lies already, for the transaction's own reads. No savepoint may be open.

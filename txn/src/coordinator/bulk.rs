@@ -8,6 +8,8 @@
 //! Nothing is locked, read or listed per row, so a row costs its bytes. A lock and a read would have shown that the key is free. Instead this is checked
 //! in the step that writes the portion's intents (C4), and from then on the intent keeps the key.
 //!
+//! From `Version::SPILLED_WRITES` on, the portions are spilled writes (`spill`), which the transaction can read again.
+//!
 //! Each portion has a number. A portion that is sent again recognises its own intents by it. Another row of the transaction with the same key has another
 //! number, and is a duplicate (C8).
 
@@ -19,7 +21,8 @@ use meridian_storage::{Key, Span};
 use tokio::sync::oneshot;
 
 use super::commit::Written;
-use super::{Txn, check_size};
+use super::spill::Spilled;
+use super::{State, Txn, check_size};
 use crate::api::KvError;
 use crate::request::{Header, Landing, Request, Response, Write};
 use crate::router::{Backoff, Router, SendError, unexpected};
@@ -31,29 +34,59 @@ const PORTIONS_MAX: usize = 4;
 pub(super) struct Bulk {
     /// Where its record will stand: below all rows of the first index, so that it is never among the intents.
     pub anchor: Key,
-    /// One for each index.
-    pub spans: Vec<Span>,
+    /// The portions that are not spilled writes: one span for each index.
+    spans: Vec<Span>,
+    /// `None` before `Version::SPILLED_WRITES`.
+    pub spilled: Option<Spilled>,
     /// The highest timestamp of an intent.
     pub highest: Timestamp,
     portions: u32,
-    /// Each answers with the highest timestamp of the portion.
-    under_way: VecDeque<oneshot::Receiver<Result<Timestamp, KvError>>>,
+    under_way: VecDeque<UnderWay>,
+    /// The error of a portion. Its writes are lost, so the transaction cannot go on.
+    pub failure: Option<KvError>,
+}
+
+/// A portion on its way.
+pub(super) type UnderWay = oneshot::Receiver<Result<Landed, KvError>>;
+
+/// What a portion has done.
+#[derive(Default)]
+pub(super) struct Landed {
+    /// The highest timestamp of its intents.
+    pub highest: Timestamp,
+    /// The keys whose locks have become lock-only intents.
+    pub locks: Vec<Key>,
+}
+
+impl Bulk {
+    pub fn new(anchor: Key) -> Self {
+        Bulk { anchor, spans: Vec::new(), spilled: None, highest: Timestamp::ZERO, portions: 0, under_way: VecDeque::new(), failure: None }
+    }
+
+    /// Spans that cover all intents.
+    pub fn spans(&self) -> Vec<Span> {
+        self.spilled.as_ref().map_or_else(|| self.spans.clone(), Spilled::spans)
+    }
 }
 
 impl Txn {
     pub(super) async fn lay_portion(&mut self, within: &Span, rows: Vec<(Key, Bytes)>, keep: bool) -> Result<(), KvError> {
-        let (Some((first, _)), Some((last, _))) = (rows.first(), rows.last()) else { return Ok(()) };
         rows.iter().try_for_each(|(key, value)| check_size(key.len() + value.len()))?;
+        if self.can_spill() {
+            self.spill_new_rows(rows).await?
+        } else {
+            self.lay_numbered(within, rows, keep)?
+        }
+        self.land_portions(PORTIONS_MAX - 1).await
+    }
+
+    /// A portion before `Version::SPILLED_WRITES`.
+    fn lay_numbered(&mut self, within: &Span, rows: Vec<(Key, Bytes)>, keep: bool) -> Result<(), KvError> {
+        let (Some((first, _)), Some((last, _))) = (rows.first(), rows.last()) else { return Ok(()) };
         let covered = Span { start: first.clone(), end: Span::point(last.clone()).end };
         self.enter();
         self.wrote_bulk = true;
-        let bulk = self.bulk.get_or_insert_with(|| Bulk {
-            anchor: within.start.clone(),
-            spans: Vec::new(),
-            highest: Timestamp::ZERO,
-            portions: 0,
-            under_way: VecDeque::new(),
-        });
+        let bulk = self.bulk.get_or_insert_with(|| Bulk::new(within.start.clone()));
         match bulk.spans.iter_mut().find(|s| within.covers(s)) {
             Some(span) => {
                 *span = Span { start: span.start.clone().min(covered.start), end: span.end.clone().max(covered.end) };
@@ -67,22 +100,30 @@ impl Txn {
             rows.iter().for_each(|(key, value)| self.buffer.keep_laid(key.clone(), value.clone()));
         }
         let writes = rows.into_iter().map(|(key, value)| Write { key, value: Some(value), landing: Landing::Fresh(portion) }).collect();
-        let (answer, answered) = oneshot::channel();
         let (router, header) = (self.gateway.router.clone(), self.header());
+        self.start_portion(async move {
+            let request = |writes| Request::Intents { at: header.read_ts, anchor: anchor.clone(), writes, stage: None };
+            send_all(&router, &header, writes, |write| &write.key, &request).await
+        });
+        Ok(())
+    }
+
+    /// Runs the sending of a portion in a task of its own.
+    pub(super) fn start_portion(&mut self, sending: impl Future<Output = Result<Landed, KvError>> + Send + 'static) {
+        let (answer, answered) = oneshot::channel();
         self.gateway.router.tasks.spawn(async move {
-            let _ = answer.send(send_portion(&router, &header, &anchor, writes).await);
+            let _ = answer.send(sending.await);
         });
         if let Some(bulk) = &mut self.bulk {
             bulk.under_way.push_back(answered);
         }
-        self.land_portions(PORTIONS_MAX - 1).await
     }
 
     /// Waits until at most `left` portions are under way. A portion counts as under way until it has answered, whatever happens to this wait: what it
     /// lays would otherwise be forgotten.
     pub(super) async fn land_portions(&mut self, left: usize) -> Result<(), KvError> {
-        let (Some(bulk), Some(live)) = (&mut self.bulk, &self.live) else { return Ok(()) };
-        while bulk.under_way.len() > left
+        while let (Some(bulk), Some(live)) = (&mut self.bulk, &self.live)
+            && bulk.under_way.len() > left
             && let Some(answered) = bulk.under_way.front_mut()
         {
             let landed = tokio::select! {
@@ -92,8 +133,18 @@ impl Txn {
             };
             bulk.under_way.pop_front();
             self.gateway.router.registry.goes_on(self.attempt);
-            let landed = landed.unwrap_or_else(|_| Err(KvError::Unavailable("the node is shutting down".into())))?;
-            bulk.highest = bulk.highest.max(landed);
+            match landed.unwrap_or_else(|_| Err(KvError::Unavailable("the node is shutting down".into()))) {
+                Ok(landed) => {
+                    bulk.highest = bulk.highest.max(landed.highest);
+                    if !landed.locks.is_empty() {
+                        self.forget_locks(&landed.locks);
+                    }
+                }
+                Err(error) => {
+                    self.state = State::Doomed;
+                    return Err(bulk.failure.insert(error).clone());
+                }
+            }
         }
         Ok(())
     }
@@ -101,35 +152,43 @@ impl Txn {
     /// The load will not be committed: its intents go, behind the caller's back.
     pub(super) fn abandon_bulk(&mut self) {
         let Some(bulk) = self.bulk.take() else { return };
-        self.finish_behind(bulk.anchor, Written { spans: bulk.spans, under_way: bulk.under_way.into(), ..Written::default() }, None);
+        let written = Written { spans: bulk.spans(), under_way: bulk.under_way.into(), ..Written::default() };
+        self.finish_behind(bulk.anchor, written, None);
     }
 }
 
-/// Sends one portion until all of it has landed; answers the highest timestamp.
-async fn send_portion(router: &Router, header: &Header, anchor: &Key, writes: Vec<Write>) -> Result<Timestamp, KvError> {
-    let (mut pending, mut highest, mut backoff) = (writes, header.read_ts, Backoff::new());
+/// Sends `entries` in one request a range, until all of them have landed.
+pub(super) async fn send_all<T: Clone + Send + Sync>(
+    router: &Router,
+    header: &Header,
+    mut pending: Vec<T>,
+    key_of: fn(&T) -> &Key,
+    request: &(dyn Fn(Vec<T>) -> Request + Sync),
+) -> Result<Landed, KvError> {
+    let (mut landed, mut backoff) = (Landed { highest: header.read_ts, locks: Vec::new() }, None);
     loop {
-        let groups = router.group(&pending.iter().map(|w| &w.key).collect::<Vec<_>>()).await?;
+        let groups = router.group(&pending.iter().map(key_of).collect::<Vec<_>>()).await?;
         let mut again = Vec::new();
-        let whole = groups.len() == 1;
         for (route, of_range) in groups {
-            let part: Vec<Write> =
-                if whole { std::mem::take(&mut pending) } else { of_range.iter().map(|i| pending[*i].clone()).collect() };
-            let request = Request::Intents { at: header.read_ts, anchor: anchor.clone(), writes: part.clone(), stage: None };
-            match router.send(&route, header, request).await {
+            match router.send(&route, header, request(of_range.iter().map(|n| pending[*n].clone()).collect())).await {
                 Ok(Response::Landed) => {}
-                Ok(Response::Pushed(to)) => highest = highest.max(to),
+                Ok(Response::Pushed(to)) => landed.highest = landed.highest.max(to),
+                Ok(Response::Filled { at, left_out }) => {
+                    landed.highest = landed.highest.max(at);
+                    let replaced = (0..).zip(of_range).filter(|(place, _)| left_out.binary_search(place).is_err());
+                    landed.locks.extend(replaced.map(|(_, n)| key_of(&pending[n]).clone()));
+                }
                 Ok(other) => return Err(unexpected(&other)),
                 Err(SendError::Kv(KvError::Overloaded(_)) | SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
-                    again.extend(part);
+                    again.extend(of_range.iter().map(|n| pending[*n].clone()));
                 }
                 Err(SendError::Kv(e)) => return Err(e),
             }
         }
         if again.is_empty() {
-            return Ok(highest);
+            return Ok(landed);
         }
         pending = again;
-        backoff.pause(router, "a range does not answer").await?;
+        backoff.get_or_insert_with(Backoff::new).pause(router, "a range does not answer").await?;
     }
 }

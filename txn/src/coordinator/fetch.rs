@@ -14,11 +14,12 @@ use tokio::time::Instant;
 
 use super::Txn;
 use super::row_locks::LockCheck;
+use super::spilled_reads::PAGE_INTENTS;
 use super::trips::{ParallelTrips, send_read, send_validation};
 use crate::api::{Columns, Fingerprint, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Page, RetryCause, Scan};
 use crate::digest::{self, UNTOUCHED};
 use crate::leaseholder::{covered, raw_columns, rest, span_of};
-use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, Request, Response, ScanReply, SpanRead};
+use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, Request, Response, ScanReply, SpanRead, SpilledRow};
 use crate::router::{Backoff, Route, SendError, unexpected};
 
 /// The default page.
@@ -45,9 +46,15 @@ pub(super) enum LockedRows {
 
 /// Rows from which on a read of a statement that computes for long is a long one itself.
 const LONG_ROWS: usize = 1000;
+/// A large transaction validates this many spans in one round, or more if that would take more than so many rounds.
+const VALIDATED_SPANS: usize = 16;
+const VALIDATION_PARTS_MAX: usize = 512;
 
 impl Txn {
     pub(super) async fn fetch_points(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError> {
+        if self.bulk.is_some() && gets.iter().any(|get| self.may_get_spilled(&get.key, get.lock.is_some())) {
+            return Box::pin(self.fetch_over_spilled(gets)).await;
+        }
         if let [get] = &gets[..]
             && let Some(got) = self.fetch_here(get).await?
         {
@@ -61,7 +68,7 @@ impl Txn {
         Box::pin(self.fetch_many(gets)).await
     }
 
-    async fn fetch_many(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError> {
+    pub(super) async fn fetch_many(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError> {
         let mut results: Vec<Got> = vec![Got::Skipped; gets.len()];
         let mut wanted: Vec<Wanted> = Vec::with_capacity(gets.len());
         let forced = self.forced_lock();
@@ -185,6 +192,9 @@ impl Txn {
         if self.options.as_of.is_some() || self.forced_lock().is_some() || self.buffer.writes(key) || self.guessed > 0 {
             return None;
         }
+        if self.may_get_spilled(key, false) {
+            return None;
+        }
         let router = &self.gateway.router;
         let (range, version) = match router.leaseholders().serving(key) {
             Some(state) => {
@@ -303,9 +313,19 @@ impl Txn {
             return Ok(());
         }
         let since = Instant::now();
-        let outcome = self.ask_validity(reads, at).await;
+        let outcome =
+            if self.wrote_bulk { Box::pin(self.ask_validity_in_parts(reads, at)).await } else { self.ask_validity(reads, at).await };
         self.gateway.waits.validations.add(since);
         outcome
+    }
+
+    /// The spans of a large transaction may take a leaseholder longer than one request may last.
+    async fn ask_validity_in_parts(&mut self, Reads { mut points, spans }: Reads, at: Timestamp) -> Result<(), KvError> {
+        let part = VALIDATED_SPANS.max(spans.len() / VALIDATION_PARTS_MAX);
+        for spans in spans.chunks(part) {
+            self.ask_validity(Reads { points: std::mem::take(&mut points), spans: spans.to_vec() }, at).await?;
+        }
+        if points.is_empty() { Ok(()) } else { self.ask_validity(Reads { points, spans: Vec::new() }, at).await }
     }
 
     async fn ask_validity(&mut self, reads: Reads, at: Timestamp) -> Result<(), KvError> {
@@ -396,7 +416,8 @@ impl Txn {
         // What is validated at the commit (`insists`) is the stretch as it is now, so the caller needs all of its rows.
         let waits = scan.lock.is_some_and(|lock| lock.wait != LockWait::SkipLocked);
         let of_snapshot = rows == LockedRows::OfSnapshot && waits && self.options.isolation == Isolation::ReadCommitted && !self.insists;
-        let overlay = self.buffer.overlaps(&scan.span, explicit);
+        let has_spilled = self.may_read_spilled(&scan.span, explicit);
+        let overlay = has_spilled || self.buffer.overlaps(&scan.span, explicit);
         // The program says which rows are locked. So it runs where they are, and here over the own ones only.
         let mut there = explicit && overlay && scan.program.is_some();
         let mut page = Page::default();
@@ -405,10 +426,13 @@ impl Txn {
         let bytes_max = if scan.limit_bytes == 0 { PAGE_BYTES } else { scan.limit_bytes };
         let mut deleted_ahead = 0;
         while let Some(span) = left {
-            let mut request = range_scan(&scan, &span, lock, overlay && !there, page.rows.len() as u64, bytes_max - bytes);
+            let limit = if scan.limit_rows == 0 { PAGE_INTENTS } else { (scan.limit_rows + deleted_ahead as u64).min(PAGE_INTENTS) };
+            let spilled = if has_spilled { Box::pin(self.scan_spilled(&span, scan.direction, explicit, limit)).await? } else { None };
+            let (asked, spilled) = spilled.as_ref().map_or((&span, &[][..]), |spilled| (&spilled.span, &spilled.rows[..]));
+            let mut request = range_scan(&scan, asked, lock, overlay && !there, page.rows.len() as u64, bytes_max - bytes);
             if overlay && lock.is_none() && request.limit_rows > 0 {
                 // Each request that finds only rows which this transaction has deleted doubles the next one.
-                request.limit_rows += self.buffer.deletes(&span, deleted_ahead) as u64;
+                request.limit_rows += (self.buffer.deletes(&span, deleted_ahead) + spilled.len()) as u64;
                 deleted_ahead = deleted_ahead.saturating_mul(2).max(1);
             }
             request.snapshot = lock.is_some() && self.options.isolation == Isolation::RepeatableRead;
@@ -422,7 +446,7 @@ impl Txn {
                 answer => answer?,
             };
             page.handed = reply.handed.take();
-            let stopped = reply.resume.is_some() || page.handed.is_some();
+            let stopped = reply.resume.is_some() || page.handed.is_some() || *asked != span;
             let stretch = covered(&part.span, part.direction, reply.resume.as_ref());
             if of_snapshot && reply.newest > self.read_ts {
                 Box::pin(self.keep_snapshot_rows(&part, &stretch, &mut reply)).await?;
@@ -430,7 +454,8 @@ impl Txn {
             let rows = self.take_page(&part, &stretch, reply, self.check_for(explicit), &mut moved_to)?;
             let from = page.rows.len();
             let cut = if overlay {
-                self.overlay(&scan, &stretch, rows, explicit, there, &mut page)?
+                let own = self.own_writes(&stretch, scan.direction, explicit, spilled);
+                self.overlay(&scan, own, rows, there, &mut page)?
             } else {
                 page.rows.extend(rows);
                 None
@@ -566,20 +591,37 @@ impl Txn {
         Ok(reply.rows)
     }
 
-    /// Lays the own writes over a stretch and, if the scan has a program, runs it here. Answers the key after which the page was cut by its row
+    /// The own writes in `stretch` in the order of a scan: those of the buffer, and the `spilled` ones that it does not replace.
+    fn own_writes<'a>(
+        &'a self,
+        stretch: &Span,
+        direction: Direction,
+        all: bool,
+        spilled: &'a [SpilledRow],
+    ) -> Vec<(&'a Key, &'a Option<Bytes>)> {
+        let mut own: Vec<_> = self.buffer.range(stretch, all).collect();
+        if !spilled.is_empty() {
+            own.extend(spilled.iter().filter(|row| stretch.contains(&row.key)).map(|row| (&row.key, &row.value)));
+            own.sort_by_key(|(key, _)| *key);
+            own.dedup_by_key(|(key, _)| *key);
+        }
+        if direction == Direction::Reverse {
+            own.reverse();
+        }
+        own
+    }
+
+    /// Lays the own writes over the rows of a stretch and, if the scan has a program, runs it here. Answers the key after which the page was cut by its row
     /// limit, if it was.
     fn overlay(
         &self,
         scan: &Scan,
-        stretch: &Span,
+        own: Vec<(&Key, &Option<Bytes>)>,
         rows: Vec<(Key, Bytes)>,
-        all: bool,
         there: bool,
         page: &mut Page,
     ) -> Result<Option<Key>, KvError> {
         let forward = scan.direction == Direction::Forward;
-        let own: Vec<(&Key, &Option<Bytes>)> =
-            if forward { self.buffer.range(stretch, all).collect() } else { self.buffer.range(stretch, all).rev().collect() };
         let mut program = match &scan.program {
             Some(program) => Some(self.gateway.router.leaseholders().start_program(program)?),
             None => None,

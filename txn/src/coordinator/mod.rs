@@ -12,6 +12,7 @@
 //! | | |
 //! |---|---|
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
+//! | `spill`, `spilled_reads` | writes and locks that outgrow memory, as intents; reading them back |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
@@ -41,6 +42,8 @@ mod reads;
 mod row_locks;
 mod session_locks;
 mod snapshot_reads;
+mod spill;
+mod spilled_reads;
 mod trips;
 
 use std::future::Future;
@@ -183,6 +186,7 @@ pub(crate) struct Txn {
     /// What `buffer` takes of the node's memory.
     buffer_charge: Charge,
     bulk: Option<Bulk>,
+    unspilled: spill::Unspilled,
     /// A bulk load was part of this attempt, even if `bulk` has been taken to its end.
     wrote_bulk: bool,
     reads: ReadSet,
@@ -262,6 +266,7 @@ impl Txn {
             buffer: WriteBuffer::default(),
             buffer_charge: Charge::default(),
             bulk: None,
+            unspilled: spill::Unspilled::default(),
             wrote_bulk: false,
             reads: ReadSet::default(),
             snapshot_reads: SnapshotReads::default(),
@@ -408,6 +413,7 @@ impl Txn {
     /// Marks the transaction failed unless the error is one that it survives.
     fn settle<T>(&mut self, outcome: Result<T, KvError>) -> Result<T, KvError> {
         if let Err(error) = &outcome
+            && self.state == State::Open
             && !matches!(
                 error,
                 KvError::LockNotAvailable { .. }
@@ -432,9 +438,18 @@ impl Txn {
         self.count_read(false);
         self.check_open()?;
         self.check_past()?;
+        self.spill_if_due().await?;
         self.note_scans(std::slice::from_ref(&scan));
         let outcome = self.fetch_page(scan, rows).await;
         self.check_snapshot()?;
+        self.settle(outcome)
+    }
+
+    async fn spill_if_due(&mut self) -> Result<(), KvError> {
+        if !self.should_spill() {
+            return Ok(());
+        }
+        let outcome = Box::pin(self.spill_now()).await;
         self.settle(outcome)
     }
 
@@ -604,6 +619,7 @@ impl KvTxn for Txn {
         self.count_read(gets.iter().all(|get| get.lock.is_some()));
         self.check_open()?;
         self.check_past()?;
+        self.spill_if_due().await?;
         if self.notes_snapshot_reads() {
             gets.iter().for_each(|get| self.snapshot_reads.note(&get.key, None));
         }
@@ -627,6 +643,25 @@ impl KvTxn for Txn {
 
     fn own_write(&self, key: &Key) -> Option<Option<Bytes>> {
         self.buffer.visible(key, true).cloned()
+    }
+
+    fn may_have_spilled(&self, key: &Key) -> bool {
+        self.may_get_spilled(key, true)
+    }
+
+    async fn spilled_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>, KvError> {
+        self.check_open()?;
+        let outcome = self.last_spilled_write(key).await;
+        self.settle(outcome)
+    }
+
+    fn is_spill_due(&self) -> bool {
+        self.should_spill()
+    }
+
+    async fn spill(&mut self) -> Result<(), KvError> {
+        self.check_open()?;
+        self.spill_if_due().await
     }
 
     fn rely_on(&mut self, known: &Arc<[Known]>, whole: Option<&Known>, at: Timestamp) {
@@ -669,6 +704,7 @@ impl KvTxn for Txn {
         self.count_read(false);
         self.check_open()?;
         self.check_past()?;
+        self.spill_if_due().await?;
         self.note_scans(&scans);
         let outcome = self.fetch_pages(scans).await;
         self.check_snapshot()?;
@@ -703,7 +739,9 @@ impl KvTxn for Txn {
 
     fn can_lay(&self, within: &Span) -> bool {
         let writable = !self.options.read_only && !self.only_reads && self.options.as_of.is_none();
-        self.state == State::Open && writable && !self.buffer.keeps_back(within)
+        // A new row in place of a deleted one needs its marker (R6).
+        let has_deletes = self.spilled().is_some_and(|spilled| spilled.within(within).any(|extent| extent.has_deletes));
+        self.state == State::Open && writable && !has_deletes && !self.buffer.keeps_back(within)
     }
 
     async fn lay(&mut self, within: &Span, rows: Vec<(Key, Bytes)>, keep: bool) -> Result<(), KvError> {
@@ -729,9 +767,11 @@ impl KvTxn for Txn {
     }
 
     fn mark_if_replaced(&mut self, key: &Key) -> Result<(), KvError> {
-        match self.buffer.visible(key, true) {
-            Some(None) => self.buffer_write(changed_rows::replacement_marker(key), None, Expect::AsRead),
-            _ => Ok(()),
+        // Where a delete may have been spilled, the marker is written without asking: it is true of every new row.
+        let may_be_deleted = || self.spilled().and_then(|spilled| spilled.around(key)).is_some_and(|extent| extent.has_deletes);
+        match self.buffer.visible(key, true).map_or_else(may_be_deleted, Option::is_none) {
+            true => self.buffer_write(changed_rows::replacement_marker(key), None, Expect::AsRead),
+            false => Ok(()),
         }
     }
 
@@ -800,7 +840,11 @@ impl KvTxn for Txn {
     }
 
     fn rollback_to(&mut self, savepoint: Savepoint) -> Result<(), KvError> {
+        if let Some(failure) = self.bulk.as_ref().and_then(|bulk| bulk.failure.clone()) {
+            return Err(failure);
+        }
         self.buffer.rollback_to(savepoint)?;
+        self.roll_back_spilled(savepoint);
         self.buffer_charge.set(&self.gateway.config.memory, self.buffer.bytes());
         self.reads.insisted.rollback_to(savepoint);
         // What failed was a read, or the wait for a lock. Whatever it had read or locked by then still counts, so the transaction may go on without it.
@@ -889,7 +933,7 @@ impl KvTxn for Txn {
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
-        (self.wrote_bulk, self.pinned, self.present) = (false, false, None);
+        (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, spill::Unspilled::default());
         (self.continued_under_locks, self.read_under_locks) = (false, false);
         (self.snapshot_reads, self.lease_epoch) = (SnapshotReads::default(), None);
         (self.reads, self.long_reads) = (ReadSet::default(), false);

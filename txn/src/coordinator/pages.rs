@@ -100,7 +100,10 @@ impl Txn {
 
     /// Whether a scan of `span` without a lock gives just what the leaseholders answer.
     fn is_plain(&self, span: &Span) -> bool {
-        self.options.as_of.is_none() && self.forced_lock().is_none() && !self.buffer.overlaps(span, false)
+        self.options.as_of.is_none()
+            && self.forced_lock().is_none()
+            && !self.buffer.overlaps(span, false)
+            && !self.may_read_spilled(span, false)
     }
 
     /// Whether a scan begins on this node. What is read elsewhere is waited for, and not computed.

@@ -164,6 +164,23 @@ impl ReadSet {
         self.points.get(key)
     }
 
+    /// Takes out what was read of `key`: an intent keeps the row as it was from now on.
+    pub fn take_point(&mut self, key: &[u8]) -> Option<Point> {
+        let point = self.points.remove(key)?;
+        self.unlocked -= usize::from(!point.is_locked());
+        Some(point)
+    }
+
+    /// How many keys are locked.
+    pub fn locks(&self) -> usize {
+        self.points.len() - self.unlocked
+    }
+
+    /// The locked keys that have rows, ascending.
+    pub fn locked_rows(&self) -> impl Iterator<Item = (&Key, VersionId, RowLock)> {
+        self.points.iter().filter(|(_, point)| point.live).filter_map(|(key, point)| Some((key, point.version?, point.lock?)))
+    }
+
     /// Whether the transaction has worked with another version of `key` that nobody has confirmed.
     pub fn guessed_otherwise(&self, key: &[u8], version: Option<VersionId>) -> bool {
         self.point(key).is_some_and(|point| point.is_guess() && point.version != version)

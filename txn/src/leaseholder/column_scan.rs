@@ -79,6 +79,13 @@ impl Progress<'_> {
     }
 }
 
+impl Piece {
+    /// The number under which the scan has claimed this piece, if nothing was known of it.
+    pub(super) fn claim(&self) -> Option<u64> {
+        if let Known::New(number) = self.known { Some(number) } else { None }
+    }
+}
+
 fn given_up() -> KvError {
     KvError::Unavailable("an evaluation was given up half-way".into())
 }
@@ -94,8 +101,7 @@ impl Leaseholders {
         mut program: Box<dyn Program>,
     ) -> Result<Stretch, KvError> {
         let hands_over = scan.takes_over && program.hand_over(scan.recorded);
-        let claim = |piece: &Piece| if let Known::New(number) = piece.known { Some(number) } else { None };
-        let claims: Vec<u64> = pieces.iter().filter_map(claim).collect();
+        let claims: Vec<u64> = pieces.iter().filter_map(Piece::claim).collect();
         let mut progress = Progress {
             scan,
             program,

@@ -8,6 +8,7 @@
 //! * It tells the waiter's coordinator which transaction is waited for. That one sends a probe along the chain of waits. A probe that comes back has
 //!   found a deadlock, and the youngest member gives up (`router::registry`).
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,15 +17,16 @@ use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::trace;
-use meridian_storage::mvcc::{self, AttemptId, Intent};
+use meridian_storage::mvcc::{self, AttemptId, Intent, IntentHead};
 use meridian_storage::{Key, Span};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::locks::Queued;
 use super::range::{Blocked, RangeState};
 use super::wait_timer::WaitTimer;
+use super::write::RESOLVE_MAX;
 use super::{Cluster, Known, Leaseholders};
-use crate::api::{KvError, LockWait, RetryCause};
+use crate::api::{KvError, LockStrength, LockWait, RetryCause};
 use crate::attempt::NOBODY;
 use crate::request::{Fate, Header, Refusal};
 
@@ -35,7 +37,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(150);
 /// How long an intent may be in the way before its record is looked at: most are resolved by then.
 const FIRST_PUSH: Duration = Duration::from_millis(10);
 /// A coordinator that has not been reached for this long is under suspicion.
-const SUSPECT_AFTER: Duration = Duration::from_secs(2);
+pub(super) const SUSPECT_AFTER: Duration = Duration::from_secs(2);
 /// If the record of an intent in the way is out of reach for this long, the waiter is asked to look for the record itself.
 const OUT_OF_REACH: Duration = Duration::from_secs(1);
 /// Transactions whose end is remembered.
@@ -43,6 +45,8 @@ const FATES_MAX: usize = 32;
 /// Up to this many intents of one transaction are resolved one by one by those who meet them. More show that the coordinator does not resolve them, and then
 /// they are resolved by the thousand.
 const ONE_BY_ONE: u32 = 3;
+/// Waiters of which a leaseholder remembers how many early intents of one transaction they have met.
+const WAITERS_MAX: usize = 32;
 /// How long a lease may fail to reach a timestamp before the range counts as unavailable.
 const LEASE_WAIT: Duration = Duration::from_secs(10);
 
@@ -52,6 +56,18 @@ pub(super) struct Met {
     known: Known,
     /// Intents resolved by those who met them.
     resolved: u32,
+    /// How many entries each waiter resolves when it meets the next early intent. That doubles, so a writer resolves about as many as it needs.
+    portions: VecDeque<(AttemptId, usize)>,
+}
+
+impl Met {
+    fn next_portion(&mut self, waiter: AttemptId) -> usize {
+        let known = self.portions.iter().position(|(other, _)| *other == waiter).and_then(|at| self.portions.remove(at));
+        let entries = known.map_or(1, |(_, entries)| entries);
+        self.portions.truncate(WAITERS_MAX - 1);
+        self.portions.push_front((waiter, (2 * entries).min(RESOLVE_MAX)));
+        entries
+    }
 }
 
 /// A place in a lock queue, left when the waiter goes away.
@@ -120,7 +136,9 @@ impl Leaseholders {
     }
 
     async fn wait_for(&self, state: &Arc<RangeState>, header: &Header, blocked: Blocked, since: Instant) -> Result<(), Refusal> {
-        let _timer = matches!(blocked, Blocked::Lock { .. } | Blocked::Intent { .. }).then(|| WaitTimer::start(self, header.attempt));
+        let is_contention =
+            matches!(blocked, Blocked::Lock { .. } | Blocked::Intent { .. } | Blocked::Undecided { .. } | Blocked::Locked { .. });
+        let _timer = is_contention.then(|| WaitTimer::start(self, header.attempt));
         match blocked {
             Blocked::Refused(refusal) => Err(*refusal),
             Blocked::Latch(woken) => {
@@ -139,7 +157,19 @@ impl Leaseholders {
                 Ok(())
             }
             Blocked::Lock { key, queued, wait } => self.wait_for_lock(state, header, &key, queued, wait, Instant::now()).await,
-            Blocked::Intent { key, intent, push_to } => self.wait_for_intent(state, header, &key, &intent, push_to).await,
+            Blocked::Undecided { key, intent, at } => self.wait_for_outcome(state, header, &key, &intent, Some(at)).await.map(drop),
+            Blocked::Intent { key, intent, push_to } => {
+                if push_to.is_none() && intent.head().is_early() {
+                    self.yield_to_intent(state, header, &key, LockStrength::Update)?;
+                }
+                self.wait_for_intent(state, header, &key, &intent, push_to).await
+            }
+            Blocked::Locked { key, intent, limit: None } => self.wait_for_intent(state, header, &key, &intent, None).await,
+            Blocked::Locked { key, intent, limit: Some(limit) } => {
+                let waited = tokio::time::timeout(limit, self.wait_for_outcome(state, header, &key, &intent, None)).await;
+                waited.unwrap_or_else(|_| Err(KvError::LockTimeout { key: key.clone() }.into()))?;
+                self.resolve_if_over(state, header, &intent, &key).await
+            }
         }
     }
 
@@ -198,6 +228,7 @@ impl Leaseholders {
         }
     }
 
+    /// Waits until the intent is gone or pushed, and resolves it if its transaction is over.
     async fn wait_for_intent(
         &self,
         state: &Arc<RangeState>,
@@ -206,48 +237,65 @@ impl Leaseholders {
         intent: &Intent,
         push_to: Option<Timestamp>,
     ) -> Result<(), Refusal> {
+        match self.wait_for_outcome(state, header, key, intent, push_to).await? {
+            true => self.resolve_if_over(state, header, intent, key).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Waits until the intent is gone or pushed, or until its transaction is known to be over. Returns whether it is the last.
+    async fn wait_for_outcome(
+        &self,
+        state: &Arc<RangeState>,
+        header: &Header,
+        key: &Key,
+        intent: &Intent,
+        push_to: Option<Timestamp>,
+    ) -> Result<bool, Refusal> {
         let target = intent.attempt;
         tracing::trace!(waiter = ?header.attempt, ?target, ?key, at = %intent.ts, ?push_to, "an intent is in the way");
         let _span = trace::Span::child("intent_wait", trace::SpanKind::Internal);
         let mut woken = state.wait_for_intent(key, header.attempt);
         // The intent may have gone between the look and the registration.
         match mvcc::intent(self.reader(), key)? {
-            Some(i) if i.attempt == target && push_to.is_none_or(|to| self.in_the_way(&i, NOBODY, to)) => {}
-            _ => return Ok(()),
+            Some(i) if i.attempt == target => {}
+            _ => return Ok(false),
         }
-        match self.known_fate(target) {
-            Some(Known::Committed(at)) => return self.resolve_here(state, intent, Some(at), key).await,
-            Some(Known::Aborted) => return self.resolve_here(state, intent, None, key).await,
-            Some(Known::Above(_)) | None => {}
+        if matches!(self.known_fate(target), Some(Known::Committed(_) | Known::Aborted)) {
+            return Ok(true);
+        }
+        if push_to.is_some_and(|to| !self.is_unsettled(intent.head(), NOBODY, to)) {
+            return Ok(false);
         }
         let mut suspicion = Suspicion::default();
-        let (mut pause, begun) = (FIRST_PUSH, Instant::now());
+        // An early intent will not be resolved in a moment.
+        let (mut pause, begun) = (if intent.head().is_early() { Duration::ZERO } else { FIRST_PUSH }, Instant::now());
         loop {
             tokio::select! {
                 biased;
                 woken = &mut woken => return match woken {
-                    Ok(()) => Ok(()),
+                    Ok(()) => Ok(false),
                     Err(_) => Err(sent_away(state, key)),
                 },
                 _ = sleep(pause) => {}
             }
-            pause = (pause * 2).min(LOOK_EVERY);
-            let Some(router) = self.router() else { return Ok(()) };
+            pause = (pause * 2).clamp(FIRST_PUSH, LOOK_EVERY);
+            let Some(router) = self.router() else { return Ok(false) };
             if begun.elapsed() > FIRST_LOOK && header.attempt != NOBODY {
                 router.report_wait(header.attempt, vec![target], key).await;
             }
             let coordinator = suspicion.look(&*router, target).await;
             let (force, suspect) = (coordinator == Coordinator::Gone, coordinator == Coordinator::Suspect);
-            let settling = tokio::time::timeout(OUT_OF_REACH, router.settle(target, &intent.anchor, push_to, force, suspect)).await;
+            let to = push_to.map(|at| self.push_target(intent.head(), at));
+            let settling = tokio::time::timeout(OUT_OF_REACH, router.settle(target, &intent.anchor, to, force, suspect)).await;
             match settling.unwrap_or_else(|_| Err(KvError::Unavailable("the record does not answer".into()))) {
                 Ok(fate @ (Fate::Committed(_) | Fate::Aborted)) => {
                     self.learn_fate(target, &fate);
-                    let at = if let Fate::Committed(at) = fate { Some(at) } else { None };
-                    return self.resolve_here(state, intent, at, key).await;
+                    return Ok(true);
                 }
                 Ok(fate @ Fate::Pushed(to)) if push_to.is_some_and(|wanted| to > wanted) => {
                     self.learn_fate(target, &fate);
-                    return Ok(());
+                    return Ok(false);
                 }
                 // The request belongs to no attempt that could look for itself: keep waiting.
                 Err(KvError::Unavailable(_)) if header.attempt != NOBODY => {
@@ -259,23 +307,36 @@ impl Leaseholders {
         }
     }
 
-    /// Resolves the intent on `key`, and others behind it if there are many: a bulk load leaves them as far as the eye can see, a dead coordinator all of its own.
-    async fn resolve_here(&self, state: &Arc<RangeState>, intent: &Intent, at: Option<Timestamp>, key: &Key) -> Result<(), Refusal> {
-        let target = intent.attempt;
-        let resolved = self.fates.lock().iter_mut().find(|met| met.attempt == target).map_or(0, |met| {
-            met.resolved += 1;
-            met.resolved
-        });
-        if intent.portion == 0 && resolved <= ONE_BY_ONE {
-            return self.propose_loop(state, &mut || self.try_resolve(state, target, at, std::slice::from_ref(key))).await;
-        }
+    /// Resolves the intent on `key` if its transaction is known to be over, and others behind it if many have been met.
+    async fn resolve_if_over(&self, state: &Arc<RangeState>, header: &Header, intent: &Intent, key: &Key) -> Result<(), Refusal> {
+        let (target, is_early) = (intent.attempt, intent.head().is_early());
+        let (at, entries) = {
+            let mut fates = self.fates.lock();
+            let Some(met) = fates.iter_mut().find(|met| met.attempt == target) else { return Ok(()) };
+            let at = match met.known {
+                Known::Committed(at) => Some(at),
+                Known::Aborted => None,
+                Known::Above(_) => return Ok(()),
+            };
+            met.resolved = met.resolved.saturating_add(1);
+            (at, if is_early { Some(met.next_portion(header.attempt)) } else { (met.resolved > ONE_BY_ONE).then_some(RESOLVE_MAX) })
+        };
         let span = Span { start: key.clone(), end: super::span_of(state).end };
-        self.propose_loop(state, &mut || self.try_resolve_span(state, target, at, &span)).await
+        let resolve = &mut || match entries {
+            Some(entries) => self.try_resolve_span(state, target, at, &span, entries),
+            None => self.try_resolve(state, target, at, std::slice::from_ref(key)),
+        };
+        self.propose_loop(state, resolve).await.map(drop)
     }
 
     /// What is remembered of a transaction.
-    fn known_fate(&self, target: AttemptId) -> Option<Known> {
-        self.fates.lock().iter().find(|met| met.attempt == target).map(|met| met.known)
+    pub(super) fn known_fate(&self, target: AttemptId) -> Option<Known> {
+        self.fates.lock().iter().rev().find(|met| met.attempt == target).map(|met| met.known)
+    }
+
+    /// All that is remembered, the latest last.
+    pub(super) fn known_fates(&self) -> Vec<(AttemptId, Known)> {
+        self.fates.lock().iter().map(|met| (met.attempt, met.known)).collect()
     }
 
     /// Remembers what a record says. C7: a push is durable there, so the intents themselves need not move.
@@ -291,11 +352,22 @@ impl Leaseholders {
         if fates.len() >= FATES_MAX {
             fates.pop_front();
         }
-        fates.push_back(Met { attempt: target, known, resolved: before.map_or(0, |met| met.resolved) });
+        fates.push_back(match (before, known) {
+            // Answers to pushes may come in any order.
+            (Some(met @ Met { known: Known::Committed(_) | Known::Aborted, .. }), Known::Above(_)) => met,
+            (Some(met @ Met { known: Known::Above(before), .. }), Known::Above(to)) => Met { known: Known::Above(before.max(to)), ..met },
+            (Some(met), _) => Met { known, ..met },
+            (None, _) => Met { attempt: target, known, resolved: 0, portions: VecDeque::new() },
+        });
     }
 
-    /// Whether a foreign intent is in the way of a reader at `at`.
-    pub(super) fn in_the_way(&self, intent: &Intent, reader: AttemptId, at: Timestamp) -> bool {
+    /// Whether an intent is in the way of a reader at `at`.
+    pub(super) fn in_the_way(&self, intent: IntentHead, reader: AttemptId, at: Timestamp) -> bool {
+        !intent.is_lock_only() && self.is_unsettled(intent, reader, at)
+    }
+
+    /// Whether an intent is of another transaction, which may have ended at or below `at`.
+    pub(super) fn is_unsettled(&self, intent: IntentHead, reader: AttemptId, at: Timestamp) -> bool {
         intent.attempt != reader
             && intent.ts <= at
             && !controls::off(Control::ReadIntents)

@@ -3,6 +3,8 @@
 //! A background task on each node walks the ranges that the node leads, one page at a time. It removes what lies below the horizon: the TTL before now,
 //! never above a protected timestamp (`protect`). Reads are refused there, so removal needs no latches.
 //!
+//! A walk notes the horizon at which the range will have garbage again, and a write lowers that to its own timestamp. Until then the range is skipped.
+//!
 //! Records:
 //!
 //! * A coordinator deletes its committed record once every intent is resolved. If the coordinator died before, the record stays, since one of its intents
@@ -64,15 +66,36 @@ impl Leaseholders {
     }
 
     async fn collect_range(&self, state: &Arc<RangeState>, horizon: Timestamp) -> Result<(), Refusal> {
-        let mut span = span_of(state);
+        let is_due = {
+            let mut inner = state.lock();
+            let is_due = inner.garbage_due <= horizon;
+            // A write that is not applied yet is unknown to the walk, so the range stays due.
+            if is_due && inner.latches.is_empty() {
+                inner.garbage_due = Timestamp::MAX;
+            }
+            is_due
+        };
+        if is_due {
+            let due = self.collect_versions(state, horizon).await;
+            let mut inner = state.lock();
+            inner.garbage_due = inner.garbage_due.min(due.clone().unwrap_or(Timestamp::ZERO));
+            due?;
+        }
+        self.sweep_records(state).await
+    }
+
+    /// Returns the horizon at which there will be more to collect.
+    async fn collect_versions(&self, state: &Arc<RangeState>, horizon: Timestamp) -> Result<Timestamp, Refusal> {
+        let (mut span, mut due) = (span_of(state), Timestamp::MAX);
         state.note_collected(horizon);
         while !span.is_empty() {
-            let Ok(lease) = state.lease_at(Timestamp::ZERO) else { return Ok(()) };
+            let Ok(lease) = state.lease_at(Timestamp::ZERO) else { return Ok(Timestamp::ZERO) };
             // A split may have taken some of it away, and the lease was looked at first.
             let Some(still) = span.intersect(&span_of(state)) else { break };
             span = still;
             let mut batch = Batch::new();
-            let collected = mvcc::collect(self.reader(), &span, horizon, CollectLimits::default(), &mut batch)?;
+            let (collected, of_page) = mvcc::collect_until_due(self.reader(), &span, horizon, CollectLimits::default(), &mut batch)?;
+            due = due.min(of_page);
             if !batch.is_empty() {
                 self.propose_plain(state, lease, batch).await?;
             }
@@ -80,7 +103,7 @@ impl Leaseholders {
             span = Span { start: resume, end: span.end };
             tokio::time::sleep(PAGE_PAUSE).await;
         }
-        self.sweep_records(state).await
+        Ok(due)
     }
 
     /// Removes a span as a whole. The caller vouches that nobody reads it at or above the horizon, and nothing was ever written above it.
@@ -120,7 +143,8 @@ impl Leaseholders {
         let (now, mut old): (Timestamp, Vec<(Key, AttemptId)>) = (self.clock.now().latest, Vec::new());
         mvcc::records(self.reader(), &span_of(state), &mut |anchor, attempt, bytes| {
             let Ok(record) = Record::decode(&bytes) else { return true };
-            if matches!(record.status, Status::Aborted | Status::Pending) && now.since(record.heartbeat) > RECORDS_KEPT {
+            if matches!(record.status, Status::Aborted | Status::Pending | Status::Validating) && now.since(record.heartbeat) > RECORDS_KEPT
+            {
                 old.push((Key::copy_from_slice(anchor), attempt));
             }
             old.len() < RECORDS_MAX

@@ -51,7 +51,17 @@ struct Holder {
     epoch: Timestamp,
     /// The row's newest version, if it was read under this lock and nothing of the holder has landed on it since.
     newest: Option<Newest>,
+    /// Whether `KeyShare` and `Share` were granted by themselves. See [`LockTable::yield_to`].
+    shared: [bool; 2],
 }
+
+impl Holder {
+    fn new(attempt: AttemptId, strength: LockStrength, epoch: Timestamp, newest: Option<Newest>) -> Self {
+        Holder { attempt, strength, epoch, newest, shared: SHARED.map(|shared| shared == strength) }
+    }
+}
+
+const SHARED: [LockStrength; 2] = [LockStrength::KeyShare, LockStrength::Share];
 
 #[derive(Debug)]
 struct Waiter {
@@ -106,9 +116,10 @@ impl Entry {
     fn add(&mut self, attempt: AttemptId, strength: LockStrength, epoch: Timestamp) -> bool {
         if let Some(holder) = self.holders.iter_mut().find(|h| h.attempt == attempt) {
             holder.strength = holder.strength.max(strength);
+            holder.shared = [0, 1].map(|n| holder.shared[n] || SHARED[n] == strength);
             return false;
         }
-        self.holders.push(Holder { attempt, strength, epoch, newest: None });
+        self.holders.push(Holder::new(attempt, strength, epoch, None));
         true
     }
 }
@@ -307,7 +318,7 @@ impl LockTable {
         }
         let btree_map::Entry::Vacant(free) = self.entries.entry(key.clone()) else { return false };
         let newest = newest.filter(|_| strength >= LockStrength::NoKeyUpdate);
-        let holder = Holder { attempt, strength, epoch: self.epoch, newest };
+        let holder = Holder::new(attempt, strength, self.epoch, newest);
         free.insert(Entry { holders: SmallVec::from_elem(holder, 1), waiters: VecDeque::new() });
         self.held.entry(attempt).or_default().push(key.clone());
         true
@@ -410,6 +421,45 @@ impl LockTable {
             }
         }
         self.settle(key);
+    }
+
+    /// Another transaction has an intent of the strength `other` on `key`. `attempt` keeps only a shared lock that it may have had before that intent came.
+    pub fn yield_to(&mut self, key: &[u8], attempt: AttemptId, other: LockStrength) {
+        let Some(holder) = self.entries.get(key).and_then(|entry| entry.holders.iter().find(|h| h.attempt == attempt)) else { return };
+        let had = SHARED.into_iter().zip(holder.shared).filter(|(strength, had)| *had && !conflicts(*strength, other));
+        self.release_one(key, attempt, had.map(|(strength, _)| strength).max());
+    }
+
+    /// Whether the lock of `attempt` on `key` is unbroken (R1), and no other holder may write the row.
+    pub fn may_become_intent(&self, key: &[u8], attempt: AttemptId, granted: Timestamp) -> bool {
+        let may_write = |holder: &Holder| holder.attempt != attempt && holder.strength >= LockStrength::NoKeyUpdate;
+        self.is_held_since(key, attempt, granted) && self.entries.get(key).is_some_and(|entry| !entry.holders.iter().any(may_write))
+    }
+
+    /// Frees the locks of `attempt` that intents have replaced. `intents` ascend by key; a lock that is stronger than its intent stays.
+    pub fn release_replaced(&mut self, attempt: AttemptId, intents: &[(Key, LockStrength)]) {
+        let mut freed: Vec<&Key> = Vec::with_capacity(intents.len());
+        for (key, strength) in intents {
+            let btree_map::Entry::Occupied(mut entry) = self.entries.entry(key.clone()) else { continue };
+            let Entry { holders, waiters } = entry.get_mut();
+            let Some(at) = holders.iter().position(|holder| holder.attempt == attempt) else { continue };
+            holders[at].newest = None;
+            if holders[at].strength > *strength || waiters.iter().any(|waiter| waiter.attempt == attempt) {
+                continue;
+            }
+            holders.remove(at);
+            freed.push(key);
+            if holders.is_empty() && waiters.is_empty() {
+                entry.remove();
+            } else {
+                self.settle(key);
+            }
+        }
+        let (Some(first), Some(last), Some(held)) = (freed.first(), freed.last(), self.held.get_mut(&attempt)) else { return };
+        held.retain(|key| key > *last || key < *first || freed.binary_search(&key).is_err());
+        if held.is_empty() {
+            self.held.remove(&attempt);
+        }
     }
 
     /// All attempts that hold something here.

@@ -14,6 +14,8 @@
 //!   stretch      the rows of one scan
 //!   paced        the engine, for readers who must not take long
 //!   write        one-phase commit, intents, resolution (C4, C8)
+//!   spill        writes and locks of a running transaction as intents; `spilled_reads` reads them back (W1–W4)
+//!   early_intents  how others read and lock beside those intents (W3, W5)
 //!   fill         entries of a new index, beside those who change its rows (F1)
 //!   counters     numbers in order, given out from memory (S1–S5)
 //!   records      transaction records: staging, final states, pushes, recovery (C5–C7)
@@ -34,6 +36,7 @@ mod cluster;
 mod column_scan;
 mod contention;
 mod counters;
+mod early_intents;
 mod eviction;
 mod fill;
 mod gc;
@@ -50,6 +53,8 @@ mod recent;
 mod records;
 mod scan;
 mod span_claims;
+mod spill;
+mod spilled_reads;
 mod stretch;
 #[cfg(test)]
 mod tests;
@@ -103,6 +108,9 @@ const SCANS_BYTES: usize = 1 << 20;
 const LANDED_AHEAD: Duration = Duration::from_secs(10);
 /// Up to this many writes land on a thread that others wait for.
 const SHORT_WRITES: usize = 500;
+/// A bulk write waits for a backlog of the disk in steps of this length, and for so many steps at most.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(10);
+const BACKLOG_PAUSES_MAX: u32 = 200;
 
 /// The ranges served here.
 #[derive(Debug, Default)]
@@ -364,17 +372,14 @@ impl Leaseholders {
                 Ok(Response::Pages(replies))
             }
             Request::Validate { reads, at } => {
-                let since = Instant::now();
-                loop {
-                    let removals = self.removals();
-                    let tried = self.try_validate(state, header, reads, *at);
-                    self.nothing_removed(state, removals)?;
-                    match tried {
-                        Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
-                        Ok(newest) => return Ok(Response::Valid(newest)),
-                        Err(blocked) => self.wait(state, header, blocked, since).await?,
-                    }
-                }
+                self.read_loop(state, header, &|| self.try_validate(state, header, reads, *at).map(Response::Valid)).await
+            }
+            Request::GetSpilled { anchor, view, keys } => {
+                self.read_loop(state, header, &|| self.try_get_spilled(state, header, anchor, *view, keys).map(Response::Spilled)).await
+            }
+            Request::ScanSpilled { anchor, view, span, direction, limit } => {
+                let read = || self.try_scan_spilled(state, header, anchor, *view, (span, *direction), *limit).map(Response::Spilled);
+                self.read_loop(state, header, &read).await
             }
             Request::Release { key } => {
                 state.admit(&state.lock(), key).map_err(refusal)?;
@@ -411,6 +416,36 @@ impl Leaseholders {
         }
     }
 
+    /// Evaluates a read until nothing is in its way.
+    async fn read_loop(
+        &self,
+        state: &Arc<RangeState>,
+        header: &Header,
+        read: &(dyn Fn() -> Result<Response, Blocked> + Sync),
+    ) -> Result<Response, Refusal> {
+        let (since, mut stay) = (Instant::now(), Stay::default());
+        loop {
+            let removals = self.removals();
+            let tried = read();
+            self.nothing_removed(state, removals)?;
+            match tried {
+                Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
+                Ok(response) => return Ok(response),
+                Err(blocked) => self.wait(state, header, blocked, since).await?,
+            }
+        }
+    }
+
+    /// Waits while the engine's flushes or compactions lag, so that a bulk write does not make it stall all writers.
+    async fn wait_for_disk(&self) {
+        for _ in 0..BACKLOG_PAUSES_MAX {
+            if !self.engine.get().is_some_and(|engine| engine.0.is_backlogged()) {
+                return;
+            }
+            tokio::time::sleep(BACKLOG_PAUSE).await;
+        }
+    }
+
     async fn scan(&self, state: &Arc<RangeState>, header: &Header, scan: &RangeScan) -> Result<ScanReply, Refusal> {
         let (since, mut stay, mut awaited) = (Instant::now(), Stay::default(), Vec::new());
         loop {
@@ -432,6 +467,9 @@ impl Leaseholders {
                         self.unlock_vacated(state, header, &awaited, &[]);
                         // Rows that are still there stay locked, so they cannot go.
                         awaited = vec![key.clone()];
+                    } else if let (Some(key), Some(lock)) = (awaited.first(), scan.lock) {
+                        // Its last holder may have spilled the row meanwhile (W3).
+                        self.yield_to_intent(state, header, key, lock.strength)?;
                     }
                     self.wait(state, header, blocked, since).await?;
                 }
@@ -468,12 +506,16 @@ impl Leaseholders {
     async fn change(&self, state: &Arc<RangeState>, header: &Header, request: &Request) -> Result<Response, Refusal> {
         let (since, mut stay) = (Instant::now(), Stay::default());
         let writes = match request {
-            Request::OnePhase { writes, .. } | Request::Intents { writes, .. } => writes.len(),
+            Request::OnePhase { writes, .. } | Request::Intents { writes, .. } | Request::Spill { writes, .. } => writes.len(),
+            Request::SpillLocks { locks, .. } => locks.len(),
             Request::Fill { entries, .. } => entries.len(),
             // Only large transactions send this.
-            Request::ResolveSpan { .. } => usize::MAX,
+            Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } => usize::MAX,
             _ => 0,
         };
+        if matches!(request, Request::Spill { .. } | Request::SpillLocks { .. } | Request::Fill { .. }) || writes == usize::MAX {
+            self.wait_for_disk().await;
+        }
         if writes > SHORT_WRITES {
             stay.begin().await;
         }
@@ -505,12 +547,18 @@ impl Leaseholders {
             Request::Fence { key, until } => self.try_fence(state, header, key, *until),
             Request::Recover { target, anchor, staged, commit } => self.try_recover(state, *target, anchor, *staged, *commit),
             Request::Resolve { target, at, keys } => self.try_resolve(state, *target, *at, keys),
-            Request::ResolveSpan { target, at, span } => self.try_resolve_span(state, *target, *at, span),
+            Request::ResolveSpan { target, at, span } => self.try_resolve_span(state, *target, *at, span, write::RESOLVE_MAX),
             Request::Count { key, rule, wanted } => self.try_count(state, header, key, rule, *wanted),
             Request::GiveBack { key, unused } => self.try_give_back(state, header, key, *unused),
             Request::Standing { key } => self.try_standing(state, header, key),
             Request::Fill { since, entries } => self.try_fill(state, header, *since, entries),
+            Request::Spill { anchor, writes, marks } => self.try_spill(state, header, anchor, writes, marks),
+            Request::SpillLocks { anchor, locks } => self.try_spill_locks(state, header, anchor, locks),
+            Request::RollBackSpilled { span, savepoint, seq } => self.try_roll_back(state, header, span, *savepoint, *seq),
+            Request::BeginValidation { at, anchor } => self.try_begin_validation(state, header, *at, anchor),
             Request::Get { .. }
+            | Request::GetSpilled { .. }
+            | Request::ScanSpilled { .. }
             | Request::Scan(_)
             | Request::Scans { .. }
             | Request::Validate { .. }
@@ -530,13 +578,13 @@ impl Leaseholders {
         &self,
         state: &Arc<RangeState>,
         evaluate: &mut (dyn FnMut() -> Result<Outcome, Blocked> + Send),
-    ) -> Result<(), Refusal> {
+    ) -> Result<Response, Refusal> {
         let (since, mut stay) = (Instant::now(), Stay::default());
         loop {
             match stop::ignored(&mut *evaluate) {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
-                Ok(Outcome::Answer(_)) => return Ok(()),
-                Ok(Outcome::Propose(evaluated)) => return self.propose(state, *evaluated).await.map(|_| ()),
+                Ok(Outcome::Answer(response)) => return Ok(response),
+                Ok(Outcome::Propose(evaluated)) => return self.propose(state, *evaluated).await,
                 Err(Blocked::Refused(refusal)) => return Err(*refusal),
                 Err(Blocked::Latch(woken)) => {
                     let _ = woken.await;
@@ -551,7 +599,7 @@ impl Leaseholders {
         let Evaluated { lease, mut latches, batch, after, response } = evaluated;
         match mvcc::written(&batch) {
             Ok(written) if written.is_empty() => {}
-            Ok(written) => state.lock().recent.note(&written),
+            Ok(written) => state.lock().note_written(&written),
             Err(error) => return Err(storage_error(error).into()),
         }
         let closed = state.close(self.closing(state));

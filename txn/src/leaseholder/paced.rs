@@ -32,6 +32,10 @@ impl Reader for Paced {
         Ok(Box::new(PacedCursor { cursor: self.0.cursor(space, lower, upper)?, steps: 0, over: false }))
     }
 
+    fn uncached_cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
+        Ok(Box::new(PacedCursor { cursor: self.0.uncached_cursor(space, lower, upper)?, steps: 0, over: false }))
+    }
+
     fn firsts(&self, space: Space, bounds: &[Bounds]) -> Result<Vec<Option<(Bytes, Bytes)>>> {
         self.0.firsts(space, bounds)
     }

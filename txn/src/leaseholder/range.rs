@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::{TaskGroup, Timestamp};
 use meridian_replication::api::{Applied, Lease, NotLeaseholder, ProposeError, RangeId, RangeReplica, Term};
-use meridian_storage::mvcc::{AttemptId, Intent, Version};
+use meridian_storage::mvcc::{AttemptId, Intent, Version, Written};
 use meridian_storage::{Key, Span};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
@@ -33,7 +33,7 @@ use super::locks::{LockTable, Queued};
 use super::recent::RecentWrites;
 use super::span_claims::{Writers, writers_in};
 use super::tscache::TimestampCache;
-use crate::api::{KvError, LockWait};
+use crate::api::{KvError, LockStrength, LockWait};
 use crate::request::{Refusal, storage_error};
 
 /// Why a request cannot go on now.
@@ -47,6 +47,10 @@ pub enum Blocked {
     Lock { key: Key, queued: Queued, wait: LockWait },
     /// A foreign intent. `push_to`: a reader would be content if it moved above this.
     Intent { key: Key, intent: Box<Intent>, push_to: Option<Timestamp> },
+    /// An early intent that a reader at `at` can read or skip once it knows the outcome of its transaction (W5).
+    Undecided { key: Key, intent: Box<Intent>, at: Timestamp },
+    /// An early intent that holds the row against a lock (W3). `limit`: how long the request may wait.
+    Locked { key: Key, intent: Box<Intent>, limit: Option<std::time::Duration> },
     /// The lease does not reach that far yet (L1): it will in a moment, if it is ours at all.
     Lease,
     /// Not here, or not at all.
@@ -90,6 +94,8 @@ pub struct Inner {
     pub settled: IntentFreeSpan,
     /// What was written lately.
     pub recent: RecentWrites,
+    /// Garbage collection finds nothing here until its horizon reaches this.
+    pub garbage_due: Timestamp,
     /// Counters whose numbers are given out from memory.
     pub counters: Counters,
     /// Nothing will be written at or below this any more.
@@ -142,6 +148,7 @@ impl RangeState {
                 cache,
                 settled: IntentFreeSpan::default(),
                 recent: RecentWrites::default(),
+                garbage_due: Timestamp::ZERO,
                 counters: Counters::default(),
                 // A1.
                 closed: if controls::off(Control::ClosedStays) { Timestamp::ZERO } else { replica.closed_timestamp() },
@@ -311,6 +318,9 @@ impl RangeState {
                 let _ = waiter.send(());
             }
         }
+        if let Some((attempt, keys)) = &after.replaced_locks {
+            inner.locks.release_replaced(*attempt, keys);
+        }
         let left = after.over.filter(|attempt| inner.locks.release_some(*attempt));
         drop(inner);
         if let Some(attempt) = left {
@@ -419,6 +429,12 @@ impl RangeState {
 }
 
 impl Inner {
+    /// These versions are about to be written, and latched.
+    pub fn note_written(&mut self, written: &[Written<'_>]) {
+        self.recent.note(written);
+        self.garbage_due = written.iter().map(|piece| piece.ts).fold(self.garbage_due, Timestamp::min);
+    }
+
     fn pass_latches(&mut self, span: &Span, heir: &Arc<RangeState>) {
         let latches = self.latches.copy_for(span);
         let ids: BTreeSet<LatchId> = latches.ids().collect();
@@ -488,6 +504,8 @@ pub struct After {
     pub resolved_span: Option<Span>,
     /// An attempt that is over: its locks here go.
     pub over: Option<AttemptId>,
+    /// Locks of an attempt that intents of these strengths have replaced, ascending by key.
+    pub replaced_locks: Option<(AttemptId, Vec<(Key, LockStrength)>)>,
     /// What was written of keys that are kept in memory, for as long as the latch is still held.
     pub written: Vec<(Key, Version)>,
     /// What intents became: kept of keys that were kept before the intent came.

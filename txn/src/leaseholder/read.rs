@@ -60,7 +60,7 @@ impl Leaseholders {
                 looks.push((key, inner.cache.look(key, at)));
             }
         }
-        let few = looks.len() <= FEW_POINTS;
+        let (few, mut has_intents) = (looks.len() <= FEW_POINTS, false);
         let reader = self.reader();
         // Intents before versions (see `range`).
         for n in 0..looks.len() {
@@ -70,14 +70,25 @@ impl Leaseholders {
             }
             if let Some(intent) = mvcc::intent(reader, key)? {
                 *known = Known::Ask(None);
-                if self.in_the_way(&intent, header.attempt, at) {
-                    blocked = Err(Blocked::Intent { key: (*key).clone(), intent: Box::new(intent), push_to: Some(at) });
-                    looks.truncate(n);
-                    break;
+                let read = match intent.head() {
+                    head if head.is_early() => self.read_intent(header, key, intent),
+                    head if self.in_the_way(head, header.attempt, at) => {
+                        Err(Blocked::Intent { key: (*key).clone(), intent: Box::new(intent), push_to: Some(at) })
+                    }
+                    _ => Ok(None),
+                };
+                match read {
+                    Ok(Some(version)) => *known = Known::Version(version),
+                    Ok(None) => has_intents = true,
+                    Err(in_the_way) => {
+                        blocked = Err(in_the_way);
+                        looks.truncate(n);
+                        break;
+                    }
                 }
             }
         }
-        for (key, known) in looks.iter_mut().filter(|(_, known)| few && matches!(known, Known::Ask(_))) {
+        for (key, known) in looks.iter_mut().filter(|(_, known)| few && !has_intents && matches!(known, Known::Ask(_))) {
             if let Some(newest) = self.bring_along(state, key).filter(|newest| newest.ts <= at) {
                 *known = Known::Version(newest);
             }
@@ -206,17 +217,9 @@ impl Leaseholders {
         let reader = self.reader();
         let intent = mvcc::intent(reader, key)?;
         let settled = intent.is_none();
-        if let Some(intent) = intent
-            && intent.attempt != header.attempt
-        {
-            return match lock.wait {
-                // The lock was free, so the writer is through. Only a load leaves intents for long.
-                LockWait::NoWait if intent.portion != 0 => Err(KvError::LockNotAvailable { key: key.clone() }.into()),
-                LockWait::SkipLocked if intent.portion != 0 => {
-                    Ok(PointReply { value: None, version: None, hint: Timestamp::ZERO, skipped: true })
-                }
-                _ => Err(Blocked::Intent { key: key.clone(), intent: Box::new(intent), push_to: None }),
-            };
+        if let Some(intent) = intent.filter(|intent| self.blocks_lock(intent.head(), header, lock.strength)) {
+            self.meet_intent(state, header, key.clone(), intent, lock)?;
+            return Ok(PointReply { value: None, version: None, hint: Timestamp::ZERO, skipped: true });
         }
         let newest = mvcc::get(reader, key, Timestamp::MAX)?;
         let alive = newest.as_ref().is_some_and(|newest| newest.value.is_some());
@@ -227,7 +230,7 @@ impl Leaseholders {
                 inner.cache.rows.keep(ticket, key, newest.as_ref());
             }
         }
-        if alive {
+        if alive && settled {
             self.bring_along(state, key);
         }
         Ok(locked_reply(newest, floor))
@@ -268,8 +271,10 @@ impl Leaseholders {
         state.lease_at(header.read_ts)?;
         let attempt = header.attempt;
         // Where one intent is there may be many, of a load that was given up: no locks are taken behind the first only to be given back.
-        if let Some(PointGet { key, .. }) = gets.first()
-            && mvcc::intent(self.reader(), key)?.is_some_and(|intent| intent.attempt != attempt)
+        let blocks =
+            |get: &PointGet, intent: mvcc::Intent| get.lock.is_none_or(|lock| self.blocks_lock(intent.head(), header, lock.strength));
+        if let Some(first) = gets.first()
+            && mvcc::intent(self.reader(), &first.key)?.is_some_and(|intent| blocks(first, intent))
         {
             return Ok(Vec::new());
         }
@@ -298,7 +303,7 @@ impl Leaseholders {
             }
             let Some(intent) = mvcc::intent(self.reader(), look.key)? else { continue };
             look.settled = false;
-            if intent.attempt != attempt {
+            if blocks(&gets[n], intent) {
                 // The attempt keeps the lock on the key for which it waits, and gives up those behind it, which the intent's owner may still want.
                 let mut inner = state.lock();
                 looks.drain(n + 1..).for_each(|behind| inner.locks.release_one(behind.key, attempt, None));
@@ -441,7 +446,7 @@ impl Leaseholders {
         for point in asked {
             let key = &point.key;
             if let Some(intent) = mvcc::intent(reader, key)?
-                && self.in_the_way(&intent, header.attempt, at)
+                && self.in_the_way(intent.head(), header.attempt, at)
             {
                 return Err(Blocked::Intent { key: key.clone(), intent: Box::new(intent), push_to: Some(at) });
             }

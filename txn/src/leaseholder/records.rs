@@ -101,6 +101,25 @@ impl Leaseholders {
         })
     }
 
+    /// Ends the pushes of a large transaction, whose validation takes so long that readers would push it again every time.
+    pub(super) fn try_begin_validation(
+        &self,
+        state: &Arc<RangeState>,
+        header: &Header,
+        at: Timestamp,
+        anchor: &Key,
+    ) -> Result<Outcome, Blocked> {
+        let now = self.clock.now().latest;
+        self.decide(state, anchor, header.attempt, |old| {
+            let min_ts = old.as_ref().map_or(at, |record| record.min_ts.max(at));
+            match old.map(|record| record.status) {
+                Some(Status::Aborted) => Err(taken_for_dead(anchor)),
+                Some(Status::Committed { at }) => Ok(Decision::Keep(Response::Committed(at))),
+                _ => Ok(Decision::Write(Record { status: Status::Validating, min_ts, heartbeat: now }, Response::Pushed(min_ts))),
+            }
+        })
+    }
+
     /// The coordinator's last word. `keys` of the anchor's range are resolved in the same step, so after the record (C5).
     pub(super) fn try_finish(
         &self,
@@ -195,8 +214,9 @@ impl Leaseholders {
                 }
                 (Status::Staging { .. }, _) => Decision::Keep(Response::Fate(Fate::Live)),
                 // Silence alone does not kill: a coordinator that answers may just be slow to lay many intents, and its signs of life queue behind them.
-                (Status::Pending, _) if force || (suspect && silent > PENDING_EXPIRES) => aborted(record.min_ts),
+                (Status::Pending | Status::Validating, _) if force || (suspect && silent > PENDING_EXPIRES) => aborted(record.min_ts),
                 (Status::Pending, Some(to)) if record.min_ts > to => Decision::Keep(Response::Fate(Fate::Pushed(record.min_ts))),
+                (Status::Validating, Some(_)) => Decision::Keep(Response::Fate(Fate::Pushed(record.min_ts))),
                 (Status::Pending, Some(to)) if controls::off(Control::PushRecord) => {
                     Decision::Keep(Response::Fate(Fate::Pushed(to.next())))
                 }
@@ -204,7 +224,7 @@ impl Leaseholders {
                     record.min_ts = to.next();
                     Decision::Write(record, Response::Fate(Fate::Pushed(to.next())))
                 }
-                (Status::Pending, None) => Decision::Keep(Response::Fate(Fate::Live)),
+                (Status::Pending | Status::Validating, None) => Decision::Keep(Response::Fate(Fate::Live)),
             })
         })
     }

@@ -1,7 +1,7 @@
 //! Scans at the leaseholder, plain and locking (T2, C2).
 
 use meridian_clock::Timestamp;
-use meridian_storage::mvcc::{self, AttemptId, Direction, Intent};
+use meridian_storage::mvcc::{self, AttemptId, Direction, Intent, IntentHead};
 use meridian_storage::{Key, Reader, Span};
 use std::sync::Arc;
 
@@ -65,28 +65,29 @@ impl Leaseholders {
             (latch, skip, missing, pieces, settled)
         };
         let reader = self.reader();
+        let matters = &mut |intent: IntentHead| intent.is_early() || self.in_the_way(intent, header.attempt, at);
         let mut stretch = if latch.is_some() {
             // Nothing changes under the latch, so intents matter only where rows were read. In all that is left of a table there may be the remains of a million, and
             // each page would step over them again.
             let stretch = match self.run_plain(state, scan, &skip, None, at) {
                 // The row that fails may be another one by now.
-                Err(error @ KvError::Program(_)) => {
-                    let found = self.first_intent(reader, &scan.span, scan.direction, header.attempt, at)?;
-                    let Some((key, intent)) = found else { return Err(error.into()) };
-                    return Err(Blocked::Intent { key, intent: Box::new(intent), push_to: Some(at) });
+                Err(error @ KvError::Program(_)) => match mvcc::find_intent(reader, &scan.span, scan.direction, matters)? {
+                    None => return Err(error.into()),
+                    Some(found) if found.1.head().is_early() => Err(found),
+                    Some((key, intent)) => return Err(Blocked::Intent { key, intent: Box::new(intent), push_to: Some(at) }),
+                },
+                other => {
+                    let stretch = other?;
+                    let covered = covered(&scan.span, scan.direction, stretch.resume.as_ref());
+                    mvcc::find_intent(reader, &covered, scan.direction, matters)?.map_or(Ok(stretch), Err)
                 }
-                other => other?,
             };
-            let covered = covered(&scan.span, scan.direction, stretch.resume.as_ref());
-            match self.first_intent(reader, &covered, scan.direction, header.attempt, at)? {
-                None => stretch,
-                Some(found) => self.run_before(state, scan, &skip, None, at, found)?,
-            }
+            stretch.or_else(|found| self.run_before(state, header, scan, &skip, None, found))?
         } else {
             let found = match settled {
                 None => None,
                 Some(since) => {
-                    let (found, any) = self.look_for_intents(reader, &scan.span, scan.direction, header.attempt, at)?;
+                    let (found, any) = look_for_intents(reader, &scan.span, scan.direction, matters)?;
                     if !any {
                         state.lock().settled.note(since, &scan.span);
                     }
@@ -95,7 +96,7 @@ impl Leaseholders {
             };
             match found {
                 None => self.run_plain(state, scan, &skip, pieces, at)?,
-                Some(found) => self.run_before(state, scan, &skip, pieces, at, found)?,
+                Some(found) => self.run_before(state, header, scan, &skip, pieces, found)?,
             }
         };
         stretch.newest = stretch.newest.max(skip.newest);
@@ -132,17 +133,22 @@ impl Leaseholders {
         }
     }
 
-    /// The stretch of a plain scan that lies before an intent, if it is worth an answer.
+    /// The stretch of a plain scan that lies before an intent, if it is worth an answer. With an early intent, the scan reads the intents too (W5).
     fn run_before(
         &self,
         state: &RangeState,
+        header: &Header,
         scan: &RangeScan,
         skip: &Skip,
         pieces: Option<Vec<Piece>>,
-        at: Timestamp,
         (key, intent): (Key, Intent),
     ) -> Result<Stretch, Blocked> {
-        let direction = scan.direction;
+        if intent.head().is_early() {
+            let claims = pieces.into_iter().flatten().filter_map(|piece| piece.claim());
+            claims.for_each(|number| state.lock().cache.columns.keep_new(number, Vec::new()));
+            return self.scan_intents(header, scan, skip.begin.as_ref());
+        }
+        let (direction, at) = (scan.direction, header.read_ts);
         let front = RangeScan { span: before(&scan.span, direction, &key), ..scan.clone() };
         let blocked = Blocked::Intent { key, intent: Box::new(intent), push_to: Some(at) };
         if from(&front, skip.begin.as_ref()).is_empty() {
@@ -196,13 +202,15 @@ impl Leaseholders {
         let (reader, attempt) = (self.reader(), header.attempt);
         let skips = lock.wait == LockWait::SkipLocked;
         let asked = &scan.span;
+        let stops = &mut |intent: IntentHead| self.stops_scan(intent, attempt, header.read_ts);
         // What lies before the first intent need not wait, and what lies behind it would be read in vain: under the latch it stays where it is.
-        // Own intents are no reason to stop, and after a load there may be a million: those are met one by one.
-        let own_first = settled.is_some() && mvcc::first_intent(reader, asked)?.is_some_and(|(_, intent)| intent.attempt == attempt);
-        let looks_ahead = scan.limit_rows == 0 && scan.direction == Direction::Forward && !skips && !own_first;
+        // The intents of running transactions are no reason to stop, and may be a million: only those of the page are looked at.
+        let may_look_ahead = scan.limit_rows == 0 && scan.direction == Direction::Forward && !skips;
+        let looks_ahead =
+            may_look_ahead && (settled.is_none() || mvcc::first_intent(reader, asked)?.is_none_or(|(_, intent)| stops(intent.head())));
         let ahead = match settled {
             Some(since) if looks_ahead => {
-                let (found, any) = self.look_for_intents(reader, asked, scan.direction, attempt, Timestamp::MAX)?;
+                let (found, any) = look_for_intents(reader, asked, scan.direction, stops)?;
                 if !any {
                     state.lock().settled.note(since, asked);
                 }
@@ -215,7 +223,7 @@ impl Leaseholders {
         if from(scan, skip.begin.as_ref()).is_empty()
             && let Some((key, intent)) = ahead
         {
-            return Err(met(lock, key, intent));
+            return Err(settle(key, intent, header.read_ts));
         }
         let program = self.program(scan.program.as_ref())?;
         let mut locked = Vec::new();
@@ -224,7 +232,7 @@ impl Leaseholders {
             let key = Key::copy_from_slice(key);
             // SKIP LOCKED must know at once which rows are locked. Otherwise the rows are locked together once they have been read.
             if skips {
-                if mvcc::intent(reader, &key).is_ok_and(|i| i.is_some_and(|i| i.attempt != attempt)) {
+                if mvcc::intent(reader, &key).is_ok_and(|i| i.is_some_and(|i| self.blocks_lock(i.head(), header, lock.strength))) {
                     return Verdict::Skip;
                 }
                 let taken = take_lock(&mut state.lock(), &key, attempt, lock);
@@ -249,23 +257,32 @@ impl Leaseholders {
         if skips && settled.is_some() {
             self.nothing_left_behind(state, header, &covered)?;
         }
+        stretch.newest = stretch.newest.max(skip.newest);
+        let valid_at = header.read_ts.max(stretch.newest);
         // As in `try_scan`: the latch is still held.
         let in_the_way = match (ahead, settled) {
             // It is the next row, and few are answered for.
-            (Some(next), _) => Some(next).filter(|_| stretch.resume.is_none() && stretch.visits < WORTH_LOCKS),
-            (None, Some(_)) if !looks_ahead && !skips => self.first_intent(reader, &covered, scan.direction, attempt, Timestamp::MAX)?,
+            (Some((key, intent)), _) => Some((key, intent, false)).filter(|_| stretch.resume.is_none() && stretch.visits < WORTH_LOCKS),
+            (None, Some(_)) if !looks_ahead && !skips => {
+                self.first_in_the_way(header, (&covered, scan.direction), lock, &locked, valid_at)?
+            }
             _ => None,
         };
         let settled = in_the_way.is_none() && (settled.is_none() || !self.has_intents(reader, &covered)?);
+        if let Some((key, ..)) = in_the_way.as_ref().filter(|(_, intent, _)| intent.head().is_early()) {
+            // W3: its owner may have more rows behind it.
+            let front = before(&covered, scan.direction, key);
+            locked.retain(|row| front.contains(&row.key));
+        }
         // An intent stands before a lock that is waited for further on, and the wait for the lock keeps its place in the queue.
         let hint = self.lock_rows(state, header, scan, lock, &locked, settled)?;
-        if let Some((key, intent)) = in_the_way {
-            return Err(met(lock, key, intent));
+        match in_the_way {
+            Some((key, intent, true)) => return Err(self.meet_intent(state, header, key, intent, lock).err().unwrap_or(Blocked::Lease)),
+            Some((key, intent, false)) => return Err(settle(key, intent, valid_at)),
+            None => {}
         }
         stretch.resume = after(asked, scan.direction, &covered);
-        stretch.newest = stretch.newest.max(skip.newest);
         self.note_dead(state, scan, &skip, at, &stretch)?;
-        let valid_at = header.read_ts.max(stretch.newest);
         state.lease_at(valid_at)?;
         let hint = {
             let mut inner = state.lock();
@@ -334,12 +351,7 @@ impl Leaseholders {
     }
 
     fn has_intents(&self, reader: &dyn Reader, span: &Span) -> Result<bool, Blocked> {
-        let mut any = false;
-        mvcc::intents(reader, span, &mut |_, _| {
-            any = true;
-            false
-        })?;
-        Ok(any)
+        Ok(mvcc::first_intent(reader, span)?.is_some())
     }
 
     /// The foreign intent at or below `at` that a scan in `direction` meets first.
@@ -351,15 +363,14 @@ impl Leaseholders {
         attempt: AttemptId,
         at: Timestamp,
     ) -> Result<Option<(Key, Intent)>, Blocked> {
-        self.look_for_intents(reader, span, direction, attempt, at).map(|(found, _)| found)
+        Ok(mvcc::find_intent(reader, span, direction, &mut |intent| self.in_the_way(intent, attempt, at))?)
     }
 
-    /// The same, and whether there is any intent at all.
     /// SKIP LOCKED leaves out what is locked, not what was committed before the snapshot and is not resolved yet.
     fn nothing_left_behind(&self, state: &RangeState, header: &Header, span: &Span) -> Result<(), Blocked> {
         let (at, mut found) = (header.read_ts, None);
         mvcc::intents(self.reader(), span, &mut |key, intent| {
-            let written = intent.value.is_some() && self.in_the_way(&intent, header.attempt, at);
+            let written = (intent.value.is_some() || intent.head().is_early()) && self.is_unsettled(intent.head(), header.attempt, at);
             if written && state.lock().locks.blocker(key, header.attempt).is_none() {
                 found = Some(Blocked::Intent { key: Key::copy_from_slice(key), intent: Box::new(intent), push_to: Some(at) });
             }
@@ -367,35 +378,27 @@ impl Leaseholders {
         })?;
         found.map_or(Ok(()), Err)
     }
-
-    fn look_for_intents(
-        &self,
-        reader: &dyn Reader,
-        span: &Span,
-        direction: Direction,
-        attempt: AttemptId,
-        at: Timestamp,
-    ) -> Result<(Option<(Key, Intent)>, bool), Blocked> {
-        let (mut found, mut any) = (None, false);
-        mvcc::intents(reader, span, &mut |key, intent| {
-            any = true;
-            if !self.in_the_way(&intent, attempt, at) {
-                return true;
-            }
-            found = Some((Key::copy_from_slice(key), intent));
-            direction == Direction::Reverse
-        })?;
-        Ok((found, any))
-    }
 }
 
-/// A locking scan has met an intent.
-fn met(lock: Locking, key: Key, intent: Intent) -> Blocked {
-    match lock.wait {
-        // The lock was free, so the writer is through. Only a load leaves intents for long.
-        LockWait::NoWait if intent.portion != 0 => KvError::LockNotAvailable { key }.into(),
-        _ => Blocked::Intent { key, intent: Box::new(intent), push_to: None },
-    }
+/// What a locking scan does about an intent that stops it: it pushes a running transaction above `at`, and resolves a finished one.
+fn settle(key: Key, intent: Intent, at: Timestamp) -> Blocked {
+    let push_to = intent.head().is_early().then_some(at);
+    Blocked::Intent { key, intent: Box::new(intent), push_to }
+}
+
+/// The first intent that is `wanted`, and whether there is any intent at all.
+fn look_for_intents(
+    reader: &dyn Reader,
+    span: &Span,
+    direction: Direction,
+    wanted: &mut dyn FnMut(IntentHead) -> bool,
+) -> Result<(Option<(Key, Intent)>, bool), Blocked> {
+    let mut any = false;
+    let found = mvcc::find_intent(reader, span, direction, &mut |intent| {
+        any = true;
+        wanted(intent)
+    })?;
+    Ok((found, any))
 }
 
 /// What a scan need not look at.

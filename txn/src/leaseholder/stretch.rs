@@ -1,10 +1,11 @@
 //! One stretch of a scan: rows are read in order up to a limit, given to the program, and digested.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use meridian_clock::{Timestamp, heavy};
-use meridian_storage::mvcc::{self, Direction, VersionRef};
+use meridian_storage::mvcc::{self, Direction, Intent, IntentHead, IntentReading, VersionRef};
 use meridian_storage::{Key, Reader, Span, StorageError};
 use tokio::time::Instant;
 
@@ -50,6 +51,15 @@ pub(super) enum Source<'a> {
     Engine(&'a dyn Reader),
     /// All of them are in memory.
     Runs(&'a Kept),
+    Merged(&'a Merged<'a>),
+}
+
+/// The engine's versions with intents laid over them.
+pub(super) struct Merged<'a> {
+    pub reader: &'a dyn Reader,
+    pub decide: &'a dyn Fn(IntentHead) -> IntentReading,
+    /// The intent before which the stretch has ended. Its rows mean nothing then.
+    pub stopped_at: Cell<Option<(Key, Intent)>>,
 }
 
 impl Source<'_> {
@@ -62,6 +72,9 @@ impl Source<'_> {
     ) -> Result<(), StorageError> {
         match self {
             Source::Engine(reader) => mvcc::scan(*reader, span, at, direction, visit),
+            Source::Merged(Merged { reader, decide, stopped_at }) => {
+                mvcc::scan_with_intents(*reader, span, at, direction, *decide, visit).map(|intent| stopped_at.set(intent))
+            }
             Source::Runs(kept) => {
                 kept.visit(direction, visit);
                 Ok(())

@@ -25,6 +25,7 @@ pub fn touched(request: &Request) -> Option<Touched> {
         Request::Scan(scan) => Some(of_scan(scan)),
         Request::Scans { scans } => scans.first().map(of_scan),
         Request::OnePhase { writes, .. } | Request::Intents { writes, .. } => reach(writes.iter().map(|write| &write.key), true),
+        Request::Spill { writes, .. } => reach(writes.iter().map(|write| &write.key), true),
         Request::Count { key, .. } => reach([key].into_iter(), false),
         _ => None,
     }

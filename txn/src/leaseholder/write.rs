@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
 use meridian_replication::api::Lease;
@@ -196,8 +195,7 @@ impl Leaseholders {
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after: After::default(), response })))
     }
 
-    /// A portion of a bulk load that goes where nothing was ever stored, nothing is locked and nobody looks: one latch, one look at the floor and
-    /// one at each space stand for those of every key. `None`: it is not of that kind.
+    /// A portion of a bulk load before `Version::SPILLED_WRITES`, if it goes where nothing was ever stored.
     fn try_bulk(
         &self,
         state: &Arc<RangeState>,
@@ -206,11 +204,27 @@ impl Leaseholders {
         anchor: &Key,
         writes: &[Write],
     ) -> Result<Option<Outcome>, Blocked> {
-        let (Some(first), Some(last)) = (writes.first(), writes.last()) else { return Ok(None) };
-        let Landing::Fresh(portion) = first.landing else { return Ok(None) };
-        let of_portion = writes.iter().filter(|w| w.landing == first.landing);
-        let rows: Vec<(&[u8], Option<&Bytes>)> = of_portion.filter(|w| w.value.is_some()).map(|w| (&w.key[..], w.value.as_ref())).collect();
-        if rows.len() < BULK_FROM || rows.len() < writes.len() || !rows.is_sorted_by(|a, b| a.0 < b.0) {
+        let Some(Untouched { lease, latches, floor }) = self.latch_untouched(state, header, at, writes)? else { return Ok(None) };
+        let mut batch = Batch::new();
+        let like = Intent { attempt: header.attempt, anchor: anchor.clone(), ts: floor, value: None, portion: portion_of(&writes[0]) };
+        mvcc::put_intents(&mut batch, &like, writes.iter().map(|write| (&write.key[..], write.value.as_ref())));
+        state.lock().settled.lays();
+        let response = if floor > at { Response::Pushed(floor) } else { Response::Landed };
+        Ok(Some(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after: After::default(), response }))))
+    }
+
+    /// Latches a portion of a bulk load that goes where nothing was ever stored, nothing is locked and nobody looks: one latch, one look at the floor and
+    /// one at each space stand for those of every key. `None`: it is not of that kind.
+    pub(super) fn latch_untouched(
+        &self,
+        state: &Arc<RangeState>,
+        header: &Header,
+        at: Timestamp,
+        writes: &[Write],
+    ) -> Result<Option<Untouched>, Blocked> {
+        let (Some(first @ Write { landing: Landing::Fresh(_), .. }), Some(last)) = (writes.first(), writes.last()) else { return Ok(None) };
+        let is_of_portion = |write: &Write| write.landing == first.landing && write.value.is_some();
+        if writes.len() < BULK_FROM || !writes.iter().all(is_of_portion) || !writes.is_sorted_by(|a, b| a.key < b.key) {
             return Ok(None);
         }
         let lease = state.lease_at(at)?;
@@ -235,26 +249,22 @@ impl Leaseholders {
         if !state.reaches(&lease, floor) {
             return Err(Blocked::Lease);
         }
-        let mut batch = Batch::new();
-        let like = Intent { attempt: header.attempt, anchor: anchor.clone(), ts: floor, value: None, portion };
-        mvcc::put_intents(&mut batch, &like, rows.into_iter());
-        state.lock().settled.lays();
-        let response = if floor > at { Response::Pushed(floor) } else { Response::Landed };
-        Ok(Some(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after: After::default(), response }))))
+        Ok(Some(Untouched { lease, latches, floor }))
     }
 
-    /// Turns a portion of the intents of `target` in `span` into versions at `at`, or removes them.
+    /// Turns the intents of `target` among the first `entries` of `span` into versions at `at`, or removes them.
     pub(super) fn try_resolve_span(
         &self,
         state: &Arc<RangeState>,
         target: AttemptId,
         at: Option<Timestamp>,
         span: &Span,
+        entries: usize,
     ) -> Result<Outcome, Blocked> {
-        let lease = state.lease_at(Timestamp::ZERO)?;
+        let lease = state.lease_at(at.unwrap_or(Timestamp::ZERO))?;
         let reader = self.reader();
         // Latched is only where intents lie: whatever is latched is forgotten by all that is kept in memory.
-        let found = mvcc::lock_portion(reader, span, RESOLVE_MAX, RESOLVE_BYTES)?;
+        let found = mvcc::lock_portion(reader, span, entries, RESOLVE_BYTES)?;
         let (portion, left, latches) = {
             let mut inner = state.lock();
             // All of it, and after the look: that nothing is here of a span which was split off says nothing. Its intents may lie elsewhere, and the
@@ -262,6 +272,10 @@ impl Leaseholders {
             state.admit_span(&inner, span)?;
             let Some(LockPortion { span: portion, more, keys }) = found else { return Ok(Outcome::Answer(Response::Resolved(None))) };
             let left = more.then(|| Span { start: portion.end.clone(), end: span.end.clone() });
+            if let Some(at) = at.filter(|_| keys.is_empty()) {
+                // W4: a lock-only intent leaves no version, so this keeps later writes and late copies of requests above the commit.
+                inner.tscache.raise_span(&portion, at, crate::attempt::NOBODY);
+            }
             let spec = LatchSpec { write_span: Some(with_records(&portion)), changes: keys, ..LatchSpec::default() };
             (portion, left, state.latch(&mut inner, self.next_id(), spec)?)
         };
@@ -294,7 +308,7 @@ impl Leaseholders {
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response: Response::Done })))
     }
 
-    /// Answers the versions that the intents become.
+    /// Answers the versions that the intents become. Spilled intents are left to [`Self::try_resolve_span`].
     pub(super) fn resolve_into(
         &self,
         batch: &mut Batch,
@@ -304,7 +318,9 @@ impl Leaseholders {
     ) -> Result<Vec<(Key, Version)>, Blocked> {
         let (reader, mut became) = (self.reader(), Vec::new());
         for key in keys {
-            let Some(intent) = mvcc::intent(reader, key)?.filter(|i| i.attempt == target) else { continue };
+            let Some(intent) = mvcc::intent(reader, key)?.filter(|i| i.attempt == target && i.head().lock_rank().is_none()) else {
+                continue;
+            };
             mvcc::delete_intent(batch, key);
             if let Some(at) = at {
                 mvcc::put_version(batch, key, at, target, intent.value.as_deref());
@@ -337,7 +353,7 @@ impl Leaseholders {
 
     /// Latches writes and reads at once, makes sure that nobody else holds a row that is written, and answers the least timestamp
     /// at which the writes may land as far as memory knows, and the newest versions that it knows.
-    fn begin_landing(
+    pub(super) fn begin_landing(
         &self,
         state: &Arc<RangeState>,
         attempt: AttemptId,
@@ -409,7 +425,7 @@ impl Leaseholders {
     }
 
     /// Whether there is surely no intent on any of these keys, which are latched: where they are many, one look at each index tells.
-    fn are_settled(&self, state: &RangeState, writes: &[Write]) -> Result<bool, Blocked> {
+    pub(super) fn are_settled(&self, state: &RangeState, writes: &[Write]) -> Result<bool, Blocked> {
         if !self.are_many(writes) {
             return Ok(false);
         }
@@ -446,7 +462,7 @@ impl Leaseholders {
     }
 
     /// The newest version of each row that is written, all of them latched.
-    fn newest_of(
+    pub(super) fn newest_of(
         &self,
         state: &RangeState,
         header: &Header,
@@ -499,7 +515,7 @@ impl Leaseholders {
     }
 
     /// C4, C8, R1.
-    fn check_landing(&self, state: &RangeState, header: &Header, write: &Write, found: &Found) -> Result<Checked, Blocked> {
+    pub(super) fn check_landing(&self, state: &RangeState, header: &Header, write: &Write, found: &Found) -> Result<Checked, Blocked> {
         let Found { newest, live } = *found;
         if let Some((ts, writer)) = newest.filter(|(ts, _)| *ts >= header.read_ts) {
             // The newest is known already; below it another look is needed.
@@ -565,9 +581,9 @@ const KEPT_MAX: usize = 1024;
 /// Rows from which on a portion of a bulk load is checked as a whole.
 const BULK_FROM: usize = 16;
 /// Entries of the lock space that one resolution of a span looks at.
-const RESOLVE_MAX: usize = 4096;
+pub(super) const RESOLVE_MAX: usize = 4096;
 /// And about so many bytes.
-const RESOLVE_BYTES: usize = 1 << 20;
+pub(super) const RESOLVE_BYTES: usize = 1 << 20;
 
 fn put_intent(batch: &mut Batch, header: &Header, anchor: &Key, write: &Write, ts: Timestamp) {
     let intent = Intent { attempt: header.attempt, anchor: anchor.clone(), ts, value: write.value.clone(), portion: portion_of(write) };
@@ -589,23 +605,31 @@ enum Look {
 }
 
 /// The newest version of a row.
-struct Found {
+pub(super) struct Found {
     newest: Newest,
     /// A row is there.
     live: bool,
 }
 
 /// A landing that holds its latches.
-struct Begun {
-    lease: Lease,
-    latches: LatchGuard,
+pub(super) struct Begun {
+    pub lease: Lease,
+    pub latches: LatchGuard,
     /// The least timestamp at which it may land, as far as memory knows.
-    floor: Timestamp,
+    pub floor: Timestamp,
     /// The newest version for each write, where it is known.
-    known: SmallVec<[Option<Newest>; 4]>,
+    pub known: SmallVec<[Option<Newest>; 4]>,
 }
 
-enum Checked {
+/// A latched span in which nothing is stored.
+pub(super) struct Untouched {
+    pub lease: Lease,
+    pub latches: LatchGuard,
+    /// The least timestamp at which intents may land.
+    pub floor: Timestamp,
+}
+
+pub(super) enum Checked {
     /// This attempt's own version is there, at this timestamp.
     Own(Timestamp),
     /// The write may land at or above this.

@@ -45,6 +45,11 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::Count { key, .. }
         | Request::GiveBack { key, .. }
         | Request::Standing { key } => Some(key),
+        Request::Spill { writes, .. } => writes.first().map(|write| &write.key),
+        Request::SpillLocks { locks, .. } => locks.first().map(|lock| &lock.key),
+        Request::GetSpilled { anchor, keys, .. } => keys.first().or(Some(anchor)),
+        Request::RollBackSpilled { span, .. } | Request::ScanSpilled { span, .. } => Some(&span.start),
+        Request::BeginValidation { anchor, .. } => Some(anchor),
         Request::Fill { entries, .. } => entries.first().map(|(key, _)| key),
     }
 }

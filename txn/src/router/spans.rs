@@ -32,7 +32,7 @@ pub(super) fn execute(range: RangeId, request: &Request) -> Span {
         Request::Scan(_) | Request::Scans { .. } => "kv.scan",
         Request::Validate { .. } => "kv.validate",
         Request::OnePhase { .. } | Request::CheckedOnePhase { .. } => "kv.commit_one_phase",
-        Request::Intents { .. } => "kv.write_intents",
+        Request::Intents { .. } | Request::Spill { .. } | Request::SpillLocks { .. } => "kv.write_intents",
         Request::Stage { .. } | Request::CommitRecord { .. } | Request::Finish { .. } => "kv.write_record",
         Request::Count { .. } => "kv.next_value",
         _ => "kv.other",

@@ -8,22 +8,21 @@
 //!   … ‖ be32 index id ‖ be32 number                     those of one partition
 //! ```
 //!
-//! Every node looks at the notes now and then. When nobody can read at a time before it saw one, all that lies under its prefix is removed as a whole,
-//! one range deletion a range, and the note goes too. Until then the rows cost nothing but their place on the disk. A node that has
-//! restarted sees every note for the first time again.
+//! Every node looks at the notes now and then. When nobody can read at a time before one was written, all that lies under its prefix is removed as a whole,
+//! one range deletion a range, and the note goes too. Until then the rows cost nothing but their place on the disk.
 //!
 //! **Why it is safe.** Storage and index ids are never given out twice, so nothing new can come to live under a noted prefix. A transaction that read the
 //! older catalog still sees the rows: it reads at an older timestamp, and versions stay until the GC TTL has passed and no open transaction needs
 //! them. One that would write there relies on the descriptor that said so, and cannot commit after the DROP.
 //! **Why it is idempotent.** What is empty may be emptied again, and the note outlives the rows: a crash anywhere leaves work that is done again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Scan};
+use meridian_txn::api::{Columns, Get, Got, Scan};
 use meridian_txn::forget_borders;
 
 use super::descriptor::Oid;
@@ -86,7 +85,7 @@ pub async fn run(store: &CatalogStore) {
     }
 }
 
-/// What one node knows of the notes: when it first saw each.
+/// What one node knows of the notes: when each was written.
 #[derive(Debug, Default)]
 pub struct Collector {
     seen: BTreeMap<Garbage, Timestamp>,
@@ -95,11 +94,14 @@ pub struct Collector {
 impl Collector {
     /// Works off the notes that are old enough. Answers how many.
     pub async fn collect(&mut self, store: &CatalogStore) -> Result<u64> {
-        let (now, notes) = notes(store).await?;
+        let notes = notes(store).await?;
         self.seen.retain(|garbage, _| notes.contains(garbage));
         let mut cleared = 0;
         for garbage in notes {
-            let since = *self.seen.entry(garbage).or_insert(now);
+            let since = match self.seen.entry(garbage) {
+                btree_map::Entry::Occupied(known) => *known.get(),
+                btree_map::Entry::Vacant(new) => *new.insert(written_at(store, garbage).await?),
+            };
             if store.kv().clear(garbage.span(), since).await? {
                 let note = garbage_key(garbage);
                 store
@@ -121,22 +123,34 @@ impl Collector {
     }
 }
 
-/// The notes there are, and the time at which they were there.
-async fn notes(store: &CatalogStore) -> Result<(Timestamp, BTreeSet<Garbage>)> {
+/// When a note was written; the present if that is not known.
+async fn written_at(store: &CatalogStore, garbage: Garbage) -> Result<Timestamp> {
+    store
+        .internal(move |txn| {
+            Box::pin(async move {
+                let got = txn.get(vec![Get { key: garbage_key(garbage), columns: Columns::Existence, lock: None }]).await?;
+                let is_known = matches!(got[..], [Got::Value(Some(_))]) && txn.newest_seen() > Timestamp::ZERO;
+                Ok(if is_known { txn.newest_seen() } else { txn.read_timestamp() })
+            })
+        })
+        .await
+}
+
+/// The notes there are.
+async fn notes(store: &CatalogStore) -> Result<BTreeSet<Garbage>> {
     let prefix = garbage_prefix();
     store
         .internal(move |txn| {
             let prefix = prefix.clone();
             Box::pin(async move {
                 let length = prefix.len();
-                // All of them: each has its own time to wait from the moment in which it is seen.
                 let (mut notes, mut rest) = (BTreeSet::new(), Some(Span::prefix(prefix)));
                 while let Some(span) = rest {
                     let page = txn.scan(scan(span, 0)).await?;
                     notes.extend(page.rows.iter().filter_map(|(key, _)| Garbage::of_note(key, length)));
                     rest = page.resume;
                 }
-                Ok((txn.read_timestamp(), notes))
+                Ok(notes)
             })
         })
         .await
@@ -218,6 +232,8 @@ mod tests {
         assert_eq!(collector.collect(&store).await.unwrap(), 0);
         assert_eq!(count(&store, table_prefix(200)).await, 1300);
         tokio::time::sleep(2 * TTL).await;
+        // A node that has restarted does not wait again.
+        let mut collector = Collector::default();
         assert_eq!(collector.collect(&store).await.unwrap(), 102);
         assert_eq!(count(&store, table_prefix(200)).await, 0);
         assert_eq!(count(&store, index_prefix(201, 1)).await, 10);

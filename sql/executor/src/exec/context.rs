@@ -398,6 +398,26 @@ pub fn kv_error(error: KvError) -> SqlError {
 }
 
 impl ExecContext<'_> {
+    /// Lets the transaction spill its writes if they are many. A writer calls this between rows or batches.
+    pub(crate) async fn spill_writes(&mut self) -> Result<()> {
+        if !self.txn.is_spill_due() {
+            return Ok(());
+        }
+        let outcome = self.cancel.run(self.txn.spill()).await?;
+        self.outcome(outcome)
+    }
+
+    /// The transaction's last write of `key`, buffered or spilled: a value, or `None` for a delete.
+    pub(crate) async fn own_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>> {
+        match self.txn.own_write(key) {
+            None if self.txn.may_have_spilled(key) => {
+                let outcome = self.cancel.run(self.txn.spilled_write(key)).await?;
+                self.outcome(outcome)
+            }
+            buffered => Ok(buffered),
+        }
+    }
+
     /// Buffers a write.
     pub fn put(&mut self, key: Key, value: Bytes, expect: Expect) -> Result<()> {
         self.txn.write(key, Some(value), expect).map_err(kv_error)

@@ -88,6 +88,14 @@ impl BulkWriter {
 
     /// Writes what is buffered, of a load that goes on.
     pub async fn flush(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        // Any step may wait for the portions that are on their way, and learn of a duplicate among them.
+        self.write_batch(cx).await.map_err(|error| match error.kv() {
+            Some(KvError::KeyExists { key }) => self.exists(key, cx),
+            _ => error,
+        })
+    }
+
+    async fn write_batch(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
         self.writer.prepare(cx).await?;
         if !self.laying && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
             self.laying = true;

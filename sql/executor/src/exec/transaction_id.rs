@@ -95,7 +95,10 @@ pub(super) async fn call(function: &FunctionDef, args: &[Datum], cx: &mut ExecCo
         ("require_unchanged", [Datum::Oid(table), key @ ..]) => require_unchanged(*table, key, cx).map(|()| Datum::Bool(true)),
         ("unrecorded_xmin", [Datum::Oid(initial), Datum::Oid(writer), Datum::Oid(table), key @ ..]) => {
             let is_writer = assigned(cx.sequences, cx.txn).is_some_and(|id| id as u32 == *writer);
-            let is_own = is_writer && cx.txn.own_write(&row_key(*table, key, cx)?).is_some();
+            let is_own = is_writer && {
+                let key = row_key(*table, key, cx)?;
+                cx.own_write(&key).await?.is_some()
+            };
             Ok(Datum::Oid(if is_own { *writer } else { *initial }))
         }
         ("current_xid", _) => Ok(Datum::Oid(current(cx).await? as u32)),

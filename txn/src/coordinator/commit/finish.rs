@@ -9,9 +9,10 @@ use meridian_clock::controls::{self, Control};
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
-use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::api::KvError;
+use crate::coordinator::bulk::UnderWay;
 use crate::coordinator::{Gateway, Txn};
 use crate::request::{Header, Request, Response};
 use crate::router::{Backoff, Router, SendError, unexpected};
@@ -20,6 +21,8 @@ use crate::router::{Backoff, Router, SendError, unexpected};
 const RESOLVE_CHUNK: usize = 1024;
 /// Spans of which the intents are resolved at the same time.
 const SPANS_AT_ONCE: usize = 3;
+/// After so many portions of a span, its resolution pauses for as long as each portion took.
+const UNPACED_PORTIONS: usize = 16;
 
 /// Where an attempt has laid intents.
 #[derive(Default)]
@@ -30,7 +33,7 @@ pub(in crate::coordinator) struct Written {
     /// The spans that a bulk load has written.
     pub spans: Vec<Span>,
     /// Portions of a bulk load that may still be on their way.
-    pub under_way: Vec<oneshot::Receiver<Result<Timestamp, KvError>>>,
+    pub under_way: Vec<UnderWay>,
 }
 
 impl Txn {
@@ -123,36 +126,48 @@ async fn spans_of(router: &Router, keys: &[Key]) -> Result<Vec<Span>, KvError> {
 }
 
 async fn resolve_spans(router: &Router, header: &Header, spans: &[Span], at: Option<Timestamp>) -> Result<(), KvError> {
+    let request = |span| Request::ResolveSpan { target: header.attempt, at, span };
     // While one portion is applied, that of another index can be evaluated.
-    for some in spans.chunks(SPANS_AT_ONCE) {
-        try_join_all(some.iter().map(|span| resolve_span(router, header, span, at))).await?;
+    for some in spans.to_vec().chunks_mut(SPANS_AT_ONCE) {
+        try_join_all(some.iter_mut().map(|span| for_each_portion(router, header, span, &request, true))).await?;
     }
     Ok(())
 }
 
-async fn resolve_span(router: &Router, header: &Header, span: &Span, at: Option<Timestamp>) -> Result<(), KvError> {
-    let mut left = span.clone();
+/// Sends a request about the intents in `left` again and again, until nothing is left. `is_paced`: nobody waits for it, so it leaves time to others.
+pub(in crate::coordinator) async fn for_each_portion(
+    router: &Router,
+    header: &Header,
+    left: &mut Span,
+    request: &(dyn Fn(Span) -> Request + Sync),
+    is_paced: bool,
+) -> Result<(), KvError> {
+    let mut portions = 0;
     while !left.is_empty() {
-        left = resolve_portion(router, header, &left, at).await?;
+        let begun = Instant::now();
+        left.start = send_portion(router, header, left, request).await?;
+        portions += 1;
+        if is_paced && portions > UNPACED_PORTIONS {
+            tokio::time::sleep(begun.elapsed()).await;
+        }
     }
     Ok(())
 }
 
-/// Resolves a portion of the intents of a bulk load; answers what is left of `span`.
-async fn resolve_portion(router: &Router, header: &Header, span: &Span, at: Option<Timestamp>) -> Result<Span, KvError> {
+/// Sends the request for the first portion of `span`; answers where the rest begins.
+async fn send_portion(router: &Router, header: &Header, span: &Span, request: &(dyn Fn(Span) -> Request + Sync)) -> Result<Key, KvError> {
     let mut backoff = Backoff::new();
     loop {
         let route = router.route(&span.start).await?;
-        let here = span.intersect(&route.span).unwrap_or_else(|| Span::point(span.start.clone()));
-        let after = Span { start: here.end.clone(), end: span.end.clone() };
-        match router.send(&route, header, Request::ResolveSpan { target: header.attempt, at, span: here }).await {
-            Ok(Response::Resolved(None)) => return Ok(after),
-            Ok(Response::Resolved(Some(left))) => return Ok(Span { start: left.start, end: span.end.clone() }),
+        let here = span.intersect(&route.span).filter(|here| here.start == span.start).unwrap_or_else(|| Span::point(span.start.clone()));
+        let end = here.end.clone();
+        match router.send(&route, header, request(here)).await {
+            Ok(Response::Resolved(left)) => return Ok(left.map_or(end, |left| left.start)),
             Ok(other) => return Err(unexpected(&other)),
-            Err(SendError::Kv(e)) => return Err(e),
-            Err(SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
+            Err(SendError::Kv(KvError::Overloaded(_)) | SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
                 backoff.pause(router, "a range does not answer").await?
             }
+            Err(SendError::Kv(e)) => return Err(e),
         }
     }
 }

@@ -33,11 +33,11 @@ use meridian_clock::Timestamp;
 use meridian_storage::{Key, Span};
 use smallvec::SmallVec;
 
-pub(super) use self::finish::Written;
+pub(super) use self::finish::{Written, for_each_portion};
 use self::progress::{Cleanup, Progress};
 use super::Txn;
-use crate::api::{Expect, KvError, RetryCause};
-use crate::request::{Fate, Landing, Reads, Request, Response, Write};
+use crate::api::{KvError, RetryCause};
+use crate::request::{Fate, Reads, Request, Response, Write};
 use crate::router::{Backoff, unexpected};
 
 /// How far ahead of the present a commit that was pushed twice aims; doubled with every push.
@@ -54,6 +54,8 @@ struct Commit<'w> {
     anchor: &'w Key,
     /// Intents of a bulk load are there already, too many to list: the record alone commits.
     after_bulk_load: bool,
+    /// They are spilled intents, so the record can refuse pushes.
+    has_spilled: bool,
     /// More is written than one proposal carries.
     large: bool,
     /// The highest timestamp of an intent of the bulk load.
@@ -70,7 +72,9 @@ enum Round {
 
 impl Txn {
     pub(super) async fn commit_now(&mut self) -> Result<Timestamp, KvError> {
-        Box::pin(self.land_portions(0)).await?;
+        if self.bulk.is_some() {
+            Box::pin(self.spill_rest()).await.map_err(|error| self.commit_error(error))?;
+        }
         let writes = self.writes()?;
         let bulk = self.bulk.take();
         let anchor = match (&bulk, writes.first()) {
@@ -83,6 +87,7 @@ impl Txn {
             writes: &writes,
             anchor: &anchor,
             after_bulk_load: bulk.is_some(),
+            has_spilled: bulk.as_ref().is_some_and(|bulk| bulk.spilled.is_some()),
             large: bytes > self.gateway.config.proposal_bytes_max,
             highest: bulk.as_ref().map_or(Timestamp::ZERO, |b| b.highest),
         };
@@ -91,7 +96,7 @@ impl Txn {
         let written = || Written {
             keys: writes.iter().map(|w| w.key.clone()).collect(),
             many: commit.large,
-            spans: bulk.as_ref().map_or_else(Vec::new, |b| b.spans.clone()),
+            spans: bulk.as_ref().map_or_else(Vec::new, super::Bulk::spans),
             under_way: Vec::new(),
         };
         let error = match outcome {
@@ -101,8 +106,7 @@ impl Txn {
                 }
                 return Ok(at);
             }
-            Err(KvError::LockNotAvailable { key }) if self.guessed == 0 => RetryCause::WriteConflict.at(key),
-            Err(error) => error,
+            Err(error) => self.commit_error(error),
         };
         self.may_have_locked(&writes);
         match progress.cleanup() {
@@ -125,6 +129,22 @@ impl Txn {
         match progress.unanswered_at() {
             Some(at) => Box::pin(self.settle_unanswered(&anchor, at, error)).await,
             None => Err(error),
+        }
+    }
+
+    /// A write that would not wait for a lock has met a conflict.
+    fn commit_error(&self, error: KvError) -> KvError {
+        match error {
+            KvError::LockNotAvailable { key } if self.guessed == 0 => RetryCause::WriteConflict.at(key),
+            error => error,
+        }
+    }
+
+    /// Ends the pushes of the record, and answers the least timestamp at which it can commit. Readers above that wait from now on.
+    async fn begin_validation(&self, anchor: &Key, at: Timestamp) -> Result<Timestamp, KvError> {
+        match self.gateway.router.ask(anchor, &self.header(), &Request::BeginValidation { at, anchor: anchor.clone() }).await? {
+            Response::Pushed(at) | Response::Committed(at) => Ok(at),
+            other => Err(unexpected(&other)),
         }
     }
 
@@ -165,24 +185,10 @@ impl Txn {
 
     /// The writes with what must hold where they land (C4).
     fn writes(&self) -> Result<Vec<Write>, KvError> {
-        self.buffer
-            .finals()
-            .map(|(key, value, expect)| {
-                let landing = match (self.reads.point(key), expect) {
-                    (Some(read), Expect::Absent) if !read.live => Landing::Absent,
-                    // What the statement has read as being there is not new.
-                    (Some(_), Expect::Absent) if !self.wrote_bulk => return Err(KvError::KeyExists { key: key.clone() }),
-                    (Some(read), _) if read.is_guess() => Landing::Unlocked(read.version),
-                    (Some(read), _) => match read.lock {
-                        Some(lock) if self.checks_written_lock(lock) => Landing::Locked(read.version, lock.granted),
-                        _ => Landing::Version(read.version),
-                    },
-                    (None, Expect::Absent) => Landing::Absent,
-                    (None, Expect::AsRead) => Landing::Any,
-                };
-                Ok(Write { key: key.clone(), value: value.clone(), landing })
-            })
-            .collect()
+        let write = |(key, value, expect): (&Key, &Option<_>, _)| {
+            Ok(Write { key: key.clone(), value: value.clone(), landing: self.landing(key, self.reads.point(key), expect, false)? })
+        };
+        self.buffer.finals().map(write).collect()
     }
 
     fn reads_at(&self, at: Timestamp) -> Reads {
@@ -250,7 +256,9 @@ impl Txn {
                     tracing::debug!(attempt = ?self.attempt, %at, %to, pushes, "a commit was pushed");
                     // Readers that keep pushing would outrun every round: from the second push on aim ahead of them. The reply rule waits it out.
                     at = to;
-                    if pushes > 0 {
+                    if commit.has_spilled && pushes == 0 {
+                        at = Box::pin(self.begin_validation(anchor, to)).await?;
+                    } else if pushes > 0 {
                         at = at.max(self.gateway.clock.now().latest.plus(AIM_AHEAD * (1 << pushes.min(6))));
                     }
                     pushes += 1;

@@ -270,6 +270,7 @@ pub async fn fill_inside(
         if lays {
             cx.cancel.run(cx.txn.lay(&span, portion, keep)).await?.map_err(kv_error)?;
         } else {
+            cx.spill_writes().await?;
             for (key, value) in portion {
                 cx.put(key, value, Expect::AsRead)?;
             }

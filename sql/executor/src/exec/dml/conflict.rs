@@ -78,7 +78,11 @@ impl<'a> Upsert<'a> {
         if conflict.update.is_none() && !cx.autocommit {
             writer.learn_taken(&keys, &mut known, cx).await?;
             // The plain reads above do not see that the statement, or a nested one, has deleted a key.
-            known.retain(|key, _| cx.txn.own_write(key) != Some(None));
+            for key in &keys {
+                if known.contains_key(key) && cx.own_write(key).await? == Some(None) {
+                    known.remove(key);
+                }
+            }
             // A row that is known to be skipped locks none of its keys.
             let is_skipped = |of_row: &[Entry]| of_row.iter().any(|e| self.is_arbiter(e) && known.contains_key(&e.key));
             let to_insert = entries.iter().filter(|of_row| !is_skipped(of_row)).flatten();

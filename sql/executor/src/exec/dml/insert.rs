@@ -142,6 +142,9 @@ impl Operator for InsertOperator {
             return Ok(None);
         };
         cx.cancel.go_on().await?;
+        if state.bulk.is_none() {
+            cx.spill_writes().await?;
+        }
         if let Some(bulk) = &mut state.bulk {
             let (width, mut row) = (table_of(&insert.table)?.columns.len(), Vec::new());
             for source in batch.rows() {

@@ -127,7 +127,7 @@ pub(super) async fn choose<'p>(
             Got::Value(None) | Got::Skipped => false,
         };
         if !same && !cx.state.written.contains(&key) {
-            if cx.state.routine_calls > 0 && cx.txn.own_write(&key).is_some() {
+            if cx.state.routine_calls > 0 && cx.own_write(&key).await?.is_some() {
                 return Err(already_modified("updated or deleted"));
             }
             return Err(KvError::Retry { cause: RetryCause::ChangedBeforeLock, key, columns: Vec::new(), other: None }.into());

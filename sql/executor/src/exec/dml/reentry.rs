@@ -204,13 +204,14 @@ pub(crate) fn refuse_if_batched(table: Oid, cx: &ExecContext<'_>) -> Result<()> 
 }
 
 /// Q3: fails if a nested statement has changed the locked row `old`. Messages say that the row was to be `changed`.
-pub(super) fn must_be_unchanged(writer: &TableWriter, old: &[Datum], changed: &str, cx: &ExecContext<'_>) -> Result<()> {
+pub(super) async fn must_be_unchanged(writer: &TableWriter, old: &[Datum], changed: &str, cx: &mut ExecContext<'_>) -> Result<()> {
     if cx.state.routine_calls == 0 || controls::off(Control::NestedWrites) {
         return Ok(());
     }
     let (key, primary) = (writer.primary_key(old)?, &writer.layouts[0]);
+    let own = cx.own_write(&key).await?;
     let nested = cx.state.reentry.watch.and_then(|watch| cx.deferred.triggers.nested_changes.get(watch));
-    match cx.txn.own_write(&key) {
+    match own {
         None => Ok(()),
         Some(_) if nested.is_some_and(|nested| nested.rows.contains(&identity(&writer.relation, old))) => Err(already_modified(changed)),
         // Both are encoded anew, since a stored row lacks the columns that were added later.

@@ -286,7 +286,7 @@ impl Running {
             MergeAction::Update(values) => {
                 merge::fill(table, values, source, &mut row, cx).await?;
                 if let Some(writer) = writer.filter(|_| !merge.table.triggers.may_change_rows(TriggerEvent::Update)) {
-                    must_be_unchanged(&writer, old, "updated or deleted", cx)?;
+                    must_be_unchanged(&writer, old, "updated or deleted", cx).await?;
                 }
                 self.writer.update(old, &mut row, UpdatedBy::Merge, &merge.checks, cx).await?
             }

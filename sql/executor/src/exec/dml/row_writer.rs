@@ -126,9 +126,10 @@ impl RowWriter {
             let entries = writer.entries_with_calls(row, checks, cx).await?;
             let keys: Vec<Bytes> = entries.iter().filter(|entry| writer.is_checked(entry)).map(|entry| entry.key.clone()).collect();
             // Only this transaction can have changed a key since it was locked.
-            let present =
-                |key: &Bytes| self.locked.get(key).map(|then| (key.clone(), cx.txn.own_write(key).unwrap_or_else(|| then.clone())));
-            let mut known: UniqueKeys = keys.iter().filter_map(present).collect();
+            let mut known = UniqueKeys::default();
+            for (key, then) in keys.iter().filter_map(|key| self.locked.get_key_value(key)) {
+                known.insert(key.clone(), cx.own_write(key).await?.unwrap_or_else(|| then.clone()));
+            }
             KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
             writer.prepare(cx).await?;
             writer.insert(row, entries, &mut known, cx)?;
@@ -160,7 +161,7 @@ impl RowWriter {
     ) -> Result<bool> {
         let Some(holder) = holder else { return Ok(true) };
         if let Some(writer) = self.table.as_ref().filter(|_| holder.has_before_row(event)) {
-            must_be_unchanged(writer, old, "updated", cx)?;
+            must_be_unchanged(writer, old, "updated", cx).await?;
         }
         Ok(matches!(self.triggers.before_row(holder, event, Some(old), new, cx).await?, Verdict::Proceed(_)))
     }
@@ -245,7 +246,7 @@ impl RowWriter {
         check_policies(UPDATE_POLICY, checks, new, cx).await?;
         check_with_calls(&self.relation, checks, new, cx).await?;
         let (before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
-        must_be_unchanged(writer, old, "updated", cx)?;
+        must_be_unchanged(writer, old, "updated", cx).await?;
         lock_for_key_change(&before, &after, cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
@@ -273,10 +274,11 @@ impl RowWriter {
     async fn remove(&self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
         let entries = writer.entries_with_calls(old, checks, cx).await?;
-        must_be_unchanged(writer, old, "deleted", cx)?;
+        must_be_unchanged(writer, old, "deleted", cx).await?;
         lock_for_key_change(&entries, &[], cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;
+        cx.spill_writes().await?;
         entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
         count_written(self.relation.id, TableAccess::Delete, 1, cx);
         cx.state.written.record(writer, old)?;

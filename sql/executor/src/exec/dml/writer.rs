@@ -147,8 +147,9 @@ impl TableWriter {
         Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions, building, records_xmin })
     }
 
-    /// Takes the transaction's ID if the table records `xmin`. Must be called before a row is written.
+    /// Takes the transaction's ID if the table records `xmin`, and makes room in its buffer. Must be called before a row or a batch is written.
     pub async fn prepare(&self, cx: &mut ExecContext<'_>) -> Result<()> {
+        cx.spill_writes().await?;
         if self.records_xmin { transaction_id::current(cx).await.map(drop) } else { Ok(()) }
     }
 
@@ -393,6 +394,7 @@ impl TableWriter {
     /// Deletes rows with their entries.
     pub async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         count_written(self.relation.id, TableAccess::Delete, rows.len(), cx);
+        cx.spill_writes().await?;
         if self.building.is_empty() && !computes_with_calls(checks) {
             return self.remove_rows(rows.iter().copied(), checks, cx);
         }

@@ -100,14 +100,16 @@ impl WrittenRows {
 }
 
 /// Those of `keys` whose rows the transaction has written since the snapshot of a locking query.
-pub async fn written_later(mut keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
-    keys.retain(|key| cx.txn.own_write(key).is_some());
-    let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: None }).collect();
+pub async fn written_later(keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
+    let mut written = Vec::new();
+    for key in keys {
+        written.extend(cx.own_write(&key).await?.map(|value| (key, Got::Value(value))));
+    }
+    let gets = written.iter().map(|(key, _)| Get { key: key.clone(), columns: Columns::All, lock: None }).collect();
     cx.txn.glance(true);
     let in_snapshot = cx.get(gets).await;
     cx.txn.glance(false);
-    let differs = |(key, got): &(Bytes, Got)| Some(got) != cx.txn.own_write(key).map(Got::Value).as_ref();
-    Ok(keys.into_iter().zip(in_snapshot?).filter(differs).map(|(key, _)| key).collect())
+    Ok(written.into_iter().zip(in_snapshot?).filter(|((_, now), then)| now != then).map(|((key, _), _)| key).collect())
 }
 
 /// Whether a locking read has to ask [`written_later`].
