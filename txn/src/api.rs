@@ -642,6 +642,11 @@ pub trait KvTxn: Send {
         let _ = key;
         Ok(None)
     }
+    /// Those of `keys` that the transaction has written since the present statement began. Only a transaction that spills has to answer.
+    async fn written_by_statement(&mut self, keys: Vec<Key>) -> Result<Vec<Key>, KvError> {
+        let _ = keys;
+        Err(KvError::Internal("this transaction does not spill".into()))
+    }
     /// Whether the transaction has so many writes or locks in memory that [`KvTxn::spill`] is due.
     fn is_spill_due(&self) -> bool {
         false

@@ -200,6 +200,8 @@ pub struct SpilledRow {
     pub value: Option<Bytes>,
     /// The lock that its intent stands for.
     pub strength: LockStrength,
+    /// The sequence number of the key's last write.
+    pub last_seq: u64,
 }
 
 /// The answer to [`Request::GetSpilled`] and [`Request::ScanSpilled`].

@@ -33,8 +33,8 @@ file_tests! {
     citext_comparison collated_letters collations collections composites conversions_and_collations cube current_of datetimes defaults
     dml dml_targets domains enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
     extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
-    intarray introspection inverted joins jsonpath layout_orders locale_ascii locale_indexes locale_language locale_partitions
-    locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
+    intarray introspection inverted joins jsonpath large_writes layout_orders locale_ascii locale_indexes locale_language
+    locale_partitions locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
     notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans
     policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
@@ -91,7 +91,7 @@ mod spilled {
     }
 
     spilled_tests! {
-        current_of dml exclusion merge_moved_rows migrations partition_foreign_keys row_changed_once savepoints schema triggers_and_keys
-        triggers_reentrant
+        current_of dml exclusion large_writes merge_moved_rows migrations partition_foreign_keys row_changed_once savepoints schema
+        triggers_and_keys triggers_reentrant
     }
 }

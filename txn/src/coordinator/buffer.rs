@@ -209,6 +209,11 @@ impl WriteBuffer {
         self.keys.contains_key(key)
     }
 
+    /// The sequence number of the last write of `key`.
+    pub fn last_seq(&self, key: &[u8]) -> Option<u64> {
+        Some(self.keys.get(key)?.last()?.seq)
+    }
+
     /// Whether nothing is buffered.
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()

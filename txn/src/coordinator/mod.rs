@@ -655,6 +655,12 @@ impl KvTxn for Txn {
         self.settle(outcome)
     }
 
+    async fn written_by_statement(&mut self, keys: Vec<Key>) -> Result<Vec<Key>, KvError> {
+        self.check_open()?;
+        let outcome = self.find_written_by_statement(keys).await;
+        self.settle(outcome)
+    }
+
     fn is_spill_due(&self) -> bool {
         self.should_spill()
     }
@@ -841,7 +847,8 @@ impl KvTxn for Txn {
 
     fn rollback_to(&mut self, savepoint: Savepoint) -> Result<(), KvError> {
         if let Some(failure) = self.bulk.as_ref().and_then(|bulk| bulk.failure.clone()) {
-            return Err(failure);
+            let is_lost = |reason: String| format!("the transaction has lost writes, and needs a full ROLLBACK: {reason}");
+            return Err(if let KvError::DiskFull(reason) = failure { KvError::DiskFull(is_lost(reason)) } else { failure });
         }
         self.buffer.rollback_to(savepoint)?;
         self.roll_back_spilled(savepoint);

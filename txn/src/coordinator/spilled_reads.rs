@@ -77,6 +77,15 @@ impl Txn {
         Ok(self.get_spilled(vec![key.clone()], true).await?.remove(key).map(|row| row.value))
     }
 
+    /// See `KvTxn::written_by_statement`.
+    pub(super) async fn find_written_by_statement(&mut self, mut keys: Vec<Key>) -> Result<Vec<Key>, KvError> {
+        let asked = keys.iter().filter(|key| !self.buffer.writes(key) && self.may_get_spilled(key, true)).cloned().collect();
+        let spilled = self.get_spilled(asked, true).await?;
+        let last_seq = |key: &Key| self.buffer.last_seq(key).or_else(|| Some(spilled.get(key)?.last_seq));
+        keys.retain(|key| last_seq(key).is_some_and(|seq| seq > self.buffer.statement));
+        Ok(keys)
+    }
+
     async fn get_spilled(&mut self, keys: Vec<Key>, all: bool) -> Result<FxHashMap<Key, SpilledRow>, KvError> {
         let mut found = FxHashMap::default();
         let Some(anchor) = self.bulk.as_ref().filter(|_| !keys.is_empty()).map(|bulk| bulk.anchor.clone()) else { return Ok(found) };

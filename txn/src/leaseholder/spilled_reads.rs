@@ -75,7 +75,8 @@ impl Leaseholders {
             return Ok(None);
         }
         let write = found.write_at(self.reader(), key, view)?;
-        Ok(write.map(|value| SpilledRow { key: Key::copy_from_slice(key), value, strength: strength_of(found.intent.head()) }))
+        let (strength, last_seq) = (strength_of(found.intent.head()), found.seq);
+        Ok(write.map(|value| SpilledRow { key: Key::copy_from_slice(key), value, strength, last_seq }))
     }
 
     /// Fails if the transaction's record says that it was aborted. Returns whether the record lies in this range.

@@ -418,6 +418,12 @@ impl ExecContext<'_> {
         }
     }
 
+    /// Those of `keys` that the statement has written, in a transaction that has spilled.
+    pub(crate) async fn written_by_statement(&mut self, keys: Vec<Key>) -> Result<Vec<Key>> {
+        let outcome = self.cancel.run(self.txn.written_by_statement(keys)).await?;
+        self.outcome(outcome)
+    }
+
     /// Buffers a write.
     pub fn put(&mut self, key: Key, value: Bytes, expect: Expect) -> Result<()> {
         self.txn.write(key, Some(value), expect).map_err(kv_error)

@@ -27,7 +27,7 @@ pub(super) struct Locked {
     pub entries: Vec<Vec<Entry>>,
     pub known: UniqueKeys,
     /// The rows that had keys of the arbiters, by those keys.
-    existing: FxHashMap<Bytes, Vec<Datum>>,
+    pub existing: FxHashMap<Bytes, Vec<Datum>>,
 }
 
 /// What is in the way of a proposed row.

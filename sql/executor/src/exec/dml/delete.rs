@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use rustc_hash::FxHashSet;
 
+use super::changed_keys::ChangedKeys;
 use super::row_by_row::RowByRow;
 use super::update::{may_repeat, not_yet_written};
 use super::writer::TableWriter;
@@ -23,7 +22,8 @@ pub struct DeleteOperator {
     source: Box<dyn Operator>,
     by_row: RowByRow,
     returning_suspends: bool,
-    met: Option<FxHashSet<Bytes>>,
+    /// The rows deleted so far, where the source may give one twice.
+    deleted: Option<ChangedKeys>,
 }
 
 impl DeleteOperator {
@@ -33,7 +33,7 @@ impl DeleteOperator {
             source,
             by_row: RowByRow::default(),
             returning_suspends: walk::any_suspends(delete.returning.iter().flatten()),
-            met: may_repeat(&delete.source).then(FxHashSet::default),
+            deleted: may_repeat(&delete.source).then(ChangedKeys::default),
         }
     }
 }
@@ -57,12 +57,8 @@ impl Operator for DeleteOperator {
         let Some(mut batch) = self.source.next(&delete.source, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
         let width = table_of(&delete.table)?.columns.len();
-        if let Some(met) = &mut self.met {
-            let mut keep = Vec::with_capacity(batch.len);
-            for row in batch.rows() {
-                keep.push(met.insert(writer.primary_key(&row[..width])?));
-            }
-            batch.retain(&keep);
+        if let Some(deleted) = &mut self.deleted {
+            deleted.remove_changed(&writer, &mut batch, true, cx).await?;
         }
         if let Some(keep) = not_yet_written(&writer, width, &batch, cx)? {
             batch.retain(&keep);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use meridian_txn::api::{Expect, LockStrength};
 use rustc_hash::FxHashSet;
 
+use super::changed_keys::ChangedKeys;
 use super::checks::{ask_queries, check_constraints, check_views, has_view_checks, must_stay_in_partition};
 use super::conflict::{Met, Upsert, affected_twice};
 use super::key_locks::KeyLocks;
@@ -47,7 +48,7 @@ struct State {
     /// Many rows: they are laid early.
     bulk: Option<BulkWriter>,
     /// Primary keys that this statement inserted or updated (ON CONFLICT DO UPDATE may not touch a row twice).
-    touched: FxHashSet<Bytes>,
+    touched: ChangedKeys,
 }
 
 impl InsertOperator {
@@ -80,7 +81,7 @@ impl InsertOperator {
         }
         let table = table_of(&insert.table)?;
         let ordinals = source_ordinals(insert)?;
-        let (ahead, touched) = (VecDeque::new(), FxHashSet::default());
+        let (ahead, touched) = (VecDeque::new(), ChangedKeys::default());
         let mut state = State { writer, ordinals, ahead, source_done: false, blind: false, bulk: None, touched };
         if insert.conflict.is_none() && !self.row_by_row {
             while !state.source_done && state.ahead.iter().map(|batch| batch.len).sum::<usize>() < BULK_ROWS {
@@ -164,6 +165,7 @@ impl Operator for InsertOperator {
             Some(conflict) => state.insert_or(insert, conflict, rows, cx).await?,
         };
         written.rows().try_for_each(|row| cx.state.written.record(&state.writer, row))?;
+        fk::check_many_early(cx).await?;
         if has_view_checks(&insert.checks) {
             for at in 0..written.len {
                 check_views(&insert.table, &insert.checks, &written.row(at)[..state.writer.reader.width], cx).await?;
@@ -289,6 +291,7 @@ impl State {
         let (writer, touched) = (&*self.writer, &mut self.touched);
         let upsert = Upsert { writer, insert, conflict };
         let mut locked = upsert.lock(&mut rows, cx).await?;
+        touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
         let width = writer.reader.width;
         let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });
         for (mut row, entries) in rows.into_iter().zip(std::mem::take(&mut locked.entries)) {
@@ -315,7 +318,8 @@ impl State {
             let after = writer.entries(&new, &insert.checks, cx)?;
             writer.learn(writer.keys_to_learn(&before, &after), &mut locked.known, cx).await?;
             writer.change(&before, &new, after, &mut locked.known, cx)?;
-            touched.extend([key, writer.primary_key(&new)?]);
+            touched.insert(key);
+            touched.insert(writer.primary_key(&new)?);
             fk::note_update(&insert.table, &old, &new, cx)?;
             append_replaced(insert, &mut new, Some(old));
             written.push_owned(new);

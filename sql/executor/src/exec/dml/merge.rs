@@ -7,10 +7,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use meridian_txn::api::{Columns, Get, Got, KvError, LockStrength, LockWait, Locking, RetryCause};
-use rustc_hash::FxHashSet;
 
+use super::changed_keys::ChangedKeys;
 use super::checks::{check_constraints, check_views};
 use super::reentry::already_modified;
 use super::row_by_row::RowByRow;
@@ -32,7 +31,7 @@ pub struct MergeOperator {
     source: Box<dyn Operator>,
     by_row: RowByRow,
     /// Primary keys of target rows that have been changed: none may be a second time.
-    changed: FxHashSet<Bytes>,
+    changed: ChangedKeys,
     /// Source rows that are taken one at a time.
     waiting: VecDeque<RowBatch>,
 }
@@ -47,7 +46,7 @@ enum Change {
 impl MergeOperator {
     /// Over a source.
     pub fn new(source: Box<dyn Operator>) -> Self {
-        MergeOperator { source, by_row: RowByRow::default(), changed: FxHashSet::default(), waiting: VecDeque::new() }
+        MergeOperator { source, by_row: RowByRow::default(), changed: ChangedKeys::default(), waiting: VecDeque::new() }
     }
 
     async fn next_source(&mut self, merge: &Merge, singly: bool, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
@@ -97,7 +96,7 @@ pub(super) async fn choose<'p>(
     merge: &'p Merge,
     writer: &TableWriter,
     batch: &RowBatch,
-    changed: &mut FxHashSet<Bytes>,
+    changed: &mut ChangedKeys,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<Option<&'p MergeAction>>> {
     let table = table_of(&merge.table)?;
@@ -106,6 +105,7 @@ pub(super) async fn choose<'p>(
     let key = table.primary.keys.first().and_then(|k| table.columns.iter().position(|c| c.id == k.column)).unwrap_or(0);
     let (mut chosen, mut gets, mut rows) = (Vec::with_capacity(batch.len), Vec::new(), Vec::new());
     let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
+    changed.load(writer, batch.rows().filter(|row| !matches!(row[key], Datum::Null)), cx).await?;
     for (at, row) in batch.rows().enumerate() {
         cancel::check()?;
         let matched = !matches!(row[key], Datum::Null);
@@ -242,6 +242,7 @@ impl Operator for MergeOperator {
         let Some(batch) = self.next_source(merge, reads_sequences, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
         writer.prepare(cx).await?;
+        fk::check_many_early(cx).await?;
         let chosen = choose(merge, &writer, &batch, &mut self.changed, cx).await?;
         let (mut changes, mut keys) = (Vec::with_capacity(batch.len), Vec::new());
         for (row, action) in batch.rows().zip(chosen) {

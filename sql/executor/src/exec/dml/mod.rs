@@ -12,6 +12,7 @@
 //! A statement that is the whole transaction and fits one batch does not read the keys it inserts: it writes with [`Expect::Absent`] and the commit
 //! decides. [`describe::unique_violation_of`] then names the constraint.
 
+mod changed_keys;
 pub mod checks;
 mod conflict;
 pub mod delete;

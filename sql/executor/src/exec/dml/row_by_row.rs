@@ -10,9 +10,9 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
+use super::changed_keys::ChangedKeys;
 use super::conflict::{Met, Upsert, affected_twice};
 use super::insert::{append_replaced, fill_row, source_ordinals};
 use super::reentry::{calls_volatile, must_be_unchanged, target_of};
@@ -274,7 +274,7 @@ impl Running {
     async fn merge(&mut self, merge: &Merge, source: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
         let (writer, table) = (self.writer.table.clone(), table_of(&merge.table)?);
         let chosen = match &writer {
-            Some(writer) => merge::choose(merge, writer, &RowBatch::of_row(source), &mut FxHashSet::default(), cx).await?.pop().flatten(),
+            Some(writer) => merge::choose(merge, writer, &RowBatch::of_row(source), &mut ChangedKeys::default(), cx).await?.pop().flatten(),
             None => merge::action_for(merge, None, source, cx).await?,
         };
         let Some(action) = chosen else { return Ok(None) };

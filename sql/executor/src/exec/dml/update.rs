@@ -3,9 +3,8 @@
 use std::collections::VecDeque;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use rustc_hash::FxHashSet;
 
+use super::changed_keys::ChangedKeys;
 use super::checks::{check_constraints, check_views, has_view_checks};
 use super::row_by_row::RowByRow;
 use super::writer::{TableWriter, UniqueKeys};
@@ -24,10 +23,10 @@ pub struct UpdateOperator {
     by_row: RowByRow,
     assignments_suspend: bool,
     returning_suspends: bool,
-    /// Rows updated so far, where the source may give one twice.
-    met: Option<FxHashSet<Bytes>>,
-    /// Primary keys that rows have moved to. The source reads with locks, and may come upon them there.
-    arrived: FxHashSet<Bytes>,
+    /// The source may give a row twice.
+    may_repeat: bool,
+    /// The rows updated so far if it may, and the primary keys that rows have moved to: the source reads with locks, and may come upon them there.
+    changed: ChangedKeys,
     /// RETURNING must see the sequences as each row left them.
     row_by_row: bool,
     /// Source rows that wait for their turn then.
@@ -94,8 +93,8 @@ impl UpdateOperator {
             by_row: RowByRow::default(),
             assignments_suspend: walk::any_suspends(update.assignments.iter().map(|(_, e)| e)),
             returning_suspends: walk::any_suspends(update.returning.iter().flatten()),
-            met: may_repeat(&update.source).then(FxHashSet::default),
-            arrived: FxHashSet::default(),
+            may_repeat: may_repeat(&update.source),
+            changed: ChangedKeys::default(),
             row_by_row: sequence::is_used_in(update.returning.as_deref()),
             waiting: VecDeque::new(),
         }
@@ -111,22 +110,6 @@ impl UpdateOperator {
             }
         }
         Ok(self.waiting.pop_front())
-    }
-
-    /// Rows of the batch whose target has not been updated yet.
-    fn first_meetings(&mut self, writer: &TableWriter, width: usize, batch: &mut RowBatch) -> Result<()> {
-        if !self.arrived.is_empty() {
-            let here = |row: &[Datum]| Ok(!self.arrived.contains(&writer.primary_key(&row[..width])?));
-            let keep = batch.rows().map(here).collect::<Result<Vec<bool>>>()?;
-            batch.retain(&keep);
-        }
-        let Some(met) = &mut self.met else { return Ok(()) };
-        let mut keep = Vec::with_capacity(batch.len);
-        for row in batch.rows() {
-            keep.push(met.insert(writer.primary_key(&row[..width])?));
-        }
-        batch.retain(&keep);
-        Ok(())
     }
 }
 
@@ -144,7 +127,7 @@ impl Operator for UpdateOperator {
         writer.prepare(cx).await?;
         let table = table_of(&update.table)?;
         let width = table.columns.len();
-        self.first_meetings(writer, width, &mut batch)?;
+        self.changed.remove_changed(writer, &mut batch, self.may_repeat, cx).await?;
         let exprs: Vec<&Expr> = update.assignments.iter().map(|(_, e)| e).collect();
         let mut values = subquery::project(&exprs, self.assignments_suspend, &batch, cx).await?;
         // A subquery may have run a writing CTE since the rows were locked.
@@ -165,7 +148,7 @@ impl Operator for UpdateOperator {
             if let (true, Some(old), Some(new)) = (moves, before.first(), after.first())
                 && old.key != new.key
             {
-                self.arrived.insert(new.key.clone());
+                self.changed.insert(new.key.clone());
             }
             changes.push((before, new, after));
         }
@@ -183,6 +166,7 @@ impl Operator for UpdateOperator {
                 returned.push_owned(new.into_iter().chain(source[width..].iter().cloned()));
             }
         }
+        fk::check_many_early(cx).await?;
         if checks_views {
             for at in 0..returned.len {
                 check_views(&update.table, &update.checks, &returned.row(at)[..width], cx).await?;

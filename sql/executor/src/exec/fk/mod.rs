@@ -18,6 +18,7 @@ mod actions;
 mod children;
 pub mod exclude;
 mod in_turn;
+mod parent_changes;
 mod parents;
 mod partition;
 pub mod regional;
@@ -33,8 +34,10 @@ use smallvec::SmallVec;
 use exclude::Excluding;
 pub(crate) use in_turn::ChecksInTurn;
 use in_turn::Turns;
+use parent_changes::{ChangeLog, ChangeQueue};
 use parents::Parents;
 pub use parents::check_early;
+pub(crate) use parents::check_many_early;
 pub use unique::UniqueKey;
 
 use super::context::{ExecContext, table_of};
@@ -132,7 +135,9 @@ pub struct StatementChecks {
     checks: Vec<Check>,
     turns: Turns,
     parents: Parents,
-    changes: Vec<ParentChange>,
+    changes: ChangeLog,
+    /// One of `changes` has a new key.
+    has_new_keys: bool,
     known: regional::Known,
     /// Rounds of actions that have changed keys.
     rounds: usize,
@@ -391,16 +396,17 @@ pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Dat
             })
         });
         if partition::leaves_referenced(relation, &keys, old, new, cx)? || moved {
-            note_parent(relation, keys_of(table, old), Some(keys_of(table, new)), cx);
+            note_parent(relation, keys_of(table, old), Some(keys_of(table, new)), cx)?;
         }
     }
     Ok(())
 }
 
-fn note_parent(parent: &Arc<RelationDescriptor>, old: Vec<Datum>, new: Option<Vec<Datum>>, cx: &mut ExecContext<'_>) {
+fn note_parent(parent: &Arc<RelationDescriptor>, old: Vec<Datum>, new: Option<Vec<Datum>>, cx: &mut ExecContext<'_>) -> Result<()> {
     let after_event = cx.state.triggers.queued_events();
-    cx.state.checks.changes.push(ParentChange { parent: parent.clone(), old, new, after_event });
+    cx.state.checks.has_new_keys |= new.is_some();
     cx.state.checks.is_last_row_changed = true;
+    cx.state.checks.changes.push(ParentChange { parent: parent.clone(), old, new, after_event }, &cx.spill)
 }
 
 /// Of a parent that changes only keys are asked about, and a statement may have millions of them.
@@ -418,7 +424,7 @@ pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut E
     begin_row(cx);
     note_nested_change(relation, old, cx);
     if !table.referenced_by.is_empty() {
-        note_parent(relation, keys_of(table, old), None, cx);
+        note_parent(relation, keys_of(table, old), None, cx)?;
     }
     Ok(())
 }
@@ -471,7 +477,7 @@ pub(crate) async fn run_actions(cx: &mut ExecContext<'_>) -> Result<()> {
 }
 
 /// The parent changes of one round whose actions have not run, in the order of their rows.
-pub(crate) struct Round(std::collections::VecDeque<ParentChange>);
+pub(crate) struct Round(ChangeQueue);
 
 impl Round {
     pub fn take(cx: &mut ExecContext<'_>) -> Result<Self> {
@@ -482,8 +488,8 @@ impl Round {
                 format!("foreign key actions did not end within {ROUNDS_MAX} rounds"),
             ));
         }
-        cx.state.checks.rounds += usize::from(changes.iter().any(|change| change.new.is_some()));
-        Ok(Round(changes.into()))
+        cx.state.checks.rounds += usize::from(std::mem::take(&mut cx.state.checks.has_new_keys));
+        changes.into_queue().map(Round)
     }
 
     pub fn is_done(&self) -> bool {
@@ -492,19 +498,20 @@ impl Round {
 
     /// Runs the actions that precede the trigger event with this number.
     pub async fn run_before(&mut self, event: i64, cx: &mut ExecContext<'_>) -> Result<()> {
-        let due = self.0.iter().take_while(|change| change.after_event < event).count();
-        if due == 0 {
-            return Ok(());
+        loop {
+            let due = self.0.take_before(event)?;
+            if due.is_empty() {
+                return Ok(());
+            }
+            cx.cancel.go_on().await?;
+            // Actions are statements of their own: they also reach the rows that this one has written.
+            cx.state.written = Default::default();
+            // The children are read by plain reads, which must see what the statement wrote.
+            cx.txn.begin_statement();
+            let affected = cx.state.affected;
+            actions::run(due, cx).await?;
+            cx.state.affected = affected;
         }
-        cx.cancel.go_on().await?;
-        // Actions are statements of their own: they also reach the rows that this one has written.
-        cx.state.written = Default::default();
-        // The children are read by plain reads, which must see what the statement wrote.
-        cx.txn.begin_statement();
-        let affected = cx.state.affected;
-        actions::run(self.0.drain(..due).collect(), cx).await?;
-        cx.state.affected = affected;
-        Ok(())
     }
 }
 

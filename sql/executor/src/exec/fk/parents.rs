@@ -112,6 +112,12 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
     if copies { regional::check_early(REMEMBERED, cx).await } else { Ok(()) }
 }
 
+/// The same between two batches of a statement that is no load.
+pub(crate) async fn check_many_early(cx: &mut ExecContext<'_>) -> Result<()> {
+    let are_many = cx.state.checks.parents.0.iter().any(|wanted| wanted.keys.len() >= REMEMBERED);
+    if are_many { Box::pin(check_early(false, cx)).await } else { Ok(()) }
+}
+
 /// Numbers of the keys without a parent, ascending. The parents found stay locked.
 async fn missing_among(key: &ForeignKey, keys: &KeyMap, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     if key.has_period() {
