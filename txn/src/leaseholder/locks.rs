@@ -456,7 +456,14 @@ impl LockTable {
             }
         }
         let (Some(first), Some(last), Some(held)) = (freed.first(), freed.last(), self.held.get_mut(&attempt)) else { return };
-        held.retain(|key| key > *last || key < *first || freed.binary_search(&key).is_err());
+        // A scan has locked them in this order, before all others.
+        let mut found = 0;
+        held.retain(|key| {
+            let is_among = || key >= *first && key <= *last && freed.binary_search(&key).is_ok();
+            let is_freed = freed.get(found).is_some_and(|next| key == *next || is_among());
+            found += usize::from(is_freed);
+            !is_freed
+        });
         if held.is_empty() {
             self.held.remove(&attempt);
         }
