@@ -54,7 +54,7 @@ fn a_cursor_after_commit_does_not_continue_without_its_lock() {
         B: select count(*) from (select id from job for update skip locked) free => 0
         B: commit
         A: ... => 40001
-        B: select id from job for update skip locked => 1"
+        B: select id from job for update => 1"
     ));
 }
 
