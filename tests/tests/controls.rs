@@ -81,10 +81,10 @@ recorded_seeds! {
     ctid_checksum: CtidChecksum, 1;
     restart_reads: RestartReads, 1;
     plan_snapshot: PlanSnapshot, 1;
-    spilled_reads: SpilledReads, 1;
-    spilled_rollback: SpilledRollback, 1;
-    spilled_locks: SpilledLocks, 1;
-    committed_intents: CommittedIntents, 1;
+    spilled_reads: SpilledReads, 2;
+    spilled_rollback: SpilledRollback, 4;
+    spilled_locks: SpilledLocks, 4;
+    committed_intents: CommittedIntents, 29;
 }
 
 /// How to see that a mechanism is gone.

@@ -317,6 +317,16 @@ async fn a_locking_scan_passes_rows_that_a_running_transaction_has_inserted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_foreign_key_check_does_not_wait_for_a_loaded_row() {
+    let store = Store::new(1, 0).await;
+    let mut txn = store.begin(2);
+    txn.lay(&table(), vec![(key(KEYS), "new".into())], true).await.unwrap();
+    txn.settle_laid().await.unwrap();
+    let mut other = store.begin(1);
+    assert_eq!(get(&mut *other, KEYS, lock(LockStrength::KeyShare, LockWait::NoWait)).await, Ok(Got::Value(None)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_waiter_does_not_keep_the_owner_from_locking_its_row_again() {
     let store = Store::new(1, 100).await;
     let (mut txn, mut waiter) = (store.begin(2), store.begin_at(1, Isolation::ReadCommitted));

@@ -33,6 +33,8 @@ use crate::router::Router;
 
 /// A buffer spills when it has grown by this many times `Config::proposal_bytes_max`.
 const SPILL_PROPOSALS: usize = 4;
+/// Later spills are this many times smaller, so that the buffer and the locks stay in the processor's cache.
+const LATER_SPILLS_DIVISOR: usize = 8;
 /// Locks spill when there is one more for each so many bytes of that size.
 const BYTES_A_LOCK: usize = 128;
 /// Bytes of writes in one request, about.
@@ -178,7 +180,8 @@ impl Txn {
     }
 
     fn has_many_writes(&self) -> bool {
-        self.buffer.bytes().saturating_sub(self.unspilled.bytes) > self.spill_bytes()
+        let divisor = if self.spilled().is_some() { LATER_SPILLS_DIVISOR } else { 1 };
+        self.buffer.bytes().saturating_sub(self.unspilled.bytes) > (self.spill_bytes() / divisor).max(self.unspilled.bytes / 2)
     }
 
     fn has_many_locks(&self) -> bool {
@@ -240,7 +243,7 @@ impl Txn {
         if self.spilled().is_some_and(|spilled| spilled.is_spilling || !spilled.pending.is_empty()) {
             self.finish_spills().await?;
         }
-        let mark = Sequenced { seq: self.buffer.next_seq(), strength: LockStrength::Update, history: Vec::new() };
+        let mark = Sequenced { seq: self.buffer.next_seq(), strength: LockStrength::NoKeyUpdate, history: Vec::new() };
         let new = |(key, value)| (Write { key, value: Some(value), landing: Landing::Fresh(1) }, mark.clone());
         self.start_writes(vec![rows.into_iter().map(new).collect()]);
         Ok(())
