@@ -59,7 +59,7 @@ recorded_seeds! {
     steady_time: SteadyTime, 1;
     log_damage: LogDamage, 2;
     counter_row: CounterRow, 1;
-    closed_stays: ClosedStays, 14;
+    closed_stays: ClosedStays, 57;
     merge_together: MergeTogether, 1;
     disk_failover: DiskFailover, 1;
     unbroken_locks: UnbrokenLocks, 2;
