@@ -71,6 +71,8 @@ use workload::{check_final, key, set_up};
 const START_LIMIT: Duration = Duration::from_secs(60);
 /// After everything healed every client must get on within this.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
+/// The leaseholders must have resolved what dead gateways left within this.
+const SWEEP_LIMIT: Duration = Duration::from_secs(60);
 
 /// Commits that a client may have to wait for before its own: twenty clients on two rows, and several attempts each.
 const WRITERS_IN_LINE: u32 = 60;
@@ -256,6 +258,7 @@ async fn come_up(cluster: &Arc<Cluster>) -> Result<(), String> {
 /// Reads everything through a gateway, then looks at the replicas themselves.
 async fn check_end(cluster: &Arc<Cluster>) -> Result<(), String> {
     let rows = final_rows(cluster).await?;
+    eventually(SWEEP_LIMIT, "the intents of large transactions are resolved", || no_early_intents(cluster)).await?;
     let versions = versions(cluster, &all_served(cluster).await?)?;
     let order = |key: &meridian_storage::Key| versions.get(key).map(|list| list.iter().map(|(_, v)| *v).collect()).unwrap_or_default();
     for what in check_final(&rows, cluster.plan.keys, order) {
@@ -270,6 +273,17 @@ async fn check_end(cluster: &Arc<Cluster>) -> Result<(), String> {
     }
     for (range, _) in all_served(cluster).await? {
         compare_replicas(cluster, range.id).await?;
+    }
+    Ok(())
+}
+
+/// Readers do not resolve early intents (W5), so their versions are stored only after the gateway or a sweep has.
+fn no_early_intents(cluster: &Cluster) -> Result<(), String> {
+    for (range, process) in cluster.served()? {
+        let found = mvcc::find_intent(&**process.store.engine(), &range.span, mvcc::Direction::Forward, &mut |intent| intent.is_early());
+        if let Some((key, intent)) = found.map_err(|error| error.to_string())? {
+            return Err(format!("{key:?} has an intent of {:?}", intent.attempt));
+        }
     }
     Ok(())
 }
