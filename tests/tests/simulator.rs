@@ -107,7 +107,9 @@ fn replicas_answer_where_timestamps_are_closed_ahead() {
 #[test]
 fn transactions_spill() {
     let overrides = |sql| Overrides { spill: true, sql, ..Overrides::default() };
-    all_right((1..=12).flat_map(|seed| [false, cfg!(feature = "sql")].map(|sql| Plan::with(seed, overrides(sql)))).collect());
+    all_right(
+        (1..=12).chain([30, 445]).flat_map(|seed| [false, cfg!(feature = "sql")].map(|sql| Plan::with(seed, overrides(sql)))).collect(),
+    );
 }
 
 #[test]

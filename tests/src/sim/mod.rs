@@ -258,7 +258,7 @@ async fn come_up(cluster: &Arc<Cluster>) -> Result<(), String> {
 /// Reads everything through a gateway, then looks at the replicas themselves.
 async fn check_end(cluster: &Arc<Cluster>) -> Result<(), String> {
     let rows = final_rows(cluster).await?;
-    eventually(SWEEP_LIMIT, "the intents of large transactions are resolved", || no_early_intents(cluster)).await?;
+    eventually(SWEEP_LIMIT, "all intents are resolved", || no_intents(cluster)).await?;
     let versions = versions(cluster, &all_served(cluster).await?)?;
     let order = |key: &meridian_storage::Key| versions.get(key).map(|list| list.iter().map(|(_, v)| *v).collect()).unwrap_or_default();
     for what in check_final(&rows, cluster.plan.keys, order) {
@@ -277,10 +277,11 @@ async fn check_end(cluster: &Arc<Cluster>) -> Result<(), String> {
     Ok(())
 }
 
-/// Readers do not resolve early intents (W5), so their versions are stored only after the gateway or a sweep has.
-fn no_early_intents(cluster: &Cluster) -> Result<(), String> {
+/// A scan that meets an early intent resolves none in its page (W5), so versions are stored only after the gateway or a sweep has.
+fn no_intents(cluster: &Cluster) -> Result<(), String> {
     for (range, process) in cluster.served()? {
-        let found = mvcc::find_intent(&**process.store.engine(), &range.span, mvcc::Direction::Forward, &mut |intent| intent.is_early());
+        let Some(rows) = range.span.intersect(&meridian_storage::Span::prefix(key(""))) else { continue };
+        let found = mvcc::first_intent(&**process.store.engine(), &rows);
         if let Some((key, intent)) = found.map_err(|error| error.to_string())? {
             return Err(format!("{key:?} has an intent of {:?}", intent.attempt));
         }
