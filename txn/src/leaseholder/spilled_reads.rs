@@ -37,7 +37,7 @@ impl Leaseholders {
         Ok(SpilledPage { rows, resume: None, is_checked })
     }
 
-    /// The same for one page of a span. It ends after `limit` intents, whoever wrote them.
+    /// The same for one page of a span. It ends after `limit` intents of any transactions.
     pub(super) fn try_scan_spilled(
         &self,
         state: &RangeState,

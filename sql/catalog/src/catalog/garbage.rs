@@ -8,8 +8,8 @@
 //!   … ‖ be32 index id ‖ be32 number                     those of one partition
 //! ```
 //!
-//! Every node looks at the notes now and then. When nobody can read at a time before one was written, all that lies under its prefix is removed as a whole,
-//! one range deletion a range, and the note goes too. Until then the rows cost nothing but their place on the disk.
+//! Every node checks the notes periodically. Once no transaction can read at a time before a note was written, the node removes all keys under its prefix,
+//! with one range deletion for each range, and then the note. Until then the rows cost nothing but their place on the disk.
 //!
 //! **Why it is safe.** Storage and index ids are never given out twice, so nothing new can come to live under a noted prefix. A transaction that read the
 //! older catalog still sees the rows: it reads at an older timestamp, and versions stay until the GC TTL has passed and no open transaction needs

@@ -134,7 +134,7 @@ async fn resolve_spans(router: &Router, header: &Header, spans: &[Span], at: Opt
     Ok(())
 }
 
-/// Sends a request about the intents in `left` again and again, until nothing is left. `is_paced`: nobody waits for it, so it leaves time to others.
+/// Sends a request about the intents in `left` again and again, until nothing is left. `is_paced`: no client waits for it, so it pauses for other requests.
 pub(in crate::coordinator) async fn for_each_portion(
     router: &Router,
     header: &Header,
