@@ -141,6 +141,8 @@ fn tpcc_keeps_its_conditions_and_its_foreign_keys() -> Result<()> {
     let report =
         well(&["run", "--no-wait", "--connections", "4", "--isolation", "repeatable-read", "--ramp", "200ms", "--duration", "2s"])?;
     ensure!(report.contains("10 foreign keys, repeatable read") && report.contains("derived from TPC-C, not audited"), "{report}");
+    let report = well(&["run", "--procedures", "--no-wait", "--connections", "4", "--ramp", "200ms", "--duration", "2s"])?;
+    ensure!(report.contains("procedures"), "{report}");
     let asked = |printed: &str| printed.lines().filter(|line| line.starts_with("ok ")).count();
     ensure!(asked(&well(&["check"])?) == 12);
     ensure!(asked(&well(&["check", "--quick"])?) == 9);

@@ -15,6 +15,7 @@ use crate::tpcc::deliveries::Mode;
 use crate::tpcc::figures::{Counted, PACED_RAMP_SECONDS};
 use crate::tpcc::load::Load;
 use crate::tpcc::pace::Mix;
+use crate::tpcc::procedures::{SETTINGS_SUFFIX, Style};
 use crate::tpcc::run::TERMINALS;
 use crate::tpcc::{self, spread};
 
@@ -74,7 +75,7 @@ pub enum TpccCommand {
         #[command(flatten)]
         loading: Loading,
     },
-    /// Drops the workload's own tables. Other tables with their names stay.
+    /// Drops the workload's own tables and procedures. Other tables with their names stay.
     #[command(visible_alias = "cleanup")]
     Drop {
         #[command(flatten)]
@@ -147,6 +148,9 @@ pub struct Terminals {
     /// Who runs deliveries. By default they are deferred; without waiting synchronous, because nothing would keep a queue short.
     #[arg(long, value_enum)]
     delivery: Option<Mode>,
+    /// Runs each transaction as one CALL of a PL/pgSQL procedure. The run creates or replaces six routines named tpcc_*.
+    #[arg(long)]
+    procedures: bool,
 }
 
 /// Does what was asked. Answers whether all is well.
@@ -163,9 +167,10 @@ pub async fn run(command: TpccCommand) -> Result<bool> {
             Ok(well)
         }
         TpccCommand::Run { target, load, measurement, delivery_log, by_region } => {
+            let style = if load.procedures { Style::Procedures } else { Style::Statements };
             let options = tpcc::run::Options { by_region, ..load.options(target.gateways()?, &measurement, delivery_log) };
             options.check()?;
-            measured(&measurement, tpcc::run::measure(&options)).await
+            measured(&measurement, tpcc::run::measure_in_style(&options, style)).await
         }
         TpccCommand::Check { target, quick, these } => {
             let of = match (quick, these.is_empty()) {
@@ -225,12 +230,17 @@ impl Terminals {
 }
 
 fn merged(paths: &[PathBuf]) -> Result<Outcome> {
-    let mut all = Vec::new();
+    let mut all: Vec<Outcome> = Vec::new();
     for path in paths {
         let bytes = std::fs::read(path).with_context(|| path.display().to_string())?;
         all.push(serde_json::from_slice(&bytes).with_context(|| path.display().to_string())?);
     }
     let mut merged = Counted::merged(&all)?.judged();
+    match all.iter().filter(|run| run.settings.ends_with(SETTINGS_SUFFIX)).count() {
+        0 => {}
+        count if count == all.len() => merged.settings += SETTINGS_SUFFIX,
+        _ => bail!("some of the runs used --procedures, and others did not"),
+    }
     if let Some(figures) = &mut merged.tpcc {
         figures.places = all.into_iter().filter_map(|run| run.tpcc).flat_map(|figures| figures.places).collect();
     }

@@ -15,6 +15,7 @@ use tokio_postgres::Error;
 
 use super::DISTRICTS;
 use super::delivery::Delivery;
+use super::procedures::Style;
 use crate::frame::client::Done;
 use crate::frame::connect::Session;
 use crate::frame::stats::Stats;
@@ -67,6 +68,7 @@ struct Inner {
 pub struct Results {
     began: Instant,
     stats: Stats,
+    style: Style,
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -75,7 +77,12 @@ impl Results {
     pub fn new(log: Option<&Path>, stats: &Stats) -> Result<Self> {
         let open = |path: &Path| std::fs::File::create(path).with_context(|| path.display().to_string()).map(std::io::BufWriter::new);
         let inner = Inner { log: log.map(open).transpose()?, ..Inner::default() };
-        Ok(Results { began: Instant::now(), stats: stats.clone(), inner: Arc::new(Mutex::new(inner)) })
+        Ok(Results { began: Instant::now(), stats: stats.clone(), style: Style::Statements, inner: Arc::new(Mutex::new(inner)) })
+    }
+
+    /// The same, for deliveries that run in this style.
+    pub(super) fn with_style(self, style: Style) -> Self {
+        Results { style, ..self }
     }
 
     fn with<T>(&self, f: impl FnOnce(&mut Inner) -> T) -> T {
@@ -85,7 +92,10 @@ impl Results {
     /// Runs a delivery once, and keeps what came of it.
     pub async fn run(&self, delivery: &Delivery, queued: Instant, session: &Session) -> Result<Done, Error> {
         let before = self.with(|inner| inner.youngest.get(&delivery.warehouse).copied().unwrap_or_default());
-        let orders = delivery.run(session).await?;
+        let orders = match self.style {
+            Style::Statements => delivery.run(session).await?,
+            Style::Procedures => delivery.call(session).await?,
+        };
         self.with(|inner| inner.keep(delivery, orders, self.stats.is_measuring()));
         self.write(delivery, queued, orders);
         let again = orders.iter().zip(before).any(|(now, before)| now.is_some() && *now <= before);

@@ -4,8 +4,8 @@ use futures::future::try_join3;
 use rand::Rng;
 use tokio_postgres::Error;
 
-use super::DISTRICTS;
 use super::deliveries::Delivered;
+use super::{DISTRICTS, procedures};
 use crate::frame::connect::Session;
 
 const OLDEST: &str = "select no_o_id from new_order where no_w_id = $1 and no_d_id = $2 order by no_o_id limit 1 for update";
@@ -35,6 +35,12 @@ impl Delivery {
     /// Of a terminal of `warehouse`.
     pub fn generate(rng: &mut impl Rng, warehouse: i32) -> Self {
         Delivery { warehouse, carrier: rng.random_range(1..=10) }
+    }
+
+    /// [`Self::run`] as one call.
+    pub(super) async fn call(&self, session: &Session) -> Result<Delivered, Error> {
+        let orders: Vec<Option<i32>> = session.row(procedures::DELIVERY, &[&self.warehouse, &self.carrier]).await?.try_get(0)?;
+        Ok(std::array::from_fn(|district| orders.get(district).copied().flatten()))
     }
 
     /// Runs it. Answers the order delivered in each district; none where there was nothing to deliver (2.7.4.2).

@@ -73,10 +73,11 @@ pub async fn warehouses(gateway: &Gateway) -> Result<i32> {
     Ok(row.get(0))
 }
 
-/// Drops the workload's own tables. Other tables with their names stay.
+/// Drops the workload's own tables and procedures. Other tables with their names stay.
 pub async fn clean_up(gateway: &Gateway) -> Result<()> {
     let session = Session::connect(gateway).await?;
-    schema::SCHEMA.drop_own(&session).await
+    schema::SCHEMA.drop_own(&session).await?;
+    super::procedures::drop_all(&session).await
 }
 
 /// Loads what is missing. Tables are loaded side by side, so foreign keys are dropped before and made after it.

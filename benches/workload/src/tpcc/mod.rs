@@ -9,12 +9,14 @@
 //!   places     New-Orders by gateway: those that stay in their region, and the others
 //!   pace       which transaction next, keying and think times
 //!   new_order, payment, order_status, delivery, stock_level      the five transactions
+//!   procedures the same as PL/pgSQL
 //!   terminal   one emulated user: mix and times
 //!   deliveries what came of deliveries, whoever ran them
 //!   deferred   the queues of Delivery, and who runs what is queued
 //!   possible   what a server without latency would reach
 //!   audit      whether the input has the shares that it must have
 //!   run        a measured run
+//!   sample     one fixed transaction of each kind, for tests that count
 //!   figures    what is judged, of one load generator or of several
 //!   check      the twelve consistency conditions
 //! ```
@@ -33,9 +35,11 @@ pub mod pace;
 mod payment;
 pub mod places;
 mod possible;
+pub(crate) mod procedures;
 mod random;
 mod regions;
 pub mod run;
+pub mod sample;
 mod schema;
 pub mod spread;
 mod stock_level;

@@ -5,7 +5,7 @@ use rand::Rng;
 use tokio_postgres::Error;
 
 use super::random::{customer, item};
-use super::{DISTRICTS, ITEMS};
+use super::{DISTRICTS, ITEMS, procedures};
 use crate::frame::connect::Session;
 
 const CUSTOMER: &str = "select (w_tax * 10000)::int8, (c_discount * 10000)::int8, c_last, c_credit from warehouse, customer \
@@ -68,6 +68,16 @@ impl NewOrder {
             last.item = ITEMS + 1;
         }
         NewOrder { warehouse, district: rng.random_range(1..=DISTRICTS), customer: customer(rng), lines }
+    }
+
+    /// Ten lines in the population of [`super::sample`].
+    pub(super) fn sample() -> Self {
+        NewOrder {
+            warehouse: 1,
+            district: 1,
+            customer: 1,
+            lines: (1..=10).map(|n| Line { item: 7 * n, supplier: 1, quantity: 1 }).collect(),
+        }
     }
 
     /// Whether it has an item that nobody sells.
@@ -141,6 +151,20 @@ impl NewOrder {
         let wrong = lines.len() < self.lines.len();
         session.client.batch_execute(if wrong { "rollback" } else { "commit" }).await?;
         Ok(wrong)
+    }
+
+    /// [`Self::run`] as one call.
+    pub(super) async fn call(&self, session: &Session) -> Result<bool, Error> {
+        let mut lines: Vec<(i32, &Line)> = (1..).zip(&self.lines).collect();
+        lines.sort_by_key(|(_, line)| (line.supplier, line.item));
+        let numbers: Vec<i32> = lines.iter().map(|(number, _)| *number).collect();
+        let column = |of: fn(&Line) -> i32| lines.iter().map(|(_, line)| of(line)).collect::<Vec<_>>();
+        let (items, suppliers, quantities) = (column(|line| line.item), column(|line| line.supplier), column(|line| line.quantity));
+        let (w, d, c) = (self.warehouse, self.district, self.customer);
+        match session.row(procedures::NEW_ORDER, &[&w, &d, &c, &numbers, &items, &suppliers, &quantities]).await {
+            Err(error) if self.is_wrong() && error.code().is_some_and(|code| code.code() == procedures::UNKNOWN_ITEM) => Ok(true),
+            outcome => outcome.map(|_| false),
+        }
     }
 }
 

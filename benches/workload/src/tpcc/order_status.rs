@@ -4,8 +4,8 @@ use futures::future::try_join;
 use rand::Rng;
 use tokio_postgres::Error;
 
-use super::DISTRICTS;
 use super::payment::{BY_NAME, Who};
+use super::{DISTRICTS, procedures};
 use crate::frame::connect::Session;
 
 const CUSTOMER: &str =
@@ -34,9 +34,20 @@ impl OrderStatus {
         OrderStatus { warehouse, district: rng.random_range(1..=DISTRICTS), who: Who::generate(rng) }
     }
 
+    /// One in the population of [`super::sample`].
+    pub(super) fn sample(who: Who) -> Self {
+        OrderStatus { warehouse: 1, district: 1, who }
+    }
+
     /// Whether the customer is named.
     pub fn is_by_name(&self) -> bool {
         self.who.is_name()
+    }
+
+    /// [`Self::run`] as one call.
+    pub(super) async fn call(&self, session: &Session) -> Result<(), Error> {
+        let (id, name) = self.who.arguments();
+        session.row(procedures::ORDER_STATUS, &[&self.warehouse, &self.district, &id, &name]).await.map(drop)
     }
 
     /// Runs it.

@@ -4,9 +4,9 @@ use futures::future::try_join;
 use rand::Rng;
 use tokio_postgres::Error;
 
-use super::DISTRICTS;
 use super::new_order::other;
 use super::random::{customer, last_name};
+use super::{DISTRICTS, procedures};
 use crate::frame::connect::Session;
 
 const WAREHOUSE: &str =
@@ -49,6 +49,14 @@ impl Who {
         matches!(self, Who::Name(_))
     }
 
+    /// The number or the name, as the procedures take them.
+    pub(super) fn arguments(&self) -> (Option<i32>, Option<&str>) {
+        match self {
+            Who::Id(id) => (Some(*id), None),
+            Who::Name(name) => (None, Some(name)),
+        }
+    }
+
     /// The customer's number; `None` if nobody has the name.
     pub async fn find(&self, session: &Session, warehouse: i32, district: i32) -> Result<Option<i32>, Error> {
         match self {
@@ -89,6 +97,11 @@ impl Payment {
         }
     }
 
+    /// One in the population of [`super::sample`].
+    pub(super) fn sample(who: Who) -> Self {
+        Payment { warehouse: 1, district: 1, customer_warehouse: 1, customer_district: 1, who, cents: 100 }
+    }
+
     /// Whether the customer is one of another warehouse.
     pub fn is_remote(&self) -> bool {
         self.customer_warehouse != self.warehouse
@@ -97,6 +110,13 @@ impl Payment {
     /// Whether the customer is named.
     pub fn is_by_name(&self) -> bool {
         self.who.is_name()
+    }
+
+    /// [`Self::run`] as one call.
+    pub(super) async fn call(&self, session: &Session) -> Result<(), Error> {
+        let (w, d, cw, cd) = (self.warehouse, self.district, self.customer_warehouse, self.customer_district);
+        let (id, name) = self.who.arguments();
+        session.row(procedures::PAYMENT, &[&w, &d, &cw, &cd, &id, &name, &self.cents]).await.map(drop)
     }
 
     /// Runs it.

@@ -11,7 +11,8 @@ use super::deliveries::{Mode, Results};
 use super::figures::{Counted, Setup};
 use super::pace::Mix;
 use super::places::Places;
-use super::terminal::{Deliveries, Homes, Terminal, statements};
+use super::procedures::{self, Style};
+use super::terminal::{Deliveries, Homes, Terminal};
 use super::{DEFERRED, DISTRICTS, KINDS, schema};
 use crate::frame::client::{Client, seed_of};
 use crate::frame::connect::Session;
@@ -82,12 +83,12 @@ impl Options {
     }
 
     /// Connections to each gateway, as many as its share of the terminals.
-    async fn connect(&self) -> Result<Vec<Pool>> {
+    async fn connect(&self, style: Style) -> Result<Vec<Pool>> {
         let mut at = vec![0; self.urls.len()];
         (0..self.connections).for_each(|n| at[self.gateway(n % self.terminals % self.active.1 as usize)] += 1);
         let mut pools = Vec::new();
         for (gateway, count) in at.into_iter().enumerate() {
-            pools.push(Pool::open(&self.urls, std::iter::repeat_n(gateway, count), &statements()).await?);
+            pools.push(Pool::open(&self.urls, std::iter::repeat_n(gateway, count), &style.statements()).await?);
         }
         Ok(pools)
     }
@@ -95,6 +96,11 @@ impl Options {
 
 /// Runs the mix.
 pub async fn measure(options: &Options) -> Result<Outcome> {
+    measure_in_style(options, Style::Statements).await
+}
+
+/// Runs the mix as statements or as procedures.
+pub(crate) async fn measure_in_style(options: &Options, style: Style) -> Result<Outcome> {
     options.check()?;
     let session = Session::connect(&options.urls[0]).await?;
     let loaded: i64 = session.client.query_one("select count(*) from warehouse", &[]).await?.get(0);
@@ -103,11 +109,14 @@ pub async fn measure(options: &Options) -> Result<Outcome> {
     let names = if options.deliveries == Mode::Deferred { &KINDS[..] } else { &KINDS[..DEFERRED] };
     let stats = Stats::new(names);
     let input = Arc::new(Mutex::new(Input::default()));
-    let pools = options.connect().await?;
-    let results = Results::new(options.delivery_log.as_deref(), &stats)?;
+    if style == Style::Procedures {
+        procedures::create(&session).await?;
+    }
+    let pools = options.connect(style).await?;
+    let results = Results::new(options.delivery_log.as_deref(), &stats)?.with_style(style);
     let places = if options.by_region { Some(Places::of(&options.urls).await?) } else { None };
-    let tasks =
-        tasks(options, &pools, &Counters { stats: stats.clone(), results: results.clone(), input: input.clone(), places: places.clone() });
+    let counters = Counters { stats: stats.clone(), results: results.clone(), input: input.clone(), places: places.clone() };
+    let tasks = tasks(options, style, &pools, &counters);
     let course = Course { grace: setup.grace(), ..options.course };
     let summary = run(&stats, course, names, tasks).await?;
     let input = *input.lock().unwrap_or_else(PoisonError::into_inner);
@@ -115,6 +124,9 @@ pub async fn measure(options: &Options) -> Result<Outcome> {
     let mut outcome = Counted { server, connections, gateways, setup, input, skipped: results.finish()?, summary }.judged();
     if let (Some(figures), Some(places)) = (&mut outcome.tpcc, places) {
         figures.places = places.figures();
+    }
+    if style == Style::Procedures {
+        outcome.settings += procedures::SETTINGS_SUFFIX;
     }
     Ok(outcome)
 }
@@ -143,7 +155,7 @@ struct Counters {
 }
 
 /// All terminals, and who runs what they queue.
-fn tasks(options: &Options, pools: &[Pool], counters: &Counters) -> Vec<Task> {
+fn tasks(options: &Options, style: Style, pools: &[Pool], counters: &Counters) -> Vec<Task> {
     let Counters { stats, results, input, places } = counters;
     let (first, active) = options.active;
     let (deliveries, mut tasks) = match options.deliveries {
@@ -164,6 +176,7 @@ fn tasks(options: &Options, pools: &[Pool], counters: &Counters) -> Vec<Task> {
             deliveries: deliveries.clone(),
             input: input.clone(),
             places: places.clone(),
+            style,
             stats: stats.clone(),
         };
         let connections = pools[options.gateway(n % active as usize)].clone();

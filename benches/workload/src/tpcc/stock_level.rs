@@ -3,6 +3,7 @@
 use rand::Rng;
 use tokio_postgres::Error;
 
+use super::procedures;
 use crate::frame::connect::Session;
 
 const DISTRICT: &str = "select d_next_o_id from district where d_w_id = $1 and d_id = $2";
@@ -26,6 +27,16 @@ impl StockLevel {
     /// Of a terminal of `district` in `warehouse`.
     pub fn generate(rng: &mut impl Rng, warehouse: i32, district: i32) -> Self {
         StockLevel { warehouse, district, threshold: rng.random_range(10..=20) }
+    }
+
+    /// One in the population of [`super::sample`].
+    pub(super) fn sample() -> Self {
+        StockLevel { warehouse: 1, district: 2, threshold: 15 }
+    }
+
+    /// [`Self::run`] as one call.
+    pub(super) async fn call(&self, session: &Session) -> Result<(), Error> {
+        session.row(procedures::STOCK_LEVEL, &[&self.warehouse, &self.district, &self.threshold]).await.map(drop)
     }
 
     /// Runs it.

@@ -18,6 +18,7 @@ use super::order_status::{self, OrderStatus};
 use super::pace::{Mix, Pace};
 use super::payment::{self, Payment};
 use super::places::Places;
+use super::procedures::Style;
 use super::stock_level::{self, StockLevel};
 use crate::frame::client::{Done, User};
 use crate::frame::connect::Session;
@@ -77,6 +78,8 @@ pub struct Terminal {
     pub input: Arc<Mutex<Input>>,
     /// New-Orders by gateway, if they are told apart.
     pub places: Option<Places>,
+    /// How it runs its transactions.
+    pub(super) style: Style,
     /// Whether it counts.
     pub stats: Stats,
 }
@@ -100,7 +103,7 @@ impl User for Terminal {
     type Work = Work;
 
     fn statements(&self) -> Vec<&'static str> {
-        statements()
+        self.style.statements()
     }
 
     fn wait(&mut self, rng: &mut ChaCha8Rng) -> Duration {
@@ -146,8 +149,15 @@ impl User for Terminal {
     }
 
     async fn run(&self, work: &Work, session: &Session) -> Result<Done, Error> {
+        let calls = self.style == Style::Procedures;
         match work {
-            Work::NewOrder(work) => return work.run(session).await.map(|back| if back { Done::RolledBack } else { Done::Committed }),
+            Work::NewOrder(work) => {
+                let is_rolled_back = if calls { work.call(session).await? } else { work.run(session).await? };
+                return Ok(if is_rolled_back { Done::RolledBack } else { Done::Committed });
+            }
+            Work::Payment(work) if calls => work.call(session).await?,
+            Work::OrderStatus(work) if calls => work.call(session).await?,
+            Work::StockLevel(work) if calls => work.call(session).await?,
             Work::Payment(work) => work.run(session).await?,
             Work::OrderStatus(work) => work.run(session).await?,
             Work::Delivery(work) => match &self.deliveries {
