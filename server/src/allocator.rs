@@ -3,8 +3,8 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::time::Duration;
 
+use meridian::thread_cache::ALLOCATOR;
 use meridian_clock::memory::heap;
-use mimalloc::MiMalloc;
 
 /// Freeing a smaller block never returns pages to the system.
 const PURGE_BYTES_MIN: usize = 4 << 20;
@@ -13,7 +13,7 @@ const PURGE_DIVISOR: usize = 32;
 /// How often the resident memory is compared with the limit.
 const WATCH_PERIOD: Duration = Duration::from_millis(100);
 
-/// mimalloc, returning the pages of very large blocks to the system when they are freed. By itself it keeps them for a second, so a few large statements in a row
+/// mimalloc behind its thread cache, returning the pages of very large blocks to the system when they are freed. By itself it keeps them for a second, so a few large statements in a row
 /// would take the process over its memory budget.
 #[derive(Debug)]
 pub struct Purging;
@@ -41,32 +41,32 @@ fn freed(bytes: usize) {
     }
 }
 
-// SAFETY: every call is passed to mimalloc unchanged, and collecting touches only free pages.
+// SAFETY: every call is passed on unchanged, and collecting touches only free pages.
 #[allow(unsafe_code)]
 unsafe impl GlobalAlloc for Purging {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the contract of `alloc`.
-        unsafe { MiMalloc.alloc(layout) }
+        unsafe { ALLOCATOR.alloc(layout) }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the contract of `alloc_zeroed`.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
+        unsafe { ALLOCATOR.alloc_zeroed(layout) }
     }
 
     #[inline]
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         // SAFETY: the caller keeps the contract of `dealloc`.
-        unsafe { MiMalloc.dealloc(pointer, layout) };
+        unsafe { ALLOCATOR.dealloc(pointer, layout) };
         freed(layout.size());
     }
 
     #[inline]
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         // SAFETY: the caller keeps the contract of `realloc`.
-        let moved = unsafe { MiMalloc.realloc(pointer, layout, new_size) };
+        let moved = unsafe { ALLOCATOR.realloc(pointer, layout, new_size) };
         freed(layout.size());
         moved
     }

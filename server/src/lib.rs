@@ -28,6 +28,7 @@
 //!   import     `meridian import`: files of all kinds into tables
 //!   reference  pages made from the flags and settings
 //!   url        how root connects, as people are told
+//!   thread_cache    freed blocks that a thread reuses, for the binary's allocator
 //!   store_command   `meridian store`: damage
 //! ```
 
@@ -57,6 +58,8 @@ pub mod serve;
 pub mod sessions;
 pub mod shell;
 pub mod store_command;
+#[doc(hidden)]
+pub mod thread_cache;
 pub mod tls;
 pub mod upgrade;
 pub mod url;
