@@ -1,7 +1,7 @@
 //! The node's memory budget: its default, how it is divided, and its metrics.
 //!
 //! ```text
-//!   --memory-mib = process + memtables + cache + statements and transactions
+//!   --memory-mib = process + code on huge pages + memtables + cache + statements and transactions
 //! ```
 //! The block cache and the memtables belong to RocksDB, which bounds them. Everything else is on the heap that `meridian_clock::memory::heap` counts.
 
@@ -17,6 +17,9 @@ use crate::http::Metric;
 
 /// The smallest budget that a node starts with.
 const BUDGET_MIB_MIN: usize = 256;
+/// From this budget on, the node keeps all of its code in memory, on huge pages.
+#[cfg(target_os = "linux")]
+const HUGE_PAGES_BUDGET_MIB_MIN: usize = 2048;
 /// The memory of a machine that does not tell its own.
 const UNKNOWN_MACHINE_BYTES: usize = 4 << 30;
 /// Code, stacks and the allocator's free pages.
@@ -52,13 +55,14 @@ impl MemoryPlan {
         ensure!(memory_mib >= BUDGET_MIB_MIN, "--memory-mib must be at least {BUDGET_MIB_MIN}");
         let is_auto = flags.cache_mib == CACHE_MIB_AUTO;
         let wanted_cache_mib = if is_auto { memory_mib / CACHE_DIVISOR } else { flags.cache_mib };
-        let plan = MemoryPlan::divide(memory_mib.saturating_mul(1 << 20), wanted_cache_mib.saturating_mul(1 << 20));
+        let (total, code) = (memory_mib.saturating_mul(1 << 20), move_code_to_huge_pages(memory_mib));
+        let plan = MemoryPlan { total, ..MemoryPlan::divide(total - code, wanted_cache_mib.saturating_mul(1 << 20)) };
         let (cache_mib, statements_mib) = (plan.cache >> 20, plan.statements.limit() >> 20);
         if !is_auto && cache_mib < wanted_cache_mib {
             tracing::warn!(memory_mib, cache_mib, "the cache is smaller than --cache-mib, to fit into --memory-mib");
         }
-        tracing::info!(memory_mib, cache_mib, statements_mib, "memory budget");
-        heap::set_limit(plan.total - OUTSIDE_HEAP_BYTES - plan.memtables - plan.block_cache());
+        tracing::info!(memory_mib, cache_mib, statements_mib, code_on_huge_pages_mib = code >> 20, "memory budget");
+        heap::set_limit(total - code - OUTSIDE_HEAP_BYTES - plan.memtables - plan.block_cache());
         Ok(plan)
     }
 
@@ -92,6 +96,15 @@ impl MemoryPlan {
         metrics.extend(resident.map(|bytes| gauge("process_resident_memory_bytes", "Resident memory of the process.", bytes)));
         metrics
     }
+}
+
+/// Returns the bytes that this takes from the budget. The code of a debug build is too large for it.
+fn move_code_to_huge_pages(memory_mib: usize) -> usize {
+    #[cfg(target_os = "linux")]
+    if memory_mib >= HUGE_PAGES_BUDGET_MIB_MIN && !cfg!(debug_assertions) {
+        return super::huge_pages::move_code_if_possible();
+    }
+    0
 }
 
 /// The resident memory of this process, if the system tells it.

@@ -21,6 +21,8 @@ mod cluster;
 mod console;
 pub mod flags;
 mod greeting;
+#[cfg(target_os = "linux")]
+mod huge_pages;
 mod memory;
 mod metrics;
 mod pages;
