@@ -75,7 +75,7 @@ recorded_seeds! {
     notification_order: NotificationOrder, 1;
     notification_loss: NotificationLoss, 12;
     notification_lease: NotificationLease, 2;
-    period_locks: PeriodLocks, 1;
+    period_locks: PeriodLocks, 2;
     partition_exits: PartitionExits, 1;
     xmin_waits_for_writers: XminWaitsForWriters, 5;
     ctid_checksum: CtidChecksum, 1;

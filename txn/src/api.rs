@@ -624,6 +624,12 @@ pub trait KvTxn: Send {
     }
     /// Reads, or locks and reads, many keys at once. Answers in request order. Keys need not be sorted or distinct.
     async fn get(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError>;
+    /// What [`KvTxn::get`] would answer for one key, if this node leads the key and nothing has to wait. `None`: call that, which may find the lock taken
+    /// already.
+    fn try_get(&mut self, get: &Get) -> Option<Result<Got, KvError>> {
+        let _ = get;
+        None
+    }
     /// What [`KvTxn::get`] would answer to a plain read of all of `key`, if there is a value and this node knows it without waiting for anything. `None`: ask.
     fn read_known(&mut self, key: &Key) -> Option<Bytes> {
         let _ = key;

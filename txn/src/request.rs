@@ -293,6 +293,8 @@ pub enum Request {
     ScanSpilled { anchor: Key, view: u64, span: Span, direction: Direction, limit: u64 },
     /// The record takes no more pushes. Answered with `Pushed` and the least timestamp at which it can commit, `at` or above.
     BeginValidation { at: Timestamp, anchor: Key },
+    /// `OnePhase` of a transaction whose reads of other ranges hold up to `limit`, so that it may commit anywhere from `at` to there.
+    BoundedOnePhase { at: Timestamp, limit: Timestamp, writes: Vec<Write>, reads: Reads },
 }
 
 impl Request {
@@ -302,7 +304,7 @@ impl Request {
             Request::Get { gets } => gets.iter().any(|g| g.lock.is_some()),
             Request::Scan(scan) => scan.lock.is_some(),
             Request::OnePhase { .. } | Request::CheckedOnePhase { .. } | Request::Intents { .. } | Request::Fill { .. } => true,
-            Request::Spill { .. } => true,
+            Request::Spill { .. } | Request::BoundedOnePhase { .. } => true,
             _ => false,
         }
     }

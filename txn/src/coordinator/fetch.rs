@@ -18,7 +18,7 @@ use super::spilled_reads::PAGE_INTENTS;
 use super::trips::{ParallelTrips, send_read, send_validation};
 use crate::api::{Columns, Fingerprint, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Page, RetryCause, Scan};
 use crate::digest::{self, UNTOUCHED};
-use crate::leaseholder::{covered, raw_columns, rest, span_of};
+use crate::leaseholder::{RangeState, covered, raw_columns, rest, span_of};
 use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, Request, Response, ScanReply, SpanRead, SpilledRow};
 use crate::router::{Backoff, Route, SendError, unexpected};
 
@@ -165,12 +165,7 @@ impl Txn {
         let Some(state) = router.leaseholders().serving(&get.key) else { return Ok(None) };
         state.asked_at(router.node, &get.key);
         if let Some(lock) = lock {
-            self.enter();
-            self.note_lock_request();
-            self.log_lock(&get.key, lock.strength, false);
-            if !self.locked.iter().any(|span| span.contains(&get.key)) {
-                self.locked.push(span_of(&state));
-            }
+            self.before_local_lock(&state, &get.key, lock.strength);
         }
         self.count_range(state.id, true);
         let (header, point) = (self.header(), PointGet { key: get.key.clone(), lock });
@@ -185,6 +180,41 @@ impl Txn {
         let got = self.take_point(&Wanted { at: 0, columns: get.columns.clone(), get: point, explicit }, reply, &mut moved_to)?;
         self.move_to(moved_to).await?;
         Ok(Some(got))
+    }
+
+    /// Records a lock that is about to be requested from a range on this node.
+    fn before_local_lock(&mut self, state: &RangeState, key: &Key, strength: LockStrength) {
+        self.enter();
+        self.note_lock_request();
+        self.log_lock(key, strength, false);
+        if !self.locked.iter().any(|span| span.contains(key)) {
+            self.locked.push(span_of(state));
+        }
+    }
+
+    /// [`Self::fetch_here`] as a plain call. `None`: something has to wait, or the snapshot has to move.
+    pub(super) fn fetch_without_waiting(&mut self, get: &Get) -> Option<Result<Got, KvError>> {
+        if self.options.as_of.is_some() || self.forced_lock().is_some() || self.check_lock(get.lock.as_ref()).is_err() {
+            return None;
+        }
+        let explicit = get.lock.is_some();
+        if !explicit && let Some(own) = self.buffer.visible(&get.key, false) {
+            return Some(Ok(Got::Value(own.clone())));
+        }
+        let state = self.gateway.router.leaseholders().serving(&get.key)?;
+        if let Some(lock) = get.lock {
+            self.before_local_lock(&state, &get.key, lock.strength);
+        }
+        // A request that skips a held lock does not queue for it.
+        let point = PointGet { key: get.key.clone(), lock: get.lock.map(|lock| Locking { wait: LockWait::SkipLocked, ..lock }) };
+        let reply = self.gateway.router.leaseholders().try_point(&state, &self.header(), &point).ok()?;
+        if reply.skipped || self.strict() && reply.version.is_some_and(|(ts, _)| ts > self.read_ts) {
+            return None;
+        }
+        state.asked_at(self.gateway.router.node, &get.key);
+        self.count_range(state.id, true);
+        // The weaker levels do not move their snapshot.
+        Some(self.take_point(&Wanted { at: 0, columns: get.columns.clone(), get: point, explicit }, reply, &mut Timestamp::default()))
     }
 
     /// A key whose newest version this node has in memory: no list, no future.

@@ -629,6 +629,18 @@ impl KvTxn for Txn {
         self.settle(outcome)
     }
 
+    fn try_get(&mut self, get: &Get) -> Option<Result<Got, KvError>> {
+        if self.state != State::Open || self.bulk.is_some() || self.should_spill() {
+            return None;
+        }
+        let outcome = self.fetch_without_waiting(get)?;
+        self.count_read(get.lock.is_some());
+        if self.notes_snapshot_reads() {
+            self.snapshot_reads.note(&get.key, None);
+        }
+        Some(self.check_snapshot().and_then(|()| self.settle(outcome)))
+    }
+
     fn read_known(&mut self, key: &Key) -> Option<Bytes> {
         self.count_read(false);
         // `get` finds the error again, and can report it.

@@ -144,6 +144,10 @@ impl ReadSet {
         self.relied.values_mut().filter(|r| r.lease).for_each(|r| r.valid_at = r.valid_at.max(at));
     }
 
+    pub fn relies_on_any(&self) -> bool {
+        !self.relied.is_empty()
+    }
+
     /// The key that says whether all that is relied on still holds, if that is not known up to `at`.
     pub fn relied_due(&self, at: Timestamp) -> Option<&Known> {
         self.whole.as_ref().filter(|_| self.relied.values().any(|r| !r.lease && r.valid_at < at))

@@ -506,7 +506,8 @@ impl Leaseholders {
     async fn change(&self, state: &Arc<RangeState>, header: &Header, request: &Request) -> Result<Response, Refusal> {
         let (since, mut stay) = (Instant::now(), Stay::default());
         let writes = match request {
-            Request::OnePhase { writes, .. } | Request::Intents { writes, .. } | Request::Spill { writes, .. } => writes.len(),
+            Request::OnePhase { writes, .. } | Request::BoundedOnePhase { writes, .. } => writes.len(),
+            Request::Intents { writes, .. } | Request::Spill { writes, .. } => writes.len(),
             Request::SpillLocks { locks, .. } => locks.len(),
             Request::Fill { entries, .. } => entries.len(),
             // Only large transactions send this.
@@ -535,7 +536,10 @@ impl Leaseholders {
     /// What may have landed somewhere already has to go through: it is not for the statement's end to stop it, only for its coordinator.
     fn try_change(&self, state: &Arc<RangeState>, header: &Header, request: &Request) -> Result<Outcome, Blocked> {
         match request {
-            Request::OnePhase { at, writes, reads, remote_reads } => self.try_one_phase(state, header, *at, writes, reads, *remote_reads),
+            Request::OnePhase { at, writes, reads, remote_reads } => {
+                self.try_one_phase(state, header, *at, writes, reads, if *remote_reads { *at } else { Timestamp::MAX })
+            }
+            Request::BoundedOnePhase { at, limit, writes, reads } => self.try_one_phase(state, header, *at, writes, reads, *limit),
             Request::Intents { at, anchor, writes, stage } => self.try_intents(state, header, *at, anchor, writes, stage.as_deref()),
             Request::Stage { at, anchor, keys } => self.try_stage(state, header, *at, anchor, keys),
             Request::CommitRecord { at, anchor } => self.try_commit_record(state, header, *at, anchor),

@@ -297,6 +297,9 @@ impl RangeState {
         for (key, version) in &after.written {
             inner.cache.rows.keep_written(key, version);
         }
+        for (key, version) in &after.inserted {
+            inner.cache.rows.keep_inserted(key, version);
+        }
         for (key, version) in &after.became {
             inner.cache.rows.keep_again(key, version);
         }
@@ -508,6 +511,8 @@ pub struct After {
     pub replaced_locks: Option<(AttemptId, Vec<(Key, LockStrength)>)>,
     /// What was written of keys that are kept in memory, for as long as the latch is still held.
     pub written: Vec<(Key, Version)>,
+    /// New rows that are likely to be read soon.
+    pub inserted: Vec<(Key, Version)>,
     /// What intents became: kept of keys that were kept before the intent came.
     pub became: Vec<(Key, Version)>,
     /// What the rows of counters say now.
@@ -558,8 +563,8 @@ fn conclude(latches: LatchGuard, after: After, outcome: Result<Applied, ProposeE
     match outcome {
         Ok(applied) => {
             // What had been applied before may have been overwritten before, too.
-            let (written, became, counters) = Default::default();
-            latches.state.conclude(if applied.fresh { after } else { After { written, became, counters, ..after } });
+            let (written, inserted, became, counters) = Default::default();
+            latches.state.conclude(if applied.fresh { after } else { After { written, inserted, became, counters, ..after } });
             Ok(())
         }
         Err(ProposeError::NotLeaseholder(e)) => Err(Refusal::NotLeaseholder(e)),

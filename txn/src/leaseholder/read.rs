@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::cache::rows::Ticket;
-use super::cache::{Known, runs};
+use super::cache::{Known, gaps, runs};
 use super::lock_checks::{check_read, least_hint};
 use super::locks::Acquired;
 use super::range::{Blocked, Inner, RangeState};
@@ -172,6 +172,18 @@ impl Leaseholders {
         newest
     }
 
+    /// Keeps the gap after `key`, which is about to be inserted, if that is worth it: the next keys are often higher.
+    fn load_gap(&self, state: &RangeState, key: &Key) {
+        let begun = {
+            let inner = &mut *state.lock();
+            inner.cache.gaps.begin(key, &inner.span.end, &inner.latches)
+        };
+        let Some((load, span)) = begun else { return };
+        // Damage there is reported to a request that reads it.
+        let end = gaps::read_end(self.reader(), &span).ok();
+        state.lock().cache.gaps.finish(load, key, end);
+    }
+
     /// The version of a key without an intent, which is kept if it is the newest.
     fn get_and_keep(&self, state: &RangeState, key: &Key, at: Timestamp, ticket: Ticket) -> Result<Option<mvcc::Version>, Blocked> {
         let reader = self.reader();
@@ -232,6 +244,8 @@ impl Leaseholders {
         }
         if alive && settled {
             self.bring_along(state, key);
+        } else if settled && newest.is_none() {
+            self.load_gap(state, key);
         }
         Ok(locked_reply(newest, floor))
     }

@@ -24,7 +24,9 @@ pub fn touched(request: &Request) -> Option<Touched> {
         Request::Get { gets } => reach(gets.iter().map(|get| &get.key), false),
         Request::Scan(scan) => Some(of_scan(scan)),
         Request::Scans { scans } => scans.first().map(of_scan),
-        Request::OnePhase { writes, .. } | Request::Intents { writes, .. } => reach(writes.iter().map(|write| &write.key), true),
+        Request::OnePhase { writes, .. } | Request::BoundedOnePhase { writes, .. } | Request::Intents { writes, .. } => {
+            reach(writes.iter().map(|write| &write.key), true)
+        }
         Request::Spill { writes, .. } => reach(writes.iter().map(|write| &write.key), true),
         Request::Count { key, .. } => reach([key].into_iter(), false),
         _ => None,

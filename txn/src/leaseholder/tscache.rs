@@ -12,9 +12,10 @@ use std::ops::Bound;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 /// Points per generation and range.
@@ -54,6 +55,10 @@ struct Generation {
     points: FxHashMap<Key, Mark>,
     /// A step function: the mark of a boundary holds up to the next one.
     steps: BTreeMap<Key, Mark>,
+    /// The indexes in which `steps` has a span. Most written keys are in others, and need no search there.
+    scanned: FxHashSet<[u8; INDEX_PREFIX_BYTES]>,
+    /// It has a span that is not within one index.
+    has_wide_span: bool,
     highest: Timestamp,
 }
 
@@ -63,6 +68,10 @@ impl Generation {
     }
 
     fn raise_span(&mut self, span: &Span, mark: Mark) {
+        match span.start.first_chunk().filter(|index| span.end.starts_with(*index)) {
+            Some(index) => _ = self.scanned.insert(*index),
+            None => self.has_wide_span = true,
+        }
         let (first, last) = (self.step_at(&span.start), self.step_at(&span.end));
         self.steps.entry(span.end.clone()).or_insert(last);
         self.steps.entry(span.start.clone()).or_insert(first);
@@ -91,8 +100,9 @@ impl Generation {
 
     fn floor(&self, key: &[u8], attempt: AttemptId) -> Timestamp {
         let point = self.points.get(key).map_or(Timestamp::ZERO, |m| m.floor(attempt));
-        let step = if self.steps.is_empty() { Timestamp::ZERO } else { self.step_at(key).floor(attempt) };
-        point.max(step)
+        let may_be_scanned =
+            self.has_wide_span || key.first_chunk().is_some_and(|index: &[u8; INDEX_PREFIX_BYTES]| self.scanned.contains(index));
+        if may_be_scanned { point.max(self.step_at(key).floor(attempt)) } else { point }
     }
 }
 
@@ -270,6 +280,17 @@ mod tests {
             }
         }
 
+    }
+
+    #[test]
+    fn spans_count_within_an_index_and_across_indexes() {
+        let key = |index: u8, row: u8| [vec![index; INDEX_PREFIX_BYTES], vec![row]].concat();
+        let floors = |cache: &TimestampCache| [1, 2, 3].map(|index| cache.floor(&key(index, 5), AttemptId(2)).as_raw());
+        let mut cache = TimestampCache::new(Timestamp::ZERO);
+        cache.raise_span(&Span::new(key(1, 0), key(1, 9)), Timestamp::from_raw(7), AttemptId(1));
+        assert_eq!(floors(&cache), [8, 0, 0]);
+        cache.raise_span(&Span::new(key(1, 9), key(3, 0)), Timestamp::from_raw(4), AttemptId(1));
+        assert_eq!(floors(&cache), [8, 5, 0]);
     }
 
     proptest! {

@@ -38,7 +38,8 @@ pub(super) enum Outcome {
 }
 
 impl Leaseholders {
-    /// One-phase commit: all writes and the reads to validate here, in one atomic step and one proposal.
+    /// One-phase commit: all writes and the reads to validate here, in one atomic step and one proposal. It commits at `at` or above,
+    /// but not above `limit`, up to which the reads of other ranges are known to hold.
     pub(super) fn try_one_phase(
         &self,
         state: &Arc<RangeState>,
@@ -46,7 +47,7 @@ impl Leaseholders {
         at: Timestamp,
         writes: &[Write],
         reads: &Reads,
-        remote_reads: bool,
+        limit: Timestamp,
     ) -> Result<Outcome, Blocked> {
         let attempt = header.attempt;
         let begun = self.begin_landing(state, attempt, at, writes, reads, None);
@@ -80,7 +81,7 @@ impl Leaseholders {
                 Err(blocked) => return Err(blocked),
             }
         }
-        if need > at && (remote_reads || need > at.plus(ONE_PHASE_REACH)) {
+        if need > limit.clamp(at, at.plus(ONE_PHASE_REACH)) {
             return Ok(Outcome::Answer(Response::Pushed(need)));
         }
         if !state.reaches(&lease, need) {
@@ -95,7 +96,7 @@ impl Leaseholders {
         debug_assert!(compared <= need);
         raise(&mut state.lock(), reads, need, attempt);
         let mut batch = Batch::new();
-        let mut after = After { over: Some(attempt), ..After::default() };
+        let mut after = After { over: Some(attempt), inserted: single_inserts(writes, &newest, need, attempt), ..After::default() };
         for (write, known) in writes.iter().zip(&known) {
             if let Some(known) = known {
                 // A row that was read before it was written will be read again, unless it is one of many.
@@ -470,7 +471,9 @@ impl Leaseholders {
         known: &[Option<Newest>],
     ) -> Result<SmallVec<[Found; 4]>, Blocked> {
         if !self.are_many(writes) {
-            return self.newest_among(writes, known, self.look(state, header, writes)?);
+            // A few keys are looked up faster than their span.
+            let is_mostly_known = known.iter().filter(|known| known.is_none()).count() < BULK_FROM;
+            return self.newest_among(writes, known, if is_mostly_known { Look::All } else { self.look(state, header, writes)? });
         }
         // New rows with ascending keys go where nothing is, though their other entries do not.
         let (mut all, mut known) = (SmallVec::with_capacity(writes.len()), known);
@@ -567,6 +570,15 @@ fn too_old(read_ts: Timestamp) -> KvError {
         "a transaction that reads at {read_ts} is too old to commit here: what it may have written already could have been collected"
     );
     KvError::TimestampOutOfRange(message)
+}
+
+/// The new rows that are a commit's only write to their index. Applications read those back, unlike the rows of a batch.
+fn single_inserts(writes: &[Write], newest: &[Found], ts: Timestamp, writer: AttemptId) -> Vec<(Key, Version)> {
+    let is_alone =
+        |at: usize| [at.wrapping_sub(1), at + 1].iter().filter_map(|at| writes.get(*at)).all(|other| !of_one_index(other, &writes[at]));
+    let is_single_insert = |at: &usize| writes[*at].landing != Landing::Any && !newest[*at].live && is_alone(*at);
+    let version = |at: usize| (writes[at].key.clone(), Version { ts, writer, value: writes[at].value.clone() });
+    if writes.len() > KEPT_MAX { Vec::new() } else { (0..writes.len()).filter(is_single_insert).map(version).collect() }
 }
 
 /// Whether two writes are of the same index.

@@ -22,9 +22,10 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         Request::Validate { reads, .. } => {
             reads.points.first().map(|read| &read.key).or_else(|| reads.spans.first().map(|read| &read.span.start))
         }
-        Request::OnePhase { writes, .. } | Request::CheckedOnePhase { writes, .. } | Request::Intents { writes, .. } => {
-            writes.first().map(|write| &write.key)
-        }
+        Request::OnePhase { writes, .. }
+        | Request::BoundedOnePhase { writes, .. }
+        | Request::CheckedOnePhase { writes, .. }
+        | Request::Intents { writes, .. } => writes.first().map(|write| &write.key),
         Request::Stage { anchor, .. }
         | Request::CommitRecord { anchor, .. }
         | Request::Finish { anchor, .. }

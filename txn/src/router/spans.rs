@@ -31,7 +31,7 @@ pub(super) fn execute(range: RangeId, request: &Request) -> Span {
         Request::Get { .. } => "kv.get",
         Request::Scan(_) | Request::Scans { .. } => "kv.scan",
         Request::Validate { .. } => "kv.validate",
-        Request::OnePhase { .. } | Request::CheckedOnePhase { .. } => "kv.commit_one_phase",
+        Request::OnePhase { .. } | Request::BoundedOnePhase { .. } | Request::CheckedOnePhase { .. } => "kv.commit_one_phase",
         Request::Intents { .. } | Request::Spill { .. } | Request::SpillLocks { .. } => "kv.write_intents",
         Request::Stage { .. } | Request::CommitRecord { .. } | Request::Finish { .. } => "kv.write_record",
         Request::Count { .. } => "kv.next_value",

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_clock::Timestamp;
 use meridian_replication::api::RangeId;
-use meridian_storage::Key;
+use meridian_storage::{Key, Version};
 
 use super::progress::Progress;
 use super::{Round, Txn};
@@ -36,18 +36,18 @@ impl Txn {
         if self.presumed.as_ref().is_some_and(|presumed| !surely_first || !router.is_on_the_way(route, &presumed.key)) {
             Box::pin(self.confirm_now()).await?;
         }
+        // If only the schema was read elsewhere, it is mostly known to hold until now. Readers of the written rows then cost no second round.
+        let is_bounded = self.reads.relies_on_any() && !self.reads.any_outside(&route.span) && router.all_know(Version::SPILLED_WRITES);
+        if is_bounded {
+            self.renew_relied(self.gateway.clock.now().latest.max(at));
+        }
         self.renew_relied(at);
         // All reads that are not written, wherever; those here travel along, in case the leaseholder must push.
-        let all = self.reads_at(Timestamp::MAX);
+        let mut elsewhere = self.reads_at(Timestamp::MAX);
         let here = Reads {
-            points: all.points.iter().filter(|p| route.span.contains(&p.key)).cloned().collect(),
-            spans: all.spans.iter().filter(|s| route.span.covers(&s.span)).cloned().collect(),
+            points: elsewhere.points.extract_if(.., |p| route.span.contains(&p.key)).collect(),
+            spans: elsewhere.spans.extract_if(.., |s| route.span.covers(&s.span)).collect(),
         };
-        let elsewhere = Reads {
-            points: all.points.into_iter().filter(|p| !route.span.contains(&p.key)).collect(),
-            spans: all.spans.into_iter().filter(|s| !route.span.covers(&s.span)).collect(),
-        };
-        let remote_reads = !elsewhere.is_empty();
         let due = Reads {
             points: elsewhere.points.iter().filter(|p| p.valid_at < at).cloned().collect(),
             spans: elsewhere.spans.iter().filter(|s| s.valid_at < at).cloned().collect(),
@@ -60,7 +60,10 @@ impl Txn {
                     self.stats.validations += 1;
                     Box::pin(self.validate(due, at)).await?;
                 }
-                Request::OnePhase { at, writes: writes.to_vec(), reads: here, remote_reads }
+                match elsewhere.points.iter().map(|read| read.valid_at).min().filter(|limit| is_bounded && *limit > at) {
+                    Some(limit) => Request::BoundedOnePhase { at, limit, writes: writes.to_vec(), reads: here },
+                    None => Request::OnePhase { at, writes: writes.to_vec(), reads: here, remote_reads: !elsewhere.is_empty() },
+                }
             }
         };
         progress.send_one_phase(at);

@@ -4,27 +4,29 @@
 //!   rows      single rows that are read again and again, or written
 //!   runs      neighbouring rows, packed: points, look-ups in an index, short scans
 //!   dead      spans in which every row is deleted: reads begin behind them
+//!   gaps      spans without any version: where rows with ascending keys are inserted
 //!   columns   neighbouring rows as blocks of columns, for programs that aggregate
 //!   budget    the memory that the caches of all ranges of a node share
 //! ```
 //! **The contract.** What is kept of a key is what the engine has of it, and there is no intent on it, at every moment at which nobody holds a write latch there. So whoever holds the range's
 //! mutex, meets no write latch and has raised the timestamp cache (C2) is answered from here as the engine would answer.
 //!
-//! **Why it holds**, for all four:
+//! **Why it holds**, for all of them:
 //!
 //! * **K1, forgotten in time.** Whatever changes a key takes its write latch first: writes, intents and their resolution. Latches are taken in one place (`RangeState::latch`), which calls
 //!   [`Cache::forget`] under the same hold of the mutex.
 //! * **K2, read in peace.** What is kept was read between two moments: one under the mutex, at which no write latch was held on the key, and one under the mutex, at which it is kept. If
-//!   the key was forgotten in between, it is not kept. Each cache has a number for that: the ticket of a row, the load of a run, the claim of a block; a dead span is under a read latch
+//!   the key was forgotten in between, it is not kept. Each cache has a number for that: the ticket of a row, the load of a run or a gap, the claim of a block; a dead span is under a read latch
 //!   meanwhile. The one exception is a writer, who keeps what it has written before its latch goes.
 //! * **K3, collection makes nothing untrue.** It removes no newest version of a live row. Of deleted rows nothing is kept but when the last of them was deleted, which may then be later than need be.
 //! * **K4, a lease begins with nothing.** So does the right side of a split; the left side forgets what has left ([`Cache::leave`]).
 //!
-//! All ranges of a node share two budgets, one for rows and runs and one for columns, which borrows from the first. Ranges that nobody reads give theirs back.
+//! All ranges of a node share two budgets, one for rows, runs and gaps and one for columns, which borrows from the first. Ranges that nobody reads give theirs back.
 
 pub mod budget;
 pub mod columns;
 pub mod dead;
+pub mod gaps;
 pub mod rows;
 pub mod runs;
 
@@ -37,6 +39,7 @@ use meridian_storage::{Key, Span};
 use self::budget::Budget;
 use self::columns::Columns;
 use self::dead::DeadSpans;
+use self::gaps::Gaps;
 use self::rows::{RowCache, Ticket};
 use self::runs::Runs;
 use crate::config::CacheKind;
@@ -79,6 +82,7 @@ pub type Newest = Option<(Timestamp, AttemptId)>;
 pub struct Cache {
     pub rows: RowCache,
     pub runs: Runs,
+    pub gaps: Gaps,
     pub dead: DeadSpans,
     pub columns: Columns,
     memory: Memory,
@@ -92,6 +96,7 @@ impl Cache {
         Cache {
             rows: RowCache::new(budget(CacheKind::Rows, &memory.rows)),
             runs: Runs::new(budget(CacheKind::Runs, &memory.rows)),
+            gaps: Gaps::new(budget(CacheKind::Rows, &memory.rows)),
             dead: DeadSpans::new(if is_used(CacheKind::Dead) { dead::SPANS_MAX } else { 0 }),
             columns: Columns::new(budget(CacheKind::Columns, &memory.columns)),
             memory,
@@ -107,6 +112,7 @@ impl Cache {
     pub fn forget(&mut self, keys: &[Key], span: Option<&Span>) {
         self.rows.forget(keys, span);
         self.runs.forget(keys, span);
+        self.gaps.forget(keys, span);
         self.dead.forget(keys, span);
         self.columns.forget(keys, span);
     }
@@ -114,6 +120,7 @@ impl Cache {
     /// Forgets `span`, which this range no longer serves.
     pub fn leave(&mut self, span: &Span) {
         self.runs.forget(&[], Some(span));
+        self.gaps.forget(&[], Some(span));
         self.columns.forget(&[], Some(span));
     }
 
@@ -130,12 +137,15 @@ impl Cache {
 
     /// The newest version of `key`, if it is known. The caller makes sure that nobody holds a write latch there.
     pub fn newest(&mut self, key: &Key) -> Option<Newest> {
-        self.rows.newest(key).or_else(|| self.runs.newest(key).map(Some))
+        self.rows.newest(key).or_else(|| self.runs.newest(key).map(Some)).or_else(|| self.gaps.contains(key).then_some(None))
     }
 
     /// The newest version of `key` for an attempt that has just locked it, or a ticket to keep that version.
     pub fn look_locked(&mut self, key: &Key) -> Result<Option<Version>, Option<Ticket>> {
         let known = self.rows.look_locked(key);
+        if known.is_err() && self.gaps.contains(key) {
+            return Ok(None);
+        }
         if known.is_err()
             && let Some(version) = self.runs.get(key, Timestamp::MAX)
         {
@@ -150,12 +160,13 @@ impl Cache {
     pub fn forget_rows(&mut self) {
         self.rows.clear();
         self.runs.clear();
+        self.gaps.clear();
     }
 
     /// Lets columns grow older. Answers how often rows were looked for since this was last called, and the bytes that they take.
     pub fn sweep(&mut self) -> (u64, usize) {
         self.columns.sweep();
         let ((looks, of_rows), (hits, of_runs)) = (self.rows.sweep(), self.runs.sweep());
-        (looks + hits, of_rows + of_runs)
+        (looks + hits, of_rows + of_runs + self.gaps.bytes())
     }
 }

@@ -5,7 +5,7 @@
 //!           nothing of the ticket's slot has changed?  → kept
 //!   lock    the same, at any timestamp, and with a ticket at once: the row is about to be written
 //!   write   what is kept of its keys is the newest (C4); latch taken → their slots emptied and changed      …  applied
-//!           rows that were kept are kept again, as written;  latch released
+//!           rows that were kept are kept again, as written, and so are single new rows;  latch released
 //! ```
 //! What a write leaves is kept without a look: it was written in one phase, or by the resolution of its intent, and is kept before that latch goes. That a key has no version at all,
 //! which an INSERT asks, is kept likewise until its latch is taken, in a set beside the slots. Tombstones are not kept, since collection removes them.
@@ -204,6 +204,16 @@ impl RowCache {
     pub fn keep_written(&mut self, key: &Key, newest: &Version) {
         if let Some(kept) = Kept::new(key, newest) {
             self.put(place_of(key), kept);
+        }
+    }
+
+    /// The same for a new row. It displaces no other, since nobody has asked for it yet.
+    pub fn keep_inserted(&mut self, key: &Key, newest: &Version) {
+        let place = place_of(key);
+        match self.slot_for(place).map(|slot| slot.kept.is_some()) {
+            Some(false) => self.keep_written(key, newest),
+            Some(true) => self.contest(place),
+            None => {}
         }
     }
 
