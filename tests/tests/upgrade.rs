@@ -451,7 +451,9 @@ fn nodes_are_replaced_one_by_one_and_can_go_back_until_the_upgrade_is_finished()
         })
     })
     .with_context(|| said.clone())?;
-    wait_until("every node has the new version", Duration::from_secs(10), || (0..3).all(|node| version(Trio::sql(node) + 1) == Some(NEWEST)))?;
+    wait_until("every node has the new version", Duration::from_secs(10), || {
+        (0..3).all(|node| version(Trio::sql(node) + 1) == Some(NEWEST))
+    })?;
     ensure!(sql(Trio::sql(0), "COMMENT ON INDEX i IS 'by b'")?.is_empty());
     ensure!(sql(Trio::sql(2), "SELECT obj_description('i'::regclass)")? == "by b");
 

@@ -37,7 +37,7 @@ file_tests! {
     locale_partitions locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
     notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans
-    policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
+    point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
     regression rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
     row_in savepoints schema search sequences settings_within_statements shapes small_conversions sort_operators sql_json_names stored
     stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates
@@ -57,41 +57,37 @@ file_tests! {
     stricter_rules value_functions virtual_columns
 }
 
-/// The files about the state of a session, on a node that runs everything twice that it may retry. `MERIDIAN_FORCE_RETRIES=1 scripts/test differential`
-/// runs every file so.
-mod forced_retries {
-    use super::*;
-
-    macro_rules! forced_tests {
-        ($($name:ident)*) => {$(
-            #[test]
-            fn $name() -> anyhow::Result<()> {
-                answers_as_postgresql_15(Kind::Script, stringify!($name), &[("MERIDIAN_FORCE_RETRIES", "1")])
-            }
-        )*};
-    }
-
-    forced_tests! {
-        call_context current_of dml event_triggers loops queue regression routines savepoints sequences settings_within_statements
-        temporary_routines triggers triggers_reentrant
-    }
+/// A module with one test for each name, on a node that has one variable set. `VARIABLE=value scripts/test differential` runs every file so.
+macro_rules! tests_with_switch {
+    ($module:ident, $variable:literal = $value:literal; $($name:ident)*) => {
+        mod $module {
+            use super::*;
+            $(
+                #[test]
+                fn $name() -> anyhow::Result<()> {
+                    answers_as_postgresql_15(Kind::Script, stringify!($name), &[($variable, $value)])
+                }
+            )*
+        }
+    };
 }
 
-/// The files that change rows, on a node whose transactions spill after a few rows. `MERIDIAN_PROPOSAL_BYTES=64 scripts/test differential` runs every file so.
-mod spilled {
-    use super::*;
+// The files about the state of a session, on a node that runs everything twice that it may retry.
+tests_with_switch! {
+    forced_retries, "MERIDIAN_FORCE_RETRIES" = "1";
+    call_context current_of dml event_triggers loops queue regression routines savepoints sequences settings_within_statements
+    temporary_routines triggers triggers_reentrant
+}
 
-    macro_rules! spilled_tests {
-        ($($name:ident)*) => {$(
-            #[test]
-            fn $name() -> anyhow::Result<()> {
-                answers_as_postgresql_15(Kind::Script, stringify!($name), &[("MERIDIAN_PROPOSAL_BYTES", "64")])
-            }
-        )*};
-    }
+// The files that change rows, on a node whose transactions spill after a few rows.
+tests_with_switch! {
+    spilled, "MERIDIAN_PROPOSAL_BYTES" = "64";
+    current_of dml exclusion large_writes merge_moved_rows migrations partition_foreign_keys row_changed_once savepoints schema
+    triggers_and_keys triggers_reentrant
+}
 
-    spilled_tests! {
-        current_of dml exclusion large_writes merge_moved_rows migrations partition_foreign_keys row_changed_once savepoints schema
-        triggers_and_keys triggers_reentrant
-    }
+// The files with many statements about one row, on a node that runs them by operators.
+tests_with_switch! {
+    without_point_plans, "MERIDIAN_NO_POINT_PLANS" = "1";
+    dml identity point_statements savepoints sequences table_statistics
 }

@@ -297,6 +297,19 @@ impl ExecContext<'_> {
         Ok(found)
     }
 
+    /// [`Self::get`] of one key. Where this node can answer at once, it needs no list and no boxed future.
+    pub(crate) async fn get_one(&mut self, get: &Get) -> Result<Got> {
+        let Some(outcome) = self.txn.try_get(get) else {
+            let found = Box::pin(self.get(vec![get.clone()])).await?.pop();
+            return found.ok_or_else(|| SqlError::internal("a read without an answer"));
+        };
+        let got = self.outcome(outcome)?;
+        if matches!(&got, Got::Value(Some(value)) if value.len() > LIGHT_BYTES) {
+            self.cancel.enter().await;
+        }
+        Ok(got)
+    }
+
     /// `KvTxn::scan`, given up on cancellation.
     pub async fn scan(&mut self, scan: Scan) -> Result<Page> {
         let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan(scan))).await?;

@@ -2,6 +2,8 @@
 //!
 //! ```text
 //!   context        what an execution is lent and what it remembers; hooks to system tables, session functions, the binder
+//!   compiled       what follows from a plan alone, derived once
+//!   point          statements about one row, which run without operators
 //!   batch memory spill                   rows in bulk, limits, rows on disk
 //!   monitor        wait events, uses of tables and progress, for the statistics views
 //!   settle         what is the same for every row, computed once
@@ -31,6 +33,7 @@ pub mod backfill;
 pub mod batch;
 mod check;
 pub mod columns;
+mod compiled;
 pub mod context;
 pub mod copy;
 pub mod dml;
@@ -38,6 +41,7 @@ pub mod fk;
 mod json_casts;
 pub mod memory;
 pub mod monitor;
+mod point;
 pub mod program;
 pub mod relational;
 pub mod routine;
@@ -61,6 +65,7 @@ use async_trait::async_trait;
 use meridian_txn::api::Isolation;
 
 pub use batch::RowBatch;
+pub use compiled::CompiledPlan;
 pub use context::{ExecContext, ExecState, ExecutorFunctions, NodeStats, SystemTables, TableExpressions, node_id};
 pub use memory::MemoryBudget;
 pub use relational::system_scan::Asked;
@@ -75,8 +80,6 @@ use crate::types::Datum;
 use crate::{cancel, value};
 use columns::{Batch, Rest};
 use dml::reentry::Reentry;
-use dml::written_rows::WrittenRows;
-use setting_order::SettingOrder;
 use spill::RowStore;
 
 /// The state of one plan node in one execution.
@@ -153,15 +156,23 @@ impl<T: Columnar> Operator for T {
 
 /// One run of one plan.
 pub struct Execution {
+    compiled: Arc<CompiledPlan>,
+    /// `None`: the run is that of the point plan.
+    operators: Option<Box<Operators>>,
+    affected: u64,
+    done: bool,
+}
+
+/// A run by a tree of operators.
+struct Operators {
+    /// The compiled plan, or a copy with the values of this run.
     plan: Arc<Plan>,
     root: Box<dyn Operator>,
     state: ExecState,
-    writes: bool,
     /// It has been asked for rows.
     begun: bool,
     /// The rows of a statement that writes, once it has run.
     finished: Option<RowStore>,
-    done: bool,
 }
 
 /// Begins to run a plan. Nothing happens until the first `next`.
@@ -171,28 +182,13 @@ pub fn open(plan: &Arc<Plan>) -> Execution {
 
 /// Begins to run a plan, keeping figures of every node for `EXPLAIN ANALYZE` if `analyze`.
 pub fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
-    let writers = walk::writers(plan);
-    let stats = analyze.then(Default::default);
-    let setting_order = SettingOrder::of(plan);
-    let mut reentry = if writers == 0 { Reentry::default() } else { Reentry::of(plan) };
-    reentry.is_possible |= writers > 0 && setting_order.is_interleaved;
-    let written = match writers {
-        0 => WrittenRows::default(),
-        _ if reentry.is_possible => WrittenRows::of_tables(&reentry.tables),
-        _ => WrittenRows::of(plan),
-    };
-    let state =
-        ExecState { stats, written, reentry, setting_order, writes_once: writers == 1, only_reads: writers == 0, ..ExecState::default() };
-    Execution { plan: plan.clone(), root: open_node(plan, analyze), state, writes: writers > 0, begun: false, finished: None, done: false }
+    open_compiled(&Arc::new(CompiledPlan::for_operators(plan)), analyze)
 }
 
-/// Whether a plan reads tables at more than one place.
-fn has_several_reads(plan: &Plan) -> bool {
-    let mut reads = 0;
-    walk::any_node(plan, &mut |node| {
-        reads += usize::from(matches!(node.node, Node::Scan(_) | Node::LookupJoin { .. }));
-        reads > 1
-    })
+/// [`open_with`] for a plan that runs many times. Each call of [`Execution::next`] needs a context with a new [`ExecState`].
+pub fn open_compiled(compiled: &Arc<CompiledPlan>, analyze: bool) -> Execution {
+    let operators = (analyze || compiled.point.is_none()).then(|| Operators::open(compiled, analyze));
+    Execution { compiled: compiled.clone(), operators, affected: 0, done: false }
 }
 
 impl Execution {
@@ -201,27 +197,30 @@ impl Execution {
         if self.done {
             return Ok(None);
         }
-        if !self.begun && cx.pace.isolation == Isolation::ReadCommitted {
-            self.state.several_reads = has_several_reads(&self.plan);
-        }
-        // Figures are kept by nodes of the plan that was opened.
-        if !std::mem::replace(&mut self.begun, true)
-            && self.state.stats.is_none()
-            && !self.state.setting_order.is_cursor
-            && let Some(settled) = settle::settled(&self.plan, cx)
-        {
-            self.plan = settled;
-        }
-        std::mem::swap(&mut cx.state, &mut self.state);
+        let compiled = &*self.compiled;
         // The locks of a query are there to protect what the client does next.
-        cx.txn.require_unbroken_locks(!self.writes);
+        cx.txn.require_unbroken_locks(!compiled.writes());
         let in_use = cx.deferred.triggers.in_use.len();
-        let result = self.step(cx).await;
+        let result = match (&mut self.operators, &compiled.point) {
+            (Some(operators), _) => {
+                operators.begin(compiled, cx);
+                std::mem::swap(&mut cx.state, &mut operators.state);
+                operators.step(compiled.writes(), cx).await
+            }
+            (None, Some(point)) => {
+                compiled.initialize(&mut cx.state);
+                point.run(&compiled.plan, cx).await
+            }
+            (None, None) => Err(relational::basic::mismatch()),
+        };
         cx.deferred.triggers.in_use.truncate(in_use);
         Reentry::end_watch(cx);
         cx.txn.require_unbroken_locks(false);
-        std::mem::swap(&mut cx.state, &mut self.state);
-        self.done = !matches!(result, Ok(Some(_))) || (self.finished.is_none() && self.root.exhausted());
+        (self.affected, self.done) = (cx.state.affected, true);
+        if let Some(operators) = &mut self.operators {
+            std::mem::swap(&mut cx.state, &mut operators.state);
+            self.done = !matches!(result, Ok(Some(_))) || (operators.finished.is_none() && operators.root.exhausted());
+        }
         result
     }
 
@@ -230,8 +229,64 @@ impl Execution {
         self.done
     }
 
-    async fn step(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if self.writes && self.finished.is_none() {
+    /// The state of the operators, which run the plan from now on.
+    fn operator_state(&mut self) -> &mut ExecState {
+        &mut self.operators.get_or_insert_with(|| Operators::open(&self.compiled, false)).state
+    }
+
+    /// Declares that this transaction will not read what the statement loads.
+    pub fn leave_unread(&mut self) {
+        self.operator_state().unread = true;
+    }
+
+    /// Declares that other statements may change the settings between its batches.
+    pub fn follow_settings(&mut self) {
+        // A point plan has one batch.
+        if let Some(operators) = &mut self.operators {
+            operators.state.setting_order.is_cursor = true;
+        }
+    }
+
+    /// Declares that the statement is part of a schema change, and fires no trigger.
+    pub fn fire_no_triggers(&mut self) {
+        self.operator_state().triggers.is_internal = true;
+    }
+
+    /// Rows that the statement proper inserted, updated or deleted, for the command tag.
+    pub fn affected(&self) -> u64 {
+        self.affected
+    }
+    /// The plan.
+    pub fn plan(&self) -> &Arc<Plan> {
+        self.operators.as_ref().map_or(&self.compiled.plan, |operators| &operators.plan)
+    }
+    /// Figures of a node of the plan (by [`node_id`]), when the execution was opened to keep them.
+    pub fn stats(&self, node: &Plan) -> Option<NodeStats> {
+        self.operators.as_ref()?.state.stats.as_ref()?.get(&node_id(node)).copied()
+    }
+}
+
+impl Operators {
+    fn open(compiled: &CompiledPlan, analyze: bool) -> Box<Self> {
+        let mut state = ExecState { stats: analyze.then(Default::default), ..ExecState::default() };
+        compiled.initialize(&mut state);
+        Box::new(Operators { plan: compiled.plan.clone(), root: open_node(&compiled.plan, analyze), state, begun: false, finished: None })
+    }
+
+    /// Does what precedes the first batch, once.
+    fn begin(&mut self, compiled: &CompiledPlan, cx: &mut ExecContext<'_>) {
+        if std::mem::replace(&mut self.begun, true) {
+            return;
+        }
+        self.state.several_reads = compiled.has_several_reads && cx.pace.isolation == Isolation::ReadCommitted;
+        // Figures are kept by nodes of the plan that was opened.
+        if compiled.can_settle && self.state.stats.is_none() && !self.state.setting_order.is_cursor {
+            self.plan = settle::settled(&self.plan, cx);
+        }
+    }
+
+    async fn step(&mut self, writes: bool, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if writes && self.finished.is_none() {
             let entered = Reentry::enter(cx)?;
             // It runs to its end, however few rows the client wants to see.
             let asked = std::mem::replace(&mut cx.pace.wanted, u64::MAX);
@@ -263,34 +318,6 @@ impl Execution {
                 other => return Ok(other),
             }
         }
-    }
-
-    /// Declares that this transaction will not read what the statement loads.
-    pub fn leave_unread(&mut self) {
-        self.state.unread = true;
-    }
-
-    /// Declares that other statements may change the settings between its batches.
-    pub fn follow_settings(&mut self) {
-        self.state.setting_order.is_cursor = true;
-    }
-
-    /// Declares that the statement is part of a schema change, and fires no trigger.
-    pub fn fire_no_triggers(&mut self) {
-        self.state.triggers.is_internal = true;
-    }
-
-    /// Rows that the statement proper inserted, updated or deleted, for the command tag.
-    pub fn affected(&self) -> u64 {
-        self.state.affected
-    }
-    /// The plan.
-    pub fn plan(&self) -> &Arc<Plan> {
-        &self.plan
-    }
-    /// Figures of a node of the plan (by [`node_id`]), when the execution was opened to keep them.
-    pub fn stats(&self, node: &Plan) -> Option<NodeStats> {
-        self.state.stats.as_ref().and_then(|s| s.get(&node_id(node))).copied()
     }
 }
 

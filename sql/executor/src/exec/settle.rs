@@ -110,10 +110,10 @@ fn may_run_routine(node: &Node) -> bool {
     !table.triggers.list.is_empty()
 }
 
-/// A plan for one run, if something in `plan` can be settled for it.
-pub fn settled(plan: &Arc<Plan>, cx: &mut ExecContext<'_>) -> Option<Arc<Plan>> {
+/// Whether something in `plan` can be settled for a run.
+pub fn can_settle(plan: &Plan) -> bool {
     if plan.cost < COST_MIN {
-        return None;
+        return false;
     }
     let (mut found, mut depth, mut changes_settings) = (false, 0, false);
     walk::any_node(plan, &mut |node| {
@@ -128,12 +128,14 @@ pub fn settled(plan: &Arc<Plan>, cx: &mut ExecContext<'_>) -> Option<Arc<Plan>> 
         changes_settings |= may_run_routine(&node.node);
         false
     });
-    if !found || changes_settings || depth > DEPTH_MAX || plan.depth() > DEPTH_MAX {
-        return None;
-    }
+    found && !changes_settings && depth <= DEPTH_MAX && plan.depth() <= DEPTH_MAX
+}
+
+/// A copy of such a plan for one run.
+pub fn settled(plan: &Plan, cx: &mut ExecContext<'_>) -> Arc<Plan> {
     let mut copy = Plan::clone(plan);
     settle_node(&mut copy, &mut cx.eval());
-    Some(Arc::new(copy))
+    Arc::new(copy)
 }
 
 fn settle(expr: &mut Expr, cx: &mut EvalCx<'_>) {

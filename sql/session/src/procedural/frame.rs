@@ -94,6 +94,7 @@ impl Frame {
     }
 
     /// Whether a variable is still what it was when `kind` was asked for, so that what was planned with it fits.
+    #[inline]
     pub fn is_still(&self, slot: usize, kind: &Kind) -> bool {
         match (&self.held[slot], kind) {
             (Held::Value(typed), Kind::Value(ty, typmod)) => (typed.ty, typed.typmod) == (*ty, *typmod),
@@ -111,6 +112,12 @@ impl Frame {
             (Held::Row(_, Some(values)), Some(at)) => values.get(at).cloned().unwrap_or(Datum::Null),
             (Held::Row(_, Some(values)), None) => whole(self.row_type(used.slot), values),
         }
+    }
+
+    /// The value of a variable that is no record.
+    #[inline]
+    pub(crate) fn scalar(&self, slot: usize) -> Option<&Datum> {
+        if let Held::Value(typed) = self.held.get(slot)? { Some(&typed.value) } else { None }
     }
 
     /// The variables that hold names of cursors, and those names.
@@ -179,6 +186,17 @@ impl Frame {
             _ => return Err(SqlError::internal("a value for a record")),
         };
         self.hold(target.slot, new)
+    }
+
+    /// Assigns an integer to a variable of the same type that is not NULL. `false`: the assignment needs [`Self::set`].
+    #[inline]
+    pub(super) fn overwrite_integer(&mut self, slot: usize, value: &Datum) -> bool {
+        match (&mut self.held[slot], value) {
+            (Held::Value(Typed { value: Datum::Int4(held), ty: DataType::INT4, .. }), Datum::Int4(value)) => *held = *value,
+            (Held::Value(Typed { value: Datum::Int8(held), ty: DataType::INT8, .. }), Datum::Int8(value)) => *held = *value,
+            _ => return false,
+        }
+        true
     }
 
     /// Whether a variable holds an array of one dimension, and is of no domain.

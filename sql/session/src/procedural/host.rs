@@ -123,6 +123,10 @@ pub trait Host {
     fn ready_value(&mut self, _sql: SqlId, _frame: &Frame) -> Option<Result<Typed>> {
         None
     }
+    /// [`Host::ready_value`] of an expression that is known to be a plain `boolean`, `smallint`, `integer` or `bigint`, and to raise no error.
+    fn ready_arithmetic(&self, _sql: SqlId, _frame: &Frame) -> Option<Datum> {
+        None
+    }
     /// Runs a query to the row of this number, and keeps as many rows; 0: to its end, and keeps none. What changes rows runs to its end, and two are kept.
     async fn run(&mut self, sql: SqlId, frame: &Frame, rows_max: u64) -> Result<Outcome>;
     /// The same with a text that the block has made, and values for `$1`, `$2`, ….

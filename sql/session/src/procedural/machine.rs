@@ -180,7 +180,7 @@ impl Machine {
                 self.frame.set_found(outcome.count > 0);
             }
             Step::Run { sql, into } => {
-                let counts_rows = into.is_some() && host.extra_check(ExtraCheck::TooManyRows).is_some();
+                let counts_rows = into.as_ref().is_some_and(|into| !into.strict) && host.extra_check(ExtraCheck::TooManyRows).is_some();
                 let outcome = host.run(*sql, &self.frame, if counts_rows { 2 } else { rows_wanted(into.as_ref()) }).await?;
                 let finished = self.finish(outcome, into.as_ref(), true, host);
                 finished.map_err(|error| self.asked_with(error, || host.parameters(*sql, &self.frame), host))?;
@@ -433,7 +433,9 @@ impl Machine {
                 if within {
                     let value = Datum::Int4(*next as i32);
                     (*next, *looped) = (*next + *by, true);
-                    self.frame.set(&whole(*slot), value)?;
+                    if !self.frame.overwrite_integer(*slot, &value) {
+                        self.frame.set(&whole(*slot), value)?;
+                    }
                 }
                 within
             }

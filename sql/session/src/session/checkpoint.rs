@@ -122,7 +122,7 @@ impl Session {
             // Only the begin and the end of a transaction change these.
             temporary: _, settings_at_begin: _,
             // Derived from other state.
-            with_temporary: _, deadlock_timeout: _,
+            with_temporary: _, deadlock_timeout: _, transaction_commands: _,
             // They hold for all tries of a statement.
             db: _, pid: _, database: _, cancel: _, deadlines: _, limits: _, in_pipeline: _, is_monitoring: _, trace_parent: _, transactions: _,
         } = self;

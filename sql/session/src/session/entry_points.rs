@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 
 use super::api::{Executed, ResultSink, SessionStart, StatementDescription};
+use super::boxed::in_place;
 use super::{Database, Session};
 use crate::error::Result;
 
@@ -26,7 +27,7 @@ impl Session {
     pub async fn simple_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         #[inline(never)]
         fn boxed<'a>(session: &'a mut Session, sql: &'a str, sink: &'a mut dyn ResultSink) -> BoxFuture<'a, Result<()>> {
-            Box::pin(session.on_query(sql, sink))
+            in_place(|| session.on_query(sql, sink))
         }
         boxed(self, sql, sink).await
     }
@@ -77,7 +78,7 @@ impl Session {
             values: &'a [Option<Bytes>],
             result_formats: &'a [i16],
         ) -> BoxFuture<'a, Result<()>> {
-            Box::pin(session.on_bind(portal, statement, formats, values, result_formats))
+            in_place(|| session.on_bind(portal, statement, formats, values, result_formats))
         }
         boxed(self, portal, statement, formats, values, result_formats).await
     }
@@ -101,7 +102,7 @@ impl Session {
             last: bool,
             sink: &'a mut dyn ResultSink,
         ) -> BoxFuture<'a, Result<Executed>> {
-            Box::pin(session.on_execute(name, max_rows, last, sink))
+            in_place(|| session.on_execute(name, max_rows, last, sink))
         }
         boxed(self, name, max_rows, last, sink).await
     }
@@ -110,7 +111,7 @@ impl Session {
     pub async fn sync(&mut self, sink: &mut dyn ResultSink) -> Result<()> {
         #[inline(never)]
         fn boxed<'a>(session: &'a mut Session, sink: &'a mut dyn ResultSink) -> BoxFuture<'a, Result<()>> {
-            Box::pin(session.on_sync(sink))
+            in_place(|| session.on_sync(sink))
         }
         boxed(self, sink).await
     }

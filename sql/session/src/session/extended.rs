@@ -8,9 +8,11 @@ use meridian_clock::{heavy, trace};
 use tokio::time::Instant;
 
 use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
+use super::boxed::in_place;
 use super::filled_in::{contained, with_values};
 use super::plan_cache::Planned;
 use super::prepared_literals::PreparedLiterals;
+use super::routine::CallQuery;
 use super::run::{Commit, Ran, Running, indeterminate, tag};
 use super::{Session, enter_for_bytes, redact, show};
 use crate::error::{Result, SqlError, SqlState};
@@ -35,6 +37,8 @@ pub struct Statement {
     pub declared: Vec<Option<DataType>>,
     /// The plan of the last use, kept beside the shared cache so that a hit costs one comparison.
     planned: parking_lot::Mutex<Option<Arc<Planned>>>,
+    /// The result columns with the formats of the last Bind.
+    formatted: parking_lot::Mutex<Option<FormattedFields>>,
     /// What a statement without a plan contains whose parameters are its own: the query of DECLARE, for instance.
     contained: Option<Box<Statement>>,
     /// Its literals, as they were read when it was prepared.
@@ -43,16 +47,35 @@ pub struct Statement {
     listed: Option<PreparedStatement>,
 }
 
+/// The arguments and the result of a call of [`with_formats`].
+struct FormattedFields {
+    fields: Arc<[Field]>,
+    formats: Vec<i16>,
+    result: Arc<[Field]>,
+}
+
 impl Statement {
     fn new(parsed: Option<Parsed>, declared: Vec<Option<DataType>>) -> Self {
         Statement {
             parsed,
             declared,
             planned: parking_lot::Mutex::new(None),
+            formatted: parking_lot::Mutex::new(None),
             contained: None,
             literals: PreparedLiterals::default(),
             listed: None,
         }
+    }
+
+    /// [`with_formats`], which a client mostly asks for with the same formats each time.
+    fn with_formats(&self, fields: &Arc<[Field]>, formats: &[i16]) -> Result<Arc<[Field]>> {
+        let mut last = self.formatted.lock();
+        if let Some(last) = last.as_ref().filter(|last| Arc::ptr_eq(&last.fields, fields) && last.formats == formats) {
+            return Ok(last.result.clone());
+        }
+        let result = with_formats(fields, formats)?;
+        *last = Some(FormattedFields { fields: fields.clone(), formats: formats.to_vec(), result: result.clone() });
+        Ok(result)
     }
 }
 
@@ -384,7 +407,7 @@ impl Session {
         }
         bound.params = self.parameters(&expected, formats, values, names.as_deref())?;
         if let Some(fields) = &bound.fields {
-            bound.fields = Some(with_formats(fields, result_formats)?);
+            bound.fields = Some(statement.with_formats(fields, result_formats)?);
         }
         self.portals.insert(portal.to_owned(), bound);
         Ok(())
@@ -406,7 +429,11 @@ impl Session {
                 other => Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("unsupported format code: {other}"))),
             }
         };
-        types.iter().zip(values).enumerate().map(decode).collect::<Result<Vec<_>>>().map(Arc::from)
+        let mut decoded = Vec::with_capacity(values.len());
+        for parameter in types.iter().zip(values).enumerate() {
+            decoded.push(decode(parameter)?);
+        }
+        Ok(decoded.into())
     }
 
     /// Describe of a portal.
@@ -551,12 +578,12 @@ impl Session {
         {
             return Err(already_run(name));
         }
+        let values = self.portals.get(name).map(|portal| portal.params.clone()).unwrap_or_default();
         let filled = match &statement.contained {
-            Some(inner) => {
-                let types = self.planned(inner).await?.parameters.clone();
-                let values = self.portals.get(name).map(|portal| portal.params.clone()).unwrap_or_default();
-                with_values(parsed, &types, &values)?
+            Some(inner) if matches!(parsed.statement, front::Statement::Call(_)) => {
+                return in_place(|| self.run_call(parsed, CallQuery::Prepared(inner, &values), last, sink)).await;
             }
+            Some(inner) => with_values(parsed, &self.planned(inner).await?.parameters, &values)?,
             None => None,
         };
         let is_first = self.begins_implicit();

@@ -117,7 +117,6 @@ pub(super) fn with_values(parsed: &Parsed, types: &[DataType], values: &[Datum])
     let inner = with_variables(inner, |expr| parameter(expr, types, values))?;
     let statement = match &parsed.statement {
         Statement::Declare(declare) => Statement::Declare(Declare { query: Box::new(inner), ..declare.clone() }),
-        Statement::Call(_) => Statement::Call(Box::new(inner)),
         Statement::Explain(options, _) => Statement::Explain(*options, Box::new(inner)),
         Statement::Ddl(ddl) => match &**ddl {
             Ddl::CreateTableAs(create) => Statement::Ddl(Ast::new(of_query(create, inner), parsed.depth + 8)),

@@ -163,9 +163,11 @@ impl<'a> Lender<'a> {
 impl Drop for Lender<'_> {
     fn drop(&mut self) {
         let session = &mut *self.caller.session;
-        if let Some(parts) = &mut self.parts {
+        if let Some(mut parts) = self.parts.take() {
             parts.swap(session);
             session.env.routines.in_use.pop();
+            // Without a transaction nothing was swapped back, and the parts are no placeholders.
+            session.env.routines.spare_parts = session.txn.is_some().then_some(parts);
         }
         session.take_back_locks();
     }

@@ -51,6 +51,7 @@ pub mod audit;
 mod auto_parameterize;
 mod background;
 mod block;
+mod boxed;
 mod catalog_view;
 mod checkpoint;
 mod clear_database;
@@ -168,6 +169,8 @@ pub struct Session {
     portals: BTreeMap<String, Portal>,
     /// Portals that the running statement has closed, and that a retry opens again.
     closed_portals: Vec<Portal>,
+    /// Texts of BEGIN, COMMIT and ROLLBACK that the client has sent, parsed.
+    transaction_commands: Vec<Arc<crate::front::Parsed>>,
     cancel: CancelToken,
     deadlines: timeouts::Deadlines,
     limits: role_limits::SessionLimits,
@@ -265,6 +268,7 @@ impl Session {
             txn: None,
             temporary: Temporary::default(),
             with_temporary: None,
+            transaction_commands: Vec::new(),
             deadlines: Default::default(),
             limits: role_limits::SessionLimits::new(role.id),
             open_changes: Vec::new(),

@@ -7,8 +7,8 @@
 //! [`Templates`] knows which texts need no parsing, because they, or a text that differs only in its literals, have been planned before: see `auto_parameterize`.
 
 use std::hash::{BuildHasher, Hash, Hasher};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use equivalent::Equivalent;
 use indexmap::IndexMap;
@@ -22,6 +22,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::{Basis, CatalogSnapshot};
 use crate::catalog::uses::{Use, Uses};
+use crate::exec::CompiledPlan;
 use crate::front::Parsed;
 use crate::grammar::template::{Literal, Template};
 use crate::plan::Prepared;
@@ -79,6 +80,8 @@ pub struct Planned {
     pub(super) unlocked_row: Option<Box<super::current_row::UnlockedRow>>,
     /// What statement statistics know it by.
     pub(super) identity: PlanIdentity,
+    /// What the executor has derived from it, at its first run.
+    compiled: OnceLock<Arc<CompiledPlan>>,
     /// What was looked at in the catalog.
     basis: Basis,
     /// The last catalog that was found to be no different there.
@@ -107,9 +110,14 @@ impl Planned {
             custom_plans: CustomPlans::default(),
             unlocked_row: None,
             identity: PlanIdentity::default(),
+            compiled: OnceLock::new(),
             basis: catalog.basis(uses),
             fits: AtomicU64::new(catalog.version),
         }
+    }
+
+    pub(super) fn compiled(&self) -> &Arc<CompiledPlan> {
+        self.compiled.get_or_init(|| Arc::new(CompiledPlan::new(&self.prepared.plan)))
     }
 
     /// Whether the same plan would come of planning with `catalog`.

@@ -418,7 +418,7 @@ impl Session {
     /// An execution about to begin, with its memory and disk allowances.
     pub(super) fn running(&self, planned: &Planned, analyze: bool) -> Running {
         Running {
-            execution: exec::open_with(&planned.prepared.plan, analyze),
+            execution: exec::open_compiled(planned.compiled(), analyze),
             rest: None,
             memory: self.memory_budget(),
             spill: self.db.spill.anew(),

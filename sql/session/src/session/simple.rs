@@ -7,14 +7,20 @@ use futures::future::BoxFuture;
 use sqlparser::ast::{Expr, Value};
 
 use super::api::ResultSink;
+use super::boxed::in_place;
 use super::extended::{Statement, plannable};
 use super::plan_cache::{Found, Planned};
+use super::routine::CallQuery;
 use super::run::{Commit, Ran, tag};
 use super::{Session, enter_for_bytes, redact};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{GrantTarget, RightsStatement, RoleOption};
 use crate::front::{self, Parsed, Transaction};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, own, parse_text};
+
+/// How many parsed transaction commands a session keeps, and how long each may be.
+const TRANSACTION_COMMANDS_MAX: usize = 8;
+const TRANSACTION_COMMAND_BYTES_MAX: usize = 100;
 
 impl Session {
     pub(super) async fn on_query(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
@@ -54,6 +60,36 @@ impl Session {
     async fn query_string(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         let _permit = self.enter_role_limits(sql).await?;
         self.await_admission().await?;
+        match self.transaction_commands.iter().find(|parsed| **parsed.source.text() == *sql).cloned() {
+            Some(parsed) => in_place(|| self.run_transaction_command(&parsed, sink)).await?,
+            None => pin!(self.run_text(sql, sink)).await?,
+        }
+        if self.txn.as_ref().is_some_and(|t| !t.explicit) {
+            self.commit().await?;
+        }
+        Ok(())
+    }
+
+    /// Runs one of `transaction_commands`.
+    async fn run_transaction_command(&mut self, parsed: &Parsed, sink: &mut dyn ResultSink) -> Result<()> {
+        let front::Statement::Transaction(control) = &parsed.statement else { return Err(SqlError::internal("no transaction command")) };
+        self.measure_statement(parsed);
+        self.transaction_statement(control, sink).await
+    }
+
+    /// Keeps a text that only begins or ends a transaction, so that it is not parsed again.
+    fn remember_transaction_command(&mut self, statements: &[Parsed]) {
+        if let [parsed @ Parsed { statement: front::Statement::Transaction(control), .. }] = statements
+            && matches!(control, Transaction::Begin(_) | Transaction::Commit { .. } | Transaction::Rollback { .. })
+            && parsed.source.text().len() <= TRANSACTION_COMMAND_BYTES_MAX
+            && parsed.notices.is_empty()
+            && self.transaction_commands.len() < TRANSACTION_COMMANDS_MAX
+        {
+            self.transaction_commands.push(Arc::new(parsed.clone()));
+        }
+    }
+
+    async fn run_text(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         enter_for_bytes(sql.len(), &self.cancel).await;
         let (template, known) = self.db.plans.templates.find(sql, &self.env.plan_environment);
         let by_template = match (&template, &known) {
@@ -62,6 +98,7 @@ impl Session {
         };
         if !by_template {
             let statements = front::parse_for(self.env.view.release(), sql)?;
+            self.remember_transaction_command(&statements);
             if statements.is_empty() {
                 sink.empty().await?;
             }
@@ -73,9 +110,6 @@ impl Session {
                 // Apart, so that the future of a text whose plan is known is not as large as that of everything that a statement may be.
                 Box::pin(self.run_statements(&statements, sink)).await?;
             }
-        }
-        if self.txn.as_ref().is_some_and(|t| !t.explicit) {
-            self.commit().await?;
         }
         Ok(())
     }
@@ -130,6 +164,17 @@ impl Session {
         Ok(())
     }
 
+    /// [`Self::run_statement`] for a prepared CALL, whose query keeps its plan.
+    pub(super) async fn run_call(&mut self, call: &Parsed, query: CallQuery<'_>, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+        self.send_notices(call.notices.iter().map(|n| ("NOTICE", n.clone())).collect(), sink).await?;
+        self.check_usable()?;
+        self.enter_past(call, false).await?;
+        self.look_anew();
+        self.call_statement(query, alone, sink).await?;
+        self.txn.iter_mut().for_each(|txn| txn.note_statement());
+        Ok(())
+    }
+
     /// Runs a statement that has no plan. Each kind is boxed, or every statement's future would be as large as the largest. The box also hides the
     /// future's type: otherwise the compiler proves `Send` for all of them again in every caller, which takes minutes.
     fn run_utility<'a>(
@@ -177,7 +222,7 @@ impl Session {
             }),
             front::Statement::Notification(statement) => Box::pin(self.notification_statement(statement, sink)),
             front::Statement::Do(block) => Box::pin(self.do_block(block, alone, sink)),
-            front::Statement::Call(query) => Box::pin(self.call_statement(query, alone, sink)),
+            front::Statement::Call(query) => Box::pin(self.call_statement(CallQuery::Text(query), alone, sink)),
             front::Statement::Transaction(_) | front::Statement::Query { .. } | front::Statement::Dml(_) => {
                 Box::pin(std::future::ready(Err(SqlError::internal("not a utility statement"))))
             }
@@ -402,10 +447,10 @@ fn literal(expr: &Expr, ty: DataType, io: Io<'_>) -> Option<Datum> {
 fn begins_light(statement: &front::Statement) -> bool {
     use front::Statement::*;
     match statement {
-        Query { .. } | Dml(_) | Execute { .. } | Declare(_) | Fetch(_) | Prepare { .. } => true,
+        Query { .. } | Dml(_) | Execute { .. } | Declare(_) | Fetch(_) | Prepare { .. } | Call(_) => true,
         Transaction(_) | Session(_) | Deallocate(_) | Close(_) | Cluster { .. } | Checkpoint | Unlisten | Notification(_) => true,
         Ddl(ddl) => is_small(ddl),
-        Copy(_) | Explain(..) | LockTable { .. } | Vacuum { .. } | Analyze { .. } | Do(_) | Call(_) => false,
+        Copy(_) | Explain(..) | LockTable { .. } | Vacuum { .. } | Analyze { .. } | Do(_) => false,
         ShowCreateTable(_) | ShowRanges { .. } | ShowHotRanges | ShowRegions(_) => false,
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use smallvec::SmallVec;
 
 use super::changed_keys::ChangedKeys;
 use super::row_by_row::RowByRow;
@@ -16,6 +17,7 @@ use crate::exec::relational::basic::mismatch;
 use crate::exec::{Operator, fk, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Delete, Node, Plan, RowChecks};
+use crate::types::Datum;
 
 /// State of a `Delete`.
 pub struct DeleteOperator {
@@ -46,6 +48,23 @@ pub(super) fn index_expressions(relation: &RelationDescriptor, cx: &ExecContext<
     if is_needed { cx.expressions.row_checks(relation) } else { Ok(Arc::default()) }
 }
 
+/// Deletes the locked rows with which these rows of the source begin.
+pub(in crate::exec) async fn delete_rows(
+    delete: &Delete,
+    writer: &TableWriter,
+    sources: &[&[Datum]],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let (table, checks) = (table_of(&delete.table)?, index_expressions(&delete.table, cx)?);
+    let rows: SmallVec<[&[Datum]; 1]> = sources.iter().map(|row| &row[..table.columns.len()]).collect();
+    writer.delete_rows(&rows, &checks, cx).await?;
+    if !table.referenced_by.is_empty() || cx.functions.key_changes().is_some_and(|log| log.is_watched(delete.table.id)) {
+        rows.iter().try_for_each(|row| fk::note_delete(&delete.table, row, cx))?;
+    }
+    cx.state.affected += rows.len() as u64;
+    Ok(())
+}
+
 #[async_trait]
 impl Operator for DeleteOperator {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
@@ -64,12 +83,7 @@ impl Operator for DeleteOperator {
             batch.retain(&keep);
         }
         batch.rows().try_for_each(|row| cx.state.written.record(&writer, &row[..width]))?;
-        let (table, checks) = (table_of(&delete.table)?, index_expressions(&delete.table, cx)?);
-        writer.delete_rows(&batch.rows().map(|row| &row[..width]).collect::<Vec<_>>(), &checks, cx).await?;
-        if !table.referenced_by.is_empty() || cx.functions.key_changes().is_some_and(|log| log.is_watched(delete.table.id)) {
-            batch.rows().try_for_each(|row| fk::note_delete(&delete.table, &row[..width], cx))?;
-        }
-        cx.state.affected += batch.len as u64;
+        delete_rows(delete, &writer, &batch.rows().collect::<Vec<_>>(), cx).await?;
         match &delete.returning {
             None => Ok(Some(RowBatch::new(0))),
             Some(exprs) => {

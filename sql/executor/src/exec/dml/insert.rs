@@ -13,7 +13,7 @@ use super::checks::{ask_queries, check_constraints, check_views, has_view_checks
 use super::conflict::{Met, Upsert, affected_twice};
 use super::key_locks::KeyLocks;
 use super::row_by_row::RowByRow;
-use super::writer::{TableWriter, UniqueKeys};
+use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
@@ -74,11 +74,7 @@ impl InsertOperator {
 
     async fn start(&mut self, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<State> {
         let writer = insert.derived.get(|| TableWriter::new(&insert.table))?;
-        writer.prepare(cx).await?;
-        // Only if the statement has a single writer: a second one would take the values of the first for fresh ones.
-        if cx.state.writes_once {
-            fk::regional::note_fresh(&insert.table, &insert.source, &insert.columns, &mut cx.state.checks);
-        }
+        begin(insert, &writer, cx).await?;
         let table = table_of(&insert.table)?;
         let ordinals = source_ordinals(insert)?;
         let (ahead, touched) = (VecDeque::new(), ChangedKeys::default());
@@ -91,8 +87,7 @@ impl InsertOperator {
                 }
             }
             // Only a statement of one batch: duplicates within a longer one would have to be remembered.
-            // One that has met others waits for them with locks.
-            state.blind = cx.autocommit && !cx.txn.has_restarted() && state.source_done && state.ahead.len() <= 1;
+            state.blind = may_write_blind(cx) && state.source_done && state.ahead.len() <= 1;
             if !state.source_done && insert.returning.is_none() && !ask_queries(&insert.checks) && !cx.state.written.tracks(insert.table.id)
             {
                 let alone = cx.state.writes_once && !cx.state.reentry.calls_routines && (cx.autocommit || cx.state.unread);
@@ -183,6 +178,59 @@ impl Operator for InsertOperator {
     }
 }
 
+/// What precedes the first row of the source.
+pub(in crate::exec) async fn begin(insert: &Insert, writer: &TableWriter, cx: &mut ExecContext<'_>) -> Result<()> {
+    writer.prepare(cx).await?;
+    // Only if the statement has a single writer: a second one would take the values of the first for fresh ones.
+    if cx.state.writes_once {
+        fk::regional::note_fresh(&insert.table, &insert.source, &insert.columns, &mut cx.state.checks);
+    }
+    Ok(())
+}
+
+/// Whether the statement may leave uniqueness to the commit. A transaction that has met others waits for them with locks instead.
+fn may_write_blind(cx: &ExecContext<'_>) -> bool {
+    cx.autocommit && !cx.txn.has_restarted()
+}
+
+/// Inserts the only row of a statement without ON CONFLICT, and returns it whole. `ordinals`: from [`source_ordinals`].
+pub(in crate::exec) async fn insert_row(
+    insert: &Insert,
+    writer: &TableWriter,
+    ordinals: &[usize],
+    source: Vec<Datum>,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Datum>> {
+    let mut row = vec![Datum::Null; writer.reader.width];
+    ordinals.iter().zip(source).for_each(|(ordinal, value)| row[*ordinal] = value);
+    check_constraints(&insert.table, &insert.checks, &mut row, cx)?;
+    let entries = writer.entries(&row, &insert.checks, cx)?;
+    if may_write_blind(cx) {
+        count_written(insert.table.id, TableAccess::Insert, 1, cx);
+        entries.iter().try_for_each(|entry| write_blind(writer, entry, &row, cx))?;
+    } else {
+        let (keys, mut known) = (entries.iter().filter(|e| writer.is_checked(e)).map(|e| e.key.clone()).collect(), UniqueKeys::default());
+        KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
+        writer.insert(&row, entries, &mut known, cx)?;
+    }
+    fk::note_insert(&insert.table, &row, cx)?;
+    cx.state.affected += 1;
+    Ok(row)
+}
+
+/// Writes an entry of a new row. The commit checks that a unique key is free.
+fn write_blind(writer: &TableWriter, entry: &Entry, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    if entry.layout == 0 {
+        cx.txn.mark_if_replaced(&entry.key)?;
+    }
+    let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
+    let value = writer.stored_value(entry.layout, entry.value.clone(), cx)?;
+    cx.txn.write(entry.key.clone(), Some(value), expect).map_err(|error| match error {
+        meridian_txn::api::KvError::KeyExists { .. } => writer.violation(entry, row, cx),
+        other => crate::exec::context::kv_error(other),
+    })
+}
+
 /// Whether RETURNING sees, behind each row, whether `DO UPDATE` has written it, and the row that it has replaced.
 fn returns_update_flag(insert: &Insert) -> bool {
     insert.returning.is_some() && insert.conflict.as_ref().is_some_and(|conflict| conflict.update.is_some())
@@ -200,7 +248,7 @@ pub(super) fn append_replaced(insert: &Insert, row: &mut Vec<Datum>, old: Option
 }
 
 /// The position of each source column in the table's row.
-pub(super) fn source_ordinals(insert: &Insert) -> Result<Vec<usize>> {
+pub(in crate::exec) fn source_ordinals(insert: &Insert) -> Result<Vec<usize>> {
     let columns = &table_of(&insert.table)?.columns;
     let position =
         |id: &u32| columns.iter().position(|c| c.id == *id).ok_or_else(|| SqlError::internal("INSERT names a column that is gone"));
@@ -243,17 +291,7 @@ impl State {
                 if entry.unique && !seen.insert(entry.key.clone()) {
                     return Err(self.writer.violation(&entry, &row, cx));
                 }
-                if entry.layout == 0 {
-                    cx.txn.mark_if_replaced(&entry.key)?;
-                }
-                let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
-                let value = self.writer.stored_value(entry.layout, entry.value.clone(), cx)?;
-                if let Err(error) = cx.txn.write(entry.key.clone(), Some(value), expect) {
-                    return Err(match error {
-                        meridian_txn::api::KvError::KeyExists { .. } => self.writer.violation(&entry, &row, cx),
-                        other => crate::exec::context::kv_error(other),
-                    });
-                }
+                write_blind(&self.writer, &entry, &row, cx)?;
             }
             fk::note_insert(&insert.table, &row, cx)?;
             written.push_owned(row);

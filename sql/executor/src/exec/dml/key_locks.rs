@@ -33,6 +33,25 @@ impl KeyLocks<'_> {
         // In key order, so that two statements that want the same keys do not deadlock.
         keys.sort_unstable();
         keys.dedup();
+        if let ([key], []) = (&keys[..], self.arbiters)
+            && self.is_row(key)
+        {
+            let got = cx.get_one(&self.get(key, cx.lock_wait(LockWait::Block(None)))).await?;
+            known.insert(key.clone(), if let Got::Value(value) = got { value } else { None });
+            return Ok(FxHashMap::default());
+        }
+        if keys.is_empty() {
+            return Ok(FxHashMap::default());
+        }
+        Box::pin(self.take_several(keys, known, cx)).await
+    }
+
+    async fn take_several(
+        &self,
+        keys: Vec<Bytes>,
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<FxHashMap<Bytes, Vec<Datum>>> {
         let block = cx.lock_wait(LockWait::Block(None));
         let holds_entries = keys.iter().any(|key| !self.is_row(key) && !cx.txn.would_guess(key));
         let row_wait = if holds_entries { LockWait::SkipLocked } else { block };

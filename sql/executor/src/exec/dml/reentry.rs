@@ -34,7 +34,7 @@ use crate::plan::routine::is_routine;
 use crate::types::Datum;
 
 /// Whether a statement that writes is re-entrant, and where its writer stands.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Reentry {
     /// The statement is re-entrant.
     pub(crate) is_possible: bool,

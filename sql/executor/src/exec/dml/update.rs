@@ -7,10 +7,11 @@ use async_trait::async_trait;
 use super::changed_keys::ChangedKeys;
 use super::checks::{check_constraints, check_views, has_view_checks};
 use super::row_by_row::RowByRow;
-use super::writer::{TableWriter, UniqueKeys};
+use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::eval::eval;
 use crate::exec::relational::basic::mismatch;
 use crate::exec::{Operator, fk, sequence, subquery, walk};
 use crate::plan::expr::Expr;
@@ -34,7 +35,7 @@ pub struct UpdateOperator {
 }
 
 /// What follows from the statement alone.
-struct Writing {
+pub(in crate::exec) struct Writing {
     writer: TableWriter,
     /// Places in the row of the columns that are set.
     ordinals: Vec<usize>,
@@ -44,7 +45,7 @@ struct Writing {
 }
 
 impl Writing {
-    fn new(update: &Update) -> Result<Self> {
+    pub fn new(update: &Update) -> Result<Self> {
         let columns = &table_of(&update.table)?.columns;
         let ordinal =
             |id: u32| columns.iter().position(|c| c.id == id).ok_or_else(|| SqlError::internal("UPDATE sets a column that is gone"));
@@ -55,6 +56,35 @@ impl Writing {
             |id: u32| columns.iter().position(|c| c.id == id).is_some_and(|at| ordinals.contains(&at) || columns[at].generated.is_some());
         let moves = table_of(&update.table)?.primary.keys.iter().any(|key| changes(key.column));
         Ok(Writing { writer, ordinals, touched, moves })
+    }
+
+    /// Completes and checks the new version of a row. Returns the index entries that may change, before and after.
+    fn entries(&self, update: &Update, old: &[Datum], new: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<(Vec<Entry>, Vec<Entry>)> {
+        check_constraints(&update.table, &update.checks, new, cx)?;
+        let before = self.writer.entries_before(old, &update.checks, &self.touched, cx)?;
+        Ok((before, self.writer.entries_after(new, &update.checks, &self.touched, cx)?))
+    }
+
+    /// Updates the only row of a statement whose assignments have no subquery. Returns the row that RETURNING sees.
+    pub async fn update_row(&self, update: &Update, source: Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
+        self.writer.prepare(cx).await?;
+        let (width, mut written) = (self.writer.reader.width, source.clone());
+        let (old, new) = (&source[..width], &mut written[..width]);
+        {
+            let mut cx = cx.eval();
+            for (ordinal, (_, value)) in self.ordinals.iter().zip(&update.assignments) {
+                new[*ordinal] = eval(value, &source, &mut cx)?;
+            }
+        }
+        let ((before, after), mut known) = (self.entries(update, old, new, cx)?, UniqueKeys::default());
+        let moved = self.writer.keys_to_learn(&before, &after);
+        if !moved.is_empty() {
+            Box::pin(self.writer.learn(moved, &mut known, cx)).await?;
+        }
+        self.writer.change(&before, new, after, &mut known, cx)?;
+        fk::note_update(&update.table, old, new, cx)?;
+        cx.state.affected += 1;
+        Ok(written)
     }
 }
 
@@ -121,7 +151,7 @@ impl Operator for UpdateOperator {
         }
         let Node::Update(update) = &plan.node else { return Err(mismatch()) };
         let writing = update.derived.get(|| Writing::new(update))?;
-        let Writing { writer, ordinals, touched, moves } = &*writing;
+        let Writing { writer, ordinals, moves, .. } = &*writing;
         let Some(mut batch) = self.next_source(update, cx).await? else { return Ok(None) };
         cx.cancel.go_on().await?;
         writer.prepare(cx).await?;
@@ -140,9 +170,7 @@ impl Operator for UpdateOperator {
         for (source, values) in batch.rows().zip(values.rows()) {
             let old = &source[..width];
             let mut new = assigned(old, ordinals, values);
-            check_constraints(&update.table, &update.checks, &mut new, cx)?;
-            let before = writer.entries_before(old, &update.checks, touched, cx)?;
-            let after = writer.entries_after(&new, &update.checks, touched, cx)?;
+            let (before, after) = writing.entries(update, old, &mut new, cx)?;
             moved.extend(writer.keys_to_learn(&before, &after));
             // The first entry is the row itself.
             if let (true, Some(old), Some(new)) = (moves, before.first(), after.first())

@@ -27,7 +27,7 @@ use crate::plan::node::{Node, Plan, ScanLocks};
 use crate::types::Datum;
 
 /// The primary keys of the rows that the statement has inserted, updated or deleted, in the tables that it reaches at several places.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct WrittenRows {
     tables: Vec<Oid>,
     keys: FxHashSet<Bytes>,

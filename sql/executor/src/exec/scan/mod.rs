@@ -608,7 +608,7 @@ async fn fetch_rows(
 }
 
 /// A row lock that was not waited for: the message names the table, as PostgreSQL's does.
-fn name_relation(mut error: SqlError, relation: &str) -> SqlError {
+pub(super) fn name_relation(mut error: SqlError, relation: &str) -> SqlError {
     if error.code == SqlState::LOCK_NOT_AVAILABLE && error.message == "could not obtain lock" {
         error.message = format!("could not obtain lock on row in relation \"{relation}\"");
     }

@@ -219,7 +219,9 @@ impl Fixture {
     /// Runs the operator of a plan over inputs of its own.
     pub async fn operate(&self, plan: Plan, root: Box<dyn Operator>) -> Result<Vec<Vec<Datum>>> {
         let (plan, state) = (Arc::new(plan), ExecState::default());
-        let execution = Execution { plan, root, state, writes: false, begun: true, finished: None, done: false };
+        let compiled = Arc::new(crate::exec::CompiledPlan::for_operators(&plan));
+        let operators = Some(Box::new(crate::exec::Operators { plan, root, state, begun: true, finished: None }));
+        let execution = Execution { compiled, operators, affected: 0, done: false };
         let mut txn = self.kv.begin(TxnOptions::default());
         Ok(self.execute(&mut *txn, true, execution).await?.0)
     }

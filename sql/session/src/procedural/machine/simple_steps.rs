@@ -6,6 +6,7 @@ use super::{Entry, Machine, is_true};
 use crate::error::Result;
 use crate::procedural::code::{SqlId, Step, Target};
 use crate::procedural::host::Host;
+use crate::types::Datum;
 
 impl Machine {
     /// Runs up to `most` such steps, and returns how many it ran. After an error, the present step is the one that failed.
@@ -14,9 +15,12 @@ impl Machine {
         for ran in 0..most {
             let (goes_on, otherwise) = match code.steps.get(self.at) {
                 Some(Step::Jump(to)) => (false, *to),
-                Some(Step::Unless { condition, to }) => match host.ready_value(*condition, &self.frame) {
-                    Some(value) => (is_true(value?, host)?, *to),
-                    None => return Ok(ran),
+                Some(Step::Unless { condition, to }) => match host.ready_arithmetic(*condition, &self.frame) {
+                    Some(Datum::Bool(holds)) => (holds, *to),
+                    _ => match host.ready_value(*condition, &self.frame) {
+                        Some(value) => (is_true(value?, host)?, *to),
+                        None => return Ok(ran),
+                    },
                 },
                 Some(Step::Assign { target, value }) if target.field.is_none() => match self.assign_ready(target, *value, host)? {
                     true => (true, self.at),
@@ -34,6 +38,9 @@ impl Machine {
 
     /// Assigns the value of an expression, if the host has it ready. An array whose element is assigned is not copied.
     fn assign_ready(&mut self, target: &Target, value: SqlId, host: &mut impl Host) -> Result<bool> {
+        if host.ready_arithmetic(value, &self.frame).is_some_and(|computed| self.frame.overwrite_integer(target.slot, &computed)) {
+            return Ok(true);
+        }
         if self.frame.has_list(target.slot)
             && let Some(element) = host.ready_element(value, target.slot, &self.frame)
         {

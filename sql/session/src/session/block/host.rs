@@ -8,6 +8,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use sqlparser::ast;
 
+use super::arithmetic::Arithmetic;
 use super::is_conflict;
 use super::loops::{self, LoopQuery, acts_per_row};
 use super::place::{in_piece, in_text};
@@ -34,7 +35,7 @@ use crate::session::api;
 use crate::session::api::ResultSink;
 use crate::session::filled_in::{Argument, of_query, with_variables};
 use crate::session::plan_cache::Planned;
-use crate::session::routine::{Control, ProcedureCall};
+use crate::session::routine::{CallQuery, Control, ProcedureCall};
 use crate::session::run::{Commit, Ran as Run, not_in_stable_function};
 use crate::session::transaction::{BeginOptions, GUARD};
 use crate::system_catalog::Lookup;
@@ -66,6 +67,8 @@ struct Ready {
     kinds: Vec<(usize, Kind)>,
     /// The expression, if it can be computed on the spot.
     alone: Option<Expr>,
+    /// The same compiled, if it is that simple.
+    arithmetic: Option<Arithmetic>,
 }
 
 /// Expressions whose plan and privileges were checked after the last statement. Only a statement can change what they rest on: the catalog, the
@@ -143,7 +146,8 @@ impl<'a> BlockHost<'a> {
         let used = variables.used();
         let kinds = used.iter().map(|used| (used.slot, frame.kind(used.slot))).collect();
         let alone = alone(&planned.prepared.plan).cloned();
-        piece.ready = Some(Ready { planned, used, kinds, alone });
+        let arithmetic = alone.as_ref().and_then(|expr| Arithmetic::of(expr, &used));
+        piece.ready = Some(Ready { planned, used, kinds, alone, arithmetic });
         Ok(())
     }
 
@@ -186,11 +190,21 @@ impl<'a> BlockHost<'a> {
         self.compute_checked(id, frame)
     }
 
-    /// The same once the plan and the privileges are checked.
+    /// The plan of an expression, if it was checked after the last statement and its variables have kept their types.
+    #[inline]
+    fn checked_plan(&self, id: SqlId, frame: &Frame) -> Option<&Ready> {
+        let ready = self.pieces[id.0].ready.as_ref()?;
+        (self.checked.as_ref()?.pieces[id.0] && ready.kinds.iter().all(|(slot, kind)| frame.is_still(*slot, kind))).then_some(ready)
+    }
+
+    /// [`Self::compute`] once the plan and the privileges are checked.
     fn compute_checked(&mut self, id: SqlId, frame: &Frame) -> Option<Result<Typed>> {
         let piece = &self.pieces[id.0];
         let ready = piece.ready.as_ref()?;
         let (expr, field) = (ready.alone.as_ref()?, ready.planned.fields.as_ref()?.first()?);
+        if let Some(value) = ready.arithmetic.as_ref().and_then(|arithmetic| arithmetic.value(frame)) {
+            return Some(Ok(Typed { value, ty: field.ty, typmod: field.typmod }));
+        }
         let mut params: SmallVec<[Datum; 4]> = SmallVec::new();
         ready.used.iter().for_each(|used| params.push(frame.used(*used)));
         let value = self.session.computed_with(&self.checked.as_ref()?.lookup, expr, &params);
@@ -413,9 +427,13 @@ impl Host for BlockHost<'_> {
     }
 
     fn ready_value(&mut self, sql: SqlId, frame: &Frame) -> Option<Result<Typed>> {
-        let ready = self.pieces[sql.0].ready.as_ref()?;
-        let is_ready = self.checked.as_ref()?.pieces[sql.0] && ready.kinds.iter().all(|(slot, kind)| frame.is_still(*slot, kind));
-        if is_ready { self.compute_checked(sql, frame) } else { None }
+        self.checked_plan(sql, frame)?;
+        self.compute_checked(sql, frame)
+    }
+
+    #[inline]
+    fn ready_arithmetic(&self, sql: SqlId, frame: &Frame) -> Option<Datum> {
+        self.checked_plan(sql, frame)?.arithmetic.as_ref()?.value(frame)
     }
 
     async fn run(&mut self, sql: SqlId, frame: &Frame, rows_max: u64) -> Result<Outcome> {
@@ -692,15 +710,18 @@ impl Host for BlockHost<'_> {
 }
 
 impl Session {
-    /// The columns and the first row of a query.
+    /// The columns and the row of a CALL's query.
     pub(in crate::session) async fn first_row_of(
         &mut self,
-        query: &Parsed,
+        query: CallQuery<'_>,
         client: &mut dyn ResultSink,
     ) -> Result<(Option<Arc<[api::Field]>>, Option<Vec<Datum>>)> {
         loop {
-            let planned = self.plan(query, &[], false).await?;
-            if let Some(mut done) = run_planned(self, client, &planned, Arc::from([]), Wanted::First(1), 0).await? {
+            let (planned, params) = match query {
+                CallQuery::Text(parsed) => (self.plan(parsed, &[], false).await?, Arc::from([])),
+                CallQuery::Prepared(statement, params) => (self.planned(statement).await?, params.clone()),
+            };
+            if let Some(mut done) = run_planned(self, client, &planned, params, Wanted::First(1), 0).await? {
                 return Ok((planned.fields.clone(), done.first.pop()));
             }
         }

@@ -3,6 +3,7 @@
 //! ```text
 //!   types    types that a block names, by the catalog
 //!   host     what the block's machine asks for: SQL with variables, savepoints, notices
+//!   arithmetic  its simplest expressions, compiled
 //!   cursors  its cursors, which are those of the session
 //!   loops    queries of FOR loops that are computed as the loop goes
 //!   place    where errors of that SQL stand
@@ -11,6 +12,7 @@
 //! A block that is a whole transaction commits with its statement, and runs again inside the server after a conflict, as any statement does. COMMIT within it ends that: what has been
 //! committed stays.
 
+mod arithmetic;
 mod cursors;
 mod host;
 mod loops;
@@ -25,12 +27,12 @@ use super::api::Field;
 use super::api::ResultSink;
 use super::database::SqlCounters;
 use super::retry::{forced_conflict, is_conflict};
-use super::routine::Control;
+use super::routine::{CallQuery, Control};
 use super::settings::boolean;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;
 use crate::front::variables::Conflict;
-use crate::front::{DoBlock, Parsed, Source, too_deep};
+use crate::front::{DoBlock, Source, too_deep};
 use crate::procedural::code::{Code, Options, Sql};
 use crate::procedural::{self, Failure, with_context};
 use crate::types::Datum;
@@ -51,8 +53,7 @@ const MAX_RETRIES: u32 = 30;
 #[derive(Clone, Copy)]
 enum Program<'a> {
     Block(&'a DoBlock),
-    /// The query of a CALL.
-    Call(&'a Parsed),
+    Call(CallQuery<'a>),
 }
 
 /// The columns and values of the output parameters of a procedure.
@@ -60,7 +61,7 @@ type Outputs = Option<(Arc<[Field]>, Vec<Datum>)>;
 
 impl Session {
     /// Runs a CALL and answers for it.
-    pub(super) async fn call_statement(&mut self, query: &Parsed, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+    pub(super) async fn call_statement(&mut self, query: CallQuery<'_>, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
         let outputs = self.run_until_done(Program::Call(query), alone, sink).await;
         self.note_call();
         if let Some((fields, datums)) = outputs? {
@@ -92,7 +93,7 @@ impl Session {
         };
         let (code, sql) = self.compile(block).await?;
         let mut host = BlockHost::new(self, sink, sql, &code, control.may_commit, control.retries);
-        let outcome = on_enough_stack(procedural::run(Arc::new(code), NAME, &mut host)).await;
+        let outcome = on_enough_stack(|| procedural::run(Arc::new(code), NAME, &mut host)).await;
         control.retries = host.again;
         outcome.map(|()| None)
     }
@@ -192,7 +193,8 @@ pub(super) fn in_source(mut error: SqlError, text: &str, before: Option<u32>, co
 }
 
 /// Does work that may be far down on the stack already: blocks run blocks.
-pub(super) async fn on_enough_stack<F: Future>(work: F) -> F::Output {
-    let mut work = Box::pin(work);
-    std::future::poll_fn(move |cx| stacker::maybe_grow(RED_ZONE, STACK, || work.as_mut().poll(cx))).await
+#[inline(always)]
+pub(super) fn on_enough_stack<F: Future>(work: impl FnOnce() -> F) -> impl Future<Output = F::Output> {
+    let mut work = super::boxed::in_place(work);
+    std::future::poll_fn(move |cx| stacker::maybe_grow(RED_ZONE, STACK, || work.as_mut().poll(cx)))
 }

@@ -26,7 +26,7 @@ fn noun(sql: &Sql) -> Option<&'static str> {
 
 /// The line of a context that names a piece.
 pub(super) fn piece_line(sql: &Sql) -> Option<String> {
-    noun(sql).map(|what| format!("{what} \"{}\"", sql.text))
+    noun(sql).map(|what| [what, " \"", &sql.text, "\""].concat())
 }
 
 /// An error of a text that the block has made.

@@ -209,7 +209,7 @@ impl Session {
             let functions = self.triggered_functions(&catalog, event, &command.tag);
             for function in &functions {
                 let outer = self.env.routines.event.replace(Some(facts.clone()));
-                let outcome = on_enough_stack(self.call_event_trigger(*function, event, &command.tag, command.retries)).await;
+                let outcome = on_enough_stack(|| self.call_event_trigger(*function, event, &command.tag, command.retries)).await;
                 self.env.routines.event.replace(outer);
                 outcome?;
             }

@@ -45,7 +45,7 @@ use crate::procedural::{self, Results};
 use crate::system_catalog::CurrentEvent;
 use crate::types::{Array, DataType, Datum};
 use compile::{Cache, Instance};
-pub(super) use procedure::{Control, ProcedureCall, result_fields};
+pub(super) use procedure::{CallQuery, Control, ProcedureCall, result_fields};
 pub(super) use reentry::{Caller, Parts};
 
 /// Calls within calls.
@@ -78,6 +78,8 @@ pub struct Routines {
     /// The event of the innermost event trigger.
     pub(super) event: CurrentEvent,
     pub(super) stack: CallStack,
+    /// The placeholders that the last execution used, for the next one.
+    pub(super) spare_parts: Option<Box<Parts>>,
     cache: Cache,
 }
 
@@ -225,8 +227,8 @@ impl Session {
         let may_commit = control.may_commit && !routine.options.security_definer && routine.options.settings.is_empty();
         let mut host = BlockHost::new(self, client, vec![], &compiled.code, may_commit, control.retries);
         (host.pieces, host.outer_cursors) = (std::mem::take(&mut compiled.pieces), control.cursors.clone());
-        let body = procedural::run_routine(compiled.code.clone(), compiled.name.clone(), arguments, results, &mut host);
-        let outcome = on_enough_stack(body).await;
+        let (code, name) = (compiled.code.clone(), compiled.name.clone());
+        let outcome = on_enough_stack(|| procedural::run_routine(code, name, arguments, results, &mut host)).await;
         (compiled.pieces, control.retries) = (host.pieces, host.again);
         self.env.routines.cache.put(compiled);
         outcome

@@ -13,6 +13,7 @@ use crate::plan::routine::Callee;
 use crate::procedural::frame::Typed;
 use crate::session::Session;
 use crate::session::api::{Field, ResultSink};
+use crate::session::extended::Statement;
 use crate::types::Datum;
 
 /// How a routine relates to the transaction.
@@ -23,6 +24,14 @@ pub(in crate::session) struct Control {
     pub retries: bool,
     /// The cursors of the loops around the call, which must outlive a commit.
     pub cursors: Vec<String>,
+}
+
+/// The query that computes the arguments of a client's CALL.
+#[derive(Clone, Copy)]
+pub(in crate::session) enum CallQuery<'a> {
+    Text(&'a Parsed),
+    /// With the values of its parameters.
+    Prepared(&'a Statement, &'a Arc<[Datum]>),
 }
 
 /// A call whose arguments are computed.
@@ -83,7 +92,7 @@ impl Session {
     /// The client's CALL, without the end of its transaction. Returns the result row, if there is one.
     pub(in crate::session) async fn call_once(
         &mut self,
-        query: &Parsed,
+        query: CallQuery<'_>,
         control: &mut Control,
         client: &mut dyn ResultSink,
     ) -> Result<Option<(Arc<[Field]>, Vec<Datum>)>> {

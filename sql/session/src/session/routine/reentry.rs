@@ -33,8 +33,16 @@ pub(in crate::session) struct Parts {
 impl Parts {
     /// Moves them out, and leaves placeholders. [`Parts::swap`] moves them back.
     pub fn take(session: &mut Session) -> Option<Box<Parts>> {
-        let (kv, rng) = (session.txn.as_ref()?.kv.placeholder()?, session.env.rng.clone());
-        let mut parts = Box::new(Parts { kv, sequences: Sequences::default(), deferred: DeferredChecks::default(), rng });
+        let (kv, env) = (&session.txn.as_ref()?.kv, &mut session.env);
+        let new = || {
+            Some(Parts {
+                kv: kv.placeholder()?,
+                sequences: Sequences::default(),
+                deferred: DeferredChecks::default(),
+                rng: env.rng.clone(),
+            })
+        };
+        let mut parts = env.routines.spare_parts.take().or_else(|| new().map(Box::new))?;
         parts.swap(session);
         Some(parts)
     }
@@ -89,7 +97,7 @@ impl ExecutorFunctions for Caller<'_> {
         let newer_catalog = self.session.env.functions.newer_catalog.clone();
         let role = borrowed.role;
         let whole = Reentered { session: self.session, borrowed, newer_catalog };
-        on_enough_stack(whole.session.run_routine_as(role, call)).await
+        on_enough_stack(|| whole.session.run_routine_as(role, call)).await
     }
 
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {

@@ -33,7 +33,7 @@ impl Session {
         let outside = self.enter_routine(&Routine::of_built_in(function)).await?;
         let (mut notices, retries) = (std::mem::take(&mut self.env.routines.notices), self.env.routines.retries_outside);
         let host = BlockHost::new(self, &mut notices, vec![], &Code::default(), false, retries);
-        let outcome = on_enough_stack(TableFunction { host, columns: &callee.columns, results }.run(function.name, args)).await;
+        let outcome = on_enough_stack(|| TableFunction { host, columns: &callee.columns, results }.run(function.name, args)).await;
         notices.append(std::mem::take(&mut self.env.routines.notices));
         self.env.routines.notices = notices;
         self.leave_routine(outside);
