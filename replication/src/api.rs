@@ -227,6 +227,10 @@ pub trait RangeReplica: Send + Sync + fmt::Debug {
     /// Replicates `command`. Resolves once it is committed *and applied* on this replica. The command enters the log only in the
     /// term of `lease`, and applies only if the range was not split since `lease.span_epoch` (else [`ProposeError::NotLeaseholder`]). Proposals of one caller enter the log in call order.
     fn propose(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>>;
+    /// [`RangeReplica::propose`] of a command that other transactions wait for. The replica may prefer its latency to sharing a sync.
+    fn propose_urgent(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
+        self.propose(lease, command)
+    }
     /// Splits the range so that a new range begins at `key`. No-op if one begins there already.
     async fn split(&self, key: Key) -> Result<(), AdminError>;
     /// Moves the lease to the replica on `to`, handing over locks and timestamp cache (L3).

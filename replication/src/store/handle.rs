@@ -284,6 +284,30 @@ impl ReplicaHandle {
             Ok(Err(_)) | Err(_) => Err(AdminError::Propose(ProposeError::Ambiguous(self.range))),
         }
     }
+
+    fn send_proposal(&self, lease: &Lease, command: Command, is_urgent: bool) -> BoxFuture<'static, Result<Applied, ProposeError>> {
+        let kind = ProposalKind::of(&command.batch);
+        let payload = match codec::encode_command(&command, lease.span_epoch) {
+            Ok(payload) if payload.len() <= MAX_COMMAND_BYTES => payload,
+            Ok(_) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
+            Err(error) => return futures::future::ready(Err(error.into())).boxed(),
+        };
+        let span = Span::child("raft.replicate", SpanKind::Internal).with_number("meridian.range.id", self.range.0);
+        let (done, answer) = oneshot::channel();
+        let request = Request::Propose { term: lease.term, payload, kind, is_urgent, done };
+        // Sent before the future is first polled, so that one caller's proposals keep their order.
+        match self.worker.try_send(WorkerMessage::Request { range: self.range, request: request.traced_by(&span) }) {
+            Ok(()) => {}
+            Err(mpsc::error::TrySendError::Full(_)) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
+            Err(mpsc::error::TrySendError::Closed(_)) => return futures::future::ready(Err(self.not_leaseholder().into())).boxed(),
+        }
+        let range = self.range;
+        async move {
+            let _span = span;
+            answer.await.unwrap_or(Err(ProposeError::Ambiguous(range)))
+        }
+        .boxed()
+    }
 }
 
 #[async_trait]
@@ -339,27 +363,11 @@ impl RangeReplica for ReplicaHandle {
     }
 
     fn propose(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
-        let kind = ProposalKind::of(&command.batch);
-        let payload = match codec::encode_command(&command, lease.span_epoch) {
-            Ok(payload) if payload.len() <= MAX_COMMAND_BYTES => payload,
-            Ok(_) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
-            Err(error) => return futures::future::ready(Err(error.into())).boxed(),
-        };
-        let span = Span::child("raft.replicate", SpanKind::Internal).with_number("meridian.range.id", self.range.0);
-        let (done, answer) = oneshot::channel();
-        let request = Request::Propose { term: lease.term, payload, kind, done };
-        // Sent before the future is first polled, so that one caller's proposals keep their order.
-        match self.worker.try_send(WorkerMessage::Request { range: self.range, request: request.traced_by(&span) }) {
-            Ok(()) => {}
-            Err(mpsc::error::TrySendError::Full(_)) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
-            Err(mpsc::error::TrySendError::Closed(_)) => return futures::future::ready(Err(self.not_leaseholder().into())).boxed(),
-        }
-        let range = self.range;
-        async move {
-            let _span = span;
-            answer.await.unwrap_or(Err(ProposeError::Ambiguous(range)))
-        }
-        .boxed()
+        self.send_proposal(lease, command, false)
+    }
+
+    fn propose_urgent(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
+        self.send_proposal(lease, command, true)
     }
 
     async fn split(&self, key: Key) -> Result<(), AdminError> {

@@ -357,7 +357,7 @@ impl Replica {
     /// What this node wants of the replica.
     pub(crate) fn on_request(&mut self, request: Request, fx: &mut Effects) {
         match request {
-            Request::Propose { term, payload, kind, done } => self.propose_as(term, payload, kind, Waiter::Command(done)),
+            Request::Propose { term, payload, kind, done, .. } => self.propose_as(term, payload, kind, Waiter::Command(done)),
             Request::Split { key, right, done } => self.propose_split(key, right, done),
             Request::Transfer { to, done } => self.transfer(to, done),
             Request::Change { change, done } => self.propose_change(&change, done),

@@ -59,6 +59,8 @@ pub(crate) enum Request {
         term: Term,
         payload: Vec<u8>,
         kind: ProposalKind,
+        /// Other transactions wait for it.
+        is_urgent: bool,
         done: oneshot::Sender<Result<Applied, ProposeError>>,
     },
     Split {
@@ -233,6 +235,8 @@ pub(crate) struct Worker {
     submitted: bool,
     /// Something was proposed since this was last asked.
     proposed: bool,
+    /// This round has a proposal that must not wait for further ones.
+    is_urgent: bool,
     /// Where completions of the log writer find this worker while it syncs itself.
     hearing: Hearing,
     /// What it has heard there.
@@ -283,6 +287,7 @@ impl Worker {
             held: VecDeque::new(),
             submitted: false,
             proposed: false,
+            is_urgent: false,
             hearing: Hearing::default(),
             heard: Vec::new(),
         }
@@ -339,13 +344,13 @@ impl Worker {
     /// round. So tasks that are ready to run go first, as long as that brings further proposals. If none is ready, this takes a microsecond.
     async fn gather(&mut self) {
         for _ in 0..GATHERING {
-            if !std::mem::take(&mut self.proposed) {
-                return;
+            if !std::mem::take(&mut self.proposed) || self.is_urgent {
+                break;
             }
             tokio::task::yield_now().await;
             self.take_more();
         }
-        self.proposed = false;
+        (self.proposed, self.is_urgent) = (false, false);
     }
 
     fn take_more(&mut self) {
@@ -374,9 +379,12 @@ impl Worker {
     fn on_message(&mut self, message: WorkerMessage) {
         match message {
             WorkerMessage::Request { range, request } => {
-                // Nobody's proposals could come along with those of one client on one node.
-                let alone = active_clients::is_single() && self.replicas.get(&range).is_some_and(Replica::is_alone);
-                self.proposed |= !alone && matches!(request, Request::Propose { .. });
+                if let Request::Propose { is_urgent, .. } = request {
+                    // With followers, gathering saves messages too. Without, it only saves a sync, and not even that for a single client.
+                    let is_alone = self.replicas.get(&range).is_some_and(Replica::is_alone);
+                    self.is_urgent |= is_alone && is_urgent;
+                    self.proposed |= !(is_alone && active_clients::is_single());
+                }
                 if self.replicas.contains_key(&range) {
                     self.with(range, |replica, fx| replica.on_request(request, fx));
                 } else {

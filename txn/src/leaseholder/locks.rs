@@ -34,6 +34,8 @@ use crate::api::LockStrength;
 pub const LOCKS_MAX: usize = 2_000_000;
 /// Locks that are freed under one hold of the range's mutex.
 const RELEASED_AT_ONCE: usize = 1024;
+/// Locks of a committing attempt that are checked for waiters.
+const AWAITED_CHECKS: usize = 4;
 /// Waiters that one key may have.
 pub const WAITERS_MAX: usize = 10_000;
 
@@ -484,6 +486,12 @@ impl LockTable {
         })
     }
 
+    /// Whether a request waits for one of the first locks that `attempt` took here. Those have had the most time to get waiters.
+    pub fn is_awaited(&self, attempt: AttemptId) -> bool {
+        let first = self.held.get(&attempt).into_iter().flatten().take(AWAITED_CHECKS);
+        first.filter_map(|key| self.entries.get(key)).any(|entry| !entry.waiters.is_empty())
+    }
+
     /// Frees everything that `attempt` holds in this range.
     pub fn release_all(&mut self, attempt: AttemptId) {
         while self.release_some(attempt) {}
@@ -651,6 +659,15 @@ mod tests {
         assert!(reader.granted.try_recv().is_ok());
         t.release_all(d);
         assert_eq!(t.len(), 0);
+    }
+
+    #[test]
+    fn only_the_holder_of_a_lock_with_a_queue_is_awaited() {
+        let mut table = LockTable::default();
+        table.acquire(&key("a"), AttemptId(1), LockStrength::Update, true);
+        table.acquire(&key("b"), AttemptId(2), LockStrength::Update, true);
+        let _waiting = queued(table.acquire(&key("a"), AttemptId(3), LockStrength::Update, true));
+        assert_eq!([1, 2, 3].map(|id| table.is_awaited(AttemptId(id))), [true, false, false]);
     }
 
     #[test]

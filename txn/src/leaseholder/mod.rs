@@ -609,7 +609,8 @@ impl Leaseholders {
         let closed = state.close(self.closing(state));
         let node = self.host.get().map_or(NodeId(0), |h| h.node());
         let command = Command { request: self.request_id(node), closed, batch };
-        let future = state.replica.propose(&lease, command);
+        let is_awaited = after.over.is_some_and(|attempt| state.lock().locks.is_awaited(attempt));
+        let future = if is_awaited { state.replica.propose_urgent(&lease, command) } else { state.replica.propose(&lease, command) };
         // In the log's queue, in call order: later commands may close its timestamp.
         latches.logged();
         OnItsWay::new(future, latches, after, self.tasks.clone()).applied().await?;
