@@ -21,7 +21,7 @@
 //! * **K3, collection makes nothing untrue.** It removes no newest version of a live row. Of deleted rows nothing is kept but when the last of them was deleted, which may then be later than need be.
 //! * **K4, a lease begins with nothing.** So does the right side of a split; the left side forgets what has left ([`Cache::leave`]).
 //!
-//! All ranges of a node share two budgets, one for rows, runs and gaps and one for columns, which borrows from the first. Ranges that nobody reads give theirs back.
+//! All ranges of a node share two budgets, one for rows, runs and gaps and one for columns, which borrows from the first. Ranges without reads give theirs back.
 
 pub mod budget;
 pub mod columns;

@@ -207,7 +207,7 @@ impl RowCache {
         }
     }
 
-    /// The same for a new row. It displaces no other, since nobody has asked for it yet.
+    /// The same for a new row. It displaces no other, since no transaction has read it yet.
     pub fn keep_inserted(&mut self, key: &Key, newest: &Version) {
         let place = place_of(key);
         match self.slot_for(place).map(|slot| slot.kept.is_some()) {
