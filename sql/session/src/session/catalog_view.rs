@@ -193,6 +193,10 @@ impl Session {
                 own
             }
         };
+        if txn.in_the_past {
+            self.enter_former_database(&shared)?;
+        }
+        let txn = self.transaction();
         (txn.catalog, txn.catalog_at, txn.view.shared) = (Some(catalog.clone()), at, Some(shared));
         Ok(catalog)
     }

@@ -58,6 +58,10 @@ pub struct Environment {
     /// `statement_timestamp()`.
     pub statement_micros: i64,
     pub(super) database: String,
+    /// The database that the client is connected to.
+    pub(super) connected: Oid,
+    /// An earlier database of the same name, while a transaction in the past reads it.
+    pub(super) former: Option<Oid>,
     pub(super) pid: i32,
     /// Procedural blocks that run within each other.
     pub blocks: usize,
@@ -102,6 +106,8 @@ impl Environment {
             role,
             statement_micros: 0,
             database: start.database.clone(),
+            connected: database,
+            former: None,
             pid,
             blocks: 0,
             routines: Default::default(),
@@ -138,8 +144,9 @@ impl Environment {
             }
         }
         self.plan_environment = Arc::from(format!(
-            "{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}",
+            "{}\0{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}",
             view.database,
+            self.former.unwrap_or(self.connected),
             self.role,
             view.user,
             view.search_path,

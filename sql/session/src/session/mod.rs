@@ -11,6 +11,7 @@
 //!   retry          when work runs again inside the server; checkpoint, cursor_marks: the state that it returns to
 //!   plan_snapshot  a plan reads only what its snapshot has
 //!   catalog_view   the catalog that a transaction sees, and when its snapshot moves to a newer one
+//!   past           snapshots that are given as a time, and databases that were dropped since
 //!   locking        locks on tables; ddl_locks: those of schema changes; lock_table: LOCK TABLE
 //!   granted        the catalog taken for granted while its version is looked at
 //!   conflict       40001 and 40P01 in words
@@ -85,6 +86,7 @@ mod lock_table;
 mod locking;
 pub mod login;
 mod notifications;
+mod past;
 pub mod peers;
 mod plan_cache;
 mod plan_snapshot;

@@ -212,6 +212,7 @@ impl Session {
     }
 
     pub(super) fn new_transaction(&mut self, explicit: bool, options: &BeginOptions) -> OpenTransaction {
+        self.leave_former_database();
         let ready = self.env.settings.ready();
         let level = options.level.unwrap_or(ready.isolation);
         let isolation = isolation_named(level);
@@ -312,7 +313,7 @@ impl Session {
                 }
                 self.cancel.run(tokio::time::sleep(std::time::Duration::from_millis(10))).await?;
             }
-            return self.imported(name);
+            return self.imported(name).await;
         }
         let as_of = match &modes.as_of {
             Some(expr) => Some(self.system_time(expr).await?),
@@ -321,11 +322,14 @@ impl Session {
         Ok(BeginOptions { level: modes.isolation.map(level), read_only: modes.read_only, deferrable: modes.deferrable, as_of })
     }
 
-    /// SET TRANSACTION SNAPSHOT: a read in the past, at the time of another transaction's snapshot.
-    fn imported(&self, name: &str) -> Result<BeginOptions> {
+    /// SET TRANSACTION SNAPSHOT: a read in the past, at the time of another transaction's snapshot, or at a given time.
+    async fn imported(&mut self, name: &str) -> Result<BeginOptions> {
         if self.txn.as_ref().is_some_and(|txn| txn.isolation == Isolation::ReadCommitted) {
             let message = "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ";
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        }
+        if super::past::is_absolute_time(name) {
+            return Ok(BeginOptions { as_of: Some(self.snapshot_at_time(name).await?), ..BeginOptions::default() });
         }
         // Who has exported it has answered, so its time has come everywhere.
         let at = snapshot::named(name).filter(|at| *at <= self.db.kv.now());
@@ -523,6 +527,7 @@ impl Session {
             self.open_changes.clear();
             txn.written.take().into_iter().for_each(|(table, rows)| self.db.changes.add(table, rows));
         }
+        self.leave_former_database();
         self.env.functions.notifications.end_transaction();
         let begin = self.settings_at_begin.take();
         if !committed {
