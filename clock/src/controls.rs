@@ -120,11 +120,13 @@ pub enum Control {
     SpilledLocks,
     /// W5: a reader takes the unresolved intents of a committed transaction for versions. Off: it skips them.
     CommittedIntents,
+    /// B1: reading changes closes the past of its span. Off: writes may still commit below what was read.
+    ExportedPast,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 55] = [
+    pub const ALL: [Control; 56] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -180,6 +182,7 @@ impl Control {
         Control::SpilledRollback,
         Control::SpilledLocks,
         Control::CommittedIntents,
+        Control::ExportedPast,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

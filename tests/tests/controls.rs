@@ -85,6 +85,7 @@ recorded_seeds! {
     spilled_rollback: SpilledRollback, 4;
     spilled_locks: SpilledLocks, 4;
     committed_intents: CommittedIntents, 29;
+    exported_past: ExportedPast, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -164,6 +165,7 @@ fn cases() -> Vec<Case> {
             (o.ttl, o.slow) = (Some(1000), Some(0.3));
         }),
         case(Control::CommittedIntents, |o| o.spill = true),
+        case(Control::ExportedPast, |o| (o.changes, o.slow, o.faults) = (true, Some(0.3), Some(Vec::new()))),
         case(Control::SteadyTime, |o| {
             (o.nodes, o.faults) = (Some(1), Some(vec![Fault::Step]));
         }),

@@ -112,6 +112,13 @@ fn transactions_spill() {
     );
 }
 
+/// The runs are long enough for leaseholders to answer from their change buffers.
+#[test]
+fn polls_for_changes_miss_nothing() {
+    let overrides = |spill| Overrides { changes: true, spill, clients: Some(1), millis: Some(16_000), ..Overrides::default() };
+    all_right((1..=6).map(|seed| Plan::with(seed, overrides(seed % 2 == 0))).collect());
+}
+
 #[test]
 fn a_slice_of_seeds() {
     let seeds = std::env::var("MERIDIAN_SIM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(SEEDS);

@@ -21,7 +21,7 @@ pub use meridian_replication::api::NodeInfo;
 use meridian_replication::api::{NodeId, RangeDescriptor};
 pub use meridian_replication::load_pattern::{LoadPattern, LoadPattern as Shape};
 pub use meridian_replication::span_config;
-use meridian_storage::mvcc::{AttemptId, Direction};
+use meridian_storage::mvcc::{AttemptId, Direction, Export, ExportPage};
 use meridian_storage::{ActiveVersion, Key, Span, Version};
 pub use meridian_txn_error::{KvError, ProgramError, RetryCause};
 use serde::{Deserialize, Serialize};
@@ -66,6 +66,9 @@ pub const LOCK_CHECKS: Version = Version::GATEWAY_LEASES;
 
 /// The cluster version from which gateways exchange notifications.
 pub const NOTIFICATIONS: Version = Version::GATEWAY_LEASES;
+
+/// The cluster version from which leaseholders answer [`Kv::export`] and [`Kv::ingest`].
+pub const BACKUPS: Version = Version::SPILLED_WRITES;
 
 /// The row-lock strengths of PostgreSQL, weakest first, with its compatibility table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -477,6 +480,18 @@ pub trait Kv: Send + Sync + fmt::Debug {
     /// maintain the index. Answers the places of those that were left out: something was written under their keys after that, or another entry is there. From the
     /// same version on. The caller keeps a transaction open that reads at `since`.
     async fn fill(&self, since: Timestamp, entries: &[(Key, Bytes)]) -> Result<Vec<usize>, KvError>;
+    /// Reads one page of committed versions, outside of transactions (B1). The caller keeps a transaction open that reads at [`Export::oldest`], if that
+    /// may become older than the TTL. Only from [`BACKUPS`] on.
+    async fn export(&self, export: &Export) -> Result<ExportPage, KvError> {
+        let _ = export;
+        Err(KvError::Internal("this store has no backups".into()))
+    }
+    /// Writes values and tombstones that nobody reads yet, outside of transactions, and only under keys without a version (B2). They ascend by key.
+    /// Only from [`BACKUPS`] on.
+    async fn ingest(&self, entries: &[(Key, Option<Bytes>)]) -> Result<(), KvError> {
+        let _ = entries;
+        Err(KvError::Internal("this store has no backups".into()))
+    }
     /// The locks that a session will hold: none yet.
     fn session_locks(&self, session: SessionId) -> Box<dyn SessionLocks>;
     /// Locks held and waited for, of rows and of sessions, on all nodes that answer at once; at most [`LOCKS_SHOWN_MAX`] a node.

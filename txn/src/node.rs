@@ -16,11 +16,12 @@ use meridian_clock::{Clock, Entropy, TaskGroup, Timestamp};
 use meridian_replication::api::{Directory, NodeId, RangeHost};
 use meridian_replication::store::CLOSED_LAG;
 use meridian_replication::transport::{Handler, Service, Transport};
+use meridian_storage::mvcc::{Export, ExportPage};
 use meridian_storage::{ActiveVersion, Key, Span};
 use rand::Rng as _;
 
 use crate::api::{
-    CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, Listener, LockInfo, LockWait, NodeInfo, Notification,
+    BACKUPS, CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, Listener, LockInfo, LockWait, NodeInfo, Notification,
     NotificationQueue, ObjectLockInfo, ObjectLocks, ProgramEvaluator, Publication, RangeInfo, SessionId, SessionLocks, Standing,
     TxnOptions,
 };
@@ -171,6 +172,11 @@ impl Node {
     pub fn live_transactions(&self) -> usize {
         self.gateway.router.registry.len()
     }
+
+    /// Nodes of older releases cannot decode these requests.
+    fn check_backups(&self) -> Result<(), KvError> {
+        if self.version.allows(BACKUPS) { Ok(()) } else { Err(KvError::Internal(format!("backups need cluster version {BACKUPS}"))) }
+    }
 }
 
 #[async_trait]
@@ -241,6 +247,16 @@ impl Kv for Node {
 
     async fn fill(&self, since: Timestamp, entries: &[(Key, Bytes)]) -> Result<Vec<usize>, KvError> {
         fill::fill(&self.gateway, since, entries).await
+    }
+
+    async fn export(&self, export: &Export) -> Result<ExportPage, KvError> {
+        self.check_backups()?;
+        self.gateway.export(export).await
+    }
+
+    async fn ingest(&self, entries: &[(Key, Option<Bytes>)]) -> Result<(), KvError> {
+        self.check_backups()?;
+        self.gateway.ingest(entries).await
     }
 
     fn session_locks(&self, session: SessionId) -> Box<dyn SessionLocks> {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_replication::api::{NodeId, NotLeaseholder, RangeDescriptor, RangeId};
-use meridian_storage::mvcc::{AttemptId, Direction};
+use meridian_storage::mvcc::{AttemptId, Direction, Export, ExportPage};
 use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
 
@@ -295,6 +295,10 @@ pub enum Request {
     BeginValidation { at: Timestamp, anchor: Key },
     /// `OnePhase` of a transaction whose reads of other ranges hold up to `limit`, so that it may commit anywhere from `at` to there.
     BoundedOnePhase { at: Timestamp, limit: Timestamp, writes: Vec<Write>, reads: Reads },
+    /// A page of versions for a backup (B1).
+    Export(Export),
+    /// Writes entries of a restore, ascending by key, where their keys have no version (B2). Answered with `Committed`.
+    Ingest { entries: Vec<(Key, Option<Bytes>)> },
 }
 
 impl Request {
@@ -304,7 +308,7 @@ impl Request {
             Request::Get { gets } => gets.iter().any(|g| g.lock.is_some()),
             Request::Scan(scan) => scan.lock.is_some(),
             Request::OnePhase { .. } | Request::CheckedOnePhase { .. } | Request::Intents { .. } | Request::Fill { .. } => true,
-            Request::Spill { .. } | Request::BoundedOnePhase { .. } => true,
+            Request::Spill { .. } | Request::BoundedOnePhase { .. } | Request::Export(_) | Request::Ingest { .. } => true,
             _ => false,
         }
     }
@@ -426,6 +430,8 @@ pub enum Response {
     LockedKeys { keys: Option<Vec<Key>>, floor: Timestamp },
     /// To `GetSpilled`, `ScanSpilled`.
     Spilled(SpilledPage),
+    /// To `Export`.
+    Exported(ExportPage),
 }
 
 /// Why a range did not do as asked.
@@ -533,6 +539,7 @@ mod tests {
             .with::<Landing>()
             .with::<Columns>()
             .with::<Direction>()
+            .with::<meridian_storage::mvcc::Selection>()
             .with::<LockStrength>()
             .with::<LockWait>()
             .with::<LockInfo>()

@@ -1,5 +1,6 @@
 //! The integration tests of transactions: one executable, with a module for each file.
 
+mod backup;
 mod basics;
 mod bulk;
 mod constraint_reads;

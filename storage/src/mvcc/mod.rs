@@ -9,9 +9,11 @@
 //!
 //! `format` says how all this looks on disk, `read` how it is found, `collect` how old versions go, `cut` where a span
 //! is cut so that several can read it. `intent_cursor` walks over intents, `spill` has those of running transactions, and `split_key` halves a range.
+//! `export` reads versions for backups.
 
 mod collect;
 mod cut;
+mod export;
 mod format;
 mod intent_cursor;
 mod read;
@@ -34,6 +36,7 @@ use format::KeyBuf;
 
 pub use collect::{Checksum, CollectLimits, Collected, checksum, checksum_state, collect, collect_until_due, collection_horizon};
 pub use cut::cuts;
+pub use export::{Export, ExportPage, ExportedVersion, Selection, WrittenVersions, unpack_versions};
 pub use format::{engine_bound, engine_span};
 pub use intent_cursor::{IntentReading, find_intent, scan_with_intents};
 pub use spill::{IntentHead, SequencedIntent, SpillBatch};

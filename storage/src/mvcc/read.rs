@@ -100,7 +100,7 @@ fn forward(cursor: &mut dyn Cursor, at: Timestamp, visit: &mut dyn FnMut(&[u8], 
 }
 
 /// From a version that is too new to the newest one at or below `at` of the same key, or beyond the key if there is none.
-fn to_version(cursor: &mut dyn Cursor, prefix: &mut KeyBuf, at: Timestamp) -> Result<()> {
+pub(super) fn to_version(cursor: &mut dyn Cursor, prefix: &mut KeyBuf, at: Timestamp) -> Result<()> {
     for _ in 0..STEPS_BEFORE_SEEK {
         cursor.next();
         if !cursor.valid() || !cursor.key().starts_with(prefix) || format::split_data_key(cursor.key())?.1 <= at {

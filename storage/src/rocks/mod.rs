@@ -707,6 +707,13 @@ impl Reader for RocksSnapshot<'_> {
         Ok(Box::new(RocksCursor { engine: self.engine, space, iterator }))
     }
 
+    fn uncached_cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
+        let mut options = bounded(lower, upper);
+        options.fill_cache(false);
+        let iterator = self.snapshot.raw_iterator_cf_opt(self.engine.family(space)?, options);
+        Ok(Box::new(RocksCursor { engine: self.engine, space, iterator }))
+    }
+
     fn first_in(&self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
         let options = point_options(space, lower, upper).unwrap_or_else(|| bounded(lower, upper));
         let mut iterator = self.snapshot.raw_iterator_cf_opt(self.engine.family(space)?, options);

@@ -32,7 +32,7 @@ simulate [--seeds N] [--first S] [--threads T] [--until-found] [--no-shrink] [--
 simulate --seed S [--log FILTER] [--trace]
     one seed, with its story
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
-    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill
+    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes
 With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
 
@@ -94,6 +94,7 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--wishes" => plan.wishes = true,
             "--ahead" => plan.ahead = true,
             "--spill" => plan.spill = true,
+            "--changes" => plan.changes = true,
             "--sql" => plan.sql = true,
             "--scenarios" => plan.scenarios = Some(list(&value()?, |word| Some(word.to_owned()))?),
             "--level" => plan.level = Some(Level::named(&value()?).context("--level wants rc, rr or ser")?),
@@ -102,9 +103,12 @@ fn options() -> anyhow::Result<Option<Options>> {
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }
     }
-    let Overrides { sql, scenarios, level, counters, wishes, ahead, .. } = &options.overrides;
+    let Overrides { sql, scenarios, level, counters, wishes, ahead, changes, .. } = &options.overrides;
     anyhow::ensure!(*sql || (scenarios.is_none() && level.is_none()), "--scenarios and --level need --sql");
-    anyhow::ensure!(!(*sql && (*counters || *wishes || *ahead)), "--counters, --wishes and --ahead are for key-value clients");
+    anyhow::ensure!(
+        !(*sql && (*counters || *wishes || *ahead || *changes)),
+        "--counters, --wishes, --ahead and --changes are for key-value clients"
+    );
     // One seed with its story is not made smaller: it is looked at.
     options.shrink &= options.log.is_none();
     anyhow::ensure!(options.overrides.controls.is_empty() || cfg!(debug_assertions), "a release build has no control switches");

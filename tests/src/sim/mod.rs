@@ -11,6 +11,7 @@
 //!   archive    what nodes have collected             program  a scan program whose answers can be checked
 //!   ahead      ranges that every replica can read at the present
 //!   wishes     tables that want their ranges elsewhere, again and again
+//!   changes    a client that polls for changes, as the backup archive does
 //!   merges     neighbouring ranges that become one
 //!   sql        SQL sessions instead of key-value clients, with workloads and checkers of their own
 //! ```
@@ -21,6 +22,7 @@
 mod ahead;
 mod aimed;
 mod archive;
+mod changes;
 mod checker;
 mod client;
 mod cluster;
@@ -181,6 +183,7 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     if cluster.plan.counters {
         tasks.extend((0..cluster.plan.nodes).map(|gateway| tokio::spawn(counters.clone().run(gateway, stop.watch()))));
     }
+    let poller = cluster.plan.overrides.changes.then(|| tokio::spawn(changes::poll(cluster.clone(), stop.watch())));
     let wishful = cluster.plan.wishes.then(|| tokio::spawn(wishes::run(cluster.clone())));
     let _ = timeout(cluster.plan.duration, nemesis::run(cluster.clone())).await;
     wishful.into_iter().for_each(|wishful| wishful.abort());
@@ -210,7 +213,11 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
         eventually(START_LIMIT, "what a damaged disk held is on others", || cluster.whole()).await?;
     }
     counters.check().into_iter().for_each(|what| cluster.wrong(what));
-    check_end(cluster).await
+    let Some(poller) = poller else { return check_end(cluster).await };
+    let periods = timeout(limit, poller).await.map_err(|_| "a poll for changes hangs")?.map_err(|error| error.to_string())?;
+    check_end(cluster).await?;
+    all_served(cluster).await?;
+    changes::check(cluster, &periods)
 }
 
 /// Waits until `check` is content.

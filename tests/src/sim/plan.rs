@@ -289,6 +289,8 @@ pub struct Overrides {
     pub ahead: bool,
     /// With transactions that spill their writes and locks after a few rows.
     pub spill: bool,
+    /// A client polls for changes.
+    pub changes: bool,
     /// With SQL sessions instead of key-value clients.
     pub sql: bool,
     /// Which scenarios they run.
@@ -350,6 +352,9 @@ impl fmt::Display for Overrides {
         if self.spill {
             write!(f, " --spill")?;
         }
+        if self.changes {
+            write!(f, " --changes")?;
+        }
         if self.sql {
             write!(f, " --sql")?;
         }
@@ -402,6 +407,8 @@ impl Plan {
         let mut faults = overrides.faults.clone().unwrap_or(faults);
         // A table may want one voter: what its disk loses is lost.
         faults.retain(|fault| *fault != Fault::Rot || !overrides.wishes);
+        // As for reads in the past, nothing is promised about the timestamps of a node whose clock lies.
+        faults.retain(|fault| *fault != Fault::Lie || !overrides.changes);
         let ttl = ttl(seed, &overrides, &faults);
         if ttl.is_some() && slow_share == 0.0 {
             slow_share = 0.1;

@@ -17,13 +17,15 @@
 //! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
 //! | `optimistic_check`, `optimistic_read` | values that are used while they are verified; rows as a nearby replica has them |
-//! | `trips` | the trips that the transaction waits for |
+//! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
+//! | `backup` | versions for backups and rows of restores, also outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
 //! | `object_locks` | the gateway's lease, and locks on tables |
 //! | `notifications` | messages from committing transactions to listeners on any node |
 //! | `snapshot_reads` | moves a snapshot whose reads the commit does not validate |
 
+mod backup;
 mod buffer;
 mod bulk;
 mod changed_rows;
@@ -45,6 +47,7 @@ mod snapshot_reads;
 mod spill;
 mod spilled_reads;
 mod trips;
+mod waits;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -83,44 +86,13 @@ use optimistic_check::PendingCheck;
 use reads::ReadSet;
 pub(crate) use session_locks::{Locks, OwnersLease};
 use snapshot_reads::SnapshotReads;
+pub(crate) use waits::Waits;
 
 /// Bytes of one key with its value at most: what one proposal and one message between nodes carry well.
 const ENTRY_BYTES_MAX: usize = 16 << 20;
 
 /// Up to this many keys and spans, the end of a transaction goes through them on a thread that others wait for.
 const SHORT_SETS: usize = 2000;
-
-/// What strictness cost the transactions of a gateway, since the node started.
-#[derive(Debug, Default)]
-pub(crate) struct Waits {
-    /// Answers held back for the clock (T3), and for how long altogether.
-    pub replies: Spent,
-    /// Times that reads were validated at a later timestamp by asking their leaseholders (C3), and how long that took altogether. Reads in the range
-    /// of a one-phase commit are validated in its own step and are not counted: they cost nothing.
-    pub validations: Spent,
-    /// Trips that transactions waited for, one after the other, and those of them between regions.
-    pub trips_between_nodes: AtomicU64,
-    pub trips_between_regions: AtomicU64,
-}
-
-/// How often something took time, and how much.
-#[derive(Debug, Default)]
-pub(crate) struct Spent {
-    pub count: AtomicU64,
-    pub micros: AtomicU64,
-}
-
-impl Spent {
-    fn add(&self, since: Instant) {
-        self.count.fetch_add(1, Ordering::Relaxed);
-        self.micros.fetch_add(u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
-    }
-
-    /// Count and microseconds.
-    pub fn read(&self) -> (u64, u64) {
-        (self.count.load(Ordering::Relaxed), self.micros.load(Ordering::Relaxed))
-    }
-}
 
 /// What all transactions of a gateway share.
 #[derive(Debug)]

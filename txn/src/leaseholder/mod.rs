@@ -17,6 +17,8 @@
 //!   spill        writes and locks of a running transaction as intents; `spilled_reads` reads them back (W1–W4)
 //!   early_intents  how others read and lock beside those intents (W3, W5)
 //!   fill         entries of a new index, beside those who change its rows (F1)
+//!   export       versions for backups (B1); `change_buffer` spares its polls a scan
+//!   ingest       the rows of a restore (B2)
 //!   counters     numbers in order, given out from memory (S1–S5)
 //!   records      transaction records: staging, final states, pushes, recovery (C5–C7)
 //!   contention   waiting, and whom one does not wait for
@@ -32,14 +34,17 @@
 
 mod ahead;
 mod cache;
+mod change_buffer;
 mod cluster;
 mod column_scan;
 mod contention;
 mod counters;
 mod early_intents;
 mod eviction;
+mod export;
 mod fill;
 mod gc;
+mod ingest;
 mod intent_free;
 mod inventory;
 mod latches;
@@ -64,7 +69,7 @@ mod wait_timer;
 mod write;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -157,6 +162,8 @@ pub struct Leaseholders {
     fates: Mutex<VecDeque<contention::Met>>,
     /// For the caches of all ranges together.
     memory: Memory,
+    /// Bytes in the change buffers of all ranges.
+    change_buffer_bytes: Arc<AtomicUsize>,
     /// Rows of a block of columns.
     block_rows: OnceLock<usize>,
     many_writes: OnceLock<usize>,
@@ -210,6 +217,7 @@ impl Leaseholders {
             unborn: Mutex::default(),
             fates: Mutex::default(),
             memory: Memory::default(),
+            change_buffer_bytes: Arc::default(),
             block_rows: OnceLock::new(),
             many_writes: OnceLock::new(),
             next: AtomicU64::new(1),
@@ -386,6 +394,7 @@ impl Leaseholders {
                 state.release(header.attempt, true);
                 Ok(Response::Done)
             }
+            Request::Export(export) => Box::pin(self.export(state, header, export)).await,
             Request::Split { key } => self.split(state, key).await,
             Request::Clear { span, horizon } => self.clear(state, header, span, *horizon).await,
             Request::Learn { target, fate, key } => {
@@ -510,11 +519,14 @@ impl Leaseholders {
             Request::Intents { writes, .. } | Request::Spill { writes, .. } => writes.len(),
             Request::SpillLocks { locks, .. } => locks.len(),
             Request::Fill { entries, .. } => entries.len(),
+            Request::Ingest { entries } => entries.len(),
             // Only large transactions send this.
             Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } => usize::MAX,
             _ => 0,
         };
-        if matches!(request, Request::Spill { .. } | Request::SpillLocks { .. } | Request::Fill { .. }) || writes == usize::MAX {
+        if matches!(request, Request::Spill { .. } | Request::SpillLocks { .. } | Request::Fill { .. } | Request::Ingest { .. })
+            || writes == usize::MAX
+        {
             self.wait_for_disk().await;
         }
         if writes > SHORT_WRITES {
@@ -556,6 +568,7 @@ impl Leaseholders {
             Request::GiveBack { key, unused } => self.try_give_back(state, header, key, *unused),
             Request::Standing { key } => self.try_standing(state, header, key),
             Request::Fill { since, entries } => self.try_fill(state, header, *since, entries),
+            Request::Ingest { entries } => self.try_ingest(state, header, entries),
             Request::Spill { anchor, writes, marks } => self.try_spill(state, header, anchor, writes, marks),
             Request::SpillLocks { anchor, locks } => self.try_spill_locks(state, header, anchor, locks),
             Request::RollBackSpilled { span, savepoint, seq } => self.try_roll_back(state, header, span, *savepoint, *seq),
@@ -572,6 +585,7 @@ impl Leaseholders {
             | Request::UnlockSpan { .. }
             | Request::LockedKeys { .. }
             | Request::Clear { .. }
+            | Request::Export(_)
             | Request::CheckedOnePhase { .. }
             | Request::Split { .. } => Err(KvError::Internal("not a change".into()).into()),
         }
@@ -603,7 +617,7 @@ impl Leaseholders {
         let Evaluated { lease, mut latches, batch, after, response } = evaluated;
         match mvcc::written(&batch) {
             Ok(written) if written.is_empty() => {}
-            Ok(written) => state.lock().note_written(&written),
+            Ok(written) => state.lock().note_written(&written, &batch),
             Err(error) => return Err(storage_error(error).into()),
         }
         let closed = state.close(self.closing(state));

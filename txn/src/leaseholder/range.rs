@@ -20,12 +20,13 @@ use meridian_clock::controls::{self, Control};
 use meridian_clock::{TaskGroup, Timestamp};
 use meridian_replication::api::{Applied, Lease, NotLeaseholder, ProposeError, RangeId, RangeReplica, Term};
 use meridian_storage::mvcc::{AttemptId, Intent, Version, Written};
-use meridian_storage::{Key, Span};
+use meridian_storage::{Batch, Key, Span};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::ahead::Readers;
 use super::cache::Cache;
+use super::change_buffer::ChangeBuffer;
 use super::counters::{Counters, Says};
 use super::intent_free::IntentFreeSpan;
 use super::latches::{LatchId, LatchSpec, Latches};
@@ -94,6 +95,8 @@ pub struct Inner {
     pub settled: IntentFreeSpan,
     /// What was written lately.
     pub recent: RecentWrites,
+    /// The versions that the next poll for changes will ask for.
+    pub changes: ChangeBuffer,
     /// Garbage collection finds nothing here until its horizon reaches this.
     pub garbage_due: Timestamp,
     /// Counters whose numbers are given out from memory.
@@ -148,6 +151,7 @@ impl RangeState {
                 cache,
                 settled: IntentFreeSpan::default(),
                 recent: RecentWrites::default(),
+                changes: ChangeBuffer::default(),
                 garbage_due: Timestamp::ZERO,
                 counters: Counters::default(),
                 // A1.
@@ -432,9 +436,10 @@ impl RangeState {
 }
 
 impl Inner {
-    /// These versions are about to be written, and latched.
-    pub fn note_written(&mut self, written: &[Written<'_>]) {
+    /// These versions of `batch` are about to be written, and latched.
+    pub fn note_written(&mut self, written: &[Written<'_>], batch: &Batch) {
         self.recent.note(written);
+        self.changes.note(batch);
         self.garbage_due = written.iter().map(|piece| piece.ts).fold(self.garbage_due, Timestamp::min);
     }
 

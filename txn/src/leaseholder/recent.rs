@@ -47,6 +47,11 @@ impl RecentWrites {
         *self = RecentWrites { highest, ..RecentWrites::default() };
     }
 
+    /// No version that was proposed so far lies above this.
+    pub fn highest(&self) -> Timestamp {
+        self.highest
+    }
+
     /// Somebody reads what he may have to validate.
     pub fn watch(&mut self) {
         self.since.get_or_insert(self.highest);

@@ -52,5 +52,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         Request::RollBackSpilled { span, .. } | Request::ScanSpilled { span, .. } => Some(&span.start),
         Request::BeginValidation { anchor, .. } => Some(anchor),
         Request::Fill { entries, .. } => entries.first().map(|(key, _)| key),
+        Request::Export(export) => Some(&export.span.start),
+        Request::Ingest { entries } => entries.first().map(|(key, _)| key),
     }
 }
