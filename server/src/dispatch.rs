@@ -2,29 +2,32 @@
 //!
 //! The functions here are neither generic nor inlined, so the binary's crate does not compile the commands a second time.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use clap::{CommandFactory, FromArgMatches};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Subcommand};
 use futures::future::LocalBoxFuture;
 
-use crate::cli::{Cli, Command, REQUIRE_MAJORITY};
+use crate::backup::cli::BackupCommands;
+use crate::cli::{BACKUP_DIR, Cli, Command, REQUIRE_MAJORITY};
 use crate::init::WithoutMajority;
 use crate::serve::ServeOptions;
 
 /// A parsed command line.
-pub struct Invocation {
-    /// The command, with the flags that are its fields.
-    pub command: Command,
-    require_majority: bool,
+pub struct Invocation(ArgMatches);
+
+impl Invocation {
+    /// Whether the command runs a node.
+    pub fn is_node(&self) -> bool {
+        matches!(self.0.subcommand_name(), Some("start" | "start-single-node"))
+    }
 }
 
 /// The command of this process's arguments. Prints help or an error and exits if they name none.
 #[inline(never)]
 pub fn parse_arguments() -> Invocation {
-    let matches = Cli::command().get_matches();
-    let Cli { command } = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    Invocation { command, require_majority: matches.subcommand_matches("init").is_some_and(|init| init.get_flag(REQUIRE_MAJORITY)) }
+    Invocation(Cli::command().get_matches())
 }
 
 /// Runs a command. `Ok(false)`: it has failed, and has said why.
@@ -34,10 +37,21 @@ pub fn run(invocation: Invocation) -> LocalBoxFuture<'static, Result<bool>> {
 }
 
 async fn run_command(invocation: Invocation) -> Result<bool> {
-    let Invocation { command, require_majority } = invocation;
+    let matches = &invocation.0;
+    if matches.subcommand_name().is_some_and(BackupCommands::has_subcommand) {
+        return crate::backup::cli::run(BackupCommands::from_arg_matches(matches).unwrap_or_else(|error| error.exit()))
+            .await
+            .map(|()| true);
+    }
+    let Cli { command } = Cli::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
+    let require_majority = matches.subcommand_matches("init").is_some_and(|init| init.get_flag(REQUIRE_MAJORITY));
+    let node_flags = matches.subcommand().filter(|_| invocation.is_node());
+    let backup_dir = node_flags.and_then(|(_, flags)| flags.get_one::<PathBuf>(BACKUP_DIR)).cloned();
     match command {
-        Command::StartSingleNode(node) => crate::serve::run(ServeOptions { node, member: None }).await.map(|()| true),
-        Command::Start { node, member } => crate::serve::run(ServeOptions { node, member: Some(member) }).await.map(|()| true),
+        Command::StartSingleNode(node) => crate::serve::run_with(ServeOptions { node, member: None }, backup_dir).await.map(|()| true),
+        Command::Start { node, member } => {
+            crate::serve::run_with(ServeOptions { node, member: Some(member) }, backup_dir).await.map(|()| true)
+        }
         Command::Init { host, certs_dir, alone } => {
             let tls = certs_dir.as_deref().map(crate::serve::tls_paths);
             let without_majority = if require_majority { WithoutMajority::Refuse } else { WithoutMajority::Found };

@@ -25,6 +25,7 @@
 //!   cluster    a multi-region cluster of processes on this machine
 //!   shell      `meridian sql`
 //!   check      `meridian check`: indexes and constraints against their tables
+//!   backup     `meridian backup` and `meridian restore`, and what the node does for them
 //!   import     `meridian import`: files of all kinds into tables
 //!   reference  pages made from the flags and settings
 //!   url        how root connects, as people are told
@@ -35,6 +36,7 @@
 pub mod advice;
 pub mod audit;
 pub mod auth;
+mod backup;
 pub mod cert;
 pub mod check;
 pub mod cli;

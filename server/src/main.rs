@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use meridian::cli::Command;
 use meridian::{dispatch, logging};
 use meridian_clock::memory::heap::Metered;
 
@@ -24,7 +23,7 @@ const HEAVY_END_LIMIT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
     let invocation = dispatch::parse_arguments();
-    let is_node = matches!(invocation.command, Command::Start { .. } | Command::StartSingleNode(_));
+    let is_node = invocation.is_node();
     if !is_node {
         logging::start_direct();
     } else if let Err(error) = logging::start_queued() {

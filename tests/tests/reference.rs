@@ -68,14 +68,15 @@ fn the_first_steps_can_be_taken() -> Result<()> {
 
 /// A node with a table, as the page about backups has it.
 const SHOP: &str = r#"
-start() { meridian start-single-node --data-dir "$1" --insecure >>node.log 2>&1 & node=$!; until curl -sf http://127.0.0.1:8080/health/ready; do sleep 0.1; done; }
+start() { meridian start-single-node --data-dir "$1" --backup-dir backups --insecure >>node.log 2>&1 & node=$!; until curl -sf http://127.0.0.1:8080/health/ready; do sleep 0.1; done; }
+mkdir backups
 start data
 export PGHOST=127.0.0.1 PGPORT=26257 PGUSER=root PGDATABASE=defaultdb
 psql -c "CREATE DATABASE shop"
 psql shop -c "CREATE TABLE item (id int PRIMARY KEY, name text)" -c "INSERT INTO item VALUES (1, 'bolt'), (2, 'nut'), (3, 'washer')"
 "#;
 
-/// Each way back ends with the three rows: the past, a dump, one by several processes, and a copy of the data directory of a node that was stopped.
+/// Each way back ends with the three rows: a backup and the past, a dump, one by several processes, and a copy of the data directory of a node that was stopped.
 const BACK: &str = r#"
 count() { psql -At "$1" -c "SELECT count(*) || ' rows are back' FROM item"; }
 count shop
@@ -86,7 +87,7 @@ pg_restore --jobs 2 --dbname third jobs
 count third
 kill $node
 wait $node
-cp -a data copy
+cp -a restored copy
 start copy
 count shop
 "#;
@@ -99,7 +100,8 @@ fn a_backup_can_be_restored() -> Result<()> {
 }
 
 /// Shown only once they have something to say, or only by a node with certificates.
-const SOMETIMES: [&str; 2] = ["meridian_gc_horizon_age_seconds", "meridian_certificate_expiry_seconds"];
+const SOMETIMES: [&str; 3] =
+    ["meridian_backup_archive_age_seconds", "meridian_gc_horizon_age_seconds", "meridian_certificate_expiry_seconds"];
 
 #[test]
 fn every_metric_has_its_line() -> Result<()> {

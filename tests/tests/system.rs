@@ -3,6 +3,7 @@
 //! Run them with `scripts/test NAME`, which gives each test a process and ports of its own. Within one process, the ports of two modules can collide.
 
 mod advisory;
+mod backup;
 mod bad_input;
 mod benchmarks;
 mod catalog_queries;

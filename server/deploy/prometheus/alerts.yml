@@ -235,3 +235,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write its audit log, so no client can log in."
           runbook: "Free space on the disk of --audit-log."
+
+      - alert: MeridianBackupArchiveBehind
+        expr: min by (job) (meridian_backup_archive_age_seconds) > 60
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The backup archive of {{ $labels.job }} lacks the last {{ $value | humanizeDuration }}."
+          runbook: "Run meridian backup archive status. Check the free space of the target, and that the nodes see it."

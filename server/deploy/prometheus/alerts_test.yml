@@ -257,6 +257,8 @@ tests:
         values: 3e6x14 2e6x15
       - series: 'meridian_audit_waiting{job="meridian", instance="a"}'
         values: 0x14 2x15
+      - series: 'meridian_backup_archive_age_seconds{job="meridian", instance="a"}'
+        values: 2x14 62+60x15
     promql_expr_test:
       - expr: group by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 14m
@@ -269,3 +271,4 @@ tests:
           - {labels: '{alertname="MeridianConnectionsRefused"}', value: 1}
           - {labels: '{alertname="MeridianCertificateExpiring"}', value: 1}
           - {labels: '{alertname="MeridianAuditLogBlocked"}', value: 1}
+          - {labels: '{alertname="MeridianBackupArchiveBehind"}', value: 1}

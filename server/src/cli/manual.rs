@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Parser;
+use clap::CommandFactory;
 use clap::error::ErrorKind;
 
 use super::Cli;
@@ -23,7 +23,7 @@ struct Named {
 impl Named {
     /// What the binary says against it.
     fn error(&self) -> Option<String> {
-        let error = Cli::try_parse_from(&self.words).err()?;
+        let error = Cli::command().try_get_matches_from(&self.words).err()?;
         let missing =
             [ErrorKind::MissingRequiredArgument, ErrorKind::MissingSubcommand, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand];
         let fine =
@@ -151,7 +151,7 @@ fn commands_are_cut_out_of_lines() {
 /// The flags with which the package's service starts, and those that its configuration and the manual recommend.
 #[test]
 fn the_service_can_start_as_it_is_configured() {
-    let file = crate::reference::service(<Cli as clap::CommandFactory>::command());
+    let file = crate::reference::service(Cli::command());
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations");
     let manual = ["deployment.md", "security.md"].map(|page| std::fs::read_to_string(folder.join(page)).unwrap()).concat();
     let lines = || file.lines().chain(manual.lines()).map(|line| line.trim_start_matches(['#', ' ']));

@@ -25,6 +25,8 @@ pub(super) struct Overview {
     pub newest_version: u32,
     pub nodes: Vec<NodeView>,
     pub round_trips: Vec<RoundTrip>,
+    /// The age of the newest instant that the backup archive can restore; `None` without an archive.
+    pub archive_age_seconds: Option<u64>,
 }
 
 /// Whether a node can be reached from this one.
@@ -83,7 +85,8 @@ impl Overview {
         // The page shows round trips by region; those between all pairs of nodes would be most of the response.
         nodes.iter_mut().filter_map(|view| view.report.as_mut()).for_each(|report| report.round_trips_ms.clear());
         let (active_version, newest_version) = (node.registry.version().get().0, Version::newest().0);
-        Overview { here: node.id().0, active_version, newest_version, nodes, round_trips }
+        let archive_age_seconds = nodes.iter().filter_map(|view| view.report.as_ref()?.gauges.backup_archive_age_seconds).min();
+        Overview { here: node.id().0, active_version, newest_version, nodes, round_trips, archive_age_seconds }
     }
 }
 

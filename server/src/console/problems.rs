@@ -13,6 +13,7 @@ const LOW_DISK_BYTES: u64 = 2 << 30;
 /// A clock error above this slows every commit noticeably.
 const CLOCK_ERROR_MICROS_MAX: u64 = 20_000;
 const CERTIFICATE_WARNING_DAYS: u64 = 30;
+const ARCHIVE_AGE_SECONDS_MAX: u64 = 60;
 /// Errors are a problem from this share of a node's statements, and at least one a second.
 const ERROR_SHARE_MAX: f64 = 0.05;
 
@@ -54,6 +55,7 @@ pub(super) fn find(overview: &Overview) -> Vec<Problem> {
     }
     problems.extend(leaderless_ranges(overview));
     problems.extend(of_ranges(overview));
+    problems.extend(stale_archive(overview));
     problems.sort_by_key(|problem| problem.severity);
     problems
 }
@@ -183,6 +185,15 @@ fn leaderless_ranges(overview: &Overview) -> Option<Problem> {
     })
 }
 
+fn stale_archive(overview: &Overview) -> Option<Problem> {
+    overview.archive_age_seconds.filter(|age| *age > ARCHIVE_AGE_SECONDS_MAX).map(|age| Problem {
+        severity: Severity::Warning,
+        node: None,
+        text: format!("The backup archive lacks the last {}.", count(age / 60, "minute")),
+        advice: "Its first full backup may still be running. Otherwise meridian backup archive status shows the error.",
+    })
+}
+
 fn of_ranges(overview: &Overview) -> Vec<Problem> {
     let total = |field: fn(&Report) -> u64| -> u64 {
         overview.nodes.iter().filter_map(|node| node.report.as_ref()).map(field).fold(0, u64::saturating_add)
@@ -235,6 +246,13 @@ mod tests {
             sentences(vec![up(1), NodeView { sync_ms: Some(702.4), ..up(2) }, down(3, Reachability::Unreachable)]),
             ["Node 3 at db3:26357 is not responding.", "Node 2 (eu) has a slow disk: a sync takes 702 ms."]
         );
+    }
+
+    #[test]
+    fn an_archive_that_lags_is_a_problem() {
+        let problems = |age| find(&Overview { nodes: vec![up(1)], archive_age_seconds: Some(age), ..Overview::default() });
+        assert!(problems(12).is_empty());
+        assert_eq!(problems(130)[0].text, "The backup archive lacks the last 2 minutes.");
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub(super) struct Gauges {
     pub disk_free_bytes: Option<u64>,
     pub clock_error_micros: u64,
     pub certificate_expiry_seconds: Option<u64>,
+    pub backup_archive_age_seconds: Option<u64>,
     /// Replicas that knew of no live leader in the last two readings. A failover ends sooner.
     pub ranges_leaderless: u64,
 }
@@ -79,6 +80,7 @@ impl Reading {
             disk_free_bytes: self.value("storage_free_bytes"),
             clock_error_micros: value("clock_error_micros"),
             certificate_expiry_seconds: self.value("certificate_expiry_seconds"),
+            backup_archive_age_seconds: self.value("backup_archive_age_seconds"),
             ranges_leaderless: value("ranges_leaderless").min(previous.and_then(|before| before.value("ranges_leaderless")).unwrap_or(0)),
         }
     }

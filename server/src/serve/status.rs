@@ -130,6 +130,7 @@ impl NodeStatus for Status {
         metrics.extend(clients::metrics(&listener));
         metrics.extend(clients::limit_metrics(&node.database));
         metrics.extend(statements(&node));
+        metrics.extend(listener.backups().and_then(|backups| backups.archive_metric()));
         metrics
     }
 }

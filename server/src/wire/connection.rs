@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use meridian_sql::error::{Result, SqlError, SqlState};
 use meridian_sql::session::Session;
 use meridian_sql::session::api::{Executed, TransactionStatus};
@@ -20,6 +21,8 @@ use super::io::ClientIo;
 use super::sessions::Work;
 use super::sink::WireSink;
 use super::socket::sending_before_waits;
+use crate::backup::protocol::PREFIX as BACKUP_PREFIX;
+use crate::backup::service::BackupService;
 
 /// Why a connection ended.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,7 +48,18 @@ pub enum Phase {
 }
 
 /// Serves an authenticated session until it ends.
-pub async fn serve(io: &mut ClientIo, session: &mut Session, work: &Work, mut phase: watch::Receiver<Phase>) -> End {
+pub async fn serve(io: &mut ClientIo, session: &mut Session, work: &Work, phase: watch::Receiver<Phase>) -> End {
+    serve_with(io, session, work, phase, None).await
+}
+
+/// Like [`serve`], and passes requests about backups to `backups`.
+pub(crate) async fn serve_with(
+    io: &mut ClientIo,
+    session: &mut Session,
+    work: &Work,
+    mut phase: watch::Receiver<Phase>,
+    backups: Option<&BackupService>,
+) -> End {
     let mut socket_settings = None;
     follow_settings(io, session, work, &mut socket_settings);
     backend::ready(&mut io.output, session.status());
@@ -69,7 +83,7 @@ pub async fn serve(io: &mut ClientIo, session: &mut Session, work: &Work, mut ph
         let answered = {
             let _answering = work.begin();
             // In its place from the start: it is large, and copying it for every message showed (docs/internals/performance.md).
-            let work = pin!(answer(io, session, tag, message, &mut skipping));
+            let work = pin!(answer(io, session, tag, message, &mut skipping, backups));
             sending_before_waits(held, work).await
         };
         if let Err(error) = answered {
@@ -93,13 +107,23 @@ fn follow_settings(io: &ClientIo, session: &Session, work: &Work, followed: &mut
 }
 
 /// Does what one message asks for. `skipping`: an error of the extended protocol has everything up to Sync skipped. `Err`: the connection does not survive it.
-async fn answer(io: &mut ClientIo, session: &mut Session, tag: u8, message: Result<Frontend>, skipping: &mut bool) -> Result<()> {
+async fn answer(
+    io: &mut ClientIo,
+    session: &mut Session,
+    tag: u8,
+    message: Result<Frontend>,
+    skipping: &mut bool,
+    backups: Option<&BackupService>,
+) -> Result<()> {
     if *skipping && matches!(tag, b'Q' | b'F' | b'P' | b'B' | b'D' | b'E' | b'C' | b'H' | b'd' | b'c' | b'f') {
         return Ok(());
     }
     match message {
         Ok(Frontend::Query(sql)) => {
-            let outcome = pin!(session.simple_query(&sql, &mut WireSink::new(io, false))).await;
+            let outcome = match backups.zip(sql.strip_prefix(BACKUP_PREFIX)) {
+                Some((backups, request)) => backups.serve(request, io, session).boxed().await,
+                None => pin!(session.simple_query(&sql, &mut WireSink::new(io, false))).await,
+            };
             finish(io, session, outcome).await
         }
         Ok(Frontend::Sync) => {

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -32,6 +32,7 @@ use super::{authentication, backend, socket_watchdog, startup};
 use crate::audit::{Attempt, AuditLog};
 use crate::auth::rules::LoginAttempt;
 use crate::auth::{LoginPolicy, RequiredAuth};
+use crate::backup::service::BackupService;
 use crate::tls::{Keys, Material};
 
 /// A client has this long to get through TLS and authentication.
@@ -93,6 +94,7 @@ pub struct SqlListener {
     sessions: Sessions,
     phase: watch::Sender<Phase>,
     login_secret: OnceCell<LoginSecret>,
+    backups: OnceLock<Arc<BackupService>>,
 }
 
 /// A session with its client.
@@ -115,7 +117,17 @@ impl SqlListener {
             counters: WireCounters::default(),
             phase: watch::Sender::default(),
             login_secret: OnceCell::new(),
+            backups: OnceLock::new(),
         })
+    }
+
+    /// Has the port take the requests of `meridian backup` and `meridian restore`. Once.
+    pub(crate) fn serve_backups(&self, backups: Arc<BackupService>) {
+        let _ = self.backups.set(backups);
+    }
+
+    pub(crate) fn backups(&self) -> Option<&BackupService> {
+        self.backups.get().map(|backups| &**backups)
     }
 
     /// Accepts until `drain` turns true.
@@ -189,7 +201,8 @@ impl SqlListener {
         let Some(Connected { mut io, mut session, pid, work, _seat }) = connected else { return };
         let end = session.cancel_handle();
         // A bug that panics costs its client the session, not the node a slot, a transaction or the client an explanation.
-        let serving = AssertUnwindSafe(connection::serve(&mut io, &mut session, &work, self.phase.subscribe())).catch_unwind();
+        let serving =
+            AssertUnwindSafe(connection::serve_with(&mut io, &mut session, &work, self.phase.subscribe(), self.backups())).catch_unwind();
         let served = tokio::select! {
             biased;
             served = serving => served,

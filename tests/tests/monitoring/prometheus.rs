@@ -118,8 +118,10 @@ fn the_dashboard_and_the_rules_find_their_series() -> Result<()> {
         Regex::new(r"\b(job:)?(meridian|process)_[a-z0-9_:]+")?.find_iter(&rules).map(|name| name.as_str()).collect();
     series.sort_unstable();
     series.dedup();
-    // Only a node with certificates, or with an audit log, has these.
-    series.retain(|name| !["meridian_certificate_expiry_seconds", "meridian_audit_waiting"].contains(name));
+    // Only a node with certificates, an audit log or a backup archive has these.
+    series.retain(|name| {
+        !["meridian_certificate_expiry_seconds", "meridian_audit_waiting", "meridian_backup_archive_age_seconds"].contains(name)
+    });
     queries.extend(series.into_iter().map(str::to_owned));
     for query in &queries {
         let mut outcome = Ok(false);

@@ -30,7 +30,7 @@
  * @property {Report | null} report
  */
 /** @typedef {{regions: (string | null)[], ms: number}} RoundTrip */
-/** @typedef {{here: number, active_version: number, newest_version: number, nodes: NodeView[], round_trips: RoundTrip[]}} Cluster */
+/** @typedef {{here: number, active_version: number, newest_version: number, nodes: NodeView[], round_trips: RoundTrip[], archive_age_seconds: ?number}} Cluster */
 /** @typedef {{cluster: Cluster, problems: Problem[]}} Overview */
 /** @typedef {{now: number, points: Record<string, number | null>[]}} History */
 /** @typedef {Record<string, any>} Row A row of a query, by column name. The queries are in `queries.rs`. */

@@ -56,13 +56,13 @@ impl Garbage {
         tail
     }
 
-    fn of_note(key: &[u8], prefix: usize) -> Option<Self> {
+    pub(super) fn of_note(key: &[u8], prefix: usize) -> Option<Self> {
         let tail = key.get(prefix..)?;
         let word = |at: usize| tail.get(at..at + 4).and_then(|b| b.try_into().ok()).map(u32::from_be_bytes);
         Some(Garbage { storage: word(0)?, index: word(4), partition: word(8).map(u32::cast_signed) })
     }
 
-    fn span(&self) -> Span {
+    pub(super) fn span(&self) -> Span {
         Span::prefix(Key::from(match (self.index, self.partition) {
             (Some(index), Some(number)) => partition_prefix(self.storage, index, number),
             (Some(index), None) => index_prefix(self.storage, index),

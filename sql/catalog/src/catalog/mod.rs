@@ -24,6 +24,7 @@
 //!   keys           where rows and index entries of a table live in the key space
 //!   login_secret   what keeps salts from telling which users exist
 //!   garbage        rows that nobody refers to any more are deleted
+//!   backup         the catalog in backups, and how a restore replaces it
 //!   templates      the databases template0 and template1
 //!   temporary      what sessions make for themselves, outside of the shared catalog
 //!   locality       where data lives: regions, localities of tables, zones
@@ -37,6 +38,7 @@
 //! ```
 
 pub mod advice;
+pub mod backup;
 pub mod changes;
 mod codec;
 pub mod collation;

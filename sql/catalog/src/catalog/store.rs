@@ -6,7 +6,7 @@
 //!   CATALOG ‖ 'l'                       → what changed with the last versions (`log`)
 //!   CATALOG ‖ 'd' ‖ kind ‖ be32 oid     → descriptor
 //!   CATALOG ‖ 'n' ‖ kind ‖ be32 where ‖ name   → the object of this name in a schema, in a database, or (0) in the cluster
-//!   CATALOG ‖ 'o'                       → next free OID (taken in blocks, outside transactions)
+//!   CATALOG ‖ 'o'                       → next free OID (taken in blocks, outside transactions), and the name of an unfinished restore (`backup`)
 //!   CATALOG ‖ 'k'                       → a secret for logins (`login_secret`)
 //!   CATALOG ‖ 's' ‖ be32 oid            → rows of a table, as ANALYZE counted them
 //!   CATALOG ‖ 't' ‖ be32 oid            → what ANALYZE found out about its columns
@@ -261,7 +261,7 @@ impl CatalogStore {
                 .internal(|txn| {
                     Box::pin(async move {
                         let next: Oid = match read(txn, catalog_key(b"o")).await? {
-                            Some(bytes) => decode("OID counter", &bytes)?,
+                            Some(bytes) => super::backup::next_free_oid(&bytes)?,
                             None => FIRST_USER_OID,
                         };
                         txn.put(catalog_key(b"o"), encode(&(next + OID_BLOCK))?, Expect::AsRead)?;

@@ -84,7 +84,8 @@ function showNodes({ root, signal }, summary) {
     /** @type {Overview} */
     const { cluster, problems } = await request("overview", { timeoutMs: OVERVIEW_TIMEOUT_MS });
     const up = cluster.nodes.filter((node) => node.reachability === "up").length;
-    summary.caption = `${up} of ${count(cluster.nodes.length, "node")} up, as seen from node ${cluster.here}`;
+    const archive = cluster.archive_age_seconds == null ? "" : `; the backup archive is ${seconds(cluster.archive_age_seconds)} behind`;
+    summary.caption = `${up} of ${count(cluster.nodes.length, "node")} up, as seen from node ${cluster.here}${archive}`;
     summary.set("nodes", problems);
     const stateOf = (/** @type {NodeView} */ node) => nodeState(node, problems);
     map.show(regionMap(cluster, stateOf));

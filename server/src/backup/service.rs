@@ -1,0 +1,228 @@
+//! Checks and runs the requests of `meridian backup` and `meridian restore` on a node.
+
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_clock::Timestamp;
+use meridian_replication::api::Locality;
+use meridian_sql::error::{Result, SqlError, SqlState};
+use meridian_sql::session::Session;
+use meridian_sql::session::api::{Field, Format, TransactionStatus};
+use meridian_sql::session::audit::{Deed, Witness};
+use meridian_sql::types::{DataType, NO_TYPMOD};
+use meridian_txn::api::BACKUPS;
+
+use super::Cluster;
+use super::archive::{Archive, Settings};
+use super::chain::{self, Chain};
+use super::create::{is_kept, write_layer};
+use super::layer::{Layer, LayerId};
+use super::progress::{Progress, format_bytes};
+use super::protocol::{OUTPUT, PROGRESS, Request, put_line};
+use super::target::Target;
+use super::time::{Millis, format_time};
+use super::{residency, restore};
+use crate::audit::AuditLog;
+use crate::http::Metric;
+use crate::node::Node;
+use crate::wire::backend;
+use crate::wire::io::ClientIo;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The least schedule and retention of an archive.
+const ARCHIVE_PERIOD_MIN: Duration = Duration::from_secs(1);
+
+/// The backups of one node.
+pub(crate) struct BackupService {
+    cluster: Cluster,
+    backup_dir: Option<PathBuf>,
+    archive: Archive,
+    audit: Option<Arc<AuditLog>>,
+}
+
+impl BackupService {
+    /// Also has the node take part in the archive.
+    pub fn start(node: &Node, locality: Locality, backup_dir: Option<PathBuf>, audit: Option<Arc<AuditLog>>) -> Arc<Self> {
+        let cluster = Cluster { id: format!("{:032x}", node.identity.cluster), database: node.database.clone(), locality };
+        let service = Arc::new(BackupService { archive: Archive::new(cluster.clone(), backup_dir.clone()), cluster, backup_dir, audit });
+        let archiver = service.clone();
+        node.tasks.spawn(async move { archiver.archive.run().await });
+        service
+    }
+
+    /// `None` while there is no archive.
+    pub fn archive_metric(&self) -> Option<Metric> {
+        let help = "Age of the newest instant that the backup archive can restore.";
+        self.archive.age().map(|age| Metric::gauge("backup_archive_age_seconds", help, age.as_secs()))
+    }
+
+    /// Answers a request, up to CommandComplete. The request ends when its client leaves.
+    pub async fn serve(&self, json: &str, io: &mut ClientIo, session: &mut Session) -> Result<()> {
+        let invalid = |error: serde_json::Error| SqlError::new(SqlState::SYNTAX_ERROR, format!("invalid backup request: {error}"));
+        let request: Request = serde_json::from_str(json).map_err(invalid)?;
+        let entry = self.cluster.database.sessions().into_iter().find(|(pid, _)| *pid == session.pid());
+        let (pid, entry) = entry.ok_or_else(|| SqlError::internal("the session is not listed"))?;
+        let outcome = match self.check_caller(&entry.user, session.is_superuser(), session.status()).await {
+            Ok(()) => self.answer(&request, io).await,
+            refused => refused,
+        };
+        if let Some(audit) = &self.audit {
+            let (command, target) = request.describe();
+            // Any other URL is refused, and may hold credentials.
+            let statement = target.filter(|url| url.starts_with("file://") || !url.contains("://")).unwrap_or_default().to_owned();
+            let (user, client, database, error) = (entry.user, entry.client, entry.database, outcome.as_ref().err().cloned());
+            audit.note(Deed { kind: "backup", user, role: None, client, database, pid, command, statement, open: false, error }).await;
+        }
+        outcome
+    }
+
+    /// A backup holds every row and the verifiers of all passwords.
+    async fn check_caller(&self, user: &str, acts_as_superuser: bool, status: TransactionStatus) -> Result<()> {
+        if !acts_as_superuser || !self.cluster.database.login(user).await?.is_some_and(|login| login.superuser) {
+            return Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, "must be superuser to work with backups"));
+        }
+        if status != TransactionStatus::Idle {
+            return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "a backup request cannot run inside a transaction block"));
+        }
+        if !self.cluster.kv().version().allows(BACKUPS) {
+            let error = SqlError::unsupported(format!("a backup before cluster version {BACKUPS}"));
+            return Err(error.hint("Finish the upgrade with meridian upgrade finish."));
+        }
+        Ok(())
+    }
+
+    async fn answer(&self, request: &Request, io: &mut ClientIo) -> Result<()> {
+        let field =
+            |name: &str| Field { name: name.into(), table: 0, column: 0, ty: DataType::TEXT, typmod: NO_TYPMOD, format: Format::Text };
+        let encoding = io.encoding();
+        backend::row_description(&mut io.output, &[field("kind"), field("line")], encoding)?;
+        let progress = Arc::new(Progress::default());
+        progress.begin("starting", None);
+        let mut running = pin!(self.run(request, &progress));
+        let lines = loop {
+            if let Ok(outcome) = tokio::time::timeout(PROGRESS_INTERVAL, &mut running).await {
+                break outcome?;
+            }
+            put_line(&mut io.output, PROGRESS, &progress.describe());
+            io.flush().await?;
+        };
+        lines.iter().for_each(|line| put_line(&mut io.output, OUTPUT, line));
+        backend::complete(&mut io.output, "BACKUP");
+        Ok(())
+    }
+
+    async fn run(&self, request: &Request, progress: &Arc<Progress>) -> Result<Vec<String>> {
+        match request {
+            Request::Create { target, is_incremental } => self.create(&self.target(target).await?, *is_incremental, progress).await,
+            Request::List { target } => list(&self.target(target).await?).await,
+            Request::Verify { target } => verify(&self.target(target).await?, progress).await,
+            Request::Restore { target, unix_micros } => {
+                let at = unix_micros.map(restore_time).transpose()?;
+                let at = restore::restore(&self.cluster, &self.target(target).await?, at, progress).await?;
+                tracing::info!(target, at = format_time(at), "the cluster was restored");
+                Ok(vec![format!("restored to {}", format_time(at))])
+            }
+            Request::StartArchive { target, full_every, retention } => {
+                self.start_archive(Settings { target: target.clone(), full_every: *full_every, retention: *retention }).await
+            }
+            Request::StopArchive => {
+                let existed = self.archive.configure(None).await?;
+                Ok(vec![if existed { "the archive is stopped; its files stay" } else { "there is no archive" }.into()])
+            }
+            Request::ArchiveStatus => self.archive_status().await,
+        }
+    }
+
+    async fn target(&self, url: &str) -> Result<Target> {
+        Target::resolve(self.backup_dir.as_deref(), url).await
+    }
+
+    async fn create(&self, target: &Target, is_incremental: bool, progress: &Progress) -> Result<Vec<String>> {
+        let kv = &**self.cluster.kv();
+        target.create(&self.cluster.id).await?;
+        let from = if is_incremental { Some(self.increment_start(target).await?) } else { None };
+        let id = LayerId::new(from, Millis::present(kv).await);
+        progress.begin("writing", None);
+        let bytes = write_layer(&self.cluster, target, id, progress).await?;
+        tracing::info!(file = target.path(&id.manifest_file()), bytes, "a backup was written");
+        Ok(vec![match from {
+            None => format!("full backup at {}, {}", id.to, format_bytes(bytes)),
+            Some(from) => format!("increment from {from} to {}, {}", id.to, format_bytes(bytes)),
+        }])
+    }
+
+    /// The end of the target's backups, if an increment can continue them.
+    async fn increment_start(&self, target: &Target) -> Result<Millis> {
+        let (layers, hint) = (LayerId::list(target).await?, "Make a full backup.");
+        let newest = chain::newest(&layers).map_err(|error| error.hint(hint))?;
+        Chain::to(&layers, newest.timestamp()).map_err(|error| error.hint(hint))?;
+        if !is_kept(&**self.cluster.kv(), newest).await? {
+            let message = format!("the last backup, at {newest}, is older than --gc-ttl");
+            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
+        }
+        Ok(newest)
+    }
+
+    async fn start_archive(&self, settings: Settings) -> Result<Vec<String>> {
+        if settings.full_every.min(settings.retention) < ARCHIVE_PERIOD_MIN {
+            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "--full-every and --retention must be at least 1s"));
+        }
+        let target = self.target(&settings.target).await?;
+        residency::check_writer(&self.cluster, self.cluster.kv().now()).await?;
+        target.create(&self.cluster.id).await?;
+        self.archive.configure(Some(settings)).await?;
+        Ok(vec!["the archive is started; meridian backup archive status shows when it can restore".into()])
+    }
+
+    async fn archive_status(&self) -> Result<Vec<String>> {
+        let Some((_, state)) = self.archive.read().await? else { return Ok(vec!["there is no archive".into()]) };
+        let span =
+            |duration: Duration| jiff::SignedDuration::try_from(duration).map_or_else(|_| "forever".to_owned(), |span| format!("{span:#}"));
+        let age = state.age(self.cluster.kv().now()).as_secs();
+        let mut lines = vec![
+            format!("target: {}", state.settings.target),
+            format!("full backup every: {}", span(state.settings.full_every)),
+            format!("retention: {}", span(state.settings.retention)),
+            format!("archiver: {}", state.archiver.map_or_else(|| "none yet".to_owned(), |(node, _)| format!("node {node}"))),
+            state
+                .restorable
+                .map_or_else(|| "no instant can be restored yet".to_owned(), |at| format!("restorable up to: {at} ({age} s ago)")),
+        ];
+        lines.extend(state.error.map(|error| format!("error: {error}")));
+        Ok(lines)
+    }
+}
+
+fn restore_time(unix_micros: i64) -> Result<Timestamp> {
+    let nanos = u64::try_from(unix_micros).ok().and_then(|micros| micros.checked_mul(1000));
+    // A timestamp that does not convert back lies outside the clock's range.
+    let at = nanos.map(|nanos| (Timestamp::from_unix_nanos(nanos), nanos)).filter(|(at, nanos)| at.unix_nanos().abs_diff(*nanos) < 1000);
+    at.map(|(at, _)| at).ok_or_else(|| SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "no backup can be from the time of --at"))
+}
+
+fn describe_periods(layers: &[LayerId]) -> impl Iterator<Item = String> + use<> {
+    chain::periods(layers).into_iter().map(|(first, last)| match first == last {
+        true => format!("restorable: {first}"),
+        false => format!("restorable: any instant from {first} to {last}"),
+    })
+}
+
+async fn list(target: &Target) -> Result<Vec<String>> {
+    let (layers, mut lines) = (LayerId::list(target).await?, Vec::new());
+    let fulls: Vec<LayerId> = chain::fulls(&layers).collect();
+    for id in &fulls {
+        let size = Layer::read(target, *id).await.map_or_else(|error| error.message, |layer| format_bytes(layer.bytes()));
+        lines.push(format!("full backup at {}, {size}", id.to));
+    }
+    lines.push(format!("full backups: {}, increments: {}", fulls.len(), layers.len() - fulls.len()));
+    lines.extend(describe_periods(&layers));
+    Ok(lines)
+}
+
+async fn verify(target: &Target, progress: &Progress) -> Result<Vec<String>> {
+    let layers = LayerId::list(target).await?;
+    let bytes = restore::verify(target, &layers, progress).await?;
+    Ok(std::iter::once(format!("all files are intact, {}", format_bytes(bytes))).chain(describe_periods(&layers)).collect())
+}

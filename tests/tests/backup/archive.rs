@@ -1,0 +1,77 @@
+//! The continuous archive on three nodes.
+
+use std::time::Duration;
+
+use meridian_tests::process::{metric, rpc_address, wait_replicated, wait_until};
+
+use super::*;
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+fn three_nodes(scratch: &Scratch) -> Result<Vec<Server>> {
+    let (ports, backup_dir) = ([630, 634, 638].map(port), scratch.path().display().to_string());
+    let start = |sql_port: &u16| {
+        let options = ServerOptions::member(scratch.path(), *sql_port, &ports).flag("--backup-dir", &backup_dir);
+        Server::start(ServerOptions { data_dir: scratch.path().join(sql_port.to_string()), ..options })
+    };
+    let mut nodes = ports.iter().map(start).collect::<Result<Vec<Server>>>()?;
+    output_of(Command::new(binary()).args(["init", "--host", &rpc_address(ports[0])]))?;
+    nodes.iter_mut().try_for_each(|node| node.wait_ready(LIMIT).map(drop))?;
+    wait_replicated(&nodes, LIMIT)?;
+    Ok(nodes)
+}
+
+/// The rest of the status line that begins with `label`.
+fn status(server: &Server, label: &str) -> Option<String> {
+    meridian(server, &["backup", "archive", "status"]).ok()?.lines().find_map(|line| Some(line.strip_prefix(label)?.to_owned()))
+}
+
+/// Waits until the archive has everything that is committed.
+fn catch_up(server: &Server) -> Result<()> {
+    let at = now(server)?;
+    let is_past = |newest: String| sql(server, "defaultdb", &[&format!("SELECT '{}'::timestamptz >= '{at}'", &newest[..24])]).ok();
+    wait_until("the archive catches up", LIMIT, || status(server, "restorable up to: ").and_then(is_past).as_deref() == Some("t")).map(drop)
+}
+
+#[test]
+fn another_node_continues_the_archive() -> Result<()> {
+    let scratch = Scratch::new("archive")?;
+    let mut nodes = three_nodes(&scratch)?;
+    create_shop(&nodes[0])?;
+    meridian(&nodes[0], &["backup", "archive", "start", "--to", "target"])?;
+    catch_up(&nodes[0])?;
+    let archiver: Option<u64> = status(&nodes[0], "archiver: node ").and_then(|id| id.parse().ok());
+    let archiver = nodes.iter().position(|node| metric(node.http_port(), "meridian_node_id ") == archiver).context("an archiver")?;
+    nodes.remove(archiver).kill()?;
+
+    wait_until("a commit after the failover", LIMIT, || sql(&nodes[0], "shop", &["DELETE FROM item WHERE id > 400"]).is_ok())?;
+    let at = now(&nodes[0])?;
+    sql(&nodes[0], "shop", &["DROP TABLE item CASCADE"])?;
+    catch_up(&nodes[0])?;
+    ensure!(metric(nodes[1].http_port(), "meridian_backup_archive_age_seconds ").is_some());
+    let listed = meridian(&nodes[0], &["backup", "list", "--from", "target"])?;
+    ensure!(listed.contains("full backups: 1,") && listed.matches("restorable").count() == 1, "{listed}");
+    let expected = dump(&nodes[0], "shop", Some(&at))?;
+    drop(nodes);
+
+    let restored = start(&scratch, "restored", port(642))?;
+    meridian(&restored, &["restore", "--from", "target", "--at", &at])?;
+    ensure_same(&dump(&restored, "shop", None)?, &expected)?;
+    ensure!(meridian(&restored, &["backup", "archive", "status"])? == "there is no archive");
+    Ok(())
+}
+
+#[test]
+fn expired_backups_are_deleted() -> Result<()> {
+    let scratch = Scratch::new("archive-retention")?;
+    let (server, target) = (start(&scratch, "node", port(644))?, scratch.path().join("target"));
+    meridian(&server, &["backup", "create", "--to", "target"])?;
+    let first = files(&target, ".manifest")?.remove(0);
+    std::fs::write(target.join("notes.txt"), "not ours")?;
+    meridian(&server, &["backup", "archive", "start", "--to", "target", "--full-every", "1s", "--retention", "2s"])?;
+    wait_until("the first backup expires", LIMIT, || !target.join(&first).exists())?;
+    meridian(&server, &["backup", "archive", "stop"])?;
+    ensure!(target.join("notes.txt").exists() && metric(server.http_port(), "meridian_backup_archive_age_seconds ").is_none());
+    // The archiver notices the stop at its next heartbeat.
+    wait_until("the rest is intact", LIMIT, || meridian(&server, &["backup", "verify", "--from", "target"]).is_ok()).map(drop)
+}
