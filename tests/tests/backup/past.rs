@@ -32,3 +32,17 @@ fn a_renamed_database_is_not_mistaken_for_its_successor() -> Result<()> {
     ensure!(sql(&server, "shop", &statements[..4])? == "500");
     ensure_fails(sql(&server, "shop", &statements), "relation \"item\" does not exist")
 }
+
+#[test]
+fn a_sequence_that_was_restarted_since_covers_the_dumped_rows() -> Result<()> {
+    let scratch = Scratch::new("dump-sequence")?;
+    let server = start(&scratch, "node", port(624))?;
+    sql(&server, "defaultdb", &["CREATE TABLE t (id serial PRIMARY KEY)", "INSERT INTO t SELECT FROM generate_series(1, 3)"])?;
+    let at = now(&server)?;
+    sql(&server, "defaultdb", &["TRUNCATE t RESTART IDENTITY"])?;
+    let script = output_of(Command::new("pg_dump").args(["--data-only", "--inserts", "--snapshot", &at, &server.url()]))?;
+    let statements: Vec<&str> = script.lines().filter(|line| line.starts_with("INSERT") || line.contains("setval")).collect();
+    sql(&server, "defaultdb", &statements)?;
+    ensure!(sql(&server, "defaultdb", &["INSERT INTO t DEFAULT VALUES", "SELECT count(*) FROM t"])? == "4");
+    Ok(())
+}

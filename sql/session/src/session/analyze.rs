@@ -361,7 +361,7 @@ impl Session {
 
     /// Virtual tables.
     pub(super) fn system_tables(&self) -> Arc<dyn SystemTables> {
-        self.db.system.clone()
+        self.system_tables_at_time().unwrap_or_else(|| self.db.system.clone())
     }
 
     /// Value input and output under this session's settings, without the catalog.

@@ -62,6 +62,8 @@ pub struct Environment {
     pub(super) connected: Oid,
     /// An earlier database of the same name, while a transaction in the past reads it.
     pub(super) former: Option<Oid>,
+    /// The last snapshot that `SET TRANSACTION SNAPSHOT` was given as a time.
+    pub(super) snapshot_time: Option<meridian_clock::Timestamp>,
     pub(super) pid: i32,
     /// Procedural blocks that run within each other.
     pub blocks: usize,
@@ -108,6 +110,7 @@ impl Environment {
             database: start.database.clone(),
             connected: database,
             former: None,
+            snapshot_time: None,
             pid,
             blocks: 0,
             routines: Default::default(),

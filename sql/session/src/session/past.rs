@@ -1,16 +1,25 @@
-//! What a dump of the past needs: a time as the name of a snapshot, and a way into a database that was dropped since.
+//! What a dump of the past needs: a time as the name of a snapshot, sequences that cover its rows, and a way into a database that was dropped since.
 //!
 //! A client cannot connect to a dropped database. It connects to a new one of the same name, and a transaction from before that one existed reads the
 //! database that had the name then.
 
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use meridian_clock::Timestamp;
+use meridian_txn::api::{Columns, CountState, Get, Got, TxnOptions};
 use sqlparser::ast::{Expr, Value};
 
-use super::Session;
+use super::{Database, Session};
+use crate::catalog::descriptor::RelationKind;
+use crate::catalog::keys::sequence_key;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::uses;
+use crate::catalog::{system, uses};
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::{Asked, SystemTables};
+use crate::functions::SessionView;
 use crate::rights::{Members, Privileges, Rights};
+use crate::types::Datum;
 
 /// Whether the name of a snapshot is a date with a time of day. A relative time would give each worker of `pg_dump --jobs` another snapshot.
 pub(super) fn is_absolute_time(name: &str) -> bool {
@@ -20,7 +29,16 @@ pub(super) fn is_absolute_time(name: &str) -> bool {
 impl Session {
     /// The timestamp that `AS OF SYSTEM TIME` gives for this text.
     pub(super) async fn snapshot_at_time(&mut self, time: &str) -> Result<Timestamp> {
-        Box::pin(self.system_time(&Expr::Value(Value::SingleQuotedString(time.to_owned()).into()))).await
+        let at = Box::pin(self.system_time(&Expr::Value(Value::SingleQuotedString(time.to_owned()).into()))).await?;
+        self.env.snapshot_time = Some(at);
+        Ok(at)
+    }
+
+    /// The system tables of a transaction whose snapshot was given as a time; `None` in any other.
+    pub(super) fn system_tables_at_time(&self) -> Option<Arc<dyn SystemTables>> {
+        let at =
+            self.env.snapshot_time.filter(|at| self.txn.as_ref().is_some_and(|txn| txn.in_the_past && txn.kv.read_timestamp() == *at))?;
+        Some(Arc::new(PastSequences { db: self.db.clone(), at }))
     }
 
     /// If the session's database is not in `past`, the transaction reads the one with its name there. The role needs CONNECT on that one, then and now.
@@ -53,5 +71,43 @@ impl Session {
             self.database = self.env.connected;
             self.env.refresh();
         }
+    }
+}
+
+/// Sequences show their present state, which a `RESTART` may have set behind the rows of the past. Here each shows the further of both states.
+struct PastSequences {
+    db: Arc<Database>,
+    at: Timestamp,
+}
+
+#[async_trait]
+impl SystemTables for PastSequences {
+    async fn rows(
+        &self,
+        table: &'static str,
+        asked: &[Asked],
+        catalog: &Arc<CatalogSnapshot>,
+        session: &SessionView,
+    ) -> Result<Vec<Vec<Datum>>> {
+        let mut rows = SystemTables::rows(&*self.db.system, table, asked, catalog, session).await?;
+        if table != system::SEQUENCE_STATES.name {
+            return Ok(rows);
+        }
+        let mut txn = self.db.kv.begin(TxnOptions { read_only: true, as_of: Some(self.at), ..TxnOptions::default() });
+        for row in &mut rows {
+            let [Datum::Oid(oid), Datum::Int8(last), Datum::Int8(ahead), Datum::Bool(called)] = &mut row[..] else { continue };
+            let Some(RelationKind::Sequence(sequence)) = catalog.relations.get(&*oid).map(|relation| &relation.kind) else { continue };
+            let got = txn.get(vec![Get { key: sequence_key(*oid), columns: Columns::All, lock: None }]).await?;
+            let [Got::Value(Some(stored))] = &got[..] else { continue };
+            let (then, progress) = (CountState::decode(stored)?, |last: i64| i128::from(last) * i128::from(sequence.increment.signum()));
+            if (progress(then.last), then.called) > (progress(*last), *called) {
+                (*last, *ahead, *called) = (then.last, 0, then.called);
+            }
+        }
+        Ok(rows)
+    }
+
+    fn add_columns_of_18(&self, table: &str, rows: &mut [Vec<Datum>], catalog: &Arc<CatalogSnapshot>, session: &SessionView) -> Result<()> {
+        SystemTables::add_columns_of_18(&*self.db.system, table, rows, catalog, session)
     }
 }
