@@ -125,17 +125,17 @@ impl Archive {
         Ok(found)
     }
 
-    /// Starts the archive, changes its settings, or stops it. Returns whether there was one.
-    pub async fn configure(&self, settings: Option<Settings>) -> Result<bool> {
+    /// Starts the archive, changes its settings, or stops it. Returns the settings that it had.
+    pub async fn configure(&self, settings: Option<Settings>) -> Result<Option<Settings>> {
         loop {
             let before = self.read().await?;
             let restorable = before.as_ref().filter(|(_, old)| Some(&old.settings.target) == settings.as_ref().map(|new| &new.target));
             let (restorable, started) = (restorable.and_then(|(_, old)| old.restorable), Millis::before(self.cluster.kv().now()));
             let state = settings.clone().map(|settings| State { settings, started, archiver: None, restorable, error: None });
-            let existed = before.is_some();
+            let old_settings = before.as_ref().map(|(_, old)| old.settings.clone());
             if self.replace(before.map(|(row, _)| row), state).await? {
                 self.changed.notify_one();
-                return Ok(existed);
+                return Ok(old_settings);
             }
         }
     }

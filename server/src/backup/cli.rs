@@ -62,7 +62,7 @@ pub(crate) enum ArchiveCommand {
         #[arg(long, value_parser = flags::duration, default_value = "7d")]
         retention: Duration,
     },
-    /// Stops the archive. Its files stay.
+    /// Stops the archive after a last increment. Its files stay.
     Stop(Connection),
     /// Shows the archive's settings, its node, its newest restorable instant and its last error.
     Status(Connection),

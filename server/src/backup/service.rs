@@ -127,10 +127,7 @@ impl BackupService {
             Request::StartArchive { target, full_every, retention } => {
                 self.start_archive(Settings { target: target.clone(), full_every: *full_every, retention: *retention }).await
             }
-            Request::StopArchive => {
-                let existed = self.archive.configure(None).await?;
-                Ok(vec![if existed { "the archive is stopped; its files stay" } else { "there is no archive" }.into()])
-            }
+            Request::StopArchive => self.stop_archive(progress).await,
             Request::ArchiveStatus => self.archive_status().await,
         }
     }
@@ -140,10 +137,14 @@ impl BackupService {
     }
 
     async fn create(&self, target: &Target, is_incremental: bool, progress: &Progress) -> Result<Vec<String>> {
-        let kv = &**self.cluster.kv();
         target.create(&self.cluster.id).await?;
         let from = if is_incremental { Some(self.increment_start(target).await?) } else { None };
-        let id = LayerId::new(from, Millis::present(kv).await);
+        self.write(target, from, progress).await
+    }
+
+    /// Writes a layer up to the present.
+    async fn write(&self, target: &Target, from: Option<Millis>, progress: &Progress) -> Result<Vec<String>> {
+        let id = LayerId::new(from, Millis::present(&**self.cluster.kv()).await);
         progress.begin("writing", None);
         let bytes = write_layer(&self.cluster, target, id, progress).await?;
         tracing::info!(file = target.path(&id.manifest_file()), bytes, "a backup was written");
@@ -174,6 +175,29 @@ impl BackupService {
         target.create(&self.cluster.id).await?;
         self.archive.configure(Some(settings)).await?;
         Ok(vec!["the archive is started; meridian backup archive status shows when it can restore".into()])
+    }
+
+    /// Ends with an increment, so that the archive has everything that was committed before the request.
+    async fn stop_archive(&self, progress: &Progress) -> Result<Vec<String>> {
+        let Some(settings) = self.archive.configure(None).await? else { return Ok(vec!["there is no archive".into()]) };
+        let last_increment = async {
+            let target = self.target(&settings.target).await?;
+            target.check_cluster(&self.cluster.id).await?;
+            let newest = self.increment_start(&target).await?;
+            // A full backup can be ahead of the increments.
+            let from = match LayerId::list(&target).await?.into_iter().rfind(|layer| layer.from.is_some()) {
+                Some(increment) if is_kept(&**self.cluster.kv(), increment.to).await? => increment.to,
+                _ => newest,
+            };
+            self.write(&target, Some(from), progress).await
+        };
+        let failed = |error: SqlError| SqlError {
+            message: format!("the archive is stopped without its last increment: {}", error.message),
+            ..error
+        };
+        let mut lines = last_increment.await.map_err(failed)?;
+        lines.push("the archive is stopped; its files stay".into());
+        Ok(lines)
     }
 
     async fn archive_status(&self) -> Result<Vec<String>> {

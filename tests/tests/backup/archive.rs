@@ -68,9 +68,13 @@ fn expired_backups_are_deleted() -> Result<()> {
     meridian(&server, &["backup", "create", "--to", "target"])?;
     let first = files(&target, ".manifest")?.remove(0);
     std::fs::write(target.join("notes.txt"), "not ours")?;
-    meridian(&server, &["backup", "archive", "start", "--to", "target", "--full-every", "1s", "--retention", "2s"])?;
+    meridian(&server, &["backup", "archive", "start", "--to", "target", "--full-every", "1s", "--retention", "4s"])?;
     wait_until("the first backup expires", LIMIT, || !target.join(&first).exists())?;
+    let at = sql(&server, "defaultdb", &["CREATE TABLE last ()", "SELECT now()"])?;
     meridian(&server, &["backup", "archive", "stop"])?;
+    let restored = start(&scratch, "restored", port(646))?;
+    meridian(&restored, &["restore", "--from", "target", "--at", &at])?;
+    sql(&restored, "defaultdb", &["TABLE last"])?;
     ensure!(target.join("notes.txt").exists() && metric(server.http_port(), "meridian_backup_archive_age_seconds ").is_none());
     // The archiver notices the stop at its next heartbeat.
     wait_until("the rest is intact", LIMIT, || meridian(&server, &["backup", "verify", "--from", "target"]).is_ok()).map(drop)
