@@ -26,11 +26,11 @@ pub struct Period {
     versions: Vec<ExportedVersion>,
 }
 
-/// Polls until `stop`.
+/// Polls until `stop`, and until one poll has succeeded: under faults and a short TTL, all may expire.
 pub async fn poll(cluster: Arc<Cluster>, stop: Watcher<bool>) -> Vec<Period> {
     let mut rng = Entropy::seeded(cluster.plan.seed).fork("changes").rng();
     let (mut periods, mut after) = (Vec::new(), None);
-    while !stop.get() {
+    while !stop.get() || periods.is_empty() {
         sleep(Duration::from_millis(rng.random_range(10..300))).await;
         let mut up = cluster.up(rng.random_range(0..cluster.plan.nodes));
         let Some(kv) = up.take() else { continue };
