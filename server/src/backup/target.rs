@@ -65,8 +65,10 @@ impl Target {
         let directory = self.directory.clone();
         let is_new = file_operation(move || {
             let create = || {
+                let missing = directory.ancestors().take_while(|ancestor| !ancestor.exists()).count();
                 fs::create_dir_all(&directory)?;
-                directory.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
+                // The entry of each new directory is in its parent.
+                directory.ancestors().skip(1).take(missing).try_for_each(|parent| File::open(parent)?.sync_all())?;
                 directory.join(CLUSTER_FILE).try_exists()
             };
             create().map(|exists| !exists).map_err(|error| failed("create", &directory, &error))
