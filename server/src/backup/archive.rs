@@ -150,7 +150,7 @@ impl Archive {
         Ok(is_replaced)
     }
 
-    /// Watches the row, and archives whenever nobody else does. Runs for as long as the node.
+    /// Watches the row, and archives whenever no other node does. Runs for as long as the node.
     pub async fn run(&self) {
         let mut last_error = None;
         loop {

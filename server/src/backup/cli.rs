@@ -58,7 +58,7 @@ pub(crate) enum ArchiveCommand {
         /// The time between two full backups. A restore replays the changes since the last one.
         #[arg(long, value_parser = flags::duration, default_value = "24h")]
         full_every: Duration,
-        /// How far back every instant stays restorable. Older backups in the target are deleted, whoever made them.
+        /// How far back every instant stays restorable. The archiver deletes older backups in the target, manual ones too.
         #[arg(long, value_parser = flags::duration, default_value = "7d")]
         retention: Duration,
     },

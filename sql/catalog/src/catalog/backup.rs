@@ -1,7 +1,7 @@
 //! The catalog in backups: which keys they hold, what these say about one instant, and how a restore publishes that.
 //!
 //! A restore writes the rows first, where no descriptor leads to them. One transaction then replaces the catalog, so clients see all of it or nothing.
-//! Until then the row of the OID counter names the restore behind its number, and nobody can create an object.
+//! Until then the row of the OID counter names the restore behind its number, and no session can create an object.
 
 use std::collections::{BTreeMap, BTreeSet};
 
