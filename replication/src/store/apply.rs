@@ -245,15 +245,7 @@ impl Replica {
         let Some(handle) = self.handle.clone() else { return };
         tracing::debug!(node = %self.ctx.node, range = %self.range, right = %right.id, index = self.applied.index, "a split is applied");
         let worker = self.ctx.worker(right.id);
-        let born = Arc::new(ReplicaHandle::new(
-            self.id,
-            self.ctx.node,
-            self.ctx.clock.clone(),
-            worker.requests.clone(),
-            right.clone(),
-            &self.ctx.range_ids,
-            &self.ctx.closed,
-        ));
+        let born = Arc::new(ReplicaHandle::new(self.id, &self.ctx, worker.requests.clone(), right.clone()));
         born.set_applied(layout::INITIAL_INDEX, self.applied.closed);
         {
             let mut map = self.ctx.map.write();

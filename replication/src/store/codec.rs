@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   entry   := 0x01 command | 0x02 admin (postcard)            (an empty entry is Raft's own)
+//!            | 0x03 a command's entry, see `compression`
 //!   command := request u128 ‖ closed u64 ‖ op*
 //!   op      := (kind | space << 4) u8 ‖ len key ‖ [len value]    lengths are LEB128
 //!            | (3 | space << 4) u8 ‖ many puts, see `runs`
@@ -15,12 +16,14 @@ use meridian_storage::{Batch, BatchOp, Key, Space, StorageError};
 use raft::prelude::ConfState;
 use serde::{Deserialize, Serialize};
 
+use super::compression::decompress;
 use super::merge::Stage;
 use super::runs::{RUN_MIN, put_run, take_run};
 use crate::api::{Command, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole, RequestId};
 
 const COMMAND: u8 = 1;
 const ADMIN: u8 = 2;
+pub(super) const COMPRESSED: u8 = 3;
 /// The kind of an operation that is a run of puts.
 const RUN: u8 = 3;
 
@@ -192,7 +195,10 @@ pub(crate) fn decode_payload(data: Vec<u8>) -> Result<Payload, StorageError> {
     if input.is_empty() {
         return Ok(Payload::Empty);
     }
-    match input.get_u8() {
+    if input[0] == COMPRESSED {
+        input = decompress(input.slice(1..))?;
+    }
+    match input.try_get_u8().map_err(|_| corrupt("compressed entry: empty"))? {
         COMMAND => decode_command(input).map(|(command, span_epoch)| Payload::Command(command, span_epoch)),
         ADMIN => from_bytes(&input, "admin command").map(|command| Payload::Admin(Box::new(command))),
         other => Err(StorageError::Format(format!("entry of unknown kind {other}: written by a newer version?"))),

@@ -12,12 +12,14 @@ use meridian_clock::controls::{self, Control};
 use meridian_clock::trace::{Span, SpanKind};
 use meridian_clock::{Clock, Timestamp};
 use meridian_storage::Key;
+use meridian_storage::version::ActiveVersion;
 use parking_lot::RwLock;
 use smallvec::SmallVec;
 use tokio::sync::{mpsc, oneshot};
 
 use super::codec;
-use super::context::RangeIds;
+use super::compression::compress;
+use super::context::{Context, RangeIds};
 use super::heat::Heat;
 use super::merge::Stage;
 use super::tally::Tally;
@@ -98,6 +100,7 @@ pub struct ReplicaHandle {
     replica: ReplicaId,
     node: NodeId,
     clock: Clock,
+    version: ActiveVersion,
     worker: mpsc::Sender<WorkerMessage>,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     lease: RwLock<Option<LeaseBasis>>,
@@ -128,30 +131,23 @@ impl fmt::Debug for ReplicaHandle {
 }
 
 impl ReplicaHandle {
-    pub(crate) fn new(
-        replica: ReplicaId,
-        node: NodeId,
-        clock: Clock,
-        worker: mpsc::Sender<WorkerMessage>,
-        descriptor: Arc<RangeDescriptor>,
-        range_ids: &Arc<RangeIds>,
-        sides: &Arc<Closed>,
-    ) -> Self {
+    pub(crate) fn new(replica: ReplicaId, ctx: &Context, worker: mpsc::Sender<WorkerMessage>, descriptor: Arc<RangeDescriptor>) -> Self {
         ReplicaHandle {
             range: descriptor.id,
             replica,
-            node,
-            clock,
+            node: ctx.node,
+            clock: ctx.clock.clone(),
+            version: ctx.transport.version(),
             worker,
             descriptor: RwLock::new(descriptor),
             lease: RwLock::new(None),
             closed: AtomicU64::new(0),
             published: AtomicU64::new(0),
-            sides: sides.clone(),
+            sides: ctx.closed.clone(),
             gone: AtomicBool::new(false),
             applied: AtomicU64::new(0),
             leader: AtomicU32::new(0),
-            range_ids: range_ids.clone(),
+            range_ids: ctx.range_ids.clone(),
             tally: Tally::default(),
             heat: Heat::default(),
             closes_ahead: AtomicBool::new(false),
@@ -288,7 +284,7 @@ impl ReplicaHandle {
     fn send_proposal(&self, lease: &Lease, command: Command, is_urgent: bool) -> BoxFuture<'static, Result<Applied, ProposeError>> {
         let kind = ProposalKind::of(&command.batch);
         let payload = match codec::encode_command(&command, lease.span_epoch) {
-            Ok(payload) if payload.len() <= MAX_COMMAND_BYTES => payload,
+            Ok(payload) if payload.len() <= MAX_COMMAND_BYTES => compress(payload, &command.batch, self.version.get()),
             Ok(_) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
             Err(error) => return futures::future::ready(Err(error.into())).boxed(),
         };

@@ -26,6 +26,7 @@ mod apply;
 mod arrivals;
 mod background;
 pub(crate) mod codec;
+mod compression;
 mod consistency;
 mod context;
 mod disk_failover;
@@ -494,8 +495,7 @@ impl Context {
         for record in &found {
             let worker = self.worker(record.descriptor.id).requests.clone();
             let descriptor = Arc::new(record.descriptor.clone());
-            let handle =
-                ReplicaHandle::new(record.replica, self.node, self.clock.clone(), worker, descriptor, &self.range_ids, &self.closed);
+            let handle = ReplicaHandle::new(record.replica, self, worker, descriptor);
             self.map.write().insert(Arc::new(handle));
         }
         for record in found {
