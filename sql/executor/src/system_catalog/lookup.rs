@@ -57,6 +57,7 @@ impl Lookup {
             database,
             search_path,
             output: None,
+            shows_localities: false,
             constraints: Arc::default(),
             divided: Arc::default(),
             earth: Arc::default(),

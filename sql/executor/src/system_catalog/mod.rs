@@ -102,6 +102,7 @@ use crate::cancel;
 use crate::catalog::descriptor::{
     MaterializedQuery, Oid, RelationDescriptor, RelationKind, SequenceDescriptor, TableDescriptor, ViewDescriptor,
 };
+use crate::catalog::locality::parameters::DUMP_SETTING;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system_18;
 use crate::error::{Result, SqlError, SqlState};
@@ -129,7 +130,8 @@ pub(crate) struct Cx<'a> {
 impl<'a> Cx<'a> {
     fn new(catalog: &Arc<CatalogSnapshot>, session: &'a SessionView, extras: &'a dyn SystemExtras) -> Self {
         let database = catalog.database_named(&session.database).map_or(0, |d| d.id);
-        let lookup = Lookup::new(catalog.clone(), database).for_session(session);
+        let mut lookup = Lookup::new(catalog.clone(), database).for_session(session);
+        lookup.view.shows_localities = session.settings.get(DUMP_SETTING).is_some_and(|value| value == "on");
         Cx { view: lookup.view.clone(), lookup, session, extras, only: None }
     }
 

@@ -8,7 +8,7 @@ use super::definitions::key_text;
 use super::operator_classes::{BTREE, HASH, class_oid, default_class};
 use super::view::{Class, View, shown_indexes};
 use crate::catalog::descriptor::*;
-use crate::catalog::{collation, partition};
+use crate::catalog::{collation, locality, partition};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_ident;
 use crate::types::{DataType, Datum};
@@ -49,14 +49,18 @@ impl View {
     /// A relation as it is shown: partitions are tables, and no index begins with their numbers.
     pub fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
         let refers_to_partition = relation.key_options.values().any(|options| options.referenced_partition.is_some());
-        if relation.partition.is_none() && relation.divided().is_none() && !refers_to_partition {
+        let shows_locality = self.shows_localities && relation.locality.is_some();
+        if relation.partition.is_none() && relation.divided().is_none() && !refers_to_partition && !shows_locality {
             return relation;
         }
         let make = || {
-            let shown = match &relation.partition {
+            let mut shown = match &relation.partition {
                 Some(of) => partition::renumbered(partition::as_table(relation, self.catalog.relations.get(&of.table)?)?),
                 None => partition::as_declared(relation),
             };
+            if shows_locality {
+                locality::parameters::show(&mut shown);
+            }
             Some(partition::with_referenced_partitions(&self.catalog, shown))
         };
         self.divided.get(relation.id, make).unwrap_or(relation)

@@ -33,6 +33,8 @@ pub struct View {
     pub search_path: Vec<String>,
     /// The session's time zone and output styles, in which constants are printed. `None`: the default ones.
     pub(super) output: Option<Arc<SessionView>>,
+    /// Tables show their localities as storage parameters, and their hidden region columns.
+    pub(super) shows_localities: bool,
     /// Partitioned tables and partitions as they are shown: see [`View::shown`].
     pub(super) divided: Arc<Shown>,
     /// The tables of constraints, by the constraints' OIDs. Made when it is first asked for.

@@ -5,6 +5,7 @@ use super::inherit::{no_private_check, refuse_conflicting_defaults};
 use super::names::{object_name, quote};
 use super::{DdlRun, Job};
 use crate::catalog::descriptor::*;
+use crate::catalog::locality::parameters;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{
     ColumnProperty, ConstraintDefinition, CreateTable, CreateTableAs, LocalityClause, Persistence, TableElement, TableOptions,
@@ -24,7 +25,9 @@ impl DdlRun<'_> {
         self.must_be_free(schema, &name)?;
         self.row_type_must_be_free(schema, &name)?;
         let mut relation = self.empty_table(schema, name).await?;
-        self.apply_options(&mut relation, create.persistence, &create.options)?;
+        let mut options = create.options.clone();
+        let dumped_locality = if options.locality.is_none() { parameters::take(&mut options.with)? } else { None };
+        self.apply_options(&mut relation, create.persistence, &options)?;
         if let Some(of_type) = &create.of_type {
             self.typed_columns(&mut relation, of_type, &create.elements).await?;
         }
@@ -52,8 +55,11 @@ impl DdlRun<'_> {
             super::unlogged::refuse_unlogged_partitioned(&relation)?;
             self.partition_table(&mut relation, key)?;
         }
-        if let Some(locality) = &create.options.locality {
+        if let Some(locality) = options.locality.as_ref().or(dumped_locality.as_ref()) {
             self.locate(&mut relation, locality).await?;
+        }
+        if dumped_locality == Some(LocalityClause::Row(None)) {
+            parameters::hide_region_column(&mut relation);
         }
         self.check_not_nulls(&relation)?;
         self.finish_primary(&mut relation).await?;

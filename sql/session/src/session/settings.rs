@@ -210,6 +210,12 @@ pub const SETTINGS: &[Setting] = &[
         "Begins new transactions read-only and in the past, so that the nearest replica can answer.",
     ),
     s("default_with_oids", "off", Kind::Fixed, "Always off. Dumps of PostgreSQL 11 and earlier set it."),
+    s(
+        crate::catalog::locality::parameters::DUMP_SETTING,
+        "off",
+        Kind::Bool,
+        "Shows the localities of tables and the regions of rows to pg_dump. PostgreSQL cannot load such a dump.",
+    ),
     // It warns of backslashes only where they escape, and in plain strings they never do.
     s("escape_string_warning", "on", Kind::Bool, "Warns of backslashes in ordinary strings."),
     s("event_triggers", "on", Kind::Bool, "If off, which only superusers may set, no event trigger fires."),

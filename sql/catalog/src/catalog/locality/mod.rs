@@ -20,8 +20,10 @@
 //!   placing  writes what has changed of it, in the schema change's transaction
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
+//!   parameters  localities in dumps
 //! ```
 
+pub mod parameters;
 mod placing;
 mod wishes;
 mod words;
