@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, Parser, Subcommand};
 
 use crate::backup::cli::BackupCommands;
+use crate::backup::flags::BackupFlags;
 use crate::cert::CertCommand;
 use crate::check::CheckOptions;
 use crate::cluster::ClusterCommand;
@@ -35,15 +36,6 @@ fn require_majority() -> Arg {
     Arg::new(REQUIRE_MAJORITY).long(REQUIRE_MAJORITY).action(ArgAction::SetTrue).conflicts_with("alone").help(help)
 }
 
-/// The id and the long name of the nodes' `--backup-dir`.
-pub(crate) const BACKUP_DIR: &str = "backup-dir";
-
-/// This flag is no field of [`NodeFlags`], because a new field would break programs that construct that struct.
-fn backup_dir() -> Arg {
-    let help = "Directory below which this node reads and writes backups. Without it the node refuses to. For an archive, all nodes should share it";
-    Arg::new(BACKUP_DIR).long(BACKUP_DIR).value_name("BACKUP_DIR").value_parser(clap::value_parser!(PathBuf)).help(help)
-}
-
 /// These are no variants of [`Command`], because new variants would break programs that match on it.
 fn backup_commands() -> Vec<clap::Command> {
     BackupCommands::augment_subcommands(clap::Command::new("meridian")).get_subcommands().cloned().collect()
@@ -53,10 +45,10 @@ fn backup_commands() -> Vec<clap::Command> {
 #[derive(Subcommand)]
 pub enum Command {
     /// Runs a cluster of one node.
-    #[command(arg = backup_dir())]
+    #[command(args = BackupFlags::arguments())]
     StartSingleNode(NodeFlags),
     /// Runs one node of a cluster.
-    #[command(arg = backup_dir())]
+    #[command(args = BackupFlags::arguments())]
     Start {
         #[command(flatten)]
         node: NodeFlags,

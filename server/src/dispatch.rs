@@ -2,7 +2,6 @@
 //!
 //! The functions here are neither generic nor inlined, so the binary's crate does not compile the commands a second time.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -10,7 +9,8 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Subcommand};
 use futures::future::LocalBoxFuture;
 
 use crate::backup::cli::BackupCommands;
-use crate::cli::{BACKUP_DIR, Cli, Command, REQUIRE_MAJORITY};
+use crate::backup::flags::BackupFlags;
+use crate::cli::{Cli, Command, REQUIRE_MAJORITY};
 use crate::init::WithoutMajority;
 use crate::serve::ServeOptions;
 
@@ -46,11 +46,11 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
     let Cli { command } = Cli::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
     let require_majority = matches.subcommand_matches("init").is_some_and(|init| init.get_flag(REQUIRE_MAJORITY));
     let node_flags = matches.subcommand().filter(|_| invocation.is_node());
-    let backup_dir = node_flags.and_then(|(_, flags)| flags.get_one::<PathBuf>(BACKUP_DIR)).cloned();
+    let backups = node_flags.map(|(_, flags)| BackupFlags::from_arg_matches(flags)).transpose()?.unwrap_or_default();
     match command {
-        Command::StartSingleNode(node) => crate::serve::run_with(ServeOptions { node, member: None }, backup_dir).await.map(|()| true),
+        Command::StartSingleNode(node) => crate::serve::run_with(ServeOptions { node, member: None }, backups).await.map(|()| true),
         Command::Start { node, member } => {
-            crate::serve::run_with(ServeOptions { node, member: Some(member) }, backup_dir).await.map(|()| true)
+            crate::serve::run_with(ServeOptions { node, member: Some(member) }, backups).await.map(|()| true)
         }
         Command::Init { host, certs_dir, alone } => {
             let tls = certs_dir.as_deref().map(crate::serve::tls_paths);

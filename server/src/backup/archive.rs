@@ -3,7 +3,6 @@
 //! One row of the cluster holds the settings, the archiver and its state. The archiver rewrites the row every second. Another node takes over when the row
 //! is stale, and continues after the newest layer in the target. Two archivers at once only write layers that overlap, so none needs fencing.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +21,8 @@ use tokio::time::{Instant, MissedTickBehavior, sleep, timeout};
 
 use super::chain::{self, Chain};
 use super::create::{LayerWriter, is_kept, protect, table_ranges, write_layer};
+use super::flags::BackupFlags;
+use super::keys::KeyId;
 use super::layer::LayerId;
 use super::progress::Progress;
 use super::target::Target;
@@ -43,6 +44,8 @@ const EMPTY_LAYER_EVERY: Duration = Duration::from_secs(10);
 const BORDERS_KEPT: Duration = Duration::from_secs(30);
 /// The pause after a full backup or a deletion has failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);
+/// How often the archiver reads its keys again.
+const KEYS_KEPT: Duration = Duration::from_secs(60);
 /// Expired files are deleted at least this often.
 const PRUNE_EVERY_MAX: Duration = Duration::from_secs(600);
 
@@ -62,6 +65,9 @@ pub(super) struct State {
     pub archiver: Option<(u32, Millis)>,
     /// The newest instant that can be restored.
     pub restorable: Option<Millis>,
+    /// The id of the key of the last increment.
+    #[serde(default)]
+    pub key: Option<String>,
     /// The last failure, until the archiver succeeds again.
     pub error: Option<String>,
 }
@@ -81,22 +87,26 @@ impl State {
 #[derive(Debug)]
 pub(super) struct Archive {
     cluster: Cluster,
-    backup_dir: Option<PathBuf>,
+    flags: Arc<BackupFlags>,
     system: Arc<System>,
     /// The row as this node last saw it.
     seen: Mutex<Option<State>>,
     changed: Notify,
 }
 
-/// What the three activities of an archiver share.
+/// What the activities of an archiver share.
 #[derive(Debug, Default)]
 struct Tenure {
     /// The end of the last increment that this archiver has written.
     written: Option<Millis>,
+    /// The key that it was encrypted with.
+    key: Option<KeyId>,
     /// The newest full backup from which the increments have no gap.
     base: Option<Millis>,
     /// Why the last full backup or deletion has failed.
     error: Option<String>,
+    /// Why the last poll has failed.
+    poll_error: Option<String>,
 }
 
 fn unavailable(error: SystemError) -> SqlError {
@@ -104,8 +114,8 @@ fn unavailable(error: SystemError) -> SqlError {
 }
 
 impl Archive {
-    pub fn new(cluster: Cluster, backup_dir: Option<PathBuf>) -> Self {
-        Archive { system: System::new(cluster.kv().clone()), cluster, backup_dir, seen: Mutex::default(), changed: Notify::new() }
+    pub fn new(cluster: Cluster, flags: Arc<BackupFlags>) -> Self {
+        Archive { system: System::new(cluster.kv().clone()), cluster, flags, seen: Mutex::default(), changed: Notify::new() }
     }
 
     /// See [`State::age`]. `None`: there is no archive.
@@ -131,7 +141,7 @@ impl Archive {
             let before = self.read().await?;
             let restorable = before.as_ref().filter(|(_, old)| Some(&old.settings.target) == settings.as_ref().map(|new| &new.target));
             let (restorable, started) = (restorable.and_then(|(_, old)| old.restorable), Millis::before(self.cluster.kv().now()));
-            let state = settings.clone().map(|settings| State { settings, started, archiver: None, restorable, error: None });
+            let state = settings.clone().map(|settings| State { settings, started, archiver: None, restorable, key: None, error: None });
             let old_settings = before.as_ref().map(|(_, old)| old.settings.clone());
             if self.replace(before.map(|(row, _)| row), state).await? {
                 self.changed.notify_one();
@@ -173,9 +183,9 @@ impl Archive {
             return Ok(());
         }
         let settings = state.settings.clone();
-        let target = Target::resolve(self.backup_dir.as_deref(), &settings.target).await?;
+        let target = Arc::new(Target::open(&self.flags, &settings.target).await?);
         // A node with another directory under that path must not split the archive.
-        target.check_cluster(&self.cluster.id).await?;
+        target.prepare_writing(&self.cluster.id).await?;
         if !self.replace(Some(row), Some(State { archiver: Some((node, Millis::before(now))), ..state })).await? {
             return Ok(());
         }
@@ -209,11 +219,12 @@ impl Archive {
             let beat = |state: &mut State| {
                 let (kv, tenure) = (self.cluster.kv(), tenure.lock());
                 state.archiver = Some((kv.node().0, Millis::before(kv.now())));
+                state.key = tenure.key.map(|key| key.to_string());
                 if let (Some(written), Some(base)) = (tenure.written, tenure.base) {
                     state.restorable = Some(written.max(base));
                 }
-                if tenure.written.is_some() {
-                    state.error.clone_from(&tenure.error);
+                if tenure.written.is_some() || tenure.poll_error.is_some() {
+                    state.error = tenure.poll_error.clone().or_else(|| tenure.error.clone());
                 }
             };
             if matches!(self.update(settings, beat).await, Ok(false)) {
@@ -223,7 +234,7 @@ impl Archive {
     }
 
     /// Returns only with an error.
-    async fn write_layers(&self, target: &Target, settings: &Settings, tenure: &Mutex<Tenure>) -> Result<()> {
+    async fn write_layers(&self, target: &Arc<Target>, settings: &Settings, tenure: &Mutex<Tenure>) -> Result<()> {
         let (kv, layers) = (&**self.cluster.kv(), LayerId::list(target).await?);
         let (increment, full) = (layers.iter().rfind(|layer| layer.from.is_some()).copied(), chain::fulls(&layers).next_back());
         let start = match (increment, full) {
@@ -234,12 +245,11 @@ impl Archive {
         let reached = full.map_or(start, |full| full.to.max(start));
         tenure.lock().base = Chain::to(&layers, reached.timestamp()).ok().map(|chain| chain.full.to);
         drop(layers);
-        futures::future::try_join(self.write_increments(target, start, tenure), self.write_fulls(target, settings, tenure))
-            .await
-            .map(|_| ())
+        let (increments, fulls) = (self.write_increments(target, start, tenure), self.write_fulls(target, settings, tenure));
+        futures::future::try_join3(increments, fulls, follow_keys(target)).await.map(|_| ())
     }
 
-    async fn write_increments(&self, target: &Target, start: Millis, tenure: &Mutex<Tenure>) -> Result<()> {
+    async fn write_increments(&self, target: &Arc<Target>, start: Millis, tenure: &Mutex<Tenure>) -> Result<()> {
         let (kv, progress) = (&**self.cluster.kv(), Progress::default());
         let (mut tables, mut looked_up) = (table_ranges(kv).await?, Instant::now());
         // Nothing has changed between these two.
@@ -256,23 +266,28 @@ impl Archive {
             if to <= polled {
                 continue;
             }
-            let mut writer = LayerWriter::new(&self.cluster, target, LayerId::new(Some(written), to), &progress);
+            let mut writer = LayerWriter::new(&self.cluster, target, LayerId::new(Some(written), to), &progress)?;
             match writer.read(Some(polled), &tables).await {
                 // Another archiver would fare no better, and would begin a running full backup again.
-                Err(error) if error.code == SqlState::CANNOT_CONNECT_NOW => continue,
+                Err(error) if error.code == SqlState::CANNOT_CONNECT_NOW => {
+                    tenure.lock().poll_error = Some(format!("node {}: {}", kv.node().0, error.message));
+                    continue;
+                }
                 outcome => outcome?,
             }
-            polled = to;
+            (polled, tenure.lock().poll_error) = (to, None);
             if !writer.is_empty() || written == start || to.timestamp().since(written.timestamp()) >= EMPTY_LAYER_EVERY {
+                let key = target.keys().first().map(|key| key.id());
                 writer.finish().await?;
                 written = to;
-                tenure.lock().written = Some(to);
+                let mut tenure = tenure.lock();
+                (tenure.written, tenure.key) = (Some(to), key);
             }
         }
     }
 
     /// Never returns. Its failures are reported, and do not stop the increments.
-    async fn write_fulls(&self, target: &Target, settings: &Settings, tenure: &Mutex<Tenure>) -> Result<()> {
+    async fn write_fulls(&self, target: &Arc<Target>, settings: &Settings, tenure: &Mutex<Tenure>) -> Result<()> {
         let (kv, mut next_prune) = (&**self.cluster.kv(), Instant::now());
         loop {
             let mut outcome = Ok(());
@@ -297,7 +312,7 @@ impl Archive {
         }
     }
 
-    async fn write_full(&self, target: &Target, tenure: &Mutex<Tenure>) -> Result<()> {
+    async fn write_full(&self, target: &Arc<Target>, tenure: &Mutex<Tenure>) -> Result<()> {
         let id = LayerId::new(None, Millis::present(&**self.cluster.kv()).await);
         let bytes = write_layer(&self.cluster, target, id, &Progress::default()).await?;
         tracing::info!(at = %id.to, bytes, "the archive has a new full backup");
@@ -306,16 +321,36 @@ impl Archive {
     }
 }
 
+/// Returns an error if the target has begun to need a key, and this node has none. While its keys cannot be read, it goes on with those that it has.
+async fn follow_keys(target: &Target) -> Result<()> {
+    loop {
+        sleep(KEYS_KEPT).await;
+        if let Err(error) = target.reload_keys().await {
+            tracing::warn!(error = error.message, "the backup archive keeps its present key");
+        }
+        if target.keys().is_empty() && target.is_encrypted().await.unwrap_or(false) {
+            return Err(target.needs_key());
+        }
+    }
+}
+
 /// Deletes the files that no instant from `oldest` on needs, those of unfinished layers too.
 async fn prune(target: &Target, oldest: Millis) -> Result<()> {
     let Some(limit) = chain::expired_before(&LayerId::list(target).await?, oldest) else { return Ok(()) };
-    let names = target.list().await?;
-    let expired = blocking(move || {
-        let files = names.into_iter().filter_map(|name| Some((LayerId::of_file(&name)?, name)));
-        let mut expired: Vec<_> = files.filter(|((id, _), _)| id.to < limit).collect();
-        // Manifests first, and those of full backups before all: what an interrupted run leaves is whole.
-        expired.sort_by_key(|((id, is_manifest), _)| (!is_manifest, id.from.is_some()));
-        Ok(expired.into_iter().map(|(_, name)| name).collect())
-    });
-    target.delete(expired.await?).await
+    // The manifests of full backups go first, then those of increments, then chunks: what an interrupted run leaves is whole.
+    for store in target.stores().await? {
+        let names = store.list().await?;
+        let expired = blocking(move || {
+            let mut groups: [Vec<String>; 3] = Default::default();
+            for name in names {
+                let Some((id, is_manifest)) = LayerId::of_file(&name).filter(|(id, _)| id.to < limit) else { continue };
+                groups[if is_manifest { usize::from(id.from.is_some()) } else { 2 }].push(name);
+            }
+            Ok(groups)
+        });
+        for group in expired.await? {
+            store.delete(group).await?;
+        }
+    }
+    Ok(())
 }

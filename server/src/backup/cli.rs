@@ -10,7 +10,7 @@ use meridian_workload::frame::gateway::{Gateway, explain};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::protocol::{OUTPUT, PREFIX, Request};
+use super::protocol::{DatabaseChoice, OUTPUT, PREFIX, Request};
 use crate::advice::unreached;
 use crate::serve::flags;
 
@@ -20,13 +20,19 @@ pub(crate) enum BackupCommands {
     /// Makes, lists and verifies backups, and runs the continuous archive.
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Fills a new cluster from backups: all databases, roles and sequences. If it is interrupted, run it again.
+    /// Fills a new cluster from backups, or brings one database into a running cluster. If it is interrupted, run it again.
     Restore {
         #[command(flatten)]
         source: Source,
         /// The instant, as a timestamptz of SQL: '2026-12-29 14:05:00+01'. Without it, the newest one.
         #[arg(long, value_name = "TIME")]
         at: Option<String>,
+        /// Restores only this database. Its roles must exist. Without it, all databases and roles replace those of a new cluster.
+        #[arg(long, value_name = "NAME")]
+        database: Option<String>,
+        /// Gives the database another name.
+        #[arg(long = "as", value_name = "NAME", requires = "database")]
+        new_name: Option<String>,
     },
 }
 
@@ -44,6 +50,8 @@ pub(crate) enum BackupCommand {
     List(Source),
     /// Reads every file in a target, and fails if one is damaged or missing.
     Verify(Source),
+    /// Encrypts the backups in a target with the node's first key, so that they no longer need the other keys.
+    RotateKey(Source),
     /// The continuous archive.
     #[command(subcommand)]
     Archive(ArchiveCommand),
@@ -80,31 +88,40 @@ pub(crate) struct Connection {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Destination {
-    /// The target: a directory in the node's --backup-dir, as a relative path or a file:// URL.
+    /// The target: a directory in the node's --backup-dir, as a relative path or a file:// URL, or s3://BUCKET/PREFIX.
     #[arg(long, value_name = "TARGET")]
     to: String,
+    /// Where the rows go that must stay in a region. Repeat it for each region. The target remembers it.
+    #[arg(long = "regional-target", value_name = "REGION=TARGET", value_parser = regional_target)]
+    regional_targets: Vec<(String, String)>,
     #[command(flatten)]
     connection: Connection,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Source {
-    /// The target: a directory in the node's --backup-dir, as a relative path or a file:// URL.
+    /// The target: a directory in the node's --backup-dir, as a relative path or a file:// URL, or s3://BUCKET/PREFIX.
     #[arg(long, value_name = "TARGET")]
     from: String,
     #[command(flatten)]
     connection: Connection,
 }
 
+fn regional_target(text: &str) -> Result<(String, String), &'static str> {
+    let parts = text.split_once('=').filter(|(region, url)| !region.is_empty() && !region.contains("://") && !url.is_empty());
+    parts.map(|(region, url)| (region.to_owned(), url.to_owned())).ok_or("it is not of the form REGION=TARGET")
+}
+
 pub(crate) async fn run(command: BackupCommands) -> Result<()> {
     let (connection, request) = match command {
-        BackupCommands::Restore { source: Source { from, connection }, at } => {
+        BackupCommands::Restore { source: Source { from, connection }, at, database, new_name } => {
             let client = connection.connect().await?;
             let unix_micros = match at {
                 Some(time) => Some(parse_time(&client, &time).await?),
                 None => None,
             };
-            return send(&client, &Request::Restore { target: from, unix_micros }, connection.quiet).await;
+            let database = database.map(|name| DatabaseChoice { new_name: new_name.unwrap_or_else(|| name.clone()), name });
+            return send(&client, &Request::Restore { target: from, unix_micros, database }, connection.quiet).await;
         }
         BackupCommands::Backup(command) => command.into_request(),
     };
@@ -114,14 +131,21 @@ pub(crate) async fn run(command: BackupCommands) -> Result<()> {
 impl BackupCommand {
     fn into_request(self) -> (Connection, Request) {
         match self {
-            BackupCommand::Create { destination: Destination { to, connection }, incremental } => {
-                (connection, Request::Create { target: to, is_incremental: incremental })
-            }
+            BackupCommand::Create { destination: Destination { to, regional_targets, connection }, incremental } => (
+                connection,
+                Request::Create { target: to, regional_targets: regional_targets.into_iter().collect(), is_incremental: incremental },
+            ),
             BackupCommand::List(Source { from, connection }) => (connection, Request::List { target: from }),
             BackupCommand::Verify(Source { from, connection }) => (connection, Request::Verify { target: from }),
-            BackupCommand::Archive(ArchiveCommand::Start { destination: Destination { to, connection }, full_every, retention }) => {
-                (connection, Request::StartArchive { target: to, full_every, retention })
-            }
+            BackupCommand::RotateKey(Source { from, connection }) => (connection, Request::RotateKey { target: from }),
+            BackupCommand::Archive(ArchiveCommand::Start {
+                destination: Destination { to, regional_targets, connection },
+                full_every,
+                retention,
+            }) => (
+                connection,
+                Request::StartArchive { target: to, regional_targets: regional_targets.into_iter().collect(), full_every, retention },
+            ),
             BackupCommand::Archive(ArchiveCommand::Stop(connection)) => (connection, Request::StopArchive),
             BackupCommand::Archive(ArchiveCommand::Status(connection)) => (connection, Request::ArchiveStatus),
         }
@@ -137,8 +161,9 @@ impl Connection {
 
 /// The node reads the time, so that it means what it means in `AS OF SYSTEM TIME`.
 async fn parse_time(client: &Client, time: &str) -> Result<i64> {
-    let row = client.query_one("SELECT (extract(epoch FROM $1::text::timestamptz) * 1000000)::int8", &[&time]).await;
-    Ok(row.map_err(|error| anyhow!("--at: {}", explain(&error)))?.try_get(0)?)
+    let query = "SELECT (extract(epoch FROM at) * 1000000)::int8 FROM CAST($1::text AS timestamptz) AS at WHERE isfinite(at)";
+    let row = client.query_opt(query, &[&time]).await.map_err(|error| anyhow!("--at: {}", explain(&error)))?;
+    Ok(row.ok_or_else(|| anyhow!("--at: the time is infinite"))?.try_get(0)?)
 }
 
 async fn send(client: &Client, request: &Request, is_quiet: bool) -> Result<()> {

@@ -5,26 +5,23 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt, TryStreamExt};
 use meridian_sql::catalog::backup::{counter_spans, metadata_spans, table_span};
-use meridian_sql::error::{Result, SqlError};
+use meridian_sql::error::Result;
 use meridian_storage::mvcc::{Export, Selection};
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Kv, KvError, KvTxn, TxnOptions};
-use tokio::sync::mpsc;
 
-use super::layer::{self, Chunk, LayerId, Manifest};
+use super::chunks::{ChunkWriter, Pending};
+use super::layer::{self, LayerId, Manifest};
 use super::progress::Progress;
 use super::target::Target;
 use super::time::Millis;
 use super::{Cluster, in_task, residency, with_retries};
 
-/// A chunk ends with the page that takes it beyond this size, before compression.
-const CHUNK_BYTES: usize = 4 << 20;
-/// Ranges that are read at the same time.
-const PARALLEL_READS: usize = 8;
-/// Pages that wait while a chunk is compressed and written.
-const QUEUED_PAGES: usize = 4;
+/// Ranges that are read, compressed and written at the same time.
+const PARALLEL_RANGES: usize = 8;
 
 /// The spans of the ranges that hold tables. Reads need not follow the present borders, so these may be outdated.
 pub(super) async fn table_ranges(kv: &dyn Kv) -> Result<Vec<Span>> {
@@ -67,107 +64,84 @@ fn pages(kv: Arc<dyn Kv>, first: Export) -> BoxStream<'static, Result<Bytes>> {
 }
 
 /// Writes a whole layer. Returns the size of its files.
-pub(super) async fn write_layer(cluster: &Cluster, target: &Target, id: LayerId, progress: &Progress) -> Result<u64> {
+pub(super) async fn write_layer(cluster: &Cluster, target: &Arc<Target>, id: LayerId, progress: &Progress) -> Result<u64> {
     let _protection = protect(&**cluster.kv(), id.from.unwrap_or(id.to));
-    let mut writer = LayerWriter::new(cluster, target, id, progress);
+    let mut writer = LayerWriter::new(cluster, target, id, progress)?;
     writer.read(id.from, &table_ranges(&**cluster.kv()).await?).await?;
     writer.finish().await
 }
 
-/// A layer that is being written. If it is dropped unfinished, its chunks are deleted.
+/// A layer that is being written.
 pub(super) struct LayerWriter<'a> {
     cluster: &'a Cluster,
     target: &'a Target,
     id: LayerId,
-    progress: &'a Progress,
-    chunks: Vec<Chunk>,
+    chunks: ChunkWriter<'a>,
     borders: Vec<String>,
-    /// Versions that are in no chunk yet.
-    pending: Vec<u8>,
-    has_pending_metadata: bool,
 }
 
 impl<'a> LayerWriter<'a> {
-    pub fn new(cluster: &'a Cluster, target: &'a Target, id: LayerId, progress: &'a Progress) -> Self {
-        LayerWriter { cluster, target, id, progress, chunks: vec![], borders: vec![], pending: vec![], has_pending_metadata: false }
+    pub fn new(cluster: &'a Cluster, target: &'a Arc<Target>, id: LayerId, progress: &'a Progress) -> Result<Self> {
+        Ok(LayerWriter { cluster, target, id, chunks: ChunkWriter::new(target, id, progress)?, borders: vec![] })
     }
 
     /// Reads the changes after `after`, or all rows without it. `tables` are the [`table_ranges`].
     pub async fn read(&mut self, after: Option<Millis>, tables: &[Span]) -> Result<()> {
-        residency::check_writer(self.cluster, self.id.to.timestamp()).await?;
         let (at, selection) = (self.id.to.timestamp(), after.map_or(Selection::Rows, |after| Selection::Changes(after.timestamp())));
+        let destinations = residency::destinations(self.cluster, self.target, after.map(Millis::timestamp), at).await?;
         if after.is_none() {
-            self.borders = tables.iter().skip(1).map(|span| BASE64.encode(&span.start)).collect();
+            self.borders =
+                tables.iter().skip(1).filter(|span| destinations.is_main(&span.start)).map(|span| BASE64.encode(&span.start)).collect();
         }
-        self.copy(metadata_spans().into_iter().map(|span| Export::new(span, at, selection)).collect(), true).await?;
-        self.copy(tables.iter().map(|span| Export::new(span.clone(), at, selection)).collect(), false).await
+        self.copy_all(metadata_spans().into_iter().map(|span| (Export::new(span, at, selection), None)).collect()).await?;
+        let parts = tables.iter().flat_map(|span| destinations.divide(span));
+        let exports: Vec<(Export, Option<&str>)> = parts.map(|(span, region)| (Export::new(span, at, selection), region)).collect();
+        self.copy_all(exports).await
     }
 
     /// Whether nothing was read.
     pub fn is_empty(&self) -> bool {
-        self.chunks.is_empty() && self.pending.is_empty()
+        self.chunks.is_empty()
     }
 
     /// Adds the counters and writes the manifest. Returns the size of all files.
-    pub async fn finish(mut self) -> Result<u64> {
+    pub async fn finish(self) -> Result<u64> {
         // Every transaction in the layer has ended by now, so the versions that cover its numbers are stored.
-        let (kv, selection) = (self.cluster.kv().clone(), Selection::Newer(self.id.to.timestamp()));
-        self.copy(counter_spans().map(|span| Export::new(span, kv.now(), selection)).into(), true).await?;
-        let manifest = Manifest {
-            layer: self.id.to_string(),
-            cluster: self.cluster.id.clone(),
-            cluster_version: kv.version().get().0,
-            // From here on the chunks stay: a write that fails or is dropped may still have stored the manifest.
-            chunks: std::mem::take(&mut self.chunks),
-            borders: std::mem::take(&mut self.borders),
-        };
-        let bytes = layer::write_manifest(self.target, self.id, &manifest, std::mem::take(&mut self.pending)).await?;
+        let (kv, selection) = (self.cluster.kv(), Selection::Newer(self.id.to.timestamp()));
+        self.copy_all(counter_spans().map(|span| (Export::new(span, kv.now(), selection), None)).into()).await?;
+        let chunk_key = self.chunks.key.as_ref().map(|key| key.to_text());
+        let (chunks, tail) = self.chunks.finish().await?;
+        if chunks.iter().any(|chunk| chunk.region.is_some()) {
+            self.target.check_regions().await?;
+        }
+        let (layer, cluster, cluster_version) = (self.id.to_string(), self.cluster.id.clone(), kv.version().get().0);
+        let manifest = Manifest { layer, cluster, cluster_version, chunks, borders: self.borders, chunk_key };
+        let bytes = layer::write_manifest(self.target, self.id, &manifest, tail).await?;
         Ok(bytes + manifest.chunks.iter().map(|chunk| chunk.bytes).sum::<u64>())
     }
 
-    /// Appends the pages of all exports. Those of one export keep their order.
-    async fn copy(&mut self, exports: Vec<Export>, is_metadata: bool) -> Result<()> {
-        let sources: Vec<BoxStream<'static, Result<Bytes>>> =
-            exports.into_iter().map(|export| pages(self.cluster.kv().clone(), export)).collect();
-        let (sender, mut receiver) = mpsc::channel(QUEUED_PAGES);
-        let mut all: BoxStream<'static, Result<Bytes>> = stream::iter(sources).flatten_unordered(PARALLEL_READS).boxed();
-        let read = async move {
-            while let Some(page) = all.try_next().await? {
-                // The receiver is gone only after an error, which `try_join` returns.
-                _ = sender.send(page).await;
+    /// Copies each export to the store of its region.
+    async fn copy_all(&self, exports: Vec<(Export, Option<&str>)>) -> Result<()> {
+        let mut running: FuturesUnordered<BoxFuture<'_, Result<()>>> = FuturesUnordered::new();
+        for (export, region) in exports {
+            if running.len() == PARALLEL_RANGES {
+                running.try_next().await?;
             }
-            Ok::<(), SqlError>(())
-        };
-        let write = async {
-            while let Some(page) = receiver.recv().await {
-                self.append(&page, is_metadata).await?;
-            }
-            Ok::<(), SqlError>(())
-        };
-        futures::future::try_join(read, write).await.map(|_| ())
-    }
-
-    async fn append(&mut self, page: &[u8], is_metadata: bool) -> Result<()> {
-        self.pending.extend_from_slice(page);
-        self.has_pending_metadata |= is_metadata && !page.is_empty();
-        if self.pending.len() >= CHUNK_BYTES {
-            let (versions, has_metadata) = (std::mem::take(&mut self.pending), std::mem::take(&mut self.has_pending_metadata));
-            let chunk = layer::write_chunk(self.target, self.id, self.chunks.len(), versions, has_metadata).await?;
-            self.progress.add(chunk.bytes);
-            self.chunks.push(chunk);
+            running.push(Box::pin(self.copy(export, region)));
         }
+        while running.try_next().await?.is_some() {}
         Ok(())
     }
-}
 
-impl Drop for LayerWriter<'_> {
-    fn drop(&mut self) {
-        let Some(runtime) = tokio::runtime::Handle::try_current().ok().filter(|_| !self.chunks.is_empty()) else { return };
-        let (target, names) = (self.target.clone(), (0..=self.chunks.len()).map(|number| self.id.chunk_file(number)).collect());
-        runtime.spawn(async move {
-            if let Err(error) = target.delete(names).await {
-                tracing::warn!(%error, "the chunks of an unfinished backup stay");
+    async fn copy(&self, export: Export, region: Option<&str>) -> Result<()> {
+        let (span, mut pending) = (export.span.clone(), Pending::default());
+        let mut pages = pages(self.cluster.kv().clone(), export);
+        while let Some(page) = pages.try_next().await? {
+            pending.add(&page, &span);
+            if pending.is_full() {
+                self.chunks.write(std::mem::take(&mut pending), region).await?;
             }
-        });
+        }
+        self.chunks.add_rest(pending, region).await
     }
 }

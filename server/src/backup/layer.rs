@@ -4,18 +4,22 @@
 //! so a small layer is one file.
 
 use std::fmt;
+use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
-use meridian_sql::error::{Result, SqlError, SqlState};
+use bytes::Buf;
+use futures::stream::{self, BoxStream, StreamExt};
+use meridian_sql::error::{Result, SqlError};
 use meridian_storage::mvcc::{ExportedVersion, unpack_versions};
 use serde::{Deserialize, Serialize};
 
-use super::blocking;
-use super::target::{FILE_BYTES_MAX, Target};
+use super::file::{self, Decoded, damaged};
+use super::keys::{Key, KeyId};
+use super::target::{Target, if_present};
 use super::time::Millis;
+use super::{blocking, in_task};
 
-const MAGIC: &[u8; 8] = b"MERIDIAN";
-const FORMAT: u8 = 1;
+/// Manifests that are read at the same time. An archive has one for each second, and S3 takes tens of milliseconds for each.
+pub(super) const PARALLEL_MANIFESTS: usize = 8;
 const MANIFEST_SUFFIX: &str = "manifest";
 
 /// Names a layer and its files.
@@ -56,7 +60,7 @@ impl LayerId {
 
     /// The complete layers in a target, oldest first.
     pub async fn list(target: &Target) -> Result<Vec<LayerId>> {
-        let names = target.list().await?;
+        let names = target.main().list().await?;
         blocking(move || {
             let mut layers: Vec<LayerId> =
                 names.iter().filter_map(|name| LayerId::of_file(name)).filter(|file| file.1).map(|file| file.0).collect();
@@ -75,7 +79,8 @@ impl LayerId {
     }
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// It has no `Debug`, so that no log can show the key.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// The [`LayerId`], so that a renamed file is noticed.
     pub layer: String,
@@ -85,10 +90,13 @@ pub(super) struct Manifest {
     pub chunks: Vec<Chunk>,
     /// In a full backup, the first keys of the ranges, in Base64.
     pub borders: Vec<String>,
+    /// In an encrypted layer, the key of its chunks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chunk_key: Option<String>,
 }
 
 /// What a manifest says of a chunk.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Chunk {
     /// The size of the file.
     pub bytes: u64,
@@ -96,23 +104,33 @@ pub(super) struct Chunk {
     pub crc32: u32,
     /// Whether it has keys other than those of tables.
     pub has_metadata: bool,
+    /// No key of a table lies outside of these two storage ids.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<(u32, u32)>,
+    /// The region whose store has the file. `None`: it is beside the manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
 }
 
 /// A layer whose manifest has been read.
-#[derive(Debug)]
 pub(super) struct Layer {
+    pub id: LayerId,
     pub manifest: Manifest,
     /// The versions in the manifest's file, which follow those of the chunks.
     pub tail: Vec<ExportedVersion>,
     /// The size of the manifest's file.
     pub manifest_bytes: u64,
+    /// The key that the manifest was encrypted with.
+    pub key: Option<KeyId>,
 }
 
 impl Layer {
     pub async fn read(target: &Target, id: LayerId) -> Result<Layer> {
-        let (file, path) = (target.read(&id.manifest_file()).await?, target.path(&id.manifest_file()));
+        let name = id.manifest_file();
+        let (file, path, keys) = (target.main().read(&name).await?, target.main().path(&name), target.keys());
         blocking(move || {
-            let (mut content, _) = decode_file(&file, &path)?;
+            let manifest_bytes = file.len() as u64;
+            let Decoded { mut content, key, .. } = file::decode(file, &name, &path, &keys)?;
             let length = content.try_get_u32_le().ok().map(|length| length as usize).filter(|length| *length <= content.len());
             let json = content.split_to(length.ok_or_else(|| damaged(&path, "it is cut off"))?);
             let manifest: Manifest = serde_json::from_slice(&json).map_err(|error| damaged(&path, error))?;
@@ -120,94 +138,77 @@ impl Layer {
                 return Err(damaged(&path, "it was written under another name"));
             }
             let tail = unpack_versions(content).map_err(|error| damaged(&path, error))?;
-            Ok(Layer { manifest, tail, manifest_bytes: file.len() as u64 })
+            Ok(Layer { id, manifest, tail, manifest_bytes, key })
         })
         .await
+    }
+
+    /// These layers in their order, read ahead.
+    pub fn read_all(target: &Arc<Target>, ids: Vec<LayerId>) -> BoxStream<'static, Result<Layer>> {
+        let target = target.clone();
+        let read = move |id: LayerId| {
+            let target = target.clone();
+            in_task(async move { Layer::read(&target, id).await })
+        };
+        stream::iter(ids).map(read).buffered(PARALLEL_MANIFESTS).boxed()
     }
 
     /// The size of all its files.
     pub fn bytes(&self) -> u64 {
         self.manifest.chunks.iter().map(|chunk| chunk.bytes).fold(self.manifest_bytes, u64::saturating_add)
     }
-}
 
-pub(super) async fn read_chunk(target: &Target, id: LayerId, number: usize, expected: Chunk) -> Result<Vec<ExportedVersion>> {
-    let (file, path) = (target.read(&id.chunk_file(number)).await?, target.path(&id.chunk_file(number)));
-    blocking(move || {
-        let (content, crc32) = decode_file(&file, &path)?;
-        if (file.len() as u64, crc32) != (expected.bytes, expected.crc32) {
-            return Err(damaged(&path, "it is not the file that the manifest names"));
-        }
-        unpack_versions(content).map_err(|error| damaged(&path, error))
-    })
-    .await
-}
-
-pub(super) async fn write_chunk(target: &Target, id: LayerId, number: usize, versions: Vec<u8>, has_metadata: bool) -> Result<Chunk> {
-    let (file, crc32) = blocking(move || encode_file(&versions)).await?;
-    let chunk = Chunk { bytes: file.len() as u64, crc32, has_metadata };
-    target.write(&id.chunk_file(number), file).await?;
-    Ok(chunk)
+    /// The versions in one of the manifest's chunks.
+    pub async fn read_chunk(&self, target: &Target, number: usize) -> Result<Vec<ExportedVersion>> {
+        let (expected, name) = (self.manifest.chunks[number].clone(), self.id.chunk_file(number));
+        let (store, key) = (target.store(expected.region.as_deref()).await?, self.manifest.chunk_key.as_deref().and_then(Key::parse));
+        let (file, path) = (store.read(&name).await?, store.path(&name));
+        blocking(move || {
+            let other = || damaged(&path, "it is not the file that the manifest names");
+            if file.len() as u64 != expected.bytes || !file.ends_with(&expected.crc32.to_le_bytes()) {
+                return Err(other());
+            }
+            let decoded = file::decode(file, &name, &path, key.as_slice())?;
+            if decoded.key.is_some() != key.is_some() {
+                return Err(other());
+            }
+            unpack_versions(decoded.content).map_err(|error| damaged(&path, error))
+        })
+        .await
+    }
 }
 
 /// Completes a layer. Returns the size of the file.
 pub(super) async fn write_manifest(target: &Target, id: LayerId, manifest: &Manifest, tail: Vec<u8>) -> Result<u64> {
     let json = serde_json::to_vec(manifest).map_err(|error| SqlError::internal(format!("encoding a manifest: {error}")))?;
-    let (file, _) = blocking(move || encode_file(&[&(json.len() as u32).to_le_bytes()[..], &json, &tail].concat())).await?;
+    let keys = target.keys();
+    let content = move || [&(json.len() as u32).to_le_bytes()[..], &json, &tail].concat();
+    let (file, _) = blocking(move || file::encode(&content(), &id.manifest_file(), keys.first())).await?;
     let bytes = file.len() as u64;
-    target.write(&id.manifest_file(), file).await?;
+    target.main().write(&id.manifest_file(), file).await?;
     Ok(bytes)
 }
 
-fn encode_file(content: &[u8]) -> Result<(Vec<u8>, u32)> {
-    if content.len() > FILE_BYTES_MAX / 2 {
-        return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("a backup file of {} bytes is too large", content.len())));
+/// Encrypts a manifest with the node's first key, if it was encrypted with another. Returns the key that it had; `None` if the layer has expired.
+pub(super) async fn rotate_key(target: Arc<Target>, id: LayerId) -> Result<Option<Option<KeyId>>> {
+    let (name, keys) = (id.manifest_file(), target.keys());
+    let Some(file) = if_present(target.main().read(&name).await)? else { return Ok(None) };
+    let path = target.main().path(&name);
+    let rewritten = blocking(move || {
+        let Decoded { content, key, .. } = file::decode(file, &name, &path, &keys)?;
+        let new_key = keys.first().filter(|new| key.is_some_and(|old| old != new.id()));
+        Ok((key, new_key.map(|new| file::encode(&content, &name, Some(new))).transpose()?))
+    });
+    let (old_key, file) = rewritten.await?;
+    if let Some((file, _)) = file {
+        target.main().write(&id.manifest_file(), file).await?;
     }
-    let mut file = [&MAGIC[..], &[FORMAT], &(content.len() as u32).to_le_bytes(), &lz4_flex::block::compress(content)].concat();
-    let crc32 = crc32fast::hash(&file);
-    file.extend_from_slice(&crc32.to_le_bytes());
-    Ok((file, crc32))
-}
-
-/// The content of a file, and its checksum.
-fn decode_file(file: &[u8], path: &str) -> Result<(Bytes, u32)> {
-    let (covered, crc32) = file.split_last_chunk().ok_or_else(|| damaged(path, "it is cut off"))?;
-    let crc32 = u32::from_le_bytes(*crc32);
-    if crc32fast::hash(covered) != crc32 {
-        return Err(damaged(path, "its checksum does not match"));
-    }
-    let body = match covered.strip_prefix(MAGIC).and_then(<[u8]>::split_first) {
-        Some((&FORMAT, body)) => body,
-        Some((format, _)) => {
-            let message = format!("\"{path}\" has backup format {format}, and this release reads format {FORMAT}");
-            return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Use a newer release."));
-        }
-        None => return Err(damaged(path, "it is no file of a backup")),
-    };
-    let sized = body.split_first_chunk().map(|(length, block)| (u32::from_le_bytes(*length) as usize, block));
-    let (length, block) = sized.filter(|(length, _)| *length <= FILE_BYTES_MAX).ok_or_else(|| damaged(path, "its length is invalid"))?;
-    let content = lz4_flex::block::decompress(block, length).map_err(|error| damaged(path, error))?;
-    Ok((content.into(), crc32))
-}
-
-fn damaged(path: &str, why: impl fmt::Display) -> SqlError {
-    SqlError::new(SqlState::DATA_CORRUPTED, format!("\"{path}\" is damaged: {why}"))
+    Ok(Some(old_key))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_changed_byte_and_every_cut_is_noticed() {
-        let (file, crc32) = encode_file(b"some versions, some versions").unwrap();
-        assert_eq!(decode_file(&file, "f").unwrap(), (Bytes::from_static(b"some versions, some versions"), crc32));
-        for at in 0..file.len() {
-            let mut changed = file.clone();
-            changed[at] ^= 1;
-            assert_eq!([&changed[..], &file[..at]].map(|file| decode_file(file, "f").unwrap_err().code), [SqlState::DATA_CORRUPTED; 2]);
-        }
-    }
 
     #[test]
     fn files_are_told_from_strangers_by_name() {

@@ -5,26 +5,40 @@
 //!   protocol    requests and answers on a SQL connection
 //!   service     checks and runs a request on the node
 //!   archive     the elected archiver
-//!   create      writes one layer: a full backup or an increment
-//!   restore     fills a new cluster; verifies a target
+//!   create      reads the versions of one layer: a full backup or an increment
+//!   chunks      writes them in chunks
+//!   restore     restores a cluster or a database
+//!   load        writes the rows of a restore
+//!   source      reads the catalog of a chain; verifies a target
 //!   residency   rows that must stay in a region
 //!   progress    how far a request has come
 //!   chain       which layers restore an instant
 //!   layer       the files of a layer
-//!   target      a directory of files
+//!   target      the stores and keys of one cluster's backups
+//!   file        compression, checksum and encryption of a file
+//!   store       files in a directory or in S3
+//!   keys        the node's keys
+//!   flags       the node's flags
 //!   time        instants in names and messages
 //! ```
 
 mod archive;
 mod chain;
+mod chunks;
 pub(crate) mod cli;
 mod create;
+mod file;
+pub(crate) mod flags;
+mod keys;
 mod layer;
+mod load;
 mod progress;
 pub(crate) mod protocol;
 mod residency;
 mod restore;
 pub(crate) mod service;
+mod source;
+mod store;
 mod target;
 mod time;
 
@@ -36,6 +50,7 @@ use meridian_replication::api::Locality;
 use meridian_sql::error::{Result, SqlError};
 use meridian_sql::session::Database;
 use meridian_txn::api::{Kv, KvError};
+use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -61,14 +76,16 @@ impl Cluster {
 
 /// Runs `work` as a task of its own, which may move to a thread of low priority. Dropping the future ends the task.
 async fn in_task<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
-    AbortOnDropHandle::new(tokio::spawn(heavy::movable(work)))
-        .await
-        .map_err(|error| SqlError::internal(format!("a backup task failed: {error}")))?
+    AbortOnDropHandle::new(tokio::spawn(heavy::movable(work))).await.map_err(task_failed)?
 }
 
 /// Runs work that waits for files or computes for long.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| SqlError::internal(format!("a backup task failed: {error}")))?
+    tokio::task::spawn_blocking(work).await.map_err(task_failed)?
+}
+
+fn task_failed(error: JoinError) -> SqlError {
+    SqlError::internal(format!("a backup task failed: {error}"))
 }
 
 /// Repeats a request while its range is unavailable, for up to [`UNAVAILABLE_MAX`].

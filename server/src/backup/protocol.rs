@@ -2,6 +2,7 @@
 //!
 //! A request is a simple query of [`PREFIX`] and JSON. The answer is rows of two text columns, a kind and a line, which are sent as they arise.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
@@ -14,14 +15,25 @@ pub(super) const PROGRESS: &str = "progress";
 /// The kind of a line of the result.
 pub(super) const OUTPUT: &str = "output";
 
+/// URLs by region.
+pub(super) type RegionalTargets = BTreeMap<String, String>;
+
+/// The one database that a restore brings into a running cluster.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct DatabaseChoice {
+    pub name: String,
+    pub new_name: String,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Request {
-    Create { target: String, is_incremental: bool },
+    Create { target: String, regional_targets: RegionalTargets, is_incremental: bool },
     List { target: String },
     Verify { target: String },
-    Restore { target: String, unix_micros: Option<i64> },
-    StartArchive { target: String, full_every: Duration, retention: Duration },
+    RotateKey { target: String },
+    Restore { target: String, unix_micros: Option<i64>, database: Option<DatabaseChoice> },
+    StartArchive { target: String, regional_targets: RegionalTargets, full_every: Duration, retention: Duration },
     StopArchive,
     ArchiveStatus,
 }
@@ -33,6 +45,7 @@ impl Request {
             Request::Create { target, .. } => ("backup create", Some(target)),
             Request::List { target } => ("backup list", Some(target)),
             Request::Verify { target } => ("backup verify", Some(target)),
+            Request::RotateKey { target } => ("backup rotate-key", Some(target)),
             Request::Restore { target, .. } => ("restore", Some(target)),
             Request::StartArchive { target, .. } => ("backup archive start", Some(target)),
             Request::StopArchive => ("backup archive stop", None),

@@ -1,10 +1,10 @@
 //! Checks and runs the requests of `meridian backup` and `meridian restore` on a node.
 
-use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::{self, StreamExt, TryStreamExt};
 use meridian_clock::Timestamp;
 use meridian_replication::api::Locality;
 use meridian_sql::error::{Result, SqlError, SqlState};
@@ -18,12 +18,15 @@ use super::Cluster;
 use super::archive::{Archive, Settings};
 use super::chain::{self, Chain};
 use super::create::{is_kept, write_layer};
-use super::layer::{Layer, LayerId};
+use super::flags::BackupFlags;
+use super::keys::Key;
+use super::layer::{self, Layer, LayerId, PARALLEL_MANIFESTS};
 use super::progress::{Progress, format_bytes};
-use super::protocol::{OUTPUT, PROGRESS, Request, put_line};
+use super::protocol::{DatabaseChoice, OUTPUT, PROGRESS, RegionalTargets, Request, put_line};
+use super::source::{self, KeyUse};
 use super::target::Target;
 use super::time::{Millis, format_time};
-use super::{residency, restore};
+use super::{residency, restore, store};
 use crate::audit::AuditLog;
 use crate::http::Metric;
 use crate::node::Node;
@@ -37,16 +40,17 @@ const ARCHIVE_PERIOD_MIN: Duration = Duration::from_secs(1);
 /// The backups of one node.
 pub(crate) struct BackupService {
     cluster: Cluster,
-    backup_dir: Option<PathBuf>,
+    flags: Arc<BackupFlags>,
     archive: Archive,
     audit: Option<Arc<AuditLog>>,
 }
 
 impl BackupService {
     /// Also has the node take part in the archive.
-    pub fn start(node: &Node, locality: Locality, backup_dir: Option<PathBuf>, audit: Option<Arc<AuditLog>>) -> Arc<Self> {
+    pub fn start(node: &Node, locality: Locality, flags: BackupFlags, audit: Option<Arc<AuditLog>>) -> Arc<Self> {
         let cluster = Cluster { id: format!("{:032x}", node.identity.cluster), database: node.database.clone(), locality };
-        let service = Arc::new(BackupService { archive: Archive::new(cluster.clone(), backup_dir.clone()), cluster, backup_dir, audit });
+        let flags = Arc::new(flags);
+        let service = Arc::new(BackupService { archive: Archive::new(cluster.clone(), flags.clone()), cluster, flags, audit });
         let archiver = service.clone();
         node.tasks.spawn(async move { archiver.archive.run().await });
         service
@@ -70,8 +74,7 @@ impl BackupService {
         };
         if let Some(audit) = &self.audit {
             let (command, target) = request.describe();
-            // Any other URL is refused, and may hold credentials.
-            let statement = target.filter(|url| url.starts_with("file://") || !url.contains("://")).unwrap_or_default().to_owned();
+            let statement = target.filter(|url| store::is_printable(url)).unwrap_or_default().to_owned();
             let (user, client, database, error) = (entry.user, entry.client, entry.database, outcome.as_ref().err().cloned());
             audit.note(Deed { kind: "backup", user, role: None, client, database, pid, command, statement, open: false, error }).await;
         }
@@ -115,39 +118,80 @@ impl BackupService {
 
     async fn run(&self, request: &Request, progress: &Arc<Progress>) -> Result<Vec<String>> {
         match request {
-            Request::Create { target, is_incremental } => self.create(&self.target(target).await?, *is_incremental, progress).await,
+            Request::Create { target, regional_targets, is_incremental } => {
+                let target = self.create_target(target, regional_targets).await?;
+                let from = if *is_incremental { Some(self.increment_start(&target).await?) } else { None };
+                self.write(&target, from, progress).await
+            }
             Request::List { target } => list(&self.target(target).await?).await,
             Request::Verify { target } => verify(&self.target(target).await?, progress).await,
-            Request::Restore { target, unix_micros } => {
-                let at = unix_micros.map(restore_time).transpose()?;
-                let at = restore::restore(&self.cluster, &self.target(target).await?, at, progress).await?;
-                tracing::info!(target, at = format_time(at), "the cluster was restored");
-                Ok(vec![format!("restored to {}", format_time(at))])
+            Request::RotateKey { target } => {
+                let target = self.target(target).await?;
+                self.check_archiver_key(&target).await?;
+                rotate_key(target, progress).await
             }
-            Request::StartArchive { target, full_every, retention } => {
-                self.start_archive(Settings { target: target.clone(), full_every: *full_every, retention: *retention }).await
+            Request::Restore { target, unix_micros, database } => {
+                self.restore(target, unix_micros.map(restore_time).transpose()?, database.as_ref(), progress).await
+            }
+            Request::StartArchive { target, regional_targets, full_every, retention } => {
+                self.start_archive(Settings { target: target.clone(), full_every: *full_every, retention: *retention }, regional_targets)
+                    .await
             }
             Request::StopArchive => self.stop_archive(progress).await,
             Request::ArchiveStatus => self.archive_status().await,
         }
     }
 
-    async fn target(&self, url: &str) -> Result<Target> {
-        Target::resolve(self.backup_dir.as_deref(), url).await
+    async fn target(&self, url: &str) -> Result<Arc<Target>> {
+        Target::open(&self.flags, url).await.map(Arc::new)
     }
 
-    async fn create(&self, target: &Target, is_incremental: bool, progress: &Progress) -> Result<Vec<String>> {
-        target.create(&self.cluster.id).await?;
-        let from = if is_incremental { Some(self.increment_start(target).await?) } else { None };
-        self.write(target, from, progress).await
+    async fn create_target(&self, url: &str, regional_targets: &RegionalTargets) -> Result<Arc<Target>> {
+        let nodes = self.cluster.kv().nodes();
+        let has_nodes = |region: &str| nodes.iter().any(|node| node.locality.tier("region") == Some(region));
+        if let Some(region) = regional_targets.keys().find(|region| !has_nodes(region)) {
+            return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("--regional-target: no node is in region \"{region}\"")));
+        }
+        let mut target = Target::open(&self.flags, url).await?;
+        target.create(&self.cluster.id, regional_targets).await?;
+        Ok(Arc::new(target))
+    }
+
+    async fn restore(
+        &self,
+        url: &str,
+        at: Option<Timestamp>,
+        database: Option<&DatabaseChoice>,
+        progress: &Arc<Progress>,
+    ) -> Result<Vec<String>> {
+        let target = self.target(url).await?;
+        let (at, keys) = restore::restore(&self.cluster, &target, at, database, progress).await?;
+        let new_name = database.map(|choice| choice.new_name.as_str());
+        tracing::info!(target = url, at = format_time(at), database = new_name, "a backup was restored");
+        let restored = new_name.map(|name| format!("database \"{name}\" ")).unwrap_or_default();
+        // Whoever can write to the target can also write a layer that is not encrypted.
+        let plain = keys.get(&None).filter(|_| !target.keys().is_empty());
+        let warning = plain.map(|count| format!("warning: {count} of the restored backups and increments were not encrypted"));
+        Ok([format!("{restored}restored to {}", format_time(at))].into_iter().chain(warning).collect())
+    }
+
+    /// Fails while the archiver writes to `target` with another key than this node's first.
+    async fn check_archiver_key(&self, target: &Target) -> Result<()> {
+        let (Some((_, state)), Some(key)) = (self.archive.read().await?, target.keys().first().map(Key::id)) else { return Ok(()) };
+        let is_archive = store::open(&self.flags, &state.settings.target).await.is_ok_and(|store| store.path("") == target.main().path(""));
+        if !is_archive || state.key == Some(key.to_string()) {
+            return Ok(());
+        }
+        let error = SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("the archiver does not encrypt with key {key} yet"));
+        Err(error.hint("Put that key first on every node. The archiver reads its keys once a minute."))
     }
 
     /// Writes a layer up to the present.
-    async fn write(&self, target: &Target, from: Option<Millis>, progress: &Progress) -> Result<Vec<String>> {
+    async fn write(&self, target: &Arc<Target>, from: Option<Millis>, progress: &Progress) -> Result<Vec<String>> {
         let id = LayerId::new(from, Millis::present(&**self.cluster.kv()).await);
         progress.begin("writing", None);
         let bytes = write_layer(&self.cluster, target, id, progress).await?;
-        tracing::info!(file = target.path(&id.manifest_file()), bytes, "a backup was written");
+        tracing::info!(file = target.main().path(&id.manifest_file()), bytes, "a backup was written");
         Ok(vec![match from {
             None => format!("full backup at {}, {}", id.to, format_bytes(bytes)),
             Some(from) => format!("increment from {from} to {}, {}", id.to, format_bytes(bytes)),
@@ -166,13 +210,12 @@ impl BackupService {
         Ok(newest)
     }
 
-    async fn start_archive(&self, settings: Settings) -> Result<Vec<String>> {
+    async fn start_archive(&self, settings: Settings, regional_targets: &RegionalTargets) -> Result<Vec<String>> {
         if settings.full_every.min(settings.retention) < ARCHIVE_PERIOD_MIN {
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "--full-every and --retention must be at least 1s"));
         }
-        let target = self.target(&settings.target).await?;
-        residency::check_writer(&self.cluster, self.cluster.kv().now()).await?;
-        target.create(&self.cluster.id).await?;
+        let target = self.create_target(&settings.target, regional_targets).await?;
+        residency::destinations(&self.cluster, &target, None, self.cluster.kv().now()).await?;
         self.archive.configure(Some(settings)).await?;
         Ok(vec!["the archive is started; meridian backup archive status shows when it can restore".into()])
     }
@@ -182,7 +225,7 @@ impl BackupService {
         let Some(settings) = self.archive.configure(None).await? else { return Ok(vec!["there is no archive".into()]) };
         let last_increment = async {
             let target = self.target(&settings.target).await?;
-            target.check_cluster(&self.cluster.id).await?;
+            target.prepare_writing(&self.cluster.id).await?;
             let newest = self.increment_start(&target).await?;
             // A full backup can be ahead of the increments.
             let from = match LayerId::list(&target).await?.into_iter().rfind(|layer| layer.from.is_some()) {
@@ -214,6 +257,7 @@ impl BackupService {
                 .restorable
                 .map_or_else(|| "no instant can be restored yet".to_owned(), |at| format!("restorable up to: {at} ({age} s ago)")),
         ];
+        lines.extend(state.key.map(|key| format!("key: {key}")));
         lines.extend(state.error.map(|error| format!("error: {error}")));
         Ok(lines)
     }
@@ -233,7 +277,7 @@ fn describe_periods(layers: &[LayerId]) -> impl Iterator<Item = String> + use<> 
     })
 }
 
-async fn list(target: &Target) -> Result<Vec<String>> {
+async fn list(target: &Arc<Target>) -> Result<Vec<String>> {
     let (layers, mut lines) = (LayerId::list(target).await?, Vec::new());
     let fulls: Vec<LayerId> = chain::fulls(&layers).collect();
     for id in &fulls {
@@ -241,12 +285,39 @@ async fn list(target: &Target) -> Result<Vec<String>> {
         lines.push(format!("full backup at {}, {size}", id.to));
     }
     lines.push(format!("full backups: {}, increments: {}", fulls.len(), layers.len() - fulls.len()));
+    lines.extend(target.regions().map(|(region, url)| format!("rows of region {region}: {url}")));
     lines.extend(describe_periods(&layers));
     Ok(lines)
 }
 
-async fn verify(target: &Target, progress: &Progress) -> Result<Vec<String>> {
+async fn verify(target: &Arc<Target>, progress: &Progress) -> Result<Vec<String>> {
     let layers = LayerId::list(target).await?;
-    let bytes = restore::verify(target, &layers, progress).await?;
-    Ok(std::iter::once(format!("all files are intact, {}", format_bytes(bytes))).chain(describe_periods(&layers)).collect())
+    let (bytes, keys) = source::verify(target, &layers, progress).await?;
+    let intact = format!("all files are intact, {}", format_bytes(bytes));
+    Ok([intact].into_iter().chain(describe_keys(keys)).chain(describe_periods(&layers)).collect())
+}
+
+fn describe_keys(keys: KeyUse) -> impl Iterator<Item = String> {
+    keys.into_iter().map(|(key, count)| match key {
+        Some(key) => format!("backups and increments encrypted with key {key}: {count}"),
+        None => format!("backups and increments not encrypted: {count}"),
+    })
+}
+
+async fn rotate_key(target: Arc<Target>, progress: &Progress) -> Result<Vec<String>> {
+    let Some(new_key) = target.keys().first().map(Key::id) else {
+        let error = SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this node has no key for backups");
+        return Err(error.hint("Start it with --backup-key-file or --backup-key-command."));
+    };
+    let layers = LayerId::list(&target).await?;
+    chain::newest(&layers)?;
+    progress.begin("encrypting manifests", None);
+    let rotations = stream::iter(layers).map(move |id: LayerId| layer::rotate_key(target.clone(), id));
+    let (mut old_keys, mut keys, mut changed) = (rotations.buffer_unordered(PARALLEL_MANIFESTS).boxed(), KeyUse::new(), 0_usize);
+    while let Some(old_key) = old_keys.try_next().await? {
+        let Some(old_key) = old_key else { continue };
+        changed += usize::from(old_key.is_some_and(|old| old != new_key));
+        *keys.entry(old_key.map(|_| new_key)).or_default() += 1;
+    }
+    Ok([format!("manifests encrypted anew: {changed}")].into_iter().chain(describe_keys(keys)).collect())
 }

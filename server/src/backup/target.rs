@@ -1,202 +1,181 @@
-//! A target: a directory below the node's `--backup-dir`, whose files are written once, whole and durably.
+//! A target: the store with the backups of one cluster, the stores for rows that must stay in a region, and the keys.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::path::{Component, Path, PathBuf};
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use meridian_sql::error::{Result, SqlError, SqlState};
-use tokio::sync::Semaphore;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
-use super::blocking;
+use super::file::damaged;
+use super::flags::BackupFlags;
+use super::keys::{self, Key, random_bytes};
+use super::store::{self, Store};
 
-/// A file system that takes longer for one operation counts as broken, so that another node takes the archive over.
-const OPERATION_TIMEOUT: Duration = Duration::from_secs(120);
-/// Bounds the threads that a file system which hangs can block.
-static OPERATIONS: Semaphore = Semaphore::const_new(32);
-/// Files that one operation deletes.
-const DELETED_AT_ONCE: usize = 1000;
-/// No file of a backup is larger.
-pub(super) const FILE_BYTES_MAX: usize = 256 << 20;
-/// The file with the id of the cluster that writes to a target.
+/// The file with the id of the cluster that writes to a store.
 const CLUSTER_FILE: &str = "CLUSTER";
-/// A file has this suffix until it is complete.
-const PARTIAL_SUFFIX: &str = ".partial";
+/// The file that says where the regional stores are.
+const REGIONS_FILE: &str = "REGIONS";
+/// This file exists from the first encrypted backup on. A node without a key then refuses to write.
+const ENCRYPTED_FILE: &str = "ENCRYPTED";
 
-#[derive(Clone, Debug)]
+/// An entry of [`REGIONS_FILE`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct RegionalTarget {
+    url: String,
+    /// A random name below the URL, so that no two targets share a regional store.
+    folder: String,
+}
+
+#[derive(Debug)]
 pub(super) struct Target {
-    directory: PathBuf,
+    flags: Arc<BackupFlags>,
+    main: Arc<dyn Store>,
+    regions: BTreeMap<String, RegionalTarget>,
+    /// A regional store is opened at its first use, so that a restore which does not need it works without it.
+    opened: Mutex<BTreeMap<String, Arc<dyn Store>>>,
+    keys: Mutex<Arc<[Key]>>,
+}
+
+fn not_now(message: String) -> SqlError {
+    SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+}
+
+/// `None` if the file is missing.
+pub(super) fn if_present<T>(read: Result<T>) -> Result<Option<T>> {
+    match read {
+        Err(error) if error.code == SqlState::UNDEFINED_FILE => Ok(None),
+        read => read.map(Some),
+    }
 }
 
 impl Target {
-    /// The target that `url` names: a path relative to `backup_dir`, or a `file://` URL inside it. It need not exist.
-    pub async fn resolve(backup_dir: Option<&Path>, url: &str) -> Result<Target> {
-        // The message leaves the URL out, since it may hold credentials.
-        let path = match url.split_once("://") {
-            None => url,
-            Some(("file", path)) => path,
-            Some(_) => return Err(SqlError::unsupported("a backup target other than a directory")),
-        };
-        let Some(root) = backup_dir.map(Path::to_owned) else {
-            let error = SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this node has no directory for backups");
-            return Err(error.hint("Start it with --backup-dir."));
-        };
-        if path.is_empty() {
-            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "the backup target is empty"));
+    /// The target that `url` names. It need not exist.
+    pub async fn open(flags: &Arc<BackupFlags>, url: &str) -> Result<Target> {
+        let main: Arc<dyn Store> = store::open(flags, url).await?.into();
+        let keys = Mutex::new(keys::load(flags).await?.into());
+        let regions = read_regions(&*main).await?;
+        Ok(Target { flags: flags.clone(), main, regions, opened: Mutex::default(), keys })
+    }
+
+    /// The store of the manifests.
+    pub fn main(&self) -> &dyn Store {
+        &*self.main
+    }
+
+    /// The regions that have a store, each with its URL.
+    pub fn regions(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.regions.iter().map(|(region, target)| (region.as_str(), target.url.as_str()))
+    }
+
+    /// The store of a region, or the main one.
+    pub async fn store(&self, region: Option<&str>) -> Result<Arc<dyn Store>> {
+        let Some(region) = region else { return Ok(self.main.clone()) };
+        if let Some(store) = self.opened.lock().get(region) {
+            return Ok(store.clone());
         }
-        let directory = root.join(path);
-        file_operation(move || {
-            if is_inside(&directory, &root) {
-                return Ok(Target { directory });
-            }
-            let message = format!("the target \"{}\" is outside of --backup-dir {}", directory.display(), root.display());
-            Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
-        })
-        .await
+        let unknown = || not_now(format!("\"{}\" names no target for region \"{region}\"", self.main.path(REGIONS_FILE)));
+        let RegionalTarget { url, folder } = self.regions.get(region).ok_or_else(unknown)?;
+        let store: Arc<dyn Store> = store::open(&self.flags, &format!("{}/{folder}", url.trim_end_matches('/'))).await?.into();
+        self.opened.lock().insert(region.to_owned(), store.clone());
+        Ok(store)
     }
 
-    /// The path of a file, for messages.
-    pub fn path(&self, name: &str) -> String {
-        self.directory.join(name).display().to_string()
-    }
-
-    /// Creates the target for `cluster` unless it exists. A target holds the backups of one cluster.
-    pub async fn create(&self, cluster: &str) -> Result<()> {
-        let directory = self.directory.clone();
-        let is_new = file_operation(move || {
-            let create = || {
-                let missing = directory.ancestors().take_while(|ancestor| !ancestor.exists()).count();
-                fs::create_dir_all(&directory)?;
-                // The entry of each new directory is in its parent.
-                directory.ancestors().skip(1).take(missing).try_for_each(|parent| File::open(parent)?.sync_all())?;
-                directory.join(CLUSTER_FILE).try_exists()
-            };
-            create().map(|exists| !exists).map_err(|error| failed("create", &directory, &error))
-        });
-        if is_new.await? {
-            self.write(CLUSTER_FILE, format!("{cluster}\n").into_bytes()).await?;
+    /// The main store, and then the regional ones.
+    pub async fn stores(&self) -> Result<Vec<Arc<dyn Store>>> {
+        let mut stores = vec![self.main.clone()];
+        for region in self.regions.keys() {
+            stores.push(self.store(Some(region)).await?);
         }
-        self.check_cluster(cluster).await
+        Ok(stores)
     }
 
-    /// Fails unless the target was created for `cluster`, and this node sees it.
-    pub async fn check_cluster(&self, cluster: &str) -> Result<()> {
-        if self.read(CLUSTER_FILE).await?.trim_ascii() == cluster.as_bytes() {
-            return Ok(());
-        }
-        let message = format!("the target \"{}\" holds backups of another cluster", self.directory.display());
-        Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("A restored cluster needs a target of its own."))
+    /// The keys of this node; the first one encrypts.
+    pub fn keys(&self) -> Arc<[Key]> {
+        self.keys.lock().clone()
     }
 
-    /// The names of all files, in no order.
-    pub async fn list(&self) -> Result<Vec<String>> {
-        let directory = self.directory.clone();
-        file_operation(move || {
-            let name = |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
-            let names: io::Result<Vec<String>> = fs::read_dir(&directory).and_then(|entries| entries.map(name).collect());
-            names.map_err(|error| failed("list", &directory, &error))
-        })
-        .await
-    }
-
-    pub async fn read(&self, name: &str) -> Result<Vec<u8>> {
-        let path = self.directory.join(name);
-        file_operation(move || {
-            let read = || match path.symlink_metadata()? {
-                // A pipe would block, and a link may lead out of the directory.
-                found if !found.is_file() => Err(io::Error::other("not a regular file")),
-                found if found.len() > FILE_BYTES_MAX as u64 => Err(io::Error::other("larger than any file of a backup")),
-                _ => fs::read(&path),
-            };
-            read().map_err(|error| failed("read", &path, &error))
-        })
-        .await
-    }
-
-    /// When this returns, the file survives a power cut. No reader ever sees a part of it.
-    pub async fn write(&self, name: &str, content: Vec<u8>) -> Result<()> {
-        let (directory, path) = (self.directory.clone(), self.directory.join(name));
-        let partial = directory.join(format!("{name}.{:08x}{PARTIAL_SUFFIX}", rand::random::<u32>()));
-        file_operation(move || {
-            let write = || {
-                let mut file = File::create_new(&partial)?;
-                file.write_all(&content)?;
-                file.sync_all()?;
-                fs::rename(&partial, &path)?;
-                File::open(&directory)?.sync_all()
-            };
-            write().map_err(|error| {
-                _ = fs::remove_file(&partial);
-                failed("write", &path, &error)
-            })
-        })
-        .await
-    }
-
-    /// Deletes files in this order. Those that are gone already do no harm.
-    pub async fn delete(&self, names: Vec<String>) -> Result<()> {
-        for some in names.chunks(DELETED_AT_ONCE) {
-            let paths: Vec<PathBuf> = some.iter().map(|name| self.directory.join(name)).collect();
-            let delete = |path: &PathBuf| match fs::remove_file(path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("delete", path, &error)),
-                _ => Ok(()),
-            };
-            file_operation(move || paths.iter().try_for_each(delete)).await?;
-        }
+    pub async fn reload_keys(&self) -> Result<()> {
+        let keys = keys::load(&self.flags).await?;
+        *self.keys.lock() = keys.into();
         Ok(())
     }
-}
 
-async fn file_operation<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    let run = async {
-        let permit = OPERATIONS.acquire().await;
-        blocking(move || {
-            let _permit = permit;
-            work()
-        })
-        .await
-    };
-    let message = || format!("the backup directory has not answered for {} s", OPERATION_TIMEOUT.as_secs());
-    tokio::time::timeout(OPERATION_TIMEOUT, run).await.map_err(|_| SqlError::new(SqlState::IO_ERROR, message()))?
-}
-
-/// Whether `path` lies in `root` by its name, and after its links are followed.
-fn is_inside(path: &Path, root: &Path) -> bool {
-    if !path.starts_with(root) || path.components().any(|part| part == Component::ParentDir) {
-        return false;
-    }
-    let existing = path.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok());
-    matches!((existing.map(Path::canonicalize), root.canonicalize()), (Some(Ok(real)), Ok(root)) if real.starts_with(&root))
-}
-
-fn failed(action: &str, path: &Path, error: &io::Error) -> SqlError {
-    let code = match error.kind() {
-        io::ErrorKind::NotFound => SqlState::UNDEFINED_FILE,
-        io::ErrorKind::PermissionDenied => SqlState::INSUFFICIENT_PRIVILEGE,
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => SqlState::DISK_FULL,
-        _ => SqlState::IO_ERROR,
-    };
-    SqlError::new(code, format!("could not {action} \"{}\": {error}", path.display()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_target_stays_inside_the_backup_directory() {
-        let scratch = tempfile::tempdir().unwrap();
-        let (root, other) = (scratch.path().join("backups"), scratch.path().join("backups2"));
-        [&root, &other].into_iter().for_each(|directory| fs::create_dir(directory).unwrap());
-        std::os::unix::fs::symlink(&other, root.join("link")).unwrap();
-        std::os::unix::fs::symlink(other.join("absent"), root.join("dangling")).unwrap();
-        for inside in ["nightly".to_owned(), "a/b".to_owned(), format!("file://{}/nightly", root.display())] {
-            assert!(Target::resolve(Some(&root), &inside).await.is_ok(), "{inside}");
+    /// Creates the target for `cluster` unless it exists, and adds the URLs in `regional` by region. A target holds the backups of one cluster.
+    pub async fn create(&mut self, cluster: &str, regional: &BTreeMap<String, String>) -> Result<()> {
+        claim(&*self.main, cluster).await?;
+        let known = self.regions.len();
+        for (region, url) in regional {
+            // The URL must be valid by itself.
+            store::open(&self.flags, url).await?;
+            if let Some(other) = self.regions.get(region) {
+                if other.url.trim_end_matches('/') != url.trim_end_matches('/') {
+                    return Err(not_now(format!("this target keeps the rows of region \"{region}\" in \"{}\"", other.url)));
+                }
+                continue;
+            }
+            let folder = format!("{:016x}", u64::from_le_bytes(random_bytes()?));
+            self.regions.insert(region.clone(), RegionalTarget { url: url.clone(), folder });
+            claim(&*self.store(Some(region)).await?, cluster).await?;
         }
-        for outside in ["../backups2", "a/../../x", "link", "link/new", "dangling", &format!("file://{}", other.display())] {
-            assert_eq!(Target::resolve(Some(&root), outside).await.unwrap_err().code, SqlState::INSUFFICIENT_PRIVILEGE, "{outside}");
+        if self.regions.len() > known {
+            let json = serde_json::to_vec_pretty(&self.regions).map_err(|error| SqlError::internal(error.to_string()))?;
+            self.main.write(REGIONS_FILE, json).await?;
         }
-        let unsupported = Target::resolve(Some(&root), "s3://key:secret@bucket").await.unwrap_err();
-        assert!(unsupported.code == SqlState::FEATURE_NOT_SUPPORTED && !unsupported.message.contains("secret"));
+        self.prepare_writing(cluster).await
     }
+
+    /// Fails unless this node sees all stores as they were created for `cluster`, and has a key if the target needs one.
+    pub async fn prepare_writing(&self, cluster: &str) -> Result<()> {
+        for store in self.stores().await? {
+            check_cluster(&*store, &store.read(CLUSTER_FILE).await?, cluster)?;
+        }
+        match (self.is_encrypted().await?, !self.keys().is_empty()) {
+            (false, true) => self.main.write(ENCRYPTED_FILE, b"Only a node with a key may write here.\n".to_vec()).await,
+            (true, false) => Err(self.needs_key()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if another node has named other regional stores at the same time as this one: a restore would not find what this one writes.
+    pub async fn check_regions(&self) -> Result<()> {
+        if self.regions.is_empty() {
+            return Ok(());
+        }
+        let stored = read_regions(&*self.main).await?;
+        if self.regions.iter().all(|(region, target)| stored.get(region) == Some(target)) {
+            return Ok(());
+        }
+        Err(not_now(format!("\"{}\" was changed during the backup", self.main.path(REGIONS_FILE))).hint("Repeat the command."))
+    }
+
+    pub async fn is_encrypted(&self) -> Result<bool> {
+        Ok(if_present(self.main.read(ENCRYPTED_FILE).await)?.is_some())
+    }
+
+    pub fn needs_key(&self) -> SqlError {
+        let error = not_now(format!("the backups in \"{}\" are encrypted, and this node has no key", self.main.path("")));
+        error.hint("Start it with --backup-key-file or --backup-key-command.")
+    }
+}
+
+async fn read_regions(main: &dyn Store) -> Result<BTreeMap<String, RegionalTarget>> {
+    let regions = if_present(main.read(REGIONS_FILE).await)?.map(|json| serde_json::from_slice(&json)).transpose();
+    Ok(regions.map_err(|error| damaged(&main.path(REGIONS_FILE), error))?.unwrap_or_default())
+}
+
+async fn claim(store: &dyn Store, cluster: &str) -> Result<()> {
+    store.create().await?;
+    match if_present(store.read(CLUSTER_FILE).await)? {
+        Some(owner) => check_cluster(store, &owner, cluster),
+        None => store.write(CLUSTER_FILE, format!("{cluster}\n").into_bytes()).await,
+    }
+}
+
+fn check_cluster(store: &dyn Store, owner: &[u8], cluster: &str) -> Result<()> {
+    if owner.trim_ascii() == cluster.as_bytes() {
+        return Ok(());
+    }
+    let error = not_now(format!("the target \"{}\" holds backups of another cluster", store.path("")));
+    Err(error.hint("A restored cluster needs a target of its own."))
 }

@@ -33,11 +33,10 @@ mod store;
 mod time;
 mod watchdogs;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail};
 use meridian_clock::{Entropy, TaskGroup};
 use meridian_replication::api::Locality;
 use meridian_replication::registry::{Duty, Standing};
@@ -58,6 +57,7 @@ pub use self::security::{SecurityFlags, tls_paths};
 use self::status::Status;
 pub use self::store::StoreFlags;
 pub use self::time::ClockFlags;
+use crate::backup::flags::BackupFlags;
 use crate::backup::service::BackupService;
 use crate::http::{self, Open};
 use crate::limits::FileBudget;
@@ -113,15 +113,14 @@ pub struct ServeOptions {
 
 /// Runs a node until it is told to stop.
 pub async fn run(options: ServeOptions) -> Result<()> {
-    run_with(options, None).await
+    run_with(options, BackupFlags::default()).await
 }
 
-/// Like [`run`], with the directory of `--backup-dir`.
-pub(crate) async fn run_with(options: ServeOptions, backup_dir: Option<PathBuf>) -> Result<()> {
+/// Like [`run`], with the flags for backups.
+pub(crate) async fn run_with(options: ServeOptions, backups: BackupFlags) -> Result<()> {
     let flags = &options.node;
     security::check(&flags.security)?;
-    let backup_dir =
-        backup_dir.map(|path| flags::directory(&path.to_string_lossy())).transpose().map_err(|why| anyhow!("--backup-dir: {why}"))?;
+    let backups = backups.checked()?;
     crate::permissions::create_files_for_owner_only();
     // From here on it ends nobody.
     let hangup = signal(SignalKind::hangup())?;
@@ -214,7 +213,7 @@ pub(crate) async fn run_with(options: ServeOptions, backup_dir: Option<PathBuf>)
         node.database.copy_files_in(directory.clone());
     }
     let listener = SqlListener::new(node.database.clone(), clients::wire_config(&files, &flags.clients, &security));
-    listener.serve_backups(BackupService::start(&node, flags.locality.clone(), backup_dir, security.audit.clone()));
+    listener.serve_backups(BackupService::start(&node, flags.locality.clone(), backups, security.audit.clone()));
     crate::sessions::exchange_with(&node, &listener, transport.clone(), Some(console.start(&node, &listener, transport.clone())));
     *status.node.lock() = Some((node.clone(), listener.clone()));
     tasks.spawn(status::probe(status.clone(), node.clone(), root_password, greeting::serving(&options)));

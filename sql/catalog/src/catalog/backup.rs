@@ -31,6 +31,11 @@ pub fn table_span() -> Span {
     Span::new(table_prefix(SEQUENCE_STORAGE + 1), KEY_MAX)
 }
 
+/// The storage id in a key of [`table_span`].
+pub fn storage_of(key: &[u8]) -> Option<Oid> {
+    key.get(1..)?.first_chunk().map(|id| Oid::from_be_bytes(*id))
+}
+
 /// The other keys that a backup holds: placement, the catalog and sequences. The login secret and the leases of gateways stay with their cluster.
 pub fn metadata_spans() -> Vec<Span> {
     vec![
@@ -46,6 +51,16 @@ pub fn metadata_spans() -> Vec<Span> {
 /// A backup therefore also holds their versions above its own timestamp.
 pub fn counter_spans() -> [Span; 2] {
     [Span::point(oid_counter_key()), Span::prefix(table_prefix(SEQUENCE_STORAGE))]
+}
+
+/// The keys of the notes about dropped storage.
+pub fn garbage_notes() -> Span {
+    Span::prefix(garbage_prefix())
+}
+
+/// The keys that one of the [`garbage_notes`] is about.
+pub fn garbage_span(note: &[u8]) -> Option<Span> {
+    Garbage::of_note(note, garbage_prefix().len()).map(|garbage| garbage.span())
 }
 
 fn oid_counter_key() -> Key {
@@ -174,6 +189,16 @@ impl CatalogImage {
     /// Whether a key of [`table_span`] belongs to storage that was dropped or temporary.
     pub fn is_dropped(&self, key: &[u8]) -> bool {
         self.dropped[..self.dropped.partition_point(|prefix| prefix[..] <= *key)].last().is_some_and(|prefix| key.starts_with(prefix))
+    }
+
+    /// The rows of the catalog and of sequences.
+    pub(super) fn catalog_rows(&self) -> impl Iterator<Item = (&Key, &Bytes)> {
+        self.catalog.iter()
+    }
+
+    /// One of those.
+    pub(super) fn catalog_row(&self, key: &Key) -> Option<&Bytes> {
+        self.catalog.get(key)
     }
 
     /// The rows that say where ranges are placed.

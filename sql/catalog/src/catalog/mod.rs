@@ -25,6 +25,7 @@
 //!   login_secret   what keeps salts from telling which users exist
 //!   garbage        rows that nobody refers to any more are deleted
 //!   backup         the catalog in backups, and how a restore replaces it
+//!   database_restore  one database of a backup, under new OIDs
 //!   templates      the databases template0 and template1
 //!   temporary      what sessions make for themselves, outside of the shared catalog
 //!   locality       where data lives: regions, localities of tables, zones
@@ -44,6 +45,7 @@ mod codec;
 pub mod collation;
 mod compatibility;
 pub mod constraint;
+pub mod database_restore;
 mod deprecated;
 pub mod descriptor;
 pub mod distribution;

@@ -77,7 +77,7 @@ impl TableStatistics {
     }
 
     /// Reads it again.
-    fn read_columns(&mut self, stored: &[u8]) -> Result<()> {
+    pub(super) fn read_columns(&mut self, stored: &[u8]) -> Result<()> {
         let damaged = |e: postcard::Error| SqlError::new(SqlState::DATA_CORRUPTED, format!("stored column statistics do not decode: {e}"));
         let (columns, mut fields) = grown::read::<BTreeMap<u32, ColumnStatistics>>(stored).map_err(damaged)?;
         self.columns = columns;

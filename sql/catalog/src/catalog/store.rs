@@ -55,7 +55,7 @@ use crate::types::DataType;
 /// OIDs taken from the counter at once.
 const OID_BLOCK: u32 = 256;
 /// Tries of an internal transaction before its error is shown.
-const INTERNAL_RETRIES: usize = 20;
+pub(super) const INTERNAL_RETRIES: usize = 20;
 
 /// One stored descriptor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -257,20 +257,26 @@ impl CatalogStore {
                     return Ok(block.0 - 1);
                 }
             }
-            let start: Oid = self
-                .internal(|txn| {
-                    Box::pin(async move {
-                        let next: Oid = match read(txn, catalog_key(b"o")).await? {
-                            Some(bytes) => super::backup::next_free_oid(&bytes)?,
-                            None => FIRST_USER_OID,
-                        };
-                        txn.put(catalog_key(b"o"), encode(&(next + OID_BLOCK))?, Expect::AsRead)?;
-                        Ok(next)
-                    })
-                })
-                .await?;
+            let start = self.reserve_oids(OID_BLOCK, Oid::MAX).await?;
             *self.oids.lock() = (start, start + OID_BLOCK);
         }
+    }
+
+    /// Takes `count` OIDs below `limit` from the counter. Returns the first.
+    pub(super) async fn reserve_oids(&self, count: u32, limit: Oid) -> Result<Oid> {
+        self.internal(|txn| {
+            Box::pin(async move {
+                let next: Oid = match read(txn, catalog_key(b"o")).await? {
+                    Some(bytes) => super::backup::next_free_oid(&bytes)?,
+                    None => FIRST_USER_OID,
+                };
+                let used_up = || SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "there are no OIDs left");
+                let end = next.checked_add(count).filter(|end| *end <= limit).ok_or_else(used_up)?;
+                txn.put(catalog_key(b"o"), encode(&end)?, Expect::AsRead)?;
+                Ok(next)
+            })
+        })
+        .await
     }
 
     /// Sets a role's password verifier.

@@ -41,7 +41,7 @@ impl Home {
         Home { node: kv.node().0, life: kv.now().as_raw() }
     }
 
-    fn prefix(self) -> Vec<u8> {
+    pub fn prefix(self) -> Vec<u8> {
         [&b"e"[..], &self.node.to_be_bytes()].concat()
     }
 
@@ -228,7 +228,7 @@ impl CatalogStore {
     }
 }
 
-async fn discard(txn: &mut dyn KvTxn, note: Key, storage: Oid) -> Result<()> {
+pub(super) async fn discard(txn: &mut dyn KvTxn, note: Key, storage: Oid) -> Result<()> {
     txn.put(garbage_key(Garbage { storage, index: None, partition: None }), Bytes::new(), Expect::AsRead)?;
     Ok(txn.delete(note)?)
 }

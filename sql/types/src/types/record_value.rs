@@ -54,6 +54,11 @@ impl Record {
         Record(Arc::new(Fields { values: values.into(), types: Box::default(), names: None, blank_padded: positions.into() }))
     }
 
+    /// A composite value with the same marks, and other values in its fields.
+    pub fn with_values(&self, values: Vec<Datum>) -> Record {
+        Record::with_blank_padded(values, self.blank_padded().to_vec())
+    }
+
     /// The positions of the marked fields, whose trailing blanks do not count.
     pub fn blank_padded(&self) -> &[usize] {
         &self.0.blank_padded

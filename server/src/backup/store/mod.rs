@@ -1,0 +1,55 @@
+//! Where files are kept: in a directory, or under a prefix in an S3 bucket. No reader ever sees a part of a file.
+
+mod directory;
+mod s3;
+mod s3_config;
+
+use std::fmt;
+
+use async_trait::async_trait;
+use meridian_sql::error::{Result, SqlError};
+
+use self::directory::Directory;
+use self::s3::S3;
+use super::flags::BackupFlags;
+
+/// No file of a backup is larger. S3 takes 5 GB in one request, so no upload needs several parts.
+pub(super) const FILE_BYTES_MAX: usize = 256 << 20;
+
+/// A flat set of files. A file that is missing is `58P01`.
+#[async_trait]
+pub(super) trait Store: fmt::Debug + Send + Sync {
+    /// The path or URL of a file, for messages.
+    fn path(&self, name: &str) -> String;
+    /// Whether the files are on a file system of this node.
+    fn is_local(&self) -> bool;
+    /// Makes the store ready for its first file.
+    async fn create(&self) -> Result<()>;
+    /// The names of all files, in no order.
+    async fn list(&self) -> Result<Vec<String>>;
+    async fn read(&self, name: &str) -> Result<Vec<u8>>;
+    /// Adds or replaces a file, durably.
+    async fn write(&self, name: &str, content: Vec<u8>) -> Result<()>;
+    /// Deletes files, in no order. Those that are gone already do no harm.
+    async fn delete(&self, names: Vec<String>) -> Result<()>;
+}
+
+/// The store that `url` names. It need not exist.
+pub(super) async fn open(flags: &BackupFlags, url: &str) -> Result<Box<dyn Store>> {
+    let backup_dir = flags.backup_dir.as_deref();
+    Ok(match url.split_once("://") {
+        None => Box::new(Directory::open(backup_dir, url).await?),
+        Some(("file", path)) => Box::new(Directory::open(backup_dir, path).await?),
+        Some(("s3", location)) => Box::new(S3::open(flags.backup_s3_config.as_deref(), location).await?),
+        // The message leaves the URL out, since it may hold credentials.
+        Some(_) => return Err(SqlError::unsupported("a backup target other than a directory or an s3:// URL")),
+    })
+}
+
+/// Whether a URL certainly holds no credentials. [`open`] refuses all others.
+pub(super) fn is_printable(url: &str) -> bool {
+    match url.split_once("://") {
+        None | Some(("file", _)) => true,
+        Some((scheme, location)) => scheme == "s3" && s3::split_location(location).is_some(),
+    }
+}
