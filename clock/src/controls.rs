@@ -122,11 +122,13 @@ pub enum Control {
     CommittedIntents,
     /// B1: reading changes closes the past of its span. Off: writes may still commit below what was read.
     ExportedPast,
+    /// B2: a restore writes only under keys without a version. Off: an older layer replaces what a newer one has written.
+    FirstIngested,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 56] = [
+    pub const ALL: [Control; 57] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -183,6 +185,7 @@ impl Control {
         Control::SpilledLocks,
         Control::CommittedIntents,
         Control::ExportedPast,
+        Control::FirstIngested,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

@@ -86,6 +86,7 @@ recorded_seeds! {
     spilled_locks: SpilledLocks, 4;
     committed_intents: CommittedIntents, 29;
     exported_past: ExportedPast, 1;
+    first_ingested: FirstIngested, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -166,6 +167,7 @@ fn cases() -> Vec<Case> {
         }),
         case(Control::CommittedIntents, |o| o.spill = true),
         case(Control::ExportedPast, |o| (o.changes, o.slow, o.faults) = (true, Some(0.3), Some(Vec::new()))),
+        case(Control::FirstIngested, |o| (o.changes, o.faults) = (true, Some(Vec::new()))),
         case(Control::SteadyTime, |o| {
             (o.nodes, o.faults) = (Some(1), Some(vec![Fault::Step]));
         }),

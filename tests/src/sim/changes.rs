@@ -90,7 +90,7 @@ fn content(version: &ExportedVersion) -> (&Key, Timestamp, Option<&[u8]>) {
     (&version.key, version.ts, version.value.as_deref())
 }
 
-fn stored_versions(disk: &dyn Reader, span: Span) -> Result<Vec<ExportedVersion>, String> {
+pub(super) fn stored_versions(disk: &dyn Reader, span: Span) -> Result<Vec<ExportedVersion>, String> {
     let (mut versions, mut next) = (Vec::new(), Some(Export::new(span, Timestamp::MAX, Selection::Newer(Timestamp::ZERO))));
     while let Some(export) = next {
         let page = export.scan(disk).map_err(|error| error.to_string())?;

@@ -12,6 +12,7 @@
 //!   ahead      ranges that every replica can read at the present
 //!   wishes     tables that want their ranges elsewhere, again and again
 //!   changes    a client that polls for changes, as the backup archive does
+//!   ingest     a client that writes rows, as a restore does
 //!   merges     neighbouring ranges that become one
 //!   sql        SQL sessions instead of key-value clients, with workloads and checkers of their own
 //! ```
@@ -29,6 +30,7 @@ mod cluster;
 mod counters;
 pub mod history;
 mod impaired_disks;
+mod ingest;
 mod merges;
 mod nemesis;
 mod node;
@@ -183,7 +185,8 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     if cluster.plan.counters {
         tasks.extend((0..cluster.plan.nodes).map(|gateway| tokio::spawn(counters.clone().run(gateway, stop.watch()))));
     }
-    let poller = cluster.plan.overrides.changes.then(|| tokio::spawn(changes::poll(cluster.clone(), stop.watch())));
+    let backups = || (tokio::spawn(changes::poll(cluster.clone(), stop.watch())), tokio::spawn(ingest::run(cluster.clone(), stop.watch())));
+    let backups = cluster.plan.overrides.changes.then(backups);
     let wishful = cluster.plan.wishes.then(|| tokio::spawn(wishes::run(cluster.clone())));
     let _ = timeout(cluster.plan.duration, nemesis::run(cluster.clone())).await;
     wishful.into_iter().for_each(|wishful| wishful.abort());
@@ -213,10 +216,12 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
         eventually(START_LIMIT, "what a damaged disk held is on others", || cluster.whole()).await?;
     }
     counters.check().into_iter().for_each(|what| cluster.wrong(what));
-    let Some(poller) = poller else { return check_end(cluster).await };
+    let Some((poller, ingester)) = backups else { return check_end(cluster).await };
     let periods = timeout(limit, poller).await.map_err(|_| "a poll for changes hangs")?.map_err(|error| error.to_string())?;
+    let first_values = timeout(limit, ingester).await.map_err(|_| "an ingest hangs")?.map_err(|error| error.to_string())?;
     check_end(cluster).await?;
     all_served(cluster).await?;
+    ingest::check(cluster, first_values)?;
     changes::check(cluster, &periods)
 }
 

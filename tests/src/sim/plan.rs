@@ -289,7 +289,7 @@ pub struct Overrides {
     pub ahead: bool,
     /// With transactions that spill their writes and locks after a few rows.
     pub spill: bool,
-    /// A client polls for changes.
+    /// A client polls for changes, and another ingests rows.
     pub changes: bool,
     /// With SQL sessions instead of key-value clients.
     pub sql: bool,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
+use meridian_clock::controls::{self, Control};
 use meridian_storage::mvcc::{self, Direction};
 use meridian_storage::{Batch, Key, Reader, Span, StorageError};
 
@@ -57,7 +58,8 @@ impl Leaseholders {
         let response = Response::Committed(stored.iter().flatten().map(|(ts, _)| *ts).fold(at, Timestamp::max));
         let is_written =
             |value: &Option<Bytes>, stored: Newest| stored.is_none_or(|(ts, is_tombstone)| is_tombstone && value.is_none() && ts < at);
-        let written = entries.iter().zip(stored).filter(|((_, value), stored)| is_written(value, *stored));
+        let overwrites = controls::off(Control::FirstIngested);
+        let written = entries.iter().zip(stored).filter(|((_, value), stored)| overwrites || is_written(value, *stored));
         let written: Vec<(&[u8], Option<&Bytes>)> = written.map(|((key, value), _)| (&key[..], value.as_ref())).collect();
         if written.is_empty() {
             return Ok(Outcome::Answer(response));
