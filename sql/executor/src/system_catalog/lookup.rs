@@ -57,7 +57,7 @@ impl Lookup {
             database,
             search_path,
             output: None,
-            shows_localities: false,
+            region_display: super::view::RegionDisplay::Nothing,
             constraints: Arc::default(),
             divided: Arc::default(),
             earth: Arc::default(),

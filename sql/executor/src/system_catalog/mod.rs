@@ -102,7 +102,6 @@ use crate::cancel;
 use crate::catalog::descriptor::{
     MaterializedQuery, Oid, RelationDescriptor, RelationKind, SequenceDescriptor, TableDescriptor, ViewDescriptor,
 };
-use crate::catalog::locality::parameters::DUMP_SETTING;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system_18;
 use crate::error::{Result, SqlError, SqlState};
@@ -131,7 +130,7 @@ impl<'a> Cx<'a> {
     fn new(catalog: &Arc<CatalogSnapshot>, session: &'a SessionView, extras: &'a dyn SystemExtras) -> Self {
         let database = catalog.database_named(&session.database).map_or(0, |d| d.id);
         let mut lookup = Lookup::new(catalog.clone(), database).for_session(session);
-        lookup.view.shows_localities = session.settings.get(DUMP_SETTING).is_some_and(|value| value == "on");
+        lookup.view.region_display = view::RegionDisplay::of(catalog, database, session);
         Cx { view: lookup.view.clone(), lookup, session, extras, only: None }
     }
 

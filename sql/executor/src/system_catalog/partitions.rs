@@ -6,9 +6,10 @@ use super::Cx;
 use super::cells::{Row, array, row, vector};
 use super::definitions::key_text;
 use super::operator_classes::{BTREE, HASH, class_oid, default_class};
-use super::view::{Class, View, shown_indexes};
+use super::view::{Class, RegionDisplay, View, shown_indexes};
 use crate::catalog::descriptor::*;
-use crate::catalog::{collation, locality, partition};
+use crate::catalog::locality::parameters;
+use crate::catalog::{collation, partition};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_ident;
 use crate::types::{DataType, Datum};
@@ -49,7 +50,7 @@ impl View {
     /// A relation as it is shown: partitions are tables, and no index begins with their numbers.
     pub fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
         let refers_to_partition = relation.key_options.values().any(|options| options.referenced_partition.is_some());
-        let shows_locality = self.shows_localities && relation.locality.is_some();
+        let shows_locality = self.region_display != RegionDisplay::Nothing && relation.locality.is_some();
         if relation.partition.is_none() && relation.divided().is_none() && !refers_to_partition && !shows_locality {
             return relation;
         }
@@ -58,8 +59,13 @@ impl View {
                 Some(of) => partition::renumbered(partition::as_table(relation, self.catalog.relations.get(&of.table)?)?),
                 None => partition::as_declared(relation),
             };
-            if shows_locality {
-                locality::parameters::show(&mut shown);
+            let regions = || self.catalog.databases.get(&relation.database)?.regions.as_ref();
+            match self.region_display {
+                RegionDisplay::Nothing => {}
+                RegionDisplay::Columns => {
+                    regions().into_iter().for_each(|regions| parameters::show_region_column(&mut shown, &regions.primary))
+                }
+                RegionDisplay::Localities => parameters::show(&mut shown),
             }
             Some(partition::with_referenced_partitions(&self.catalog, shown))
         };

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use crate::catalog::constraint::{Constraint, constraints, shown_indexes};
 use crate::catalog::descriptor::*;
+use crate::catalog::locality::parameters::{DUMP_SETTING, is_region_column_named};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system_18;
 use crate::catalog::types::TypeKind;
@@ -33,14 +34,37 @@ pub struct View {
     pub search_path: Vec<String>,
     /// The session's time zone and output styles, in which constants are printed. `None`: the default ones.
     pub(super) output: Option<Arc<SessionView>>,
-    /// Tables show their localities as storage parameters, and their hidden region columns.
-    pub(super) shows_localities: bool,
+    /// What tables show of their regions.
+    pub(super) region_display: RegionDisplay,
     /// Partitioned tables and partitions as they are shown: see [`View::shown`].
     pub(super) divided: Arc<Shown>,
     /// The tables of constraints, by the constraints' OIDs. Made when it is first asked for.
     pub constraints: Arc<OnceLock<BTreeMap<Oid, Oid>>>,
     /// The domain `earth` in the schema of its extension. Made when it is first asked for.
     pub(super) earth: Arc<OnceLock<Option<crate::catalog::types::TypeDescriptor>>>,
+}
+
+/// What the catalogs show of regions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RegionDisplay {
+    Nothing,
+    /// Hidden region columns, as ordinary ones: for a dump of definitions that name them.
+    Columns,
+    /// Those columns, and localities as storage parameters.
+    Localities,
+}
+
+impl RegionDisplay {
+    pub fn of(catalog: &CatalogSnapshot, database: Oid, session: &SessionView) -> Self {
+        let is = |name: &str, wanted: &str| session.settings.get(name).is_some_and(|value| value == wanted);
+        if is(DUMP_SETTING, "on") {
+            RegionDisplay::Localities
+        } else if is("application_name", "pg_dump") && is_region_column_named(catalog, database) {
+            RegionDisplay::Columns
+        } else {
+            RegionDisplay::Nothing
+        }
+    }
 }
 
 /// What an OID of `pg_class` is.

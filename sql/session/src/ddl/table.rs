@@ -55,11 +55,12 @@ impl DdlRun<'_> {
             super::unlogged::refuse_unlogged_partitioned(&relation)?;
             self.partition_table(&mut relation, key)?;
         }
-        if let Some(locality) = options.locality.as_ref().or(dumped_locality.as_ref()) {
+        if let Some(locality) = options.locality.as_ref().or(dumped_locality.as_ref().map(|(locality, _)| locality)) {
             self.locate(&mut relation, locality).await?;
         }
-        if dumped_locality == Some(LocalityClause::Row(None)) {
-            parameters::hide_region_column(&mut relation);
+        if let Some((_, Some(column))) = &dumped_locality {
+            let regions = self.catalog().databases.get(&self.database).and_then(|database| database.regions.as_ref());
+            parameters::hide_region_column(&mut relation, column, regions.map(|regions| regions.ty))?;
         }
         self.check_not_nulls(&relation)?;
         self.finish_primary(&mut relation).await?;

@@ -18,7 +18,10 @@ impl DdlRun<'_> {
         if domain && ty.domain().is_none() {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("{} is not a domain", ty.name)));
         }
-        self.refuse_region_type(ty.ty)?;
+        // Every dump sets the owner.
+        if !matches!(action, TypeAction::Owner(_)) {
+            self.refuse_region_type(ty.ty)?;
+        }
         match action.without_cascade() {
             TypeAction::Rename(to) => {
                 self.no_type_named(ty.schema, to)?;
