@@ -202,7 +202,11 @@ impl BackupService {
     async fn increment_start(&self, target: &Target) -> Result<Millis> {
         let (layers, hint) = (LayerId::list(target).await?, "Make a full backup.");
         let newest = chain::newest(&layers).map_err(|error| error.hint(hint))?;
-        Chain::to(&layers, newest.timestamp()).map_err(|error| error.hint(hint))?;
+        let chain = Chain::to(&layers, newest.timestamp()).map_err(|error| error.hint(hint))?;
+        // An increment is of no use behind a backup whose key is gone.
+        for id in [chain.full].iter().chain(chain.increments.last()) {
+            Layer::read(target, *id).await?;
+        }
         if !is_kept(&**self.cluster.kv(), newest).await? {
             let message = format!("the last backup, at {newest}, is older than --gc-ttl");
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));

@@ -114,6 +114,9 @@ impl Target {
                 }
                 continue;
             }
+            if let Some((other, _)) = self.regions().find(|(_, used)| used.trim_end_matches('/') == url.trim_end_matches('/')) {
+                return Err(not_now(format!("\"{url}\" cannot be in both region \"{other}\" and region \"{region}\"")));
+            }
             let folder = format!("{:016x}", u64::from_le_bytes(random_bytes()?));
             self.regions.insert(region.clone(), RegionalTarget { url: url.clone(), folder });
             claim(&*self.store(Some(region)).await?, cluster).await?;

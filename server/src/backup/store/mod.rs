@@ -7,7 +7,7 @@ mod s3_config;
 use std::fmt;
 
 use async_trait::async_trait;
-use meridian_sql::error::{Result, SqlError};
+use meridian_sql::error::{Result, SqlError, SqlState};
 
 use self::directory::Directory;
 use self::s3::S3;
@@ -38,6 +38,9 @@ pub(super) trait Store: fmt::Debug + Send + Sync {
 pub(super) async fn open(flags: &BackupFlags, url: &str) -> Result<Box<dyn Store>> {
     let backup_dir = flags.backup_dir.as_deref();
     Ok(match url.split_once("://") {
+        None if is_mistyped_url(url) => {
+            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "the backup target begins like a URL, and lacks \"://\""));
+        }
         None => Box::new(Directory::open(backup_dir, url).await?),
         Some(("file", path)) => Box::new(Directory::open(backup_dir, path).await?),
         Some(("s3", location)) => Box::new(S3::open(flags.backup_s3_config.as_deref(), location).await?),
@@ -46,10 +49,18 @@ pub(super) async fn open(flags: &BackupFlags, url: &str) -> Result<Box<dyn Store
     })
 }
 
+/// `s3:/bucket` must not become a directory on the node.
+fn is_mistyped_url(path: &str) -> bool {
+    let first = path.split([':', '/']).next().unwrap_or_default();
+    let rest = &path[first.len()..];
+    (first.eq_ignore_ascii_case("s3") || first == "file") && (rest.starts_with(':') || rest.starts_with("//"))
+}
+
 /// Whether a URL certainly holds no credentials. [`open`] refuses all others.
 pub(super) fn is_printable(url: &str) -> bool {
     match url.split_once("://") {
-        None | Some(("file", _)) => true,
+        None => !is_mistyped_url(url),
+        Some(("file", _)) => true,
         Some((scheme, location)) => scheme == "s3" && s3::split_location(location).is_some(),
     }
 }
