@@ -1,15 +1,20 @@
 //! Backups, restores and dumps of the past, with real processes. `scripts/verify backup` does the same under TPC-C.
 
 mod archive;
+mod database;
+mod encryption;
 mod faults;
 mod past;
+mod regions;
+mod s3;
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use meridian_tests::pages::root;
-use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port};
+use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port, rpc_address};
 
 /// The output of a command that succeeds, or its errors.
 fn output_of(command: &mut Command) -> Result<String> {
@@ -56,6 +61,19 @@ fn start(scratch: &Scratch, name: &str, sql_port: u16) -> Result<Server> {
     Server::start_ready(options(scratch, name, sql_port))
 }
 
+/// A cluster with a node for each port offset and locality. All have the scratch directory as their `--backup-dir`.
+fn start_cluster(scratch: &Scratch, nodes: &[(u16, &str)]) -> Result<Vec<Server>> {
+    let (ports, backup_dir): (Vec<u16>, _) = (nodes.iter().map(|node| port(node.0)).collect(), scratch.path().display().to_string());
+    let start = |&(offset, locality): &(u16, &str)| {
+        let options = ServerOptions::member(scratch.path(), port(offset), &ports).flag("--backup-dir", &backup_dir);
+        Server::start(ServerOptions { data_dir: scratch.path().join(offset.to_string()), ..options.flag("--locality", locality) })
+    };
+    let mut nodes = nodes.iter().map(start).collect::<Result<Vec<Server>>>()?;
+    output_of(Command::new(binary()).args(["init", "--host", &rpc_address(ports[0])]))?;
+    nodes.iter_mut().try_for_each(|node| node.wait_ready(Duration::from_secs(60)).map(drop))?;
+    Ok(nodes)
+}
+
 /// The lines of a dump, without the positions of sequences, which a restore may advance.
 fn dump(server: &Server, database: &str, at: Option<&str>) -> Result<Vec<String>> {
     let snapshot = at.into_iter().flat_map(|at| ["--snapshot", at]);
@@ -77,6 +95,13 @@ fn files(target: &Path, suffix: &str) -> Result<Vec<String>> {
     names.retain(|name| name.ends_with(suffix));
     names.sort();
     Ok(names)
+}
+
+/// Whether a file below `directory` has this text. Compression keeps the first occurrence of a text as it is.
+fn contains_text(directory: &Path, text: &str) -> Result<bool> {
+    let status = Command::new("grep").args(["-rqaF", text]).arg(directory).status()?;
+    ensure!(matches!(status.code(), Some(0 | 1)), "grep: {status}");
+    Ok(status.success())
 }
 
 const SHOP: [&str; 6] = [
@@ -153,15 +178,19 @@ async fn a_sequence_is_ahead_of_every_restored_row() -> Result<()> {
     Ok(())
 }
 
-/// `scripts/backup-fixture` has written it.
 #[test]
 fn a_backup_of_format_1_is_restored() -> Result<()> {
     let scratch = Scratch::new("backup-fixture")?;
-    output_of(Command::new("tar").arg("-xzf").arg(root().join("tests/stores/backup-format-1.tar.gz")).arg("-C").arg(scratch.path()))?;
-    let restored = start(&scratch, "restored", port(608))?;
-    meridian(&restored, &["backup", "verify", "--from", "fixture"])?;
-    meridian(&restored, &["restore", "--from", "fixture"])?;
+    restore_fixture(&scratch, &start(&scratch, "restored", port(608))?, 1)
+}
+
+/// `scripts/backup-fixture` has written it.
+fn restore_fixture(scratch: &Scratch, restored: &Server, format: u8) -> Result<()> {
+    let archive = root().join(format!("tests/stores/backup-format-{format}.tar.gz"));
+    output_of(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(scratch.path()))?;
+    meridian(restored, &["backup", "verify", "--from", "fixture"])?;
+    meridian(restored, &["restore", "--from", "fixture"])?;
     let questions = ["SELECT count(*), sum(id), sum(length(note)), max(size) FROM item", "SELECT nextval('item_id_seq') > 1000"];
-    ensure!(sql_as(&restored, "clerk", "shop", &questions)? == "900|450000|5500000|large\nt");
-    meridian(&restored, &["check", "--quiet"]).map(drop)
+    ensure!(sql_as(restored, "clerk", "shop", &questions)? == "900|450000|5500000|large\nt");
+    meridian(restored, &["check", "--quiet"]).map(drop)
 }

@@ -95,7 +95,7 @@ count shop
 #[test]
 fn a_backup_can_be_restored() -> Result<()> {
     let said = Walk { page: "docs/operations/backup.md", sql_port: port(532), http_port: port(533), before: SHOP, after: BACK }.go()?;
-    ensure!(said.matches("3 rows are back").count() == 4, "{said}");
+    ensure!(said.matches("3 rows are back").count() == 4 && said.contains("washer"), "{said}");
     Ok(())
 }
 

@@ -1,22 +1,13 @@
 //! The continuous archive on three nodes.
 
-use std::time::Duration;
-
-use meridian_tests::process::{metric, rpc_address, wait_replicated, wait_until};
+use meridian_tests::process::{metric, wait_replicated, wait_until};
 
 use super::*;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn three_nodes(scratch: &Scratch) -> Result<Vec<Server>> {
-    let (ports, backup_dir) = ([630, 634, 638].map(port), scratch.path().display().to_string());
-    let start = |sql_port: &u16| {
-        let options = ServerOptions::member(scratch.path(), *sql_port, &ports).flag("--backup-dir", &backup_dir);
-        Server::start(ServerOptions { data_dir: scratch.path().join(sql_port.to_string()), ..options })
-    };
-    let mut nodes = ports.iter().map(start).collect::<Result<Vec<Server>>>()?;
-    output_of(Command::new(binary()).args(["init", "--host", &rpc_address(ports[0])]))?;
-    nodes.iter_mut().try_for_each(|node| node.wait_ready(LIMIT).map(drop))?;
+    let nodes = start_cluster(scratch, &[(630, "zone=a"), (634, "zone=b"), (638, "zone=c")])?;
     wait_replicated(&nodes, LIMIT)?;
     Ok(nodes)
 }

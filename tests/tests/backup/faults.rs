@@ -53,31 +53,12 @@ fn requests_are_refused_with_their_reason() -> Result<()> {
         "must be superuser",
     )?;
     ensure_fails(meridian(&server, &["backup", "create", "--to", "../outside"]), "outside of --backup-dir")?;
+    ensure_fails(meridian(&server, &["backup", "create", "--to", "s3:/bucket"]), "begins like a URL")?;
     ensure_fails(meridian(&server, &increment), "the target holds no backup")?;
     meridian(&server, &create)?;
     ensure_fails(meridian(&server, &["restore", "--from", "target", "--at", "2025-01-01 00:00"]), "no full backup from before")?;
+    ensure_fails(meridian(&server, &["restore", "--from", "target", "--at", "infinity"]), "the time is infinite")?;
     ensure_fails(meridian(&server, &["restore", "--from", "target", "--at", "2100-01-01 00:00"]), "the backups end at")?;
     sql(&server, "defaultdb", &["SELECT pg_sleep(2.1)"])?;
     ensure_fails(meridian(&server, &increment), "older than --gc-ttl")
-}
-
-#[test]
-fn rows_that_must_stay_in_a_region_need_a_node_there() -> Result<()> {
-    let scratch = Scratch::new("backup-regions")?;
-    let start_in = |name: &str, offset: u16, region: &str| {
-        Server::start_ready(options(&scratch, name, port(offset)).flag("--locality", &format!("region={region}")))
-    };
-    let source = start_in("source", 620, "eu")?;
-    sql(&source, "defaultdb", &["CREATE DATABASE shop PRIMARY REGION eu PLACEMENT RESTRICTED"])?;
-    sql(&source, "shop", &["CREATE TABLE t (id int PRIMARY KEY) LOCALITY REGIONAL BY ROW", "INSERT INTO t VALUES (1)"])?;
-    meridian(&source, &["backup", "create", "--to", "target"])?;
-    let restore = ["restore", "--from", "target"];
-    ensure_fails(meridian(&start_in("elsewhere", 622, "us")?, &restore), "needs a node with +region=eu")?;
-    let restored = start_in("restored", 622, "eu")?;
-    meridian(&restored, &restore)?;
-    let questions = ["SELECT id, crdb_region FROM t", "SHOW CREATE TABLE t"];
-    ensure!(sql(&restored, "shop", &questions)? == sql(&source, "shop", &questions)?);
-    drop(source);
-    let moved = start_in("source", 620, "us")?;
-    ensure_fails(meridian(&moved, &["backup", "create", "--to", "target"]), "this node may not write them")
 }
