@@ -67,7 +67,7 @@ async fn nodes_are_taken_out_and_drained() -> Result<()> {
 
     // None of three can be spared.
     let (spared, said) = node("decommission", &third)?;
-    ensure!(!spared && said.contains("can hold 1 of the 3 replicas of each range: add a node first"), "{said}");
+    ensure!(!spared && said.contains("cannot hold the 3 replicas of each range: add a node first"), "{said}");
 
     servers.push(start(3)?);
     servers[3].wait_ready(Duration::from_secs(60))?;

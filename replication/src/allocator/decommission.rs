@@ -24,8 +24,8 @@ pub fn can_spare(nodes: &[Candidate], leaving: &[NodeId], policy: &Policy, wishe
         let (places, rest) = (places(wish), after.len());
         if voters_left + others_left < voters + others {
             let whose = if places.is_empty() { "each range".into() } else { format!("a range that is wanted at {places}") };
-            let (can, are) = (voters_left + others_left, voters + others);
-            return Err(format!("the nodes that are left ({rest}) can hold {can} of the {are} replicas of {whose}: add a node first"));
+            let are = voters + others;
+            return Err(format!("the nodes that are left ({rest}) cannot hold the {are} replicas of {whose}: add a node first"));
         }
         if misfit_left > misfit {
             return Err(format!(
@@ -59,7 +59,7 @@ mod tests {
         let (live, dead) = (Health::Live, Health::Dead);
         let three = [node(1, "a", live), node(2, "b", live), node(3, "c", live)];
         let spare = |nodes: &[Candidate], id: u32| can_spare(nodes, &[NodeId(id)], &Policy::default(), &Wishes::default());
-        let why = "the nodes that are left (2) can hold 1 of the 3 replicas of each range: add a node first";
+        let why = "the nodes that are left (2) cannot hold the 3 replicas of each range: add a node first";
         assert_eq!(spare(&three, 3), Err(why.into()));
         assert_eq!(spare(&three[..2], 2), Ok(()), "two nodes hold no more than one does");
         let mut four = [&three[..], &[node(4, "c", live)]].concat();

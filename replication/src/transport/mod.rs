@@ -70,17 +70,22 @@ pub enum Service {
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum TransportError {
     /// Not connected and not connectable now. A call was certainly not executed.
-    #[error("{0} is unreachable")]
+    #[error("{} is unreachable", peer(.0))]
     Unreachable(NodeId),
     /// The connection broke or the deadline passed after the call was sent: it may have been executed.
-    #[error("no answer from {0}")]
+    #[error("no answer from {}", peer(.0))]
     NoAnswer(NodeId),
     /// The queue to this peer is full. Certainly not executed.
-    #[error("the queue to {0} is full")]
+    #[error("the queue to {} is full", peer(.0))]
     Full(NodeId),
     /// The other side refused: no such service, malformed body, clock out of bounds.
-    #[error("{0} refused: {1}")]
+    #[error("{} refused: {}", peer(.0), .1)]
     Refused(NodeId, String),
+}
+
+/// A node that was called by its address has no known id.
+fn peer(node: &NodeId) -> String {
+    if *node == NOBODY { "the node".to_owned() } else { node.to_string() }
 }
 
 impl TransportError {
