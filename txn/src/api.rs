@@ -454,6 +454,10 @@ pub trait Kv: Send + Sync + fmt::Debug {
     async fn clear(&self, span: Span, since: Timestamp) -> Result<bool, KvError>;
     /// The ranges that overlap `span`.
     async fn ranges(&self, span: Span) -> Result<Vec<RangeInfo>, KvError>;
+    /// [`Kv::ranges`] with the present leaseholders instead of the last known ones, as far as they answer within a moment.
+    async fn ranges_with_leaseholders(&self, span: Span) -> Result<Vec<RangeInfo>, KvError> {
+        self.ranges(span).await
+    }
     /// The ranges of the cluster that are asked for most, each with the node that leads it, the hottest first. Of nodes that do not answer within a moment there are none.
     async fn hot_ranges(&self) -> Vec<(NodeId, HotRange)> {
         Vec::new()

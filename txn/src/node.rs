@@ -221,6 +221,12 @@ impl Kv for Node {
         Ok(found.into_iter().map(|(descriptor, leaseholder)| RangeInfo { descriptor, leaseholder }).collect())
     }
 
+    async fn ranges_with_leaseholders(&self, span: Span) -> Result<Vec<RangeInfo>, KvError> {
+        let mut ranges = self.ranges(span).await?;
+        self.gateway.router.confirm_leaseholders(&mut ranges).await;
+        Ok(ranges)
+    }
+
     async fn hot_ranges(&self) -> Vec<(NodeId, HotRange)> {
         self.broadcast.hot_ranges().await
     }

@@ -15,6 +15,7 @@
 //! Callers must be able to send a request again: every request may be repeated (see `request`).
 
 mod cache;
+mod leaseholders;
 mod links;
 mod lock_waits;
 mod meta;

@@ -442,7 +442,7 @@ impl Session {
                 }
             }
         };
-        let ranges = self.db.kv.ranges(span.clone()).await?;
+        let ranges = self.db.kv.ranges_with_leaseholders(span.clone()).await?;
         // The list of all ranges must not wait for the range of the catalog, which may be the one that is lost.
         let catalog = if table.is_some() { self.catalog().await? } else { self.db.catalog.latest() };
         let names = RangeNames::new(&catalog, self.database);
