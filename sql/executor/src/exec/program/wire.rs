@@ -1,7 +1,8 @@
 //! Expressions as bytes: a mirror of [`Expr`] that can be serialized.
 //!
 //! Functions travel by OID and name and are looked up at the other end; parameters and outer references have become constants. What cannot
-//! travel (subqueries, executor calls, volatile functions, look-ups in the catalog) makes the conversion answer `None`: the expression stays here.
+//! travel (subqueries, executor calls, volatile functions, look-ups in the catalog) makes the conversion answer `None`: the expression stays here. But
+//! if such a part has one value for all rows, the gateway computes it and sends that.
 //!
 //! So does what a leaseholder of the release before may not know, until the cluster's active version is there: a function that is not among [`RELEASED_FUNCTIONS`]. A new kind of
 //! expression goes to the end of [`WireExpr`] and asks `Needs::active` in [`to_wire`] likewise.
@@ -17,14 +18,18 @@ use crate::exec::eval::{EvalCx, eval};
 use crate::exec::value;
 use crate::functions::records::PLAIN_ROW;
 use crate::functions::registry::is_newer_than_15;
-use crate::functions::{FunctionDef, Volatility, extension_of};
+use crate::functions::{FunctionBody, FunctionDef, Volatility, extension_of};
 use crate::plan::expr::{Expr, FunctionRef};
+use crate::plan::walk;
 use crate::plan::weight::is_heavy;
 use crate::types::case::has_ascii_letters;
 use crate::types::ordering::has_key_order;
 use crate::types::other::citext::CaseFolding;
 use crate::types::release::Release;
 use crate::types::{DataType, Datum};
+
+/// The largest value that the gateway computes for a leaseholder. Every request of the scan carries it.
+const COMPUTED_BYTES_MAX: usize = 1 << 20;
 
 /// A function by identity.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -174,8 +179,33 @@ fn computed(expr: &Expr, operands: &[WireExpr], cx: &mut EvalCx<'_>) -> Option<D
     if constant && !is_heavy(expr) { eval(expr, &[], cx).ok() } else { None }
 }
 
-/// Converts, replacing what depends on no row by its value.
+/// Whether an expression has one value for all rows of a scan, and the gateway can compute it at once.
+fn is_row_independent(expr: &Expr) -> bool {
+    let varies = &mut |part: &Expr| match part {
+        Expr::Call { function, .. } | Expr::AnyAll { function, .. } => {
+            function.0.volatility == Volatility::Volatile || !matches!(function.0.body, FunctionBody::Scalar(_) | FunctionBody::Typed(_))
+        }
+        Expr::Column { .. } | Expr::Subquery { .. } | Expr::ExecutorCall { .. } | Expr::Domain { .. } | Expr::Bound { .. } => true,
+        _ => false,
+    };
+    !matches!(expr.ty(), DataType::RECORD | DataType::RECORD_ARRAY) && !walk::any(expr, varies)
+}
+
+/// Converts, replacing what depends on no row by its value. That includes what no leaseholder could compute, such as a look-up in the catalog.
 pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireExpr>> {
+    let session = needs.session;
+    if let Some(wire) = convert(expr, cx, needs)? {
+        return Ok(Some(wire));
+    }
+    // What fails is left to the first row, if there is one.
+    let Some(Ok(datum)) = is_row_independent(expr).then(|| eval(expr, &[], cx)) else { return Ok(None) };
+    needs.session = session;
+    let mut encoded = Vec::new();
+    value::encode_spill(std::slice::from_ref(&datum), &mut encoded);
+    Ok((encoded.len() <= COMPUTED_BYTES_MAX).then(|| WireExpr::Const(datum, expr.ty())))
+}
+
+fn convert(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireExpr>> {
     if super::text_search::needs_catalog(expr, cx.functions.session) || compared_type(expr).is_some_and(|ty| !orders_alike(ty, needs)) {
         return Ok(None);
     }
@@ -212,7 +242,7 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
         Expr::Column { ordinal, ty } => WireExpr::Column(*ordinal as u32, *ty),
         Expr::Call { function, args, ty } => {
             let session = needs.session;
-            if !pushable(function.0, needs) || !matches!(function.0.body, crate::functions::FunctionBody::Scalar(_)) {
+            if !pushable(function.0, needs) || !matches!(function.0.body, FunctionBody::Scalar(_)) {
                 return Ok(None);
             }
             let args = many!(args);
