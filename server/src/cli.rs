@@ -12,6 +12,7 @@ use crate::backup::flags::BackupFlags;
 use crate::cert::CertCommand;
 use crate::check::CheckOptions;
 use crate::cluster::ClusterCommand;
+use crate::cluster::trials::TrialCommand;
 use crate::import::ImportOptions;
 use crate::node_command::NodeCommand;
 use crate::reference::ReferenceCommand;
@@ -48,7 +49,7 @@ pub enum Command {
     #[command(args = BackupFlags::arguments())]
     StartSingleNode(NodeFlags),
     /// Runs one node of a cluster.
-    #[command(args = BackupFlags::arguments())]
+    #[command(args = BackupFlags::arguments(), arg = crate::serve::partition::flag())]
     Start {
         #[command(flatten)]
         node: NodeFlags,
@@ -75,7 +76,7 @@ pub enum Command {
     #[command(subcommand)]
     Node(NodeCommand),
     /// Runs a multi-region cluster on this machine.
-    #[command(subcommand)]
+    #[command(subcommand, subcommands = TrialCommand::definitions())]
     Cluster(ClusterCommand),
     /// Runs SQL: statements of --execute, or of standard input.
     Sql {

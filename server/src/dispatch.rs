@@ -2,6 +2,7 @@
 //!
 //! The functions here are neither generic nor inlined, so the binary's crate does not compile the commands a second time.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -11,8 +12,9 @@ use futures::future::LocalBoxFuture;
 use crate::backup::cli::BackupCommands;
 use crate::backup::flags::BackupFlags;
 use crate::cli::{Cli, Command, REQUIRE_MAJORITY};
+use crate::cluster::trials::TrialCommand;
 use crate::init::WithoutMajority;
-use crate::serve::ServeOptions;
+use crate::serve::{AddedFlags, ServeOptions, partition};
 
 /// A parsed command line.
 pub struct Invocation(ArgMatches);
@@ -43,15 +45,20 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
             .await
             .map(|()| true);
     }
+    if let Some(cluster) =
+        matches.subcommand_matches("cluster").filter(|cluster| cluster.subcommand_name().is_some_and(TrialCommand::has_subcommand))
+    {
+        return TrialCommand::from_arg_matches(cluster).unwrap_or_else(|error| error.exit()).run().await.map(|()| true);
+    }
     let Cli { command } = Cli::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
     let require_majority = matches.subcommand_matches("init").is_some_and(|init| init.get_flag(REQUIRE_MAJORITY));
     let node_flags = matches.subcommand().filter(|_| invocation.is_node());
     let backups = node_flags.map(|(_, flags)| BackupFlags::from_arg_matches(flags)).transpose()?.unwrap_or_default();
+    let partition_file = matches.subcommand_matches("start").and_then(|start| start.get_one::<PathBuf>(partition::FLAG)).cloned();
+    let added = AddedFlags { backups, partition_file };
     match command {
-        Command::StartSingleNode(node) => crate::serve::run_with(ServeOptions { node, member: None }, backups).await.map(|()| true),
-        Command::Start { node, member } => {
-            crate::serve::run_with(ServeOptions { node, member: Some(member) }, backups).await.map(|()| true)
-        }
+        Command::StartSingleNode(node) => crate::serve::run_with(ServeOptions { node, member: None }, added).await.map(|()| true),
+        Command::Start { node, member } => crate::serve::run_with(ServeOptions { node, member: Some(member) }, added).await.map(|()| true),
         Command::Init { host, certs_dir, alone } => {
             let tls = certs_dir.as_deref().map(crate::serve::tls_paths);
             let without_majority = if require_majority { WithoutMajority::Refuse } else { WithoutMajority::Found };

@@ -30,6 +30,7 @@ mod heavy;
 mod import;
 mod isolation;
 mod literals;
+mod local_cluster;
 mod lost_region;
 #[path = "monitoring/main.rs"]
 mod monitoring;

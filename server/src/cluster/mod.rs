@@ -4,9 +4,12 @@
 //! every range has its replicas, and prints where to connect. The state is one file, `cluster.json`; processes are recognised by
 //! pid *and* start time, so a recycled pid is never signalled.
 
+mod partition;
 mod process;
 mod sample;
 mod state;
+mod tour;
+pub(crate) mod trials;
 mod wait;
 
 use std::path::{Path, PathBuf};
@@ -168,6 +171,9 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Status(at) => {
             let state = ClusterState::load(&at.dir)?;
             print!("{}", wait::table(&state).await);
+            if partition::file(&state).exists() {
+                eprintln!("the network is partitioned: `meridian cluster heal` ends that");
+            }
             Ok(())
         }
         ClusterCommand::Urls(at) => {
@@ -217,6 +223,7 @@ async fn up(plan: UpPlan) -> Result<()> {
             bail!("a cluster is already running in {}; end it with `meridian cluster down --dir {}`", dir.display(), dir.display());
         }
         check_ports(&state)?;
+        partition::heal(&state).await?;
         eprintln!("starting the stopped cluster in {}", dir.display());
         return start_all(state, false, plan.sample_data).await;
     }
@@ -275,20 +282,30 @@ fn make_certificates(dir: &Path) -> Result<()> {
     cert::create_client(dir, "root", how)
 }
 
+/// In a `fresh` cluster, waits until the node has joined. Ids are given in the order of joining, so each node's id is its number.
+async fn start_node(state: &mut ClusterState, at: usize, fresh: bool) -> Result<()> {
+    process::start(state, at)?;
+    state.save()?;
+    let node = &state.nodes[at];
+    eprintln!("node {} in {} started (pid {})", node.number, node.region, node.pid);
+    if !fresh {
+        return Ok(());
+    }
+    if at == 0 {
+        wait::live(node).await?;
+        let tls = state.secure.then(|| tls_paths(&state.certs_dir()));
+        crate::init::run(&node.rpc_address(), Duration::from_secs(30), tls, true).await?;
+    }
+    wait::joined(node).await
+}
+
 /// `fresh`: for the first time. `sample_data`: load it.
 async fn start_all(mut state: ClusterState, fresh: bool, sample_data: bool) -> Result<()> {
-    for at in 0..state.nodes.len() {
-        process::start(&mut state, at)?;
-        state.save()?;
-        let node = &state.nodes[at];
-        eprintln!("node {} in {} started (pid {})", node.number, node.region, node.pid);
-    }
     let began = async {
-        wait::alive(&state).await?;
-        if fresh {
-            let tls = state.secure.then(|| tls_paths(&state.certs_dir()));
-            crate::init::run(&state.nodes[0].rpc_address(), Duration::from_secs(30), tls, false).await?;
+        for at in 0..state.nodes.len() {
+            start_node(&mut state, at, fresh).await?;
         }
+        wait::alive(&state).await?;
         wait::replicated(&state, true).await
     };
     if let Err(error) = began.await {
@@ -299,7 +316,11 @@ async fn start_all(mut state: ClusterState, fresh: bool, sample_data: bool) -> R
     }
     let url = state.sql_url(&state.nodes[0]);
     if sample_data {
-        sample::load(&url).await?;
+        eprintln!("loading sample data");
+        if sample::load(&state).await? {
+            eprintln!("waiting until its rows are in their regions");
+            tour::wait_for_placement(&state).await?;
+        }
         eprintln!("sample data is loaded: tables customers, products, orders, order_lines");
     }
     print!("{}", wait::table(&state).await);
@@ -351,7 +372,9 @@ async fn restart(arg: &NodeArg) -> Result<()> {
     }
     process::start(&mut state, at)?;
     state.save()?;
-    wait::ready(&state.nodes[at]).await
+    wait::ready(&state.nodes[at]).await?;
+    wait::tell_other_id(&state.nodes[at]).await;
+    Ok(())
 }
 
 async fn add(dir: &Path, region: String) -> Result<()> {

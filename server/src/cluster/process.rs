@@ -44,6 +44,7 @@ pub fn start(state: &mut ClusterState, at: usize) -> Result<()> {
     if let Some(matrix) = &state.latency_matrix {
         command.arg("--latency-matrix").arg(matrix);
     }
+    command.arg(format!("--{}", crate::serve::partition::FLAG)).arg(super::partition::file(state));
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
     let child = command.spawn().context("starting a node process")?;
     let pid = i32::try_from(child.id())?;

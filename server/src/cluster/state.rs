@@ -113,6 +113,11 @@ impl ClusterState {
         Ok(())
     }
 
+    /// The first node of each region.
+    pub(super) fn first_nodes(&self) -> impl Iterator<Item = &NodeEntry> {
+        self.nodes.iter().filter(|node| !self.nodes.iter().any(|other| other.region == node.region && other.number < node.number))
+    }
+
     /// Where node `number` is in the list.
     pub fn position(&self, number: usize) -> Result<usize> {
         match self.nodes.iter().position(|n| n.number == number) {

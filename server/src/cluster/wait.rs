@@ -43,9 +43,38 @@ pub async fn metric(node: &NodeEntry, name: &str) -> Option<u64> {
 /// Waits until every process answers.
 pub async fn alive(state: &ClusterState) -> Result<()> {
     for node in &state.nodes {
-        until(node, "/health/live", ALIVE_LIMIT).await?;
+        live(node).await?;
     }
     Ok(())
+}
+
+/// Waits until one process answers.
+pub async fn live(node: &NodeEntry) -> Result<()> {
+    until(node, "/health/live", ALIVE_LIMIT).await
+}
+
+/// The id of a node in SQL and the console, once it has joined.
+pub async fn id(node: &NodeEntry) -> Option<u64> {
+    metric(node, "meridian_node_id ").await
+}
+
+/// Waits until a new node has its id.
+pub async fn joined(node: &NodeEntry) -> Result<()> {
+    let deadline = Instant::now() + ALIVE_LIMIT;
+    while id(node).await.is_none() {
+        if !node.running() || Instant::now() >= deadline {
+            bail!("node {} has not joined the cluster; its log is {}", node.number, node.log.display());
+        }
+        tokio::time::sleep(POLL / 4).await;
+    }
+    Ok(())
+}
+
+/// Says so if a node's id is not its number: after a wipe, or in a cluster of an earlier release.
+pub async fn tell_other_id(node: &NodeEntry) {
+    if let Some(id) = id(node).await.filter(|id| *id != node.number as u64) {
+        eprintln!("node {} has the id {id} in SQL and the console", node.number);
+    }
 }
 
 /// Waits until a node serves SQL.
@@ -122,6 +151,9 @@ pub async fn table(state: &ClusterState) -> String {
                 Err(_) => "no answer".to_owned(),
             }
         };
+        if status == "ready" {
+            tell_other_id(node).await;
+        }
         rows.push([node.number.to_string(), node.region.clone(), status, shown_url(state, node), node.http_url(), node.pid.to_string()]);
     }
     let widths: Vec<usize> = (0..6).map(|c| rows.iter().map(|r| r[c].len()).max().unwrap_or(0)).collect();

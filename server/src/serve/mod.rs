@@ -26,6 +26,7 @@ mod huge_pages;
 mod memory;
 mod metrics;
 mod pages;
+pub(crate) mod partition;
 mod retention;
 mod security;
 mod status;
@@ -113,14 +114,21 @@ pub struct ServeOptions {
 
 /// Runs a node until it is told to stop.
 pub async fn run(options: ServeOptions) -> Result<()> {
-    run_with(options, BackupFlags::default()).await
+    run_with(options, AddedFlags::default()).await
 }
 
-/// Like [`run`], with the flags for backups.
-pub(crate) async fn run_with(options: ServeOptions, backups: BackupFlags) -> Result<()> {
+/// The flags that the released [`ServeOptions`] has no fields for.
+#[derive(Debug, Default)]
+pub(crate) struct AddedFlags {
+    pub backups: BackupFlags,
+    pub partition_file: Option<std::path::PathBuf>,
+}
+
+/// Like [`run`], with more flags.
+pub(crate) async fn run_with(options: ServeOptions, added: AddedFlags) -> Result<()> {
     let flags = &options.node;
     security::check(&flags.security)?;
-    let backups = backups.checked()?;
+    let backups = added.backups.checked()?;
     crate::permissions::create_files_for_owner_only();
     // From here on it ends nobody.
     let hangup = signal(SignalKind::hangup())?;
@@ -139,6 +147,9 @@ pub(crate) async fn run_with(options: ServeOptions, backups: BackupFlags) -> Res
     let engine = store::open(&flags.store, &memory, files.store, has_peers)?;
     let clock = time::start(source, single, &*engine)?;
     let transport = cluster::open_transport(&options, &clock, &entropy, &tasks).await?;
+    if let Some(file) = added.partition_file {
+        tasks.spawn(partition::follow(file, transport.clone()));
+    }
     let sql = TcpListener::bind(&flags.clients.listen).await.with_context(|| format!("listening for SQL on {}", flags.clients.listen))?;
     let web = TcpListener::bind(&flags.http).await.with_context(|| format!("listening for HTTP on {}", flags.http))?;
     let _trace_export = crate::otlp::start(&flags.traces, transport.clone(), &flags.locality)?;
