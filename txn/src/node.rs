@@ -98,6 +98,7 @@ impl Node {
             waits: Waits::default(),
             unknown_commits: Default::default(),
             resolved: Default::default(),
+            own_writes: Default::default(),
         });
         on.transport.serve(Service::Kv, Arc::new(KvService { gateway: gateway.clone() }));
         on.tasks.spawn(leaseholders.clone().sweep_locks());

@@ -158,3 +158,30 @@ async fn a_row_that_somebody_holds_is_not_waited_for() {
     assert!(matches!(outcome, Err(KvError::LockNotAvailable { .. })), "{outcome:?}");
     other.rollback().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_writes_its_own_last_row_again_in_one_trip() {
+    let nodes = nodes().await;
+    sleep(A_WHILE).await;
+    for _ in 0..3 {
+        let mut txn = guessing(&nodes[1]);
+        lengthen(&mut txn, "a").await;
+        txn.commit().await.unwrap();
+        assert_eq!(txn.stats().trips.nodes, 1);
+    }
+    // Of two sessions, one guesses. It loses to the other, which has the lock.
+    let (mut first, mut second) = (guessing(&nodes[1]), guessing(&nodes[1]));
+    lengthen(&mut first, "a").await;
+    lengthen(&mut second, "a").await;
+    assert_eq!((first.has_guessed(), second.has_guessed()), (true, false));
+    second.commit().await.unwrap();
+    assert!(first.commit().await.is_err());
+    // Another gateway's write outdates what this one has kept.
+    let mut other = guessing(&nodes[2]);
+    lengthen(&mut other, "a").await;
+    other.commit().await.unwrap();
+    let mut txn = guessing(&nodes[1]);
+    lengthen(&mut txn, "a").await;
+    txn.commit().await.unwrap();
+    assert_eq!(&now(&nodes[0], "a").await[..], b"0111111");
+}

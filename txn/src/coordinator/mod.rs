@@ -16,7 +16,7 @@
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
-//! | `optimistic_check`, `optimistic_read` | values that are used while they are verified; rows as a nearby replica has them |
+//! | `optimistic_check`, `optimistic_read`, `own_writes` | values that are used while they are verified; rows as a nearby replica has them, or as this gateway has written them |
 //! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
 //! | `backup` | versions for backups and rows of restores, also outside of transactions |
@@ -39,6 +39,7 @@ pub(crate) mod notifications;
 pub(crate) mod object_locks;
 mod optimistic_check;
 mod optimistic_read;
+mod own_writes;
 mod pages;
 mod reads;
 mod row_locks;
@@ -112,6 +113,8 @@ pub(crate) struct Gateway {
     pub unknown_commits: AtomicU64,
     /// Records of committed transactions whose intents are resolved (see `forget`).
     pub resolved: Mutex<Vec<(Key, AttemptId)>>,
+    /// What its statements have just written in other regions.
+    pub own_writes: own_writes::OwnWrites,
 }
 
 impl Gateway {

@@ -10,7 +10,7 @@
 //! everything else that was read (C3). If there is nothing to write, it validates at the snapshot. Until then no result may be shown and no error
 //! believed ([`KvTxn::has_guessed`]): the transaction begins again and asks.
 //!
-//! A wrong guess costs a trip. So nothing is guessed where rows change often. A transaction that finds its row locked begins again and waits for the lock
+//! A wrong guess costs a trip. So nothing is guessed where rows change often, unless this gateway made the last change (`own_writes`). A transaction that finds its row locked begins again and waits for the lock
 //! in the ordinary way, with a timeout, and can be cancelled.
 //!
 //! [`KvTxn::has_guessed`]: crate::api::KvTxn::has_guessed
@@ -25,7 +25,7 @@ use tokio::time::timeout;
 
 use super::Txn;
 use crate::api::{Columns, Get, Got, KvError, LockStrength, LockWait, Locking, Page, Scan, Trips};
-use crate::request::{Header, PointGet, PointReply, Request, Response};
+use crate::request::{Header, PointGet, PointReply, Request, Response, Write};
 
 /// Rows of one transaction: few statements by key have more, and each may be the wrong one.
 const ROWS_MAX: usize = 16;
@@ -92,12 +92,24 @@ impl Txn {
         let settled = self.read_ts.minus(self.gateway.config.settled_after);
         let mut found = Vec::with_capacity(keys.len());
         for key in keys {
-            match self.gateway.router.at_hand(key, self.read_ts) {
-                Some(version) if version.as_ref().is_none_or(|version| version.ts <= settled) => found.push(version),
+            let is_newer = |applied: &Option<Option<Version>>, own: &Version| matches!(applied, Some(Some(applied)) if applied.ts > own.ts);
+            match (self.gateway.router.at_hand(key, self.read_ts), self.gateway.own_writes.take(key, self.read_ts)) {
+                (applied, Some(own)) if !is_newer(&applied, &own) => found.push(Some(own)),
+                (Some(version), _) if version.as_ref().is_none_or(|version| version.ts <= settled) => found.push(version),
                 _ => return self.ask_around(keys).await,
             }
         }
         Some(found)
+    }
+
+    /// Keeps what a one-phase commit has written in another region, if the transaction could guess. One that had to begin again has met others.
+    pub(super) fn keep_for_guesses(&self, writes: &[Write], at: Timestamp) {
+        if !self.guesses || self.stats.trips.regions == 0 || writes.len() > ROWS_MAX {
+            return;
+        }
+        for write in writes.iter().filter(|write| self.is_far(&write.key)) {
+            self.gateway.own_writes.put(&write.key, Version { ts: at, writer: self.attempt, value: write.value.clone() });
+        }
     }
 
     /// For a node without a replica of its own.

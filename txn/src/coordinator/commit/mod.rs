@@ -103,6 +103,8 @@ impl Txn {
             Ok(at) => {
                 if progress.has_intents() {
                     self.finish_behind(anchor.clone(), written(), Some(at));
+                } else {
+                    self.keep_for_guesses(&writes, at);
                 }
                 return Ok(at);
             }
