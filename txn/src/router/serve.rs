@@ -151,16 +151,17 @@ impl Router {
         for attempt in all.iter().flat_map(|l| l.waits_for.iter().chain([&l.attempt])) {
             asked.entry(attempt::coordinator(*attempt)).or_default().push(*attempt);
         }
-        let mut sessions: std::collections::BTreeMap<AttemptId, SessionId> = Default::default();
-        for (node, mut attempts) in asked {
+        let sessions_of = |(node, mut attempts): (NodeId, Vec<AttemptId>)| async move {
             attempts.sort();
             attempts.dedup();
             let answer = match node == self.node {
                 true => Some(attempts.iter().map(|a| self.registry.session_of(*a)).collect()),
                 false => self.question::<Vec<SessionId>>(node, &Envelope::Sessions(attempts.clone())).await,
             };
-            sessions.extend(attempts.into_iter().zip(answer.unwrap_or_default()));
-        }
+            attempts.into_iter().zip(answer.unwrap_or_default())
+        };
+        let sessions: std::collections::BTreeMap<AttemptId, SessionId> =
+            join_all(asked.into_iter().map(sessions_of)).await.into_iter().flatten().collect();
         for lock in &mut all {
             lock.session = sessions.get(&lock.attempt).copied().unwrap_or_default();
             lock.blocked_by = lock.waits_for.iter().filter_map(|a| sessions.get(a)).copied().filter(|s| *s != SessionId::NONE).collect();

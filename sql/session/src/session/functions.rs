@@ -9,6 +9,7 @@ use meridian_txn::api::SessionId;
 use parking_lot::Mutex;
 
 use super::advisory::{self, Advisory};
+use super::blockers::Blockers;
 use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::lending::Lent;
@@ -54,6 +55,8 @@ pub struct SessionFunctions {
     pub(super) lent: Option<Lent>,
     /// `SYSTEM_USER`
     pub(super) system_user: Option<String>,
+    /// What `pg_blocking_pids` has found out in this batch.
+    blockers: Blockers,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
 }
@@ -71,6 +74,7 @@ impl SessionFunctions {
             pending: Default::default(),
             settings: Arc::default(),
             warnings: vec![],
+            blockers: Blockers::default(),
             database,
             advisory,
             notifications: Notifications::new(db.kv.clone(), SessionId(pid), database),
@@ -97,7 +101,7 @@ impl SessionFunctions {
             // In the transaction's state, or derived from its settings.
             notifications: _, settings: _, role: _, lock_timeout: _,
             // Empty between batches. `restore` empties those of a batch that has failed.
-            changes: _, pending: _, warnings: _, lent: _, newer_catalog: _,
+            changes: _, blockers: _, pending: _, warnings: _, lent: _, newer_catalog: _,
             // A retry counts in the statistics, and gets new UUIDs.
             statistics: _, uuids: _, uuid_rng: _,
             // No statement changes these.
@@ -119,9 +123,10 @@ impl SessionFunctions {
         std::mem::take(&mut self.warnings)
     }
 
-    /// Settings that the batch changed.
+    /// Ends the batch. Returns the settings that it changed.
     pub fn take_changes(&mut self) -> Vec<(String, Option<String>, bool)> {
         self.pending.clear();
+        self.blockers = Blockers::default();
         std::mem::take(&mut self.changes)
     }
 
@@ -286,15 +291,7 @@ impl ExecutorFunctions for SessionFunctions {
             ("pg_terminate_backend", [Datum::Int4(pid)]) => self.terminate(*pid, 0).await.map(Datum::Bool),
             ("pg_terminate_backend", [Datum::Int4(pid), Datum::Int8(wait)]) => self.terminate(*pid, *wait).await.map(Datum::Bool),
             ("pg_blocking_pids", [Datum::Int4(pid)]) => {
-                let locks = self.db.kv.locks().await;
-                let waits = locks.iter().filter(|l| !l.granted && l.session == SessionId(*pid));
-                let mut pids: Vec<i32> = waits.flat_map(|l| &l.blocked_by).map(|s| s.0).collect();
-                let objects = self.db.kv.list_object_locks().await;
-                pids.extend(objects.iter().filter(|l| l.session == SessionId(*pid)).flat_map(|l| &l.blocked_by).map(|s| s.0));
-                pids.retain(|other| other != pid && *other != SessionId::NONE.0);
-                pids.sort_unstable();
-                pids.dedup();
-                Ok(crate::system_catalog::array(DataType::INT4, pids))
+                Ok(crate::system_catalog::array(DataType::INT4, self.blockers.of(&*self.db.kv, *pid).await))
             }
             (name, args) if name.starts_with("pg_stat_") => {
                 self.cancel.run(self.statistics.call(name, args)).await?.ok_or_else(|| SqlError::unsupported(format!("function {name}")))

@@ -52,6 +52,7 @@ pub mod audit;
 mod auto_parameterize;
 mod background;
 mod block;
+mod blockers;
 mod boxed;
 mod catalog_view;
 mod checkpoint;
