@@ -69,6 +69,8 @@ fn a_far_gateway_names_the_present_leaseholder_and_scans_in_one_trip() -> Result
         let plan = sql(&cluster, 4, &[&format!("EXPLAIN ANALYZE {query}")])?;
         ensure!(plan.split("Round Trips: ").nth(1).context("no trips")?.starts_with("1,"), "{plan}");
     }
+    let plan = sql(&cluster, 4, &["EXPLAIN ANALYZE SELECT id FROM t WHERE random() < 2"])?;
+    ensure!(plan.contains("Round Trips: 2,"), "the first page, and the rest: {plan}");
     // A volatile part has a value for each row, and one that fails does so only if a row needs it.
     let kept = ["SELECT count(*) BETWEEN 1 AND 4999 FROM t WHERE note < 'n' || (random() * 9)::int", "CREATE SEQUENCE s"];
     ensure!(sql(&cluster, 4, &kept)? == "t");

@@ -104,6 +104,8 @@ struct Started {
     left: Option<u64>,
     /// Rows of a page without a program; 0: as many as there is room for.
     page_rows: u64,
+    /// All entries are wanted, and nothing else is read for them. So once a page has come from another region, only bytes limit the next ones.
+    fills_far_pages: bool,
     /// Rows that may be locked for the batch under way.
     lock_rows: u64,
     /// All stretches are read at the same time, and their rows come in no order.
@@ -262,6 +264,7 @@ impl ScanOperator {
         };
         // On this node a program goes to each stretch by itself. A consumer that wants only a few rows must not cause others to be read.
         let together = if program.is_none() && lock.is_none() && left.is_none() { SPANS_TOGETHER } else { 1 };
+        let fills_far_pages = to_the_end && page_rows > 0 && access.primary.is_none();
         Ok(Box::new(Started {
             access,
             stretches: stretches.into(),
@@ -275,6 +278,7 @@ impl ScanOperator {
             direction,
             left,
             page_rows,
+            fills_far_pages,
             lock_rows: u64::MAX,
             in_parts,
             elsewhere,
@@ -421,8 +425,12 @@ impl Started {
         // A statement that reads a single key and nothing else may as well have begun when it got the lock.
         let of_snapshot = self.lock.is_some() && (self.searched || cx.state.several_reads || matches!(stretch, Stretch::Span(_)));
         let scan = self.scan_of(stretch);
+        let trips = self.fills_far_pages.then(|| cx.txn.stats().trips.regions);
         let page = if of_snapshot { cx.scan_snapshot_rows(scan).await? } else { cx.scan(scan).await? };
         if let Some(resume) = page.resume {
+            if trips.is_some_and(|before| cx.txn.stats().trips.regions > before) {
+                self.page_rows = 0;
+            }
             self.stretches.push_front(Stretch::Span(resume));
         }
         if let Some(handed) = page.handed {
