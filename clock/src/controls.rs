@@ -124,11 +124,17 @@ pub enum Control {
     ExportedPast,
     /// B2: a restore writes only under keys without a version. Off: an older layer replaces what a newer one has written.
     FirstIngested,
+    /// A forwarded call whose answer is lost runs again only if it cannot write. Off: every such call does.
+    ForwardOnce,
+    /// A scan of a co-located index reads all buckets, unless it names one. Off: it leaves the last one out.
+    AllBuckets,
+    /// Each request of a combined message has its own answer. Off: all get that of the first.
+    CombinedAnswers,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 57] = [
+    pub const ALL: [Control; 60] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -186,6 +192,9 @@ impl Control {
         Control::CommittedIntents,
         Control::ExportedPast,
         Control::FirstIngested,
+        Control::ForwardOnce,
+        Control::AllBuckets,
+        Control::CombinedAnswers,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

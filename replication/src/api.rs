@@ -290,6 +290,8 @@ pub trait RangeHost: Send + Sync + fmt::Debug {
     fn look_at_wishes(&self) -> bool {
         false
     }
+    /// For each of some ranges led here: the requests that `gateway` has lately sent to all ranges that its transactions use together with that one.
+    fn note_group_requests(&self, _gateway: NodeId, _requests: &[(RangeId, u64)]) {}
 }
 
 /// What placement asks of a node's store (implemented by the store of Raft replicas, called by
@@ -305,6 +307,10 @@ pub trait RangeAdmin: Send + Sync + fmt::Debug {
     /// The requests since the last call ([`RangeReplica::asked_by`]), by range and gateway, for ranges that had any. Gateways too many to be told apart
     /// are node 0.
     fn take_requests(&self) -> Vec<(RangeId, Vec<(NodeId, u64)>)>;
+    /// The sums of [`RangeHost::note_group_requests`] since the last call.
+    fn take_group_requests(&self) -> Vec<((RangeId, NodeId), u64)> {
+        Vec::new()
+    }
     /// What the load of a range is like lately ([`crate::load_pattern`]); `None`: too little is known of it.
     fn load_shape(&self, _range: RangeId) -> Option<LoadPattern> {
         None

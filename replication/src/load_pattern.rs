@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use meridian_storage::key::bucket_of;
 use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
 
@@ -55,11 +56,13 @@ pub fn classify_load(requests: &[Touched], span: &Span) -> Option<LoadPattern> {
         return Some(LoadPattern::OneRow((*row).clone()));
     }
     let (older, newer) = requests.split_at(requests.len() / 2);
-    let keys: std::collections::BTreeSet<&Key> =
-        requests.iter().map(|request| &request.first).filter(|key| **key > span.start && **key < span.end).collect();
-    let halves = keys.into_iter().filter_map(|key| Some((cost(older, key)? + cost(newer, key)?, key))).min();
+    // A split inside a bucket would add a phase to the commits that make the load.
+    let border = |key: &Key| bucket_of(key).map_or_else(|| key.clone(), Key::copy_from_slice);
+    let keys: std::collections::BTreeSet<Key> =
+        requests.iter().map(|request| border(&request.first)).filter(|key| *key > span.start && *key < span.end).collect();
+    let halves = keys.into_iter().filter_map(|key| Some((cost(older, &key)? + cost(newer, &key)?, key))).min();
     if let Some((_, key)) = halves {
-        return Some(LoadPattern::Halves(key.clone()));
+        return Some(LoadPattern::Halves(key));
     }
     Some(ascending(older, newer).map_or(LoadPattern::Whole, LoadPattern::Ascending))
 }
@@ -109,6 +112,17 @@ mod tests {
         let requests: Vec<Touched> = (0..200_u32).map(|n| one(if n % 10 == 0 { n * 1000 } else { n % 7 }, false)).collect();
         let Some(LoadPattern::Halves(key)) = classify_load(&requests, &Span::all()) else { panic!() };
         assert!((2..6).contains(&number(&key)), "{}", number(&key));
+    }
+
+    #[test]
+    fn a_bucket_is_not_halved() {
+        let bucket = |number: u32| [&[meridian_storage::key::BUCKET_PREFIX, 0, 0, 0, 1][..], &number.to_be_bytes()].concat();
+        let load = |buckets: u32| {
+            let key = |n: u32| Key::from([bucket(n % buckets), (n * 37 % 1000).to_be_bytes().to_vec()].concat());
+            classify_load(&(0..200).map(|n| Touched { first: key(n), last: key(n), writes: false }).collect::<Vec<_>>(), &Span::all())
+        };
+        assert_eq!(load(2), Some(LoadPattern::Halves(bucket(1).into())));
+        assert_eq!(load(1), Some(LoadPattern::Whole));
     }
 
     #[test]

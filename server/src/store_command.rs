@@ -8,10 +8,9 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_replication::api::RangeId;
 use meridian_replication::store::{Store, loss};
-use meridian_sql::catalog::keys::table_prefix;
 use meridian_sql::catalog::store as catalog;
 use meridian_storage::rocks::{self, Damage, DamagedFile, RocksEngine, RocksOptions};
-use meridian_storage::{Reader, Space, Span, mvcc};
+use meridian_storage::{Reader, Space, mvcc};
 
 /// What can be done with a store.
 #[derive(clap::Subcommand, Debug)]
@@ -157,8 +156,8 @@ impl Names {
         let replicas = loss::replicas_in(store).unwrap_or_default();
         names.ranges.extend(replicas.into_iter().map(|(_, range)| (range.id, mvcc::engine_span(&range.span))));
         let mut visit = |_: &[u8], version: mvcc::VersionRef<'_>| {
-            if let Some((name, storage)) = version.value.and_then(catalog::stored_table) {
-                names.tables.push((name, mvcc::engine_span(&Span::prefix(table_prefix(storage)))));
+            if let Some((name, spans)) = version.value.and_then(catalog::stored_table_spans) {
+                names.tables.extend(spans.iter().map(|span| (name.clone(), mvcc::engine_span(span))));
             }
             true
         };
@@ -174,7 +173,8 @@ impl Names {
     /// The tables with keys from `from` to `to`.
     fn between(&self, from: &[u8], to: &[u8]) -> String {
         let inside = self.tables.iter().filter(|(_, (start, end))| start.as_ref() <= to && from < end.as_ref());
-        let names: Vec<&str> = inside.map(|(name, _)| name.as_str()).collect();
+        let mut names: Vec<&str> = inside.map(|(name, _)| name.as_str()).collect();
+        names.dedup();
         match names.len() {
             0 if self.tables.is_empty() => "tables whose names have not reached the data files yet".into(),
             0 => "the cluster's own records".into(),

@@ -3,8 +3,10 @@
 mod adaptive_joins;
 mod allocations;
 mod client;
+mod colocation;
 mod consistency_check;
 mod fixture;
+mod forwarded_calls;
 mod indexes;
 mod plan_fuzz;
 mod plans;

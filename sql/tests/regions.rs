@@ -127,6 +127,11 @@ fn regions_come_and_go() {
 }
 
 #[test]
+fn colocated_tables() {
+    play("colocation.txt");
+}
+
+#[test]
 fn zones() {
     play("zones.txt");
 }

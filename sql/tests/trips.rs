@@ -103,6 +103,14 @@ fn new_order(n: usize) -> String {
     )
 }
 
+/// The same transaction as a procedure.
+const NEW_ORDER_PROCEDURE: &str = "create procedure order_two(n int) language plpgsql as $$ declare v int; begin \
+    perform w_tax, c_balance from warehouse, customer where w_id = 1 and c_w_id = 1 and c_d_id = 2 and c_id = 1; \
+    update district set d_next_o_id = d_next_o_id + 1 where d_w_id = 1 and d_id = 2 returning d_next_o_id into v; \
+    perform i_price from item where i_id = any(array[1, 2]); insert into orders values (1, 2, n, 1, null); insert into new_order values (1, 2, n); \
+    for i in 1..2 loop update stock set s_quantity = s_quantity - 1 where s_w_id = 1 and s_i_id = i returning s_quantity into v; \
+    insert into order_line values (1, 2, n, i, i, 5); end loop; end $$";
+
 /// Delivery in one district of ten.
 fn delivery(n: usize) -> String {
     let district = n % 10 + 1;
@@ -127,6 +135,9 @@ impl Counting {
         gateways.cluster.set_apply_delay(None);
         let mut client = gateways.client(0).await;
         client.all(SCHEMA).await;
+        client.run(NEW_ORDER_PROCEDURE).await.expect("creates");
+        // This node runs the calls that are forwarded to it.
+        gateways.start_upkeep(ELSEWHERE);
         client.all("alter table cut split at values (10), (20), (30), (40), (50), (60), (70)").await;
         client.prepare("by_key", "select v from t where id = 7").await.expect("prepares");
         Counting { gateways, client, next: 1000 }
@@ -175,6 +186,7 @@ impl Counting {
             column.push((name, self.count(script).await));
         }
         column.push(("New-Order of two lines", self.count(new_order).await));
+        column.push(("the same as a procedure", self.count(|n| format!("call order_two({n})")).await));
         column.push(("Delivery in one district", self.count(|n| delivery(n % 99 + 1)).await));
         column.swap(0, 1);
         column

@@ -5,6 +5,7 @@
 //!   0x02 …            cluster: node registry, liveness, settings, id allocation
 //!   0x03 …            locks of sessions (advisory locks)
 //!   0x10 …            tables: encoded (table id, index id, columns …)
+//!   0x11 …            co-located tables: a bucket, then a key as under 0x10
 //! ```
 
 use bytes::Bytes;
@@ -34,6 +35,8 @@ pub const CLUSTER_PREFIX: u8 = 0x02;
 pub const SESSION_PREFIX: u8 = 0x03;
 /// Prefix of table data and of the SQL catalog, which is itself tables.
 pub const TABLE_PREFIX: u8 = 0x10;
+/// Prefix of co-located tables. The first [`INDEX_PREFIX_BYTES`] of such a key name its bucket, whose keys should stay in one range.
+pub const BUCKET_PREFIX: u8 = 0x11;
 /// All keys of one index share this many bytes. A span between keys with different prefixes touches more than one index.
 pub const INDEX_PREFIX_BYTES: usize = 9;
 
@@ -81,6 +84,11 @@ impl Span {
     pub fn is_empty(&self) -> bool {
         self.start >= self.end
     }
+}
+
+/// The prefix of the bucket that a key of a co-located table lies in.
+pub fn bucket_of(key: &[u8]) -> Option<&[u8]> {
+    key.get(..INDEX_PREFIX_BYTES).filter(|prefix| prefix[0] == BUCKET_PREFIX)
 }
 
 /// The first key above all keys with this prefix.

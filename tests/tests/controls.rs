@@ -87,6 +87,9 @@ recorded_seeds! {
     committed_intents: CommittedIntents, 29;
     exported_past: ExportedPast, 1;
     first_ingested: FirstIngested, 1;
+    forward_once: ForwardOnce, 1;
+    all_buckets: AllBuckets, 1;
+    combined_answers: CombinedAnswers, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -168,6 +171,7 @@ fn cases() -> Vec<Case> {
         case(Control::CommittedIntents, |o| o.spill = true),
         case(Control::ExportedPast, |o| (o.changes, o.slow, o.faults) = (true, Some(0.3), Some(Vec::new()))),
         case(Control::FirstIngested, |o| (o.changes, o.faults) = (true, Some(Vec::new()))),
+        case(Control::CombinedAnswers, plain),
         case(Control::SteadyTime, |o| {
             (o.nodes, o.faults) = (Some(1), Some(vec![Fault::Step]));
         }),
@@ -219,6 +223,8 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::CtidChecksum, "optimistic_locks", ReadCommitted, &[]),
         sql_case(Control::RestartReads, "procedures", Serializable, &[]),
         sql_case(Control::PlanSnapshot, "stable_functions", ReadCommitted, &[]),
+        sql_case(Control::AllBuckets, "colocated", ReadCommitted, &[]),
+        sql_case(Control::ForwardOnce, "forwarded_calls", ReadCommitted, &[Fault::Crash, Fault::Isolate]),
         spill_case(Control::SpilledReads, "constraints"),
         spill_case(Control::SpilledRollback, "constraints"),
         spill_case(Control::SpilledLocks, "locks"),

@@ -3,13 +3,14 @@
 //! SQL hands over keys, opaque row values in the storage row format, and opaque scan programs that it registered an
 //! evaluator for; nothing below names a SQL type.
 
+mod calls;
 mod lock_mode;
 mod notifications;
 mod object_locks;
 
 use std::any::Any;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -17,8 +18,8 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::memory::Budget;
 pub use meridian_replication::api::HotRange;
-pub use meridian_replication::api::NodeInfo;
-use meridian_replication::api::{NodeId, RangeDescriptor};
+use meridian_replication::api::RangeDescriptor;
+pub use meridian_replication::api::{NodeId, NodeInfo};
 pub use meridian_replication::load_pattern::{LoadPattern, LoadPattern as Shape};
 pub use meridian_replication::span_config;
 use meridian_storage::mvcc::{AttemptId, Direction, Export, ExportPage};
@@ -27,6 +28,7 @@ pub use meridian_txn_error::{KvError, ProgramError, RetryCause};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+pub use self::calls::{CallFailure, CallHandler, FORWARDED_CALLS};
 pub use self::lock_mode::{LockMode, ObjectLock};
 pub(crate) use self::notifications::{Delivery, QueueShare};
 pub use self::notifications::{Inbox, Listener, Notification, NotificationLoss, NotificationQueue, Publication};
@@ -545,6 +547,16 @@ pub trait Kv: Send + Sync + fmt::Debug {
         let _ = at;
         None
     }
+    /// Has `handler` answer the [`Kv::call`]s of other nodes, for as long as it lives.
+    fn serve_calls(&self, handler: Weak<dyn CallHandler>) {
+        let _ = handler;
+    }
+    /// Sends a message to the [`CallHandler`] of another node, and waits for the answer for as long as that node can be reached. `is_trip`: a statement
+    /// waits for it. Only from [`FORWARDED_CALLS`] on.
+    async fn call(&self, node: NodeId, body: Vec<u8>, is_trip: bool) -> Result<Bytes, CallFailure> {
+        let _ = (node, body, is_trip);
+        Err(CallFailure::NotDelivered)
+    }
     /// This node.
     fn node(&self) -> NodeId;
     /// All nodes that are known here, and where each stands.
@@ -703,6 +715,19 @@ pub trait KvTxn: Send {
     /// Whether it has. Then an error may come from rows that are not so any more; without guesses, after a restart, it is the truth.
     fn has_guessed(&self) -> bool {
         false
+    }
+    /// While `on`, the next read of a table decides where the transaction should run. If this node leads those rows, it goes on. Otherwise the read is not
+    /// sent: it fails with [`KvError::Retry`], and [`KvTxn::better_gateway`] names their leaseholder.
+    fn probe_leaseholder(&mut self, on: bool) {
+        let _ = on;
+    }
+    /// See [`KvTxn::probe_leaseholder`].
+    fn better_gateway(&self) -> Option<NodeId> {
+        None
+    }
+    /// The client of this new transaction is at `origin`. Leases follow that node.
+    fn run_for(&mut self, origin: NodeId) {
+        let _ = origin;
     }
     /// On behalf of the transaction something outside of it was waited for, such as numbers of a counter.
     fn also_waited(&mut self, trips: Trips) {

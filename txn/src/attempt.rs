@@ -8,7 +8,7 @@
 //! ```
 //! The coordinator's node is in it, so whoever meets an intent or a lock knows whom to ask without a lookup. The age is that of
 //! the *transaction*, not of the attempt: a deadlock victim that begins again does not become younger and younger.
-//! From cluster version 8 the highest bit of the counter marks an attempt that locks its plain reads (C9).
+//! From cluster version 8 the highest bit of the counter marks an attempt that locks its plain reads (C9). The next bit marks a forwarded one, and only its own node reads it.
 
 use meridian_clock::Timestamp;
 use meridian_replication::api::NodeId;
@@ -19,6 +19,9 @@ pub const NOBODY: AttemptId = AttemptId(0);
 
 /// The bit of the counter that marks an attempt that locks its plain reads.
 pub(crate) const LOCKS_READS: u32 = 1 << 31;
+
+/// The bit of the counter that marks an attempt whose client is at another node.
+pub(crate) const FORWARDED: u32 = 1 << 30;
 
 /// Whether the attempt takes locks that its client has not asked for (C9).
 pub(crate) fn locks_reads(attempt: AttemptId) -> bool {

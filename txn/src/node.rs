@@ -6,8 +6,8 @@
 //!   Node::start(host, transport, …)         router, coordinator, Service::Kv, background queues
 //! ```
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -21,9 +21,9 @@ use meridian_storage::{ActiveVersion, Key, Span};
 use rand::Rng as _;
 
 use crate::api::{
-    BACKUPS, CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, Listener, LockInfo, LockWait, NodeInfo, Notification,
-    NotificationQueue, ObjectLockInfo, ObjectLocks, ProgramEvaluator, Publication, RangeInfo, SessionId, SessionLocks, Standing,
-    TxnOptions,
+    BACKUPS, CallFailure, CallHandler, CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, Kv, KvError, KvTxn, Listener, LockInfo, LockWait,
+    NodeInfo, Notification, NotificationQueue, ObjectLockInfo, ObjectLocks, ProgramEvaluator, Publication, RangeInfo, SessionId,
+    SessionLocks, Standing, TxnOptions,
 };
 use crate::broadcast::Broadcast;
 use crate::config::Config;
@@ -99,6 +99,7 @@ impl Node {
             unknown_commits: Default::default(),
             resolved: Default::default(),
             own_writes: Default::default(),
+            range_groups: Default::default(),
         });
         on.transport.serve(Service::Kv, Arc::new(KvService { gateway: gateway.clone() }));
         on.tasks.spawn(leaseholders.clone().sweep_locks());
@@ -116,7 +117,7 @@ impl Node {
         self.gateway.router.follower_reads.load(Ordering::Relaxed)
     }
 
-    /// Requests sent to ranges led by other nodes.
+    /// Messages with requests for ranges led by other nodes.
     pub fn remote_requests(&self) -> u64 {
         self.gateway.router.remote_requests.load(Ordering::Relaxed)
     }
@@ -312,6 +313,17 @@ impl Kv for Node {
     fn watched_at(&self, at: Timestamp) -> Option<Bytes> {
         object_locks::start(&self.gateway);
         self.gateway.object_locks.cached(at)
+    }
+
+    fn serve_calls(&self, handler: Weak<dyn CallHandler>) {
+        self.gateway.router.serve_calls(handler);
+    }
+
+    async fn call(&self, node: NodeId, body: Vec<u8>, is_trip: bool) -> Result<Bytes, CallFailure> {
+        if is_trip {
+            self.gateway.waits.count_trips(self.gateway.router.distance_to(node));
+        }
+        self.gateway.router.call_handler_of(node, body).await
     }
 
     fn node(&self) -> NodeId {

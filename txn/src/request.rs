@@ -506,6 +506,12 @@ pub enum Envelope {
     Nearby(Batch),
     /// Between gateways, about their object locks (`coordinator::object_locks`). From `Version::GATEWAY_LEASES` on.
     ObjectLocks(Vec<u8>),
+    /// To several ranges of one node; answered with a `Result<Response, Refusal>` for each. This and the next two: from cluster version 9.
+    Batches(Vec<Batch>),
+    /// To a node, one-way: see `RangeHost::note_group_requests`.
+    GroupRequests { gateway: NodeId, requests: Vec<(RangeId, u64)> },
+    /// For the node's `CallHandler`, which makes the answer.
+    Call(Vec<u8>),
 }
 
 /// C11: how far above the timestamp that it names a one-phase request may commit. A commit that is pushed further takes a second round. A commit whose

@@ -14,6 +14,10 @@
 //! Hot ranges so gather at a gateway that all clients use. That node serves itself instead of asking others, which costs CPU, too. Its disk fills sooner,
 //! as replicas are balanced by number.
 //!
+//! **Groups.** A transaction gains most when all its ranges are at its gateway, and each of them alone may be asked too little to move. So gateways
+//! report the requests to all ranges that their transactions use together. A gateway counts with that sum if it clearly asks a range most, both lately and
+//! over the last minute. The longer count rules out chance at low rates.
+//!
 //! **No thrashing.** Under a constant load every move for the load halves what comes from other regions, or keeps that and halves what comes from other
 //! nodes. After a move for balance there is nothing to follow. A lease that has just come stays for [`OBSERVED`]: its holder does not know its load yet.
 //! A range that is asked from everywhere alike follows nobody, and quiet ranges are balanced by count alone.
@@ -28,6 +32,8 @@ use crate::api::{NodeId, RangeDescriptor, RangeId};
 
 /// In this time half of the requests counted are forgotten.
 const HALF_LIFE: Duration = Duration::from_secs(5);
+/// The same for the counts that say whether one gateway dominates a range.
+const LONG_HALF_LIFE: Duration = Duration::from_secs(60);
 /// A range is watched for so long before its load moves its lease, or its quiet lets balance move it.
 const OBSERVED: Duration = Duration::from_secs(4);
 /// Requests (lately, so at least four a second) that a move must spare beyond the half: fewer may be chance.
@@ -85,6 +91,24 @@ impl Afar {
 struct Recent {
     since: Instant,
     requests: BTreeMap<NodeId, f64>,
+    /// The same requests, fading by [`LONG_HALF_LIFE`].
+    long_term: BTreeMap<NodeId, f64>,
+    /// The requests of each gateway to the range's whole group.
+    group: BTreeMap<NodeId, f64>,
+}
+
+impl Recent {
+    fn new(since: Instant) -> Self {
+        Recent { since, requests: BTreeMap::new(), long_term: BTreeMap::new(), group: BTreeMap::new() }
+    }
+
+    /// Whether `gateway` asks twice as much as all others. Against the leaseholder `us`, that must be more than chance.
+    fn is_dominated_by(&self, gateway: NodeId, us: NodeId) -> bool {
+        let leads = |counts: &BTreeMap<NodeId, f64>, margin: u64| {
+            counts.get(&gateway).is_some_and(|own| 2.0 * (counts.values().sum::<f64>() - own) + margin as f64 <= *own)
+        };
+        leads(&self.requests, 0) && (gateway == us || leads(&self.long_term, MANY))
+    }
 }
 
 /// The load of the ranges whose lease this node holds.
@@ -114,27 +138,51 @@ impl Workload {
             let before = std::mem::replace(&mut self.held, held.iter().map(|range| range.id).collect());
             self.ranges.retain(|range, _| self.held.binary_search(range).is_ok());
             for range in self.held.iter().filter(|range| before.binary_search(range).is_err()) {
-                self.ranges.insert(*range, Recent { since: now, requests: BTreeMap::new() });
+                self.ranges.insert(*range, Recent::new(now));
             }
         }
-        self.ranges.values_mut().flat_map(|recent| recent.requests.values_mut()).for_each(|count| *count *= fade);
+        let long_fade = fade.powf(HALF_LIFE.as_secs_f64() / LONG_HALF_LIFE.as_secs_f64());
+        for recent in self.ranges.values_mut() {
+            recent.requests.values_mut().chain(recent.group.values_mut()).for_each(|count| *count *= fade);
+            recent.long_term.values_mut().for_each(|count| *count *= long_fade);
+        }
         for (range, by_gateway) in counted {
             if self.held.binary_search(&range).is_ok() {
-                let recent = self.ranges.entry(range).or_insert_with(|| Recent { since: now, requests: BTreeMap::new() });
+                let recent = self.ranges.entry(range).or_insert_with(|| Recent::new(now));
                 // When a range came during a long pass nobody knows: it is counted from now on.
                 if !long || recent.since < now {
-                    by_gateway
-                        .into_iter()
-                        .for_each(|(gateway, count)| *recent.requests.entry(gateway).or_default() += count as f64 * stays);
+                    for (gateway, count) in by_gateway {
+                        *recent.requests.entry(gateway).or_default() += count as f64 * stays;
+                        *recent.long_term.entry(gateway).or_default() += count as f64 * stays;
+                    }
                 }
             }
         }
         let touched = self.ranges.keys().copied().collect();
         self.ranges.retain(|_, recent| {
-            recent.requests.retain(|_, count| *count >= 0.5);
+            [&mut recent.requests, &mut recent.long_term, &mut recent.group].into_iter().for_each(|counts| counts.retain(|_, n| *n >= 0.5));
             !recent.requests.is_empty() || now.saturating_duration_since(recent.since) < OBSERVED
         });
         touched
+    }
+
+    /// Takes in what gateways have reported of the groups of ranges.
+    pub fn note_groups(&mut self, reported: Vec<((RangeId, NodeId), u64)>) {
+        for ((range, gateway), count) in reported {
+            if let Some(recent) = self.ranges.get_mut(&range) {
+                *recent.group.entry(gateway).or_default() += count as f64;
+            }
+        }
+    }
+
+    /// The demand that placement follows: a gateway that dominates the range counts with its requests to the whole group.
+    pub fn with_group(&self, range: RangeId, us: NodeId) -> Option<Demand> {
+        let mut demand = self.of(range)?;
+        let Some(recent) = self.ranges.get(&range) else { return Some(demand) };
+        for (gateway, sum) in recent.group.iter().filter(|(gateway, _)| recent.is_dominated_by(**gateway, us)) {
+            demand.0.entry(*gateway).and_modify(|own| *own = (sum.round() as u64).max(*own));
+        }
+        Some(demand)
     }
 
     /// Requests a second to all ranges.
@@ -152,5 +200,36 @@ impl Workload {
         let Some(recent) = self.ranges.get(&range) else { return Some(Demand::default()) };
         let known = self.taken.saturating_duration_since(recent.since) >= OBSERVED;
         known.then(|| Demand(recent.requests.iter().map(|(gateway, count)| (*gateway, count.round() as u64)).collect()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_storage::Span;
+
+    use super::*;
+
+    const RANGE: RangeId = RangeId(7);
+    const US: NodeId = NodeId(1);
+
+    /// The demand after `seconds` of these requests a second by gateway, of which gateway 2 also reports 100 a second to the range's group.
+    fn demand(seconds: u64, requests: &[(u32, u64)]) -> Demand {
+        let start = Instant::now();
+        let range = RangeDescriptor { id: RANGE, span: Span::all(), ..crate::store::first_ranges(US).remove(0) };
+        let (mut workload, held) = (Workload::new(start), [Arc::new(range)]);
+        for second in 1..=seconds {
+            let counted = requests.iter().map(|(gateway, count)| (NodeId(*gateway), *count)).collect();
+            workload.note(start + Duration::from_secs(second), &held, vec![(RANGE, counted)]);
+            workload.note_groups(vec![((RANGE, NodeId(2)), 100)]);
+        }
+        workload.with_group(RANGE, US).unwrap()
+    }
+
+    #[test]
+    fn only_a_gateway_that_clearly_dominates_counts_with_its_group() {
+        let is_worth_a_copy = |demand: Demand| demand.0[&NodeId(2)] >= COPY;
+        assert!(is_worth_a_copy(demand(25, &[(2, 2)])));
+        assert!(!is_worth_a_copy(demand(10, &[(2, 2)])), "twenty requests may be chance");
+        assert!(!is_worth_a_copy(demand(100, &[(2, 2), (3, 1)])), "another gateway asks half as much");
     }
 }

@@ -280,7 +280,9 @@ impl ReplicateQueue {
         let mut ranges = self.admin.leaseholder_ranges();
         let (asked, requests) = {
             let mut workload = self.workload.lock();
-            (workload.note(Instant::now(), &ranges, self.admin.take_requests()), workload.per_second())
+            let asked = workload.note(Instant::now(), &ranges, self.admin.take_requests());
+            workload.note_groups(self.admin.take_group_requests());
+            (asked, workload.per_second())
         };
         // Nodes of the release before do not say what they are asked for: beside them only numbers are balanced, as they do it.
         let requests = if self.registry.version().allows(Version::NEGOTIATED) { requests } else { 0 };
@@ -332,7 +334,7 @@ impl ReplicateQueue {
                 continue;
             }
             let (wish, requests) = (wishes.at(&range.span.start), demand.as_ref().map_or(0, Demand::per_second));
-            let action = next_action(range, &nodes, &self.options.policy, wish, self.us, demand.as_ref());
+            let action = next_action(range, &nodes, &self.options.policy, wish, self.us, workload.with_group(range.id, self.us).as_ref());
             settled &= action == Action::Nothing;
             let left = match action {
                 Action::Nothing => continue,

@@ -289,7 +289,7 @@ impl SnapshotReceiver {
         }
         tracing::debug!(node = %ctx.node, %range, %from, ?applied, "a snapshot is in place");
         let worker = ctx.worker(range);
-        let handle = ReplicaHandle::new(to, &ctx, worker.requests.clone(), Arc::new(incoming.descriptor));
+        let handle = ReplicaHandle::new(to, ctx, worker.requests.clone(), Arc::new(incoming.descriptor));
         ctx.map.write().insert(Arc::new(handle));
         ctx.members_changed();
         worker.internal.send(Internal::SnapshotArrived { range, replica: to }).map_err(|_| "the store is stopping")?;

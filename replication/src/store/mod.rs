@@ -61,6 +61,7 @@ mod transfer;
 mod votes;
 mod worker;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -124,6 +125,8 @@ pub struct Store {
     ctx: Arc<Context>,
     /// When requests were last taken ([`RangeAdmin::take_requests`]).
     taken: Mutex<Instant>,
+    /// See [`RangeHost::note_group_requests`].
+    group_requests: Mutex<BTreeMap<(RangeId, NodeId), u64>>,
 }
 
 impl fmt::Debug for Store {
@@ -229,7 +232,7 @@ impl Store {
             .map(|(me, (requests, internal))| Worker::new(ctx.clone(), me.clone(), requests, internal))
             .collect();
         ctx.take_up_replicas(&mut workers)?;
-        let store = Arc::new(Store { ctx: ctx.clone(), taken: Mutex::new(Instant::now()) });
+        let store = Arc::new(Store { ctx: ctx.clone(), taken: Mutex::new(Instant::now()), group_requests: Mutex::default() });
         background::serve(&store);
         for worker in workers {
             tasks.spawn(Box::new(worker).run());
@@ -315,6 +318,11 @@ impl Store {
 }
 
 impl RangeHost for Store {
+    fn note_group_requests(&self, gateway: NodeId, requests: &[(RangeId, u64)]) {
+        let mut sums = self.group_requests.lock();
+        requests.iter().for_each(|(range, count)| *sums.entry((*range, gateway)).or_default() += count);
+    }
+
     fn is_lost(&self, node: NodeId) -> bool {
         node != self.ctx.node && self.ctx.peers.peer(node).lost_lately(tokio::time::Instant::now())
     }
@@ -381,6 +389,10 @@ impl RangeAdmin for Store {
 
     fn replica_count(&self) -> u64 {
         self.ctx.map.read().all().count() as u64
+    }
+
+    fn take_group_requests(&self) -> Vec<((RangeId, NodeId), u64)> {
+        std::mem::take(&mut *self.group_requests.lock()).into_iter().collect()
     }
 
     fn take_requests(&self) -> Vec<(RangeId, Vec<(NodeId, u64)>)> {

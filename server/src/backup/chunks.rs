@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_sql::catalog::backup::{storage_of, table_span};
 use meridian_sql::error::Result;
 use meridian_storage::Span;
+use meridian_storage::key::BUCKET_PREFIX;
 use parking_lot::Mutex;
 
 use super::keys::Key;
@@ -29,7 +30,11 @@ impl Pending {
     /// Adds a page that was read from `span`.
     pub fn add(&mut self, page: &[u8], span: &Span) {
         let is_metadata = span.start < table_span().start;
-        let storage = (storage_of(&span.start).unwrap_or(0), storage_of(&span.end).unwrap_or(u32::MAX));
+        let storage = match span.end[..] > [BUCKET_PREFIX][..] {
+            // Each bucket may have keys of any table.
+            true => (0, u32::MAX),
+            false => (storage_of(&span.start).unwrap_or(0), storage_of(&span.end).unwrap_or(u32::MAX)),
+        };
         self.append(page, is_metadata, Some(storage).filter(|_| !is_metadata));
     }
 

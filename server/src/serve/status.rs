@@ -141,7 +141,13 @@ fn transactions(node: &Node) -> Vec<Metric> {
     let follower_reads = node.kv.follower_reads();
     metrics.push(Metric::counter("kv_follower_reads_total", "Reads answered here without the leaseholder.", follower_reads));
     let remote = node.kv.remote_requests();
-    metrics.push(Metric::counter("kv_remote_requests_total", "Requests sent to ranges that other nodes lead.", remote));
+    metrics.push(Metric::counter(
+        "kv_remote_requests_total",
+        "Requests to other nodes that lead ranges. Those in one message count once.",
+        remote,
+    ));
+    let help = "Calls of routines that were sent to the node that leads their rows.";
+    metrics.push(Metric::counter("sql_forwarded_calls_total", help, node.database.forwarded_calls()));
     let (trips, far) = node.kv.trips();
     let help = "Trips to other nodes that transactions waited for, one after the other.";
     metrics.push(Metric::counter("txn_trips_total", help, trips));

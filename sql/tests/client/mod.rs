@@ -21,7 +21,7 @@ use meridian_txn::{Config, Node, solo};
 const REPLICAS: u32 = 3;
 
 /// Unoptimised, a statement's futures need more than the stack of a test's thread; the server's threads have as much.
-const STACK_BYTES: usize = 32 << 20;
+pub const STACK_BYTES: usize = 32 << 20;
 
 /// Runs a test in simulated time.
 pub fn simulated(test: impl Future<Output = ()> + Send + 'static) {
@@ -103,6 +103,13 @@ impl Client {
         self.0.simple_query(sql, &mut answer).await.map(|()| answer.rows)
     }
 
+    /// The notices of a statement that must not fail.
+    pub async fn notices(&mut self, sql: &str) -> Vec<String> {
+        let mut answer = Answer::default();
+        self.0.simple_query(sql, &mut answer).await.expect(sql);
+        answer.notices
+    }
+
     /// Runs a prepared statement without parameters, as drivers do.
     pub async fn execute(&mut self, name: &str) -> Result<Rows> {
         let mut answer = Answer::default();
@@ -172,6 +179,7 @@ struct Answer {
     fields: Option<Arc<[Field]>>,
     rows: Rows,
     mark: usize,
+    notices: Vec<String>,
 }
 
 #[async_trait]
@@ -195,7 +203,8 @@ impl ResultSink for Answer {
     async fn empty(&mut self) -> Result<()> {
         Ok(())
     }
-    async fn notice(&mut self, _: &'static str, _: &SqlError) -> Result<()> {
+    async fn notice(&mut self, _: &'static str, notice: &SqlError) -> Result<()> {
+        self.notices.push(notice.message.to_string());
         Ok(())
     }
     async fn copy_out(&mut self, _: bool, _: usize) -> Result<()> {

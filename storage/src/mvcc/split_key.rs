@@ -3,7 +3,7 @@
 use super::format;
 use super::{Direction, read};
 use crate::engine::{Engine, Result, Space};
-use crate::key::{Key, Span};
+use crate::key::{Key, Span, bucket_of, prefix_end};
 
 /// The search compares this many bytes of keys. Keys that are the same up to there are not separated.
 const KEY_BYTES: usize = 256;
@@ -16,8 +16,22 @@ pub fn stored_bytes(engine: &dyn Engine, span: &Span) -> Result<u64> {
     Ok(engine.approximate_size(Space::Data, &start, &end)? + engine.approximate_size(Space::Lock, &start, &end)?)
 }
 
-/// A stored key of `span`, but not the first, before which about half of its bytes lie. `None`: the span has fewer than two keys.
+/// A key with stored keys of `span` on both sides, before which about half of its bytes lie. It cuts a bucket only if the span has nothing else.
+/// `None`: the span has fewer than two keys.
 pub fn split_key(engine: &dyn Engine, span: &Span) -> Result<Option<Key>> {
+    let Some(key) = middle_key(engine, span)? else { return Ok(None) };
+    let Some(bucket) = bucket_of(&key) else { return Ok(Some(key)) };
+    let (start, end) = (Key::copy_from_slice(bucket), prefix_end(bucket));
+    for (border, outside) in [(&start, Span::new(span.start.clone(), start.clone())), (&end, Span::new(end.clone(), span.end.clone()))] {
+        if !outside.is_empty() && first_key(engine, &outside)?.is_some() {
+            return Ok(Some(border.clone()));
+        }
+    }
+    Ok(Some(key))
+}
+
+/// A stored key of `span`, but not the first, before which about half of its bytes lie.
+fn middle_key(engine: &dyn Engine, span: &Span) -> Result<Option<Key>> {
     let Some(first) = first_key(engine, span)? else { return Ok(None) };
     let half = stored_bytes(engine, span)? / 2;
     let (mut low, mut high) = (padded(&first), padded(&span.end));

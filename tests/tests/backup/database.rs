@@ -5,7 +5,7 @@ use meridian_tests::process::wait_until;
 use super::*;
 
 /// These read and write through the objects of `every_object.sql`, and compare stored values with new ones.
-const USES: [&str; 9] = [
+const USES: [&str; 10] = [
     "CALL sell(77)",
     "INSERT INTO item (name, title, sizes, days) VALUES ('new', 'jumping', '{large}', '[90,91)') RETURNING id > 40, grams, words, origin",
     "SELECT * FROM app.report ORDER BY name, source LIMIT 3",
@@ -13,6 +13,7 @@ const USES: [&str; 9] = [
     "SELECT count(*) FROM item WHERE parcel = ROW('large', '{large}', 'item', 'x')::parcel AND fits @> 'large'::size AND weeks @> 1",
     "SELECT count(*) FROM item WHERE size = 'large' AND weight(size) = 9 AND sizes = '{large,small}' AND extra = '{large}'",
     "SELECT (whole).class = 'item'::regclass, whole FROM copies",
+    "INSERT INTO note SELECT id, ARRAY[size] FROM tenant WHERE id = 3 ON CONFLICT (tenant, sizes) DO UPDATE SET tenant = 3 RETURNING *",
     "REFRESH MATERIALIZED VIEW totals",
     "SELECT (SELECT count(*) FROM parent), (SELECT reltuples FROM pg_class WHERE relname = 'pointers'), current_setting('work_mem')",
 ];

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Txn;
 use super::row_locks::LockCheck;
 use super::spilled_reads::PAGE_INTENTS;
-use super::trips::{ParallelTrips, send_read, send_validation};
+use super::trips::{ParallelTrips, send_read, send_validations};
 use crate::api::{Columns, Fingerprint, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Page, RetryCause, Scan};
 use crate::digest::{self, UNTOUCHED};
 use crate::leaseholder::{RangeState, covered, raw_columns, rest, span_of};
@@ -163,7 +163,7 @@ impl Txn {
         let lock = get.lock.or_else(|| self.forced_lock());
         let router = self.gateway.router.clone();
         let Some(state) = router.leaseholders().serving(&get.key) else { return Ok(None) };
-        state.asked_at(router.node, &get.key);
+        state.asked_at(self.client_node(), &get.key);
         if let Some(lock) = lock {
             self.before_local_lock(&state, &get.key, lock.strength);
         }
@@ -211,7 +211,7 @@ impl Txn {
         if reply.skipped || self.strict() && reply.version.is_some_and(|(ts, _)| ts > self.read_ts) {
             return None;
         }
-        state.asked_at(self.gateway.router.node, &get.key);
+        state.asked_at(self.client_node(), &get.key);
         self.count_range(state.id, true);
         // The weaker levels do not move their snapshot.
         Some(self.take_point(&Wanted { at: 0, columns: get.columns.clone(), get: point, explicit }, reply, &mut Timestamp::default()))
@@ -229,7 +229,7 @@ impl Txn {
         let (range, version) = match router.leaseholders().serving(key) {
             Some(state) => {
                 let version = router.leaseholders().try_known(&state, &self.header(), key)?;
-                state.asked_at(router.node, key);
+                state.asked_at(self.client_node(), key);
                 (state.id, version)
             }
             None => router.point_near(key, &self.header()).and_then(|(range, version)| Some((range, version?)))?,
@@ -393,11 +393,7 @@ impl Txn {
             }
             let (header, parallel) = (self.header(), ParallelTrips::default());
             let router = self.gateway.router.clone();
-            let answers = self
-                .guarded(pin!(async {
-                    Ok(join_all(batches.iter().map(|(route, part)| send_validation(&router, route, &header, part, at, &parallel))).await)
-                }))
-                .await?;
+            let answers = self.guarded(pin!(async { Ok(send_validations(&router, &header, &batches, at, &parallel).await) })).await?;
             self.count_parallel_trips(&parallel);
             pending = Reads { points: Vec::new(), spans: behind };
             let mut unanswered = false;
@@ -571,7 +567,7 @@ impl Txn {
         }
         // Locks, intents and errors are left to the ordinary way, which meets them again and handles them.
         let reply = router.leaseholders().try_scan(&state, &self.header(), request).ok()?;
-        state.asked_at(router.node, &request.span.start);
+        state.asked_at(self.client_node(), &request.span.start);
         self.count_range(state.id, true);
         Some(reply)
     }

@@ -18,6 +18,7 @@
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
 //! | `optimistic_check`, `optimistic_read`, `own_writes` | values that are used while they are verified; rows as a nearby replica has them, or as this gateway has written them |
 //! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
+//! | `forwarding`, `range_groups` | whether another node leads its first rows; which ranges transactions use together |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
 //! | `backup` | versions for backups and rows of restores, also outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
@@ -35,12 +36,14 @@ pub(crate) mod counters;
 mod fetch;
 pub(crate) mod fill;
 mod forget;
+mod forwarding;
 pub(crate) mod notifications;
 pub(crate) mod object_locks;
 mod optimistic_check;
 mod optimistic_read;
 mod own_writes;
 mod pages;
+mod range_groups;
 mod reads;
 mod row_locks;
 mod session_locks;
@@ -62,7 +65,7 @@ use meridian_clock::heavy::{self, Stay};
 use meridian_clock::memory::{Charge, Level};
 use meridian_clock::trace::{self, SpanKind};
 use meridian_clock::{Clock, Timestamp};
-use meridian_replication::api::RangeId;
+use meridian_replication::api::{NodeId, RangeId};
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span, Version};
 use parking_lot::Mutex;
@@ -81,6 +84,7 @@ use crate::router::{Live, Route, Router};
 use buffer::WriteBuffer;
 use bulk::Bulk;
 use fetch::LockedRows;
+use forwarding::Probe;
 use notifications::Notifications;
 use object_locks::GatewayLocks;
 use optimistic_check::PendingCheck;
@@ -115,6 +119,7 @@ pub(crate) struct Gateway {
     pub resolved: Mutex<Vec<(Key, AttemptId)>>,
     /// What its statements have just written in other regions.
     pub own_writes: own_writes::OwnWrites,
+    pub range_groups: Mutex<range_groups::RangeGroups>,
 }
 
 impl Gateway {
@@ -180,6 +185,9 @@ pub(crate) struct Txn {
     guesses: bool,
     /// How many rows the transaction has used without having them confirmed.
     guessed: usize,
+    probe: Probe,
+    /// [`KvTxn::run_for`].
+    origin: Option<NodeId>,
     /// [`KvTxn::only_reads`].
     only_reads: bool,
     /// [`KvTxn::glance`].
@@ -252,6 +260,8 @@ impl Txn {
             presumed_wrongly: false,
             guesses: false,
             guessed: 0,
+            probe: Probe::Off,
+            origin: None,
             only_reads: false,
             glances: false,
             pinned: false,
@@ -413,6 +423,9 @@ impl Txn {
         self.count_read(false);
         self.check_open()?;
         self.check_past()?;
+        if self.probe == Probe::On {
+            Box::pin(self.probe_before_read(&scan.span.start)).await?;
+        }
         self.spill_if_due().await?;
         self.note_scans(std::slice::from_ref(&scan));
         let outcome = self.fetch_page(scan, rows).await;
@@ -474,6 +487,7 @@ impl Txn {
     /// to its commit are removed here.
     fn let_go(&mut self) {
         self.abandon_bulk();
+        self.forget_origin();
         if !self.locked.is_empty() {
             self.gateway.router.release_locks(self.attempt, std::mem::take(&mut self.locked));
         }
@@ -501,7 +515,11 @@ fn snapshot(clock: &Clock) -> Timestamp {
 }
 
 fn next_attempt(gateway: &Gateway, started: Timestamp) -> AttemptId {
-    attempt::make(gateway.router.node, started, gateway.counter.fetch_add(1, Ordering::Relaxed) & !attempt::LOCKS_READS)
+    attempt::make(
+        gateway.router.node,
+        started,
+        gateway.counter.fetch_add(1, Ordering::Relaxed) & !(attempt::LOCKS_READS | attempt::FORWARDED),
+    )
 }
 
 #[async_trait]
@@ -594,6 +612,9 @@ impl KvTxn for Txn {
         self.count_read(gets.iter().all(|get| get.lock.is_some()));
         self.check_open()?;
         self.check_past()?;
+        if let Some(first) = gets.first().filter(|_| self.probe == Probe::On) {
+            Box::pin(self.probe_before_read(&first.key)).await?;
+        }
         self.spill_if_due().await?;
         if self.notes_snapshot_reads() {
             gets.iter().for_each(|get| self.snapshot_reads.note(&get.key, None));
@@ -605,7 +626,7 @@ impl KvTxn for Txn {
     }
 
     fn try_get(&mut self, get: &Get) -> Option<Result<Got, KvError>> {
-        if self.state != State::Open || self.bulk.is_some() || self.should_spill() {
+        if self.state != State::Open || self.bulk.is_some() || self.probe == Probe::On || self.should_spill() {
             return None;
         }
         let outcome = self.fetch_without_waiting(get)?;
@@ -681,6 +702,21 @@ impl KvTxn for Txn {
         self.guessed > 0
     }
 
+    fn probe_leaseholder(&mut self, on: bool) {
+        if !matches!(self.probe, Probe::Found(_)) {
+            self.probe = if on && self.options.as_of.is_none() { Probe::On } else { Probe::Off };
+        }
+    }
+
+    fn better_gateway(&self) -> Option<NodeId> {
+        if let Probe::Found(node) = self.probe { Some(node) } else { None }
+    }
+
+    fn run_for(&mut self, origin: NodeId) {
+        self.origin = Some(origin);
+        self.announce_origin();
+    }
+
     fn also_waited(&mut self, trips: Trips) {
         self.waited(trips);
     }
@@ -697,6 +733,9 @@ impl KvTxn for Txn {
         self.count_read(false);
         self.check_open()?;
         self.check_past()?;
+        if let Some(first) = scans.first().filter(|_| self.probe == Probe::On) {
+            Box::pin(self.probe_before_read(&first.span.start)).await?;
+        }
         self.spill_if_due().await?;
         self.note_scans(&scans);
         let outcome = self.fetch_pages(scans).await;
@@ -864,6 +903,7 @@ impl KvTxn for Txn {
         };
         if outcome.is_ok() {
             self.state = State::Done;
+            self.note_range_group();
         }
         if matches!(outcome, Err(KvError::Ambiguous(_))) {
             self.gateway.unknown_commits.fetch_add(1, Ordering::Relaxed);
@@ -921,6 +961,7 @@ impl KvTxn for Txn {
         if self.forced_lock().is_some() {
             self.attempt.0 |= u128::from(attempt::LOCKS_READS);
         }
+        self.announce_origin();
         if std::mem::take(&mut self.snapshot_ended) {
             self.options.isolation = Isolation::RepeatableRead;
         }

@@ -46,7 +46,7 @@ const REQUESTS_AT_ONCE: usize = 3;
 /// With more spans than this, one span around all of them is resolved or rolled back.
 const SPANS_MAX: usize = 256;
 /// The first key of users' tables.
-const TABLES_START: &[u8] = &[TABLE_PREFIX, 0, 0, 0, 2];
+pub(super) const TABLES_START: &[u8] = &[TABLE_PREFIX, 0, 0, 0, 2];
 
 /// What a transaction has spilled of one index.
 #[derive(Clone, Debug)]

@@ -4,6 +4,7 @@
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
+use futures::future::{join, join_all};
 use meridian_clock::Timestamp;
 use meridian_clock::heavy::Stay;
 
@@ -49,9 +50,7 @@ impl Txn {
             return;
         }
         self.stats.trips = self.stats.trips.and(trips);
-        let waits = &self.gateway.waits;
-        waits.trips_between_nodes.fetch_add(trips.nodes.into(), Ordering::Relaxed);
-        waits.trips_between_regions.fetch_add(trips.regions.into(), Ordering::Relaxed);
+        self.gateway.waits.count_trips(trips);
     }
 }
 
@@ -82,8 +81,33 @@ pub(super) async fn send_read(
     router.send(route, header, request).await
 }
 
+/// Asks whether the reads of several ranges hold at `at`. The requests that only leaseholders can answer share a message for each node.
+pub(super) async fn send_validations(
+    router: &Router,
+    header: &Header,
+    parts: &[(Route, Reads)],
+    at: Timestamp,
+    parallel: &ParallelTrips,
+) -> Vec<Result<Response, SendError>> {
+    let needs_leaseholder =
+        |(route, reads): &(Route, Reads)| !route.is_local() && !router.closes_ahead(route) && router.valid_near(reads, at).is_none();
+    let is_combined: Vec<bool> = parts.iter().map(|part| parts.len() > 1 && needs_leaseholder(part)).collect();
+    let (mut combined, mut single) = (Vec::new(), Vec::new());
+    for ((route, reads), is_combined) in parts.iter().zip(&is_combined) {
+        if *is_combined {
+            parallel.took(router.distance(route));
+            combined.push((route, Request::Validate { reads: reads.clone(), at }));
+        } else {
+            single.push(send_validation(router, route, header, reads, at, parallel));
+        }
+    }
+    let (combined, single) = join(router.send_combined(header, combined), join_all(single)).await;
+    let (mut combined, mut single) = (combined.into_iter(), single.into_iter());
+    is_combined.into_iter().filter_map(|is_combined| if is_combined { combined.next() } else { single.next() }).collect()
+}
+
 /// Asks whether reads hold at `at`, a replica on this node or in this region if it can say so.
-pub(super) async fn send_validation(
+async fn send_validation(
     router: &Router,
     route: &Route,
     header: &Header,

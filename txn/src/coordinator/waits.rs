@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::time::Instant;
 
+use crate::api::Trips;
+
 /// What strictness cost the transactions of a gateway, since the node started.
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
@@ -33,5 +35,12 @@ impl Spent {
     /// Count and microseconds.
     pub fn read(&self) -> (u64, u64) {
         (self.count.load(Ordering::Relaxed), self.micros.load(Ordering::Relaxed))
+    }
+}
+
+impl Waits {
+    pub fn count_trips(&self, trips: Trips) {
+        self.trips_between_nodes.fetch_add(trips.nodes.into(), Ordering::Relaxed);
+        self.trips_between_regions.fetch_add(trips.regions.into(), Ordering::Relaxed);
     }
 }

@@ -79,7 +79,7 @@ use meridian_clock::heavy::{self, Stay};
 use meridian_clock::{Clock, Entropy, TaskGroup, Timestamp, stop};
 use meridian_replication::api::{AdminError, Command, Lease, NodeId, RangeEvents, RangeHost, RangeId, RangeReplica, RequestId};
 use meridian_storage::grown::{self, Writer};
-use meridian_storage::mvcc;
+use meridian_storage::mvcc::{self, AttemptId};
 use meridian_storage::{Batch, Key, Reader, Span, Version};
 use parking_lot::{Mutex, RwLock};
 use rand::Rng as _;
@@ -88,7 +88,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::api::{KvError, LOCK_CHECKS, Program, ProgramEvaluator};
-use crate::attempt;
 use crate::config::Config;
 use crate::request::{Header, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
 use cache::{Cache, Memory};
@@ -164,6 +163,8 @@ pub struct Leaseholders {
     memory: Memory,
     /// Bytes in the change buffers of all ranges.
     change_buffer_bytes: Arc<AtomicUsize>,
+    /// The nodes of the clients of the forwarded transactions that run here.
+    pub(crate) origins: Mutex<BTreeMap<AttemptId, NodeId>>,
     /// Rows of a block of columns.
     block_rows: OnceLock<usize>,
     many_writes: OnceLock<usize>,
@@ -218,6 +219,7 @@ impl Leaseholders {
             fates: Mutex::default(),
             memory: Memory::default(),
             change_buffer_bytes: Arc::default(),
+            origins: Mutex::default(),
             block_rows: OnceLock::new(),
             many_writes: OnceLock::new(),
             next: AtomicU64::new(1),
@@ -334,7 +336,7 @@ impl Leaseholders {
         if self.host.get().is_none() {
             return Err(KvError::Unavailable("the node is starting".into()).into());
         }
-        if state.replica.asked_by(attempt::coordinator(header.attempt))
+        if state.replica.asked_by(self.client_node(header.attempt))
             && let Some(touched) = touched::touched(request)
         {
             state.replica.asked_for(touched);

@@ -3,13 +3,27 @@
 use meridian_replication::api::NodeId;
 use meridian_replication::load_pattern::Touched;
 use meridian_storage::Key;
-use meridian_storage::mvcc::Direction;
+use meridian_storage::mvcc::{AttemptId, Direction};
 
+use super::Leaseholders;
 use super::range::RangeState;
+use crate::attempt;
 use crate::request::{RangeScan, Request};
 
+impl Leaseholders {
+    /// The node that the requests of an attempt count for. What a forwarded transaction does here counts for its client's node, so that the lease still
+    /// follows the clients. Node 0 stands for nobody.
+    pub(super) fn client_node(&self, attempt: AttemptId) -> NodeId {
+        let coordinator = attempt::coordinator(attempt);
+        if attempt.0 & u128::from(attempt::FORWARDED) == 0 || self.host.get().is_none_or(|host| host.node() != coordinator) {
+            return coordinator;
+        }
+        self.origins.lock().get(&attempt).copied().unwrap_or(NodeId(0))
+    }
+}
+
 impl RangeState {
-    /// A client of this very node, `gateway`, has read one row here, or a few from there on, without a request.
+    /// A transaction of this node, whose client is at `gateway`, has read one row here, or a few from there on, without a request.
     pub fn asked_at(&self, gateway: NodeId, key: &Key) {
         if self.replica.asked_by(gateway) {
             let key = Key::copy_from_slice(key);

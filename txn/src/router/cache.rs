@@ -89,6 +89,11 @@ impl RangeCache {
         self.ends.get(&range).and_then(|end| self.by_end.get(end)).is_some_and(|cached| cached.leaseholder.is_none())
     }
 
+    /// The node to ask about a range.
+    pub fn target_of(&self, range: RangeId) -> Option<NodeId> {
+        self.by_end.get(self.ends.get(&range)?)?.target()
+    }
+
     fn of_range(&mut self, range: RangeId) -> Option<&mut Cached> {
         self.by_end.get_mut(self.ends.get(&range)?)
     }

@@ -7,7 +7,8 @@
 //!                range cache ── miss ──▶ what is known here and nearby (`range_hints`)
 //!                                   └──▶ range addressing (itself in ranges; the first range comes from the directory)
 //!   send(route)  local: a call on the caller's own task, nothing serialized
-//!                remote: one RPC; through another replica if the leaseholder cannot be reached from here (`links`)
+//!                remote: one RPC, which requests of a commit to the same node share (`combined`);
+//!                        through another replica if the leaseholder cannot be reached from here (`links`)
 //!                "not here" / "not these keys": the cache learns the right descriptor, the caller groups its keys again and retries
 //!                "I do not know who leads": the range is looked up again (`renew`)
 //!                "an intent whose record I cannot reach": this node settles it, tells the leaseholder, and the caller retries
@@ -15,6 +16,9 @@
 //! Callers must be able to send a request again: every request may be repeated (see `request`).
 
 mod cache;
+mod calls;
+mod combined;
+mod demand;
 mod leaseholders;
 mod links;
 mod lock_waits;
@@ -30,12 +34,11 @@ mod spans;
 mod unavailable;
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use meridian_clock::{Clock, Entropy, Rng, TaskGroup, Timestamp};
 use meridian_replication::api::{Directory, NodeId, NodeInfo, NotLeaseholder, RangeDescriptor, RangeHost, RangeId, RangeReplica};
 use meridian_replication::transport::{Transport, TransportError};
@@ -43,9 +46,10 @@ use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{ActiveVersion, Key, Span};
 use parking_lot::Mutex;
 use rand::Rng as _;
+use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use crate::api::{KvError, Trips};
+use crate::api::{CallHandler, KvError, Trips};
 use crate::attempt::{self, NOBODY};
 use crate::leaseholder::{Leaseholders, RangeState, span_of};
 use crate::request::{Batch, Envelope, Header, NodeMessage, Refusal, Request, Response};
@@ -99,7 +103,7 @@ impl Route {
 }
 
 /// Why a request was not answered.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum SendError {
     /// The route was outdated and has been mended in the cache: group the keys again. The request was certainly not carried out.
     Stale,
@@ -170,14 +174,17 @@ pub struct Router {
     cache: Mutex<RangeCache>,
     /// Reads that replicas on this node answered without their leaseholder.
     pub(crate) follower_reads: AtomicU64,
-    /// Requests sent to ranges led by other nodes.
+    /// Messages with requests for ranges led by other nodes.
     pub(crate) remote_requests: AtomicU64,
+    call_handler: Mutex<Option<Weak<dyn CallHandler>>>,
     /// What [`Router::closed_nearby`] found, and when.
     nearby: Mutex<Option<(Instant, Timestamp)>>,
     /// When leaseholders of ranges that close ahead were last told of readers here.
     told: Reminder,
     /// When ranges were last looked up again.
     renewed: Reminder,
+    /// When routes for forwarded calls were last confirmed.
+    confirmed: Reminder,
     lost: Lost,
     version: ActiveVersion,
     links: Arc<Links>,
@@ -217,9 +224,11 @@ impl Router {
             cache: Mutex::new(RangeCache::default()),
             follower_reads: AtomicU64::new(0),
             remote_requests: AtomicU64::new(0),
+            call_handler: Mutex::default(),
             nearby: Mutex::default(),
             told: Reminder::default(),
             renewed: Reminder::default(),
+            confirmed: Reminder::default(),
             lost: Lost::default(),
             rng: Mutex::new(entropy.fork("router").rng()),
         })
@@ -379,19 +388,26 @@ impl Router {
                         }
                         answer
                     }
-                    Err(error) => {
-                        self.cache.lock().next_target(route.range);
-                        self.renew_behind(route);
-                        return Err(error);
-                    }
+                    Err(error) => return Err(self.not_reached(route, error)),
                 }
             }
         };
-        let refusal = match answer {
-            Ok(response) => return Ok(response),
-            Err(refusal) => refusal,
-        };
-        Err(match refusal {
+        match answer {
+            Ok(response) => Ok(response),
+            Err(refusal) => Err(Box::pin(self.refused(route, header, refusal)).await),
+        }
+    }
+
+    /// Learns from a call that has failed.
+    fn not_reached(&self, route: &Route, error: SendError) -> SendError {
+        self.cache.lock().next_target(route.range);
+        self.renew_behind(route);
+        error
+    }
+
+    /// Learns from a refusal.
+    async fn refused(&self, route: &Route, header: &Header, refusal: Refusal) -> SendError {
+        match refusal {
             Refusal::NotLeaseholder(e) => {
                 self.redirected(route, &e);
                 if e.leader.is_none() && e.range == route.range && !route.is_local() {
@@ -414,7 +430,7 @@ impl Router {
                 Box::pin(self.settle_for(route, header, (target, anchor), key, push_to, suspect)).await;
                 SendError::Stale
             }
-        })
+        }
     }
 
     /// Learns from a node that does not lead the range.
@@ -447,6 +463,11 @@ impl Router {
         let range = batch.range;
         let body = postcard::to_stdvec(&Envelope::Batch(batch))
             .map_err(|e| SendError::Kv(KvError::Internal(format!("encoding a request: {e}"))))?;
+        self.call_node(node, range, body, timeout).await
+    }
+
+    /// Sends an encoded [`Envelope`] that is about `range`, and decodes the answer.
+    async fn call_node<T: DeserializeOwned>(&self, node: NodeId, range: RangeId, body: Vec<u8>, timeout: Duration) -> Result<T, SendError> {
         match self.unless_lost(range, node, self.links.call(node, body.into(), timeout)).await {
             Ok(bytes) => {
                 postcard::from_bytes(&bytes).map_err(|e| SendError::Kv(KvError::Internal(format!("decoding the answer of {node}: {e}"))))
@@ -522,7 +543,7 @@ impl Router {
             let groups = self.group(&pending.iter().collect::<Vec<_>>()).await?;
             let batches: Vec<(Route, Vec<Key>)> =
                 groups.into_iter().map(|(r, at)| (r, at.iter().map(|i| pending[*i].clone()).collect())).collect();
-            let answers = join_all(batches.iter().map(|(route, keys)| self.send(route, header, make(keys.clone())))).await;
+            let answers = self.send_combined(header, batches.iter().map(|(route, keys)| (route, make(keys.clone()))).collect()).await;
             pending = Vec::new();
             for ((_, keys), answer) in batches.into_iter().zip(answers) {
                 match answer {
@@ -593,7 +614,7 @@ impl Router {
         let me = self.clone();
         self.tasks.spawn(async move {
             let header = Header { attempt, read_ts: Timestamp::ZERO };
-            for mut span in remote {
+            for mut span in me.release_in_known_ranges(&header, remote).await {
                 while !span.is_empty() {
                     let Ok(route) = me.route(&span.start).await else { break };
                     if me.ask(&span.start, &header, &Request::Release { key: span.start.clone() }).await.is_err() {
@@ -603,6 +624,21 @@ impl Router {
                 }
             }
         });
+    }
+
+    /// Releases the locks in those of `spans` that lie in one known range. Returns the others, and those without an answer.
+    async fn release_in_known_ranges(&self, header: &Header, spans: Vec<Span>) -> Vec<Span> {
+        let (mut known, mut left) = (Vec::new(), Vec::new());
+        for span in spans {
+            match self.route_now(&span.start).filter(|route| route.span.covers(&span)) {
+                Some(route) => known.push((route, span)),
+                None => left.push(span),
+            }
+        }
+        let requests = known.iter().map(|(route, span)| (route, Request::Release { key: span.start.clone() })).collect();
+        let answers = self.send_combined(header, requests).await;
+        left.extend(known.into_iter().zip(answers).filter(|(_, answer)| answer.is_err()).map(|((_, span), _)| span));
+        left
     }
 
     /// The ranges that overlap `span`, as range addressing has them, and who led them when this node last asked.

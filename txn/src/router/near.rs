@@ -88,7 +88,7 @@ impl Router {
         self.route_now(key).map_or_else(Trips::default, |route| self.distance(&route))
     }
 
-    fn distance_to(&self, node: NodeId) -> Trips {
+    pub(crate) fn distance_to(&self, node: NodeId) -> Trips {
         Trips { nodes: 1, regions: u32::from(self.links.is_far(node)) }
     }
 
@@ -230,6 +230,11 @@ impl Router {
     /// Whether timestamps are closed ahead of the present in a range that another node leads, so that a write there lands in the future.
     pub(crate) fn closes_ahead(&self, route: &Route) -> bool {
         !route.is_local() && self.host.wishes().at(&route.span.start).closed_ahead
+    }
+
+    /// Whether `key` belongs to a table that every replica can read.
+    pub(crate) fn is_global(&self, key: &[u8]) -> bool {
+        self.host.wishes().at(key).closed_ahead
     }
 
     /// Notes that a replica here has answered a read at `at` for its leaseholder. The leaseholder is told now and then, since otherwise it would stop closing

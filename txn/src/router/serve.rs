@@ -36,6 +36,12 @@ impl Router {
         let span = spans::serve(trailer);
         let answer = match envelope {
             Envelope::Batch(batch) => postcard::to_stdvec(&span.scope(pin!(self.serve_batch(batch))).await),
+            Envelope::Batches(batches) => {
+                let answers = join_all(batches.into_iter().map(|batch| Box::pin(self.serve_batch(batch))));
+                postcard::to_stdvec(&span.scope(pin!(answers)).await)
+            }
+            Envelope::Call(body) => Ok(self.answer_call(body).await),
+            Envelope::GroupRequests { .. } => return Err("a one-way message came as a KV request".into()),
             Envelope::Nearby(batch) => {
                 if matches!(batch.request, Request::Scan(_) | Request::Scans { .. }) {
                     heavy::enter().await;
@@ -136,6 +142,7 @@ impl Router {
             Ok(Envelope::Node(message)) => self.registry.hear(message, self),
             Ok(Envelope::Relay { to, body }) => self.links.pass_on_message(to, body),
             Ok(Envelope::ObjectLocks(body)) => object_locks.hear(&body),
+            Ok(Envelope::GroupRequests { gateway, requests }) => self.host.note_group_requests(gateway, &requests),
             Ok(_) => tracing::warn!("a KV request came as a one-way message"),
             Err(e) => tracing::warn!(error = %e, "malformed KV message"),
         }

@@ -14,6 +14,7 @@ use meridian_txn::api::span_config::borders::border_key;
 use meridian_txn::api::span_config::span_config_rows;
 use meridian_txn::api::{CountState, Expect, KvTxn, LockStrength, LockWait, Locking};
 
+use super::colocation::ordinary_key;
 use super::descriptor::{FIRST_USER_OID, Oid, RelationKind};
 use super::follow::{each_row, oid_at_end, read_version};
 use super::garbage::Garbage;
@@ -33,7 +34,7 @@ pub fn table_span() -> Span {
 
 /// The storage id in a key of [`table_span`].
 pub fn storage_of(key: &[u8]) -> Option<Oid> {
-    key.get(1..)?.first_chunk().map(|id| Oid::from_be_bytes(*id))
+    ordinary_key(key).get(1..)?.first_chunk().map(|id| Oid::from_be_bytes(*id))
 }
 
 /// The other keys that a backup holds: placement, the catalog and sequences. The login secret and the leases of gateways stay with their cluster.
@@ -188,6 +189,7 @@ pub struct CatalogImage {
 impl CatalogImage {
     /// Whether a key of [`table_span`] belongs to storage that was dropped or temporary.
     pub fn is_dropped(&self, key: &[u8]) -> bool {
+        let key = ordinary_key(key);
         self.dropped[..self.dropped.partition_point(|prefix| prefix[..] <= *key)].last().is_some_and(|prefix| key.starts_with(prefix))
     }
 

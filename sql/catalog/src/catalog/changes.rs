@@ -8,6 +8,7 @@ use imbl::{OrdMap, OrdSet, Vector};
 use meridian_storage::{Key, Version};
 use meridian_txn::api::{Expect, Fingerprint, Known, Kv, KvTxn, LockStrength, LockWait, Locking};
 
+use super::colocation::Buckets;
 use super::descriptor::*;
 use super::follow::read_version;
 use super::garbage::Garbage;
@@ -35,6 +36,8 @@ pub struct CatalogChanges {
     puts: Vec<Descriptor>,
     deletes: Vec<Key>,
     garbage: Vec<Garbage>,
+    /// The buckets of the changed tables that are or were co-located, by storage id, for notes about their garbage.
+    buckets: BTreeMap<Oid, Buckets>,
     /// Names given (to whom) and taken since the last flush.
     names: BTreeMap<(Kind, Oid, String), Option<Oid>>,
     /// What was changed was like this before.
@@ -63,6 +66,7 @@ impl CatalogChanges {
             puts: vec![],
             deletes: vec![],
             garbage: vec![],
+            buckets: BTreeMap::new(),
             names: BTreeMap::new(),
             relied: Vector::new(),
             touched: BTreeSet::new(),
@@ -195,6 +199,10 @@ impl CatalogChanges {
         self.perhaps_gone.extend(self.parts_of(kind, oid));
         change(&mut self.snapshot);
         self.placing.note(kind, oid, &then, &self.snapshot);
+        if kind == Kind::Relation {
+            let tables = [&then, &self.snapshot].map(|snapshot| snapshot.relations.get(&oid).and_then(|relation| relation.table()));
+            self.buckets.extend(tables.into_iter().flatten().filter_map(|table| Some((table.storage_id, Buckets::of(&table.primary)?))));
+        }
         let after = self.snapshot.names_of(kind, oid);
         for (within, name) in after.difference(&before) {
             if then.is_free(kind, *within, name) {
@@ -418,7 +426,7 @@ impl CatalogChanges {
         }
         self.placing.flush(&self.snapshot, &self.garbage, txn).await?;
         for garbage in std::mem::take(&mut self.garbage) {
-            txn.put(garbage_key(garbage), Bytes::new(), Expect::AsRead)?;
+            txn.put(garbage_key(garbage), Buckets::encode(self.buckets.get(&garbage.storage).copied()), Expect::AsRead)?;
         }
         for (storage, there) in std::mem::take(&mut self.temporary_rows) {
             let note = self.snapshot.temporary().home.note(storage);

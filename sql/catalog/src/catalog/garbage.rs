@@ -8,6 +8,8 @@
 //!   … ‖ be32 index id ‖ be32 number                     those of one partition
 //! ```
 //!
+//! The value of a note names the buckets of a co-located table, and is empty otherwise.
+//!
 //! Every node checks the notes periodically. Once no transaction can read at a time before a note was written, the node removes all keys under its prefix,
 //! with one range deletion for each range, and then the note. Until then the rows cost nothing but their place on the disk.
 //!
@@ -16,7 +18,7 @@
 //! them. One that would write there relies on the descriptor that said so, and cannot commit after the DROP.
 //! **Why it is idempotent.** What is empty may be emptied again, and the note outlives the rows: a crash anywhere leaves work that is done again.
 
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::{BTreeMap, btree_map};
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
@@ -25,9 +27,10 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, Got, Scan};
 use meridian_txn::forget_borders;
 
+use super::colocation::{self, Buckets};
 use super::descriptor::Oid;
 use super::keys::{index_prefix, partition_prefix, table_prefix};
-use super::locality::Placing;
+use super::locality::{Placing, forget_area};
 use super::store::{CatalogStore, garbage_key, garbage_prefix};
 use crate::error::Result;
 
@@ -69,6 +72,13 @@ impl Garbage {
             (None, _) => table_prefix(self.storage),
         }))
     }
+
+    /// [`Garbage::span`], and the same keys in each bucket.
+    fn spans(&self, buckets: Option<Buckets>) -> Vec<Span> {
+        let ordinary = self.span();
+        let in_buckets = buckets.map(|buckets| buckets.spans(&ordinary.start)).unwrap_or_default();
+        [ordinary].into_iter().chain(in_buckets).collect()
+    }
 }
 
 /// Looks for garbage for as long as the node lives.
@@ -94,33 +104,57 @@ pub struct Collector {
 impl Collector {
     /// Works off the notes that are old enough. Answers how many.
     pub async fn collect(&mut self, store: &CatalogStore) -> Result<u64> {
-        let notes = notes(store).await?;
-        self.seen.retain(|garbage, _| notes.contains(garbage));
+        let mut notes = notes(store).await?;
+        self.seen.retain(|garbage, _| notes.contains_key(garbage));
         let mut cleared = 0;
-        for garbage in notes {
+        for (garbage, buckets) in notes.clone() {
             let since = match self.seen.entry(garbage) {
                 btree_map::Entry::Occupied(known) => *known.get(),
                 btree_map::Entry::Vacant(new) => *new.insert(written_at(store, garbage).await?),
             };
-            if store.kv().clear(garbage.span(), since).await? {
-                let note = garbage_key(garbage);
-                store
-                    .internal(move |txn| {
-                        let note = note.clone();
-                        Box::pin(async move {
-                            forget_borders(txn, &garbage.span()).await?;
-                            if garbage.partition.is_none() {
-                                Placing::forget(garbage.storage, garbage.index, txn).await?;
-                            }
-                            Ok(txn.delete(note)?)
-                        })
-                    })
-                    .await?;
-                cleared += 1;
+            if !clear(store, garbage.spans(buckets), since).await? {
+                continue;
             }
+            notes.remove(&garbage);
+            let is_unused = |database: &Oid| {
+                !store.latest().databases.contains_key(database) && notes.values().flatten().all(|other| other.database != *database)
+            };
+            forget(store, garbage, buckets, buckets.map(|buckets| buckets.database).filter(is_unused)).await?;
+            cleared += 1;
         }
         Ok(cleared)
     }
+}
+
+/// `false`: an older reader may still read there.
+async fn clear(store: &CatalogStore, spans: Vec<Span>, since: Timestamp) -> Result<bool> {
+    for span in spans {
+        if !store.kv().clear(span, since).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Deletes a note with the borders and the placement of its rows. `dropped`: a database whose buckets are now empty for good.
+async fn forget(store: &CatalogStore, garbage: Garbage, buckets: Option<Buckets>, dropped: Option<Oid>) -> Result<()> {
+    store
+        .internal(move |txn| {
+            Box::pin(async move {
+                for span in garbage.spans(buckets) {
+                    forget_borders(txn, &span).await?;
+                }
+                if garbage.partition.is_none() {
+                    Placing::forget(garbage.storage, garbage.index, txn).await?;
+                }
+                if let Some(database) = dropped {
+                    forget_borders(txn, &Span::prefix(colocation::area(database))).await?;
+                    forget_area(database, txn).await?;
+                }
+                Ok(txn.delete(garbage_key(garbage))?)
+            })
+        })
+        .await
 }
 
 /// When a note was written; the present if that is not known.
@@ -137,17 +171,18 @@ async fn written_at(store: &CatalogStore, garbage: Garbage) -> Result<Timestamp>
 }
 
 /// The notes there are.
-async fn notes(store: &CatalogStore) -> Result<BTreeSet<Garbage>> {
+async fn notes(store: &CatalogStore) -> Result<BTreeMap<Garbage, Option<Buckets>>> {
     let prefix = garbage_prefix();
     store
         .internal(move |txn| {
             let prefix = prefix.clone();
             Box::pin(async move {
                 let length = prefix.len();
-                let (mut notes, mut rest) = (BTreeSet::new(), Some(Span::prefix(prefix)));
+                let (mut notes, mut rest) = (BTreeMap::new(), Some(Span::prefix(prefix)));
                 while let Some(span) = rest {
                     let page = txn.scan(scan(span, 0)).await?;
-                    notes.extend(page.rows.iter().filter_map(|(key, _)| Garbage::of_note(key, length)));
+                    notes
+                        .extend(page.rows.iter().filter_map(|(key, value)| Some((Garbage::of_note(key, length)?, Buckets::decode(value)))));
                     rest = page.resume;
                 }
                 Ok(notes)
@@ -157,7 +192,7 @@ async fn notes(store: &CatalogStore) -> Result<BTreeSet<Garbage>> {
 }
 
 fn scan(span: Span, limit_rows: u64) -> Scan {
-    Scan { span, direction: Direction::Forward, columns: Columns::Existence, limit_rows, limit_bytes: 0, program: None, lock: None }
+    Scan { span, direction: Direction::Forward, columns: Columns::All, limit_rows, limit_bytes: 0, program: None, lock: None }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //!   TABLE_PREFIX ‖ be32 0 ‖ …                                               the catalog itself
 //!   TABLE_PREFIX ‖ be32 1 ‖ be32 sequence oid                                a sequence's last value
 //! ```
+//! A [co-located](super::colocation) index has a bucket in front of these keys.
 //! A primary entry's value holds every column (by column id) that its key does not give back exactly. A unique secondary entry
 //! whose key has no NULL is `key columns → primary key columns + include columns`; any other secondary entry appends the primary key
 //! columns to the key, and its value holds the include columns.

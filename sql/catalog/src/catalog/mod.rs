@@ -29,6 +29,7 @@
 //!   templates      the databases template0 and template1
 //!   temporary      what sessions make for themselves, outside of the shared catalog
 //!   locality       where data lives: regions, localities of tables, zones
+//!   colocation     tables whose rows lie side by side
 //!   collation      orders of texts
 //!   sort_keys      indexes in the order of a collation
 //!   trigger        triggers of tables and views
@@ -43,6 +44,7 @@ pub mod backup;
 pub mod changes;
 mod codec;
 pub mod collation;
+pub mod colocation;
 mod compatibility;
 pub mod constraint;
 pub mod database_restore;

@@ -152,6 +152,12 @@ pub fn relation_span() -> Span {
     Span::prefix(catalog_key(b"dr"))
 }
 
+/// The name of the table that this stored descriptor describes, if it is one, and where its keys lie.
+pub fn stored_table_spans(bytes: &[u8]) -> Option<(String, Vec<Span>)> {
+    let Descriptor::Relation(relation) = Descriptor::from_stored(bytes).ok()? else { return None };
+    Some((relation.name.clone(), super::colocation::table_spans(relation.table()?)))
+}
+
 /// Name and storage id of the table that this stored descriptor describes, if it is one.
 pub fn stored_table(bytes: &[u8]) -> Option<(String, Oid)> {
     match Descriptor::from_stored(bytes).ok()? {

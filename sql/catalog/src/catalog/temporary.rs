@@ -14,7 +14,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use imbl::OrdMap;
 use meridian_storage::Key;
 use meridian_txn::api::{Expect, Kv, KvTxn};
@@ -24,7 +23,7 @@ use super::follow::each_row;
 use super::garbage::Garbage;
 use super::objects::Kind;
 use super::snapshot::{CatalogSnapshot, next_version};
-use super::store::{CatalogStore, Descriptor, catalog_key, garbage_key};
+use super::store::{CatalogStore, Descriptor, catalog_key, garbage_key, read};
 use super::uses::Use;
 use crate::error::Result;
 
@@ -229,7 +228,9 @@ impl CatalogStore {
 }
 
 pub(super) async fn discard(txn: &mut dyn KvTxn, note: Key, storage: Oid) -> Result<()> {
-    txn.put(garbage_key(Garbage { storage, index: None, partition: None }), Bytes::new(), Expect::AsRead)?;
+    // The note of a table that was being restored names its buckets.
+    let buckets = read(txn, note.clone()).await?.unwrap_or_default();
+    txn.put(garbage_key(Garbage { storage, index: None, partition: None }), buckets, Expect::AsRead)?;
     Ok(txn.delete(note)?)
 }
 

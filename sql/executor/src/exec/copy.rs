@@ -66,7 +66,7 @@ impl BulkWriter {
         let reads = |key: &ForeignKeyDescriptor| key.referenced_table == relation.id || key.deferrable || relation.partitioned.is_some();
         let emptied = relation.on_commit == OnCommit::DeleteRows;
         let keep = !alone || emptied || checked || relation.by_row().is_some() || table.foreign_keys.iter().any(reads);
-        let spans = writer.layouts.iter().map(|l| Span::prefix(l.prefix.clone())).collect();
+        let spans = writer.layouts.iter().map(|l| Span::prefix(l.common_prefix().to_vec())).collect();
         let (lines, rows, recent) = (Vec::new(), Vec::new(), VecDeque::new());
         let packs = writer.layouts.iter().map(|_| PackWriter::default()).collect();
         Ok(BulkWriter { writer, checks, spans, lines, rows, packs, bytes: 0, written: 0, keep, laying: false, recent })

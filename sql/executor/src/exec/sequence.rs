@@ -115,6 +115,18 @@ impl Sequences {
         self.given != values.given
     }
 
+    /// What `currval` answers for each sequence, and the sequence of `lastval`.
+    pub fn export(&self) -> (Vec<(Oid, i64)>, Option<Oid>) {
+        (self.current.iter().map(|(sequence, value)| (*sequence, *value)).collect(), self.last)
+    }
+
+    /// Continues from the [`Sequences::export`] of the same client's session at another node. Cached numbers must not lie before those that it has given.
+    pub fn import(&mut self, (current, last): (Vec<(Oid, i64)>, Option<Oid>)) {
+        let current: imbl::OrdMap<Oid, i64> = current.into_iter().collect();
+        self.cached.retain(|sequence, _| current.get(sequence) == self.current.get(sequence));
+        (self.current, self.last) = (current, last);
+    }
+
     fn gave(&mut self, sequence: Oid, value: i64) {
         self.given += 1;
         self.current.insert(sequence, value);
@@ -134,6 +146,10 @@ pub fn is_used_in(returning: Option<&[Expr]>) -> bool {
 
 /// Calls an executor function: the sequence functions here, the others through the session's hook.
 pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+    if !matches!(function.name, "clock_timestamp" | "currval" | "lastval" | "pg_notify" | "set_config" | "uuidv7") {
+        // A transaction that began again at another node would repeat what no rollback takes back.
+        cx.txn.probe_leaseholder(false);
+    }
     let named = match (function.name, args.first()) {
         ("nextval" | "currval" | "setval" | "pg_sequence_last_value", Some(Datum::Oid(oid))) => Some(*oid),
         ("lastval", _) => cx.sequences.last.filter(|oid| cx.catalog.relations.get(oid).is_some()),

@@ -13,8 +13,9 @@ use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Scan};
 
 use super::context::ExecContext;
+use crate::catalog::colocation::index_spans;
 use crate::catalog::descriptor::{IndexDescriptor, Oid, PartRows, RelationDescriptor, RelationKind};
-use crate::catalog::keys::{index_prefix, partition_prefix, sequence_key};
+use crate::catalog::keys::{partition_prefix, sequence_key};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system;
 use crate::error::{Result, SqlError, SqlState};
@@ -34,7 +35,7 @@ struct Entries {
     index: Option<Oid>,
     /// Whether the values are the relation's rows.
     holds_rows: bool,
-    span: Span,
+    spans: Vec<Span>,
     /// How many there were at the last `ANALYZE`, if that is known.
     estimate: Option<u64>,
 }
@@ -135,10 +136,10 @@ async fn total_of(catalog: &Arc<CatalogSnapshot>, counts: impl Fn(&RelationDescr
 /// What a relation stores. As in PostgreSQL, the rows of a partitioned table count for its partitions.
 fn entries_of(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Vec<Entries> {
     let rows = catalog.row_counts.get(&relation.id).copied();
-    let entries = |index: &IndexDescriptor, primary: &IndexDescriptor, shown: Option<Oid>, prefix: Vec<u8>| Entries {
+    let entries = |index: &IndexDescriptor, primary: &IndexDescriptor, shown: Option<Oid>, spans: Vec<Span>| Entries {
         index: shown.filter(|_| index.id != primary.id || index.constraint.is_some()),
         holds_rows: index.id == primary.id,
-        span: Span::prefix(prefix),
+        spans,
         estimate: rows.filter(|_| (index.predicate.is_none() || index.only.is_some()) && !index.inverted),
     };
     if let Some(of) = &relation.partition {
@@ -147,17 +148,17 @@ fn entries_of(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Vec<E
         let (Some(table), Some(PartRows::Numbered(number))) = (whole.table(), rows) else { return vec![] };
         let part = |index: &IndexDescriptor| {
             let prefix = partition_prefix(table.storage_id, index.id, *number);
-            entries(index, &table.primary, of.indexes.get(&index.oid).map(|own| own.oid), prefix)
+            entries(index, &table.primary, of.indexes.get(&index.oid).map(|own| own.oid), vec![Span::prefix(prefix)])
         };
         return table.kept_indexes().map(part).collect();
     }
     match &relation.kind {
         RelationKind::Table(table) if relation.partitioned.is_none() => {
-            let whole = |index: &IndexDescriptor| entries(index, &table.primary, Some(index.oid), index_prefix(table.storage_id, index.id));
+            let whole = |index: &IndexDescriptor| entries(index, &table.primary, Some(index.oid), index_spans(table, index));
             table.kept_indexes().map(whole).collect()
         }
         RelationKind::Sequence(_) => {
-            vec![Entries { index: None, holds_rows: true, span: Span::point(sequence_key(relation.id)), estimate: None }]
+            vec![Entries { index: None, holds_rows: true, spans: vec![Span::point(sequence_key(relation.id))], estimate: None }]
         }
         _ => vec![],
     }
@@ -182,8 +183,8 @@ async fn measure(all: &[Entries], cx: &mut ExecContext<'_>) -> Result<Size> {
 
 async fn key_and_value_bytes(entries: &Entries, cx: &mut ExecContext<'_>) -> Result<(u64, u64)> {
     let (mut count, mut keys, mut values) = (0_u64, 0_u64, 0_u64);
-    let mut rest = Some(entries.span.clone());
-    while let Some(span) = rest {
+    let mut rest = entries.spans.clone();
+    while let Some(span) = rest.pop() {
         if let Some(estimate) = entries.estimate.filter(|estimate| keys + values >= MEASURED_BYTES_MAX && *estimate > count) {
             let scaled = |bytes: u64| (bytes as f64 * estimate as f64 / count as f64) as u64;
             return Ok((scaled(keys), scaled(values)));
@@ -196,7 +197,7 @@ async fn key_and_value_bytes(entries: &Entries, cx: &mut ExecContext<'_>) -> Res
             keys += key.len() as u64;
             values += value.len() as u64 + TIMESTAMP_BYTES;
         }
-        rest = page.resume;
+        rest.extend(page.resume);
     }
     Ok((keys, values))
 }

@@ -7,10 +7,10 @@ use meridian_storage::row::{ColumnValue, RowReader, RowWriter};
 use meridian_txn::api::{CountRule, Kv, KvTxn, RetryCause, SessionId};
 
 use super::context::{ExecContext, kv_error, table_of};
+use super::scan::layout::IndexLayout;
 use super::sequence::Sequences;
-use super::value;
 use crate::catalog::descriptor::Oid;
-use crate::catalog::keys::{index_prefix, sequence_key};
+use crate::catalog::keys::sequence_key;
 use crate::catalog::xmin::{SINCE, XMIN_COLUMN};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
@@ -121,10 +121,5 @@ fn require_unchanged(table: Oid, values: &[Datum], cx: &ExecContext<'_>) -> Resu
 fn row_key(table: Oid, values: &[Datum], cx: &ExecContext<'_>) -> Result<meridian_storage::Key> {
     let relation = cx.relation(table)?;
     let table = table_of(&relation)?;
-    let mut key = index_prefix(table.storage_id, table.primary.id);
-    for (part, datum) in table.primary.stored_keys().iter().zip(values) {
-        let column = table.column(part.column).ok_or_else(|| SqlError::internal("a key without its column"))?;
-        value::encode_key(datum, column.ty.stored(), part.descending, part.nulls_first, &mut key)?;
-    }
-    Ok(key.into())
+    IndexLayout::new(table, &table.primary)?.key_of_values(values)
 }

@@ -9,6 +9,7 @@ use super::toast;
 use super::view::{shown_columns, shown_indexes};
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::collation;
+use crate::catalog::colocation;
 use crate::catalog::descriptor::*;
 use crate::error::Result;
 use crate::rights::{AclItem, Privileges, RowSecurity};
@@ -115,7 +116,7 @@ fn method_oid(index: &IndexDescriptor) -> Oid {
 /// `{fillfactor=70,…}`
 pub(super) fn options(options: &[StorageOption]) -> Datum {
     // The row of the TOAST table has these.
-    let own = options.iter().filter(|(name, _)| !name.starts_with("toast."));
+    let own = options.iter().filter(|option| !option.0.starts_with("toast.") && !colocation::is_hidden(option));
     let shown: Vec<String> = own.map(|(name, value)| format!("{name}={value}")).collect();
     if shown.is_empty() { Datum::Null } else { array(DataType::TEXT, shown) }
 }

@@ -6,6 +6,7 @@ use super::fixed::{self, ProcRow};
 use super::view::{Class, Constraint, View, column_name, shown_columns};
 use super::{extension_classes, query, user_types};
 use crate::catalog::collation;
+use crate::catalog::colocation;
 use crate::catalog::descriptor::*;
 use crate::catalog::types::references::shown_query;
 use crate::functions::{FunctionBody, FunctionDef, Volatility, function_by_oid, ordered_set_direct_arguments, quote_ident, quote_literal};
@@ -122,9 +123,10 @@ fn rest_of_index(table: &TableDescriptor, index: &IndexDescriptor) -> String {
     if index.nulls_not_distinct {
         text += " NULLS NOT DISTINCT";
     }
-    if !index.options.is_empty() {
+    let shown = || index.options.iter().filter(|option| !colocation::is_hidden(option));
+    if shown().next().is_some() {
         let value = |value: &String| if quote_ident(value) == *value { value.clone() } else { quote_literal(value) };
-        let options: Vec<String> = index.options.iter().map(|(name, set)| format!("{name}={}", value(set))).collect();
+        let options: Vec<String> = shown().map(|(name, set)| format!("{name}={}", value(set))).collect();
         text += &format!(" WITH ({})", options.join(", "));
     }
     text

@@ -267,6 +267,7 @@ impl DdlRun<'_> {
             let jobs = self.foreign_key_checks(&relation, &own, &target, &target_table, &descriptor);
             self.jobs.extend(jobs);
         }
+        self.suggest_colocation(&relation, &target, &descriptor);
         descriptor.set_partition(partition.map(|(partition, _)| partition));
         let mut stored_in = match partition {
             Some((_, table)) => self.current(table)?,

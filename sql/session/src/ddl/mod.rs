@@ -21,6 +21,7 @@
 //!   method       access methods other than btree
 //!   reindex      REINDEX
 //!   sort_keys    which keys of a new index are in the order of a collation
+//!   colocation   which tables and indexes lie in buckets
 //!   view         views, and refreshing materialized ones
 //!   extension    the extensions that are built in
 //!   sequence     sequences, serial, identity
@@ -53,6 +54,7 @@ mod absent;
 mod advice;
 mod alter;
 mod collation;
+mod colocation;
 mod column;
 mod comment;
 mod constraint;
@@ -314,6 +316,7 @@ impl DdlRun<'_> {
         self.templates_must_stay_empty(ddl, &before)?;
         self.collations_must_fit(&before)?;
         self.pin_sort_keys(&before);
+        self.assign_buckets(&before)?;
         Ok(tag)
     }
 

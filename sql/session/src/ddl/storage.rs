@@ -1,7 +1,8 @@
-//! `WITH (…)` of tables and indexes. But for those of ANALYZE the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
+//! `WITH (…)` of tables and indexes. But for those of ANALYZE and of co-location, the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
 //! take them.
 
-use super::DdlRun;
+use super::{DdlRun, colocation};
+use crate::catalog::colocation::{COLUMN_OPTION, COUNT_MAX, COUNT_OPTION};
 use crate::catalog::descriptor::StorageOption;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::Parameter;
@@ -12,16 +13,19 @@ enum Values {
     Whole(i64, i64),
     Real(f64, f64),
     Flag,
+    Text,
     Words(&'static [&'static str]),
 }
 
-use Values::{Flag, Real, Whole, Words};
+use Values::{Flag, Real, Text, Whole, Words};
 
 const MOST: i64 = i32::MAX as i64;
 const FILL: Values = Whole(10, 100);
 
 /// Parameters of tables.
 const TABLE: &[(&str, Values)] = &[
+    (COLUMN_OPTION, Text),
+    (COUNT_OPTION, Whole(1, COUNT_MAX as i64)),
     ("fillfactor", FILL),
     ("toast_tuple_target", Whole(128, 8160)),
     ("parallel_workers", Whole(0, 1024)),
@@ -148,7 +152,7 @@ impl DdlRun<'_> {
         }
         let kept: Vec<StorageOption> = with.iter().filter(|(name, _)| name != "oids").cloned().collect();
         check_all(&kept, method)?;
-        for (name, _) in kept.iter().filter(|(name, _)| !OF_ANALYZE.contains(&name.as_str())) {
+        for (name, _) in kept.iter().filter(|(name, _)| !OF_ANALYZE.contains(&name.as_str()) && !colocation::is_parameter(name)) {
             self.no_effect(&format!("storage parameter \"{name}\""));
         }
         Ok(kept)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::{Key, Span};
 use meridian_txn::{release_borders, split_for_good};
 use parking_lot::Mutex;
@@ -11,8 +12,9 @@ use sqlparser::ast;
 use super::Session;
 use super::api::ResultSink;
 use super::environment::Names;
+use crate::catalog::colocation::{self, Buckets};
 use crate::catalog::constraint::{Constraint, constraints};
-use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
+use crate::catalog::descriptor::{IndexDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys;
 use crate::catalog::pinned;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -20,6 +22,7 @@ use crate::catalog::trigger::Trigger;
 use crate::catalog::types::references;
 use crate::ddl::{Analyzer, Constant, IndexExpression, QueryShape, quote, sequence_text};
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::scan::layout::IndexLayout;
 use crate::exec::{SystemTables, TableExpressions};
 use crate::front::{BorderChange, IndexName, Parsed, Source};
 use crate::functions::{CatalogLookup, EvalContext, SessionView, Volatility};
@@ -361,6 +364,9 @@ impl Session {
 
     /// Virtual tables.
     pub(super) fn system_tables(&self) -> Arc<dyn SystemTables> {
+        if let Some(call) = &self.env.functions.proxy {
+            return call.clone();
+        }
         self.system_tables_at_time().unwrap_or_else(|| self.db.system.clone())
     }
 
@@ -492,6 +498,9 @@ impl Session {
                 keys::table_prefix(descriptor.storage_id)
             };
             release_borders(&*self.db.kv, &Span::prefix(all)).await?;
+            if let Some(buckets) = Buckets::of(index) {
+                release_borders(&*self.db.kv, &Span::prefix(colocation::area(buckets.database))).await?;
+            }
             return sink.complete("ALTER TABLE").await;
         }
         let lookup = self.lookup(&catalog);
@@ -519,7 +528,7 @@ impl Session {
                 crate::types::codec::encode_key(column.ty, &value, part.descending, part.nulls_first, &mut key)?;
             }
             for prefix in &prefixes {
-                let border = Key::from([&prefix[..], &key].concat());
+                let border = border_at(descriptor, index, [&prefix[..], &key].concat(), row.len())?;
                 if change == BorderChange::Split {
                     split_for_good(&*self.db.kv, &border).await?;
                 } else if release_borders(&*self.db.kv, &Span::point(border)).await? == 0 {
@@ -530,4 +539,13 @@ impl Session {
         }
         sink.complete("ALTER TABLE").await
     }
+}
+
+/// The border for the ordinary key of `values` values. One value of a co-located index stands for its whole bucket.
+fn border_at(table: &TableDescriptor, index: &IndexDescriptor, key: Vec<u8>, values: usize) -> Result<Key> {
+    if Buckets::of(index).is_none() {
+        return Ok(key.into());
+    }
+    let key = IndexLayout::new(table, index)?.key_of_encoded(&key[INDEX_PREFIX_BYTES..])?;
+    Ok(if values == 1 { key.slice(..INDEX_PREFIX_BYTES) } else { key })
 }

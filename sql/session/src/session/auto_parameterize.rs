@@ -21,6 +21,7 @@ use meridian_clock::heavy;
 
 use super::Session;
 use super::api::ResultSink;
+use super::forward::{Forwardable, Kind};
 use super::generic_plan::{finds_single_rows, serves_all};
 use super::plan_cache::{Found, TemplatePlan};
 use super::run::{Commit, Ran, tag};
@@ -88,7 +89,12 @@ impl Session {
         let values: Arc<[Datum]> = values.into();
         let other = self.fitting(planned, statement, types, &values).await?;
         let fitting = other.as_ref().unwrap_or(planned);
-        let ran = pin!(self.run_planned(fitting, values, planned.fields.as_ref(), 0, commit, sink)).await?;
+        let ran = if self.is_forwardable(fitting, commit) {
+            let kind = Kind::Query { planned: fitting, declared: Some(types), values: &values, fields: planned.fields.as_ref() };
+            self.run_or_forward(Forwardable { parsed: statement, kind }, sink).await?
+        } else {
+            pin!(self.run_planned(fitting, values, planned.fields.as_ref(), 0, commit, sink)).await?
+        };
         match ran {
             Ran::Complete(rows) => sink.complete(&tag(planned.prepared.command, rows)).await?,
             Ran::Outdated => return Ok(false),

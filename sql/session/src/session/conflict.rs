@@ -5,6 +5,7 @@ use meridian_storage::key::TABLE_PREFIX;
 use meridian_txn::api::{KvError, RetryCause, who};
 
 use super::environment::POSTGRES_EPOCH_MICROS;
+use crate::catalog::colocation::ordinary_key;
 use crate::catalog::descriptor::{RelationDescriptor, TableDescriptor};
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -106,7 +107,7 @@ impl<'c> Place<'c> {
             return Some(Place { relation: found.relation, index: found.index.to_owned(), key: Some(found.text), columns });
         }
         // The beginning of a scan: a prefix of a key.
-        let rest = key.strip_prefix(&[TABLE_PREFIX])?;
+        let rest = ordinary_key(key).strip_prefix(&[TABLE_PREFIX])?;
         let word = |at: usize| Some(u32::from_be_bytes(rest.get(at..at + 4)?.try_into().ok()?));
         let (storage, index) = (word(0)?, word(4)?);
         let relation = catalog.relations.values().find(|r| r.table().is_some_and(|t| t.storage_id == storage))?;

@@ -189,6 +189,8 @@ pub struct Database {
     pub(super) migration_failures: AtomicUsize,
     /// When this gateway started, microseconds since 2000-01-01 UTC.
     pub(super) started: i64,
+    pub(super) pauses: super::forward::Pauses,
+    pub(super) forwarded_calls: AtomicU64,
 }
 
 impl Database {
@@ -218,6 +220,8 @@ impl Database {
             role_queues: Default::default(),
             copy_dir: OnceLock::new(),
             migration_failures: AtomicUsize::new(0),
+            pauses: Default::default(),
+            forwarded_calls: AtomicU64::new(0),
         })
     }
 
@@ -281,6 +285,11 @@ impl Database {
     pub async fn set_password(&self, user: &str, password: &str) -> Result<()> {
         let verifier = crate::ddl::scram_verifier(password);
         self.catalog.set_verifier(user, verifier).await
+    }
+
+    /// How many calls this gateway has sent to the node that leads their rows.
+    pub fn forwarded_calls(&self) -> u64 {
+        self.forwarded_calls.load(Ordering::Relaxed)
     }
 
     /// Plans in the cache now.

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
 use super::boxed::in_place;
 use super::filled_in::{contained, with_values};
+use super::forward::{Forwardable, Kind};
 use super::plan_cache::Planned;
 use super::prepared_literals::PreparedLiterals;
 use super::routine::CallQuery;
@@ -65,6 +66,16 @@ impl Statement {
             literals: PreparedLiterals::default(),
             listed: None,
         }
+    }
+
+    /// The statement that has the plan: the one that this contains, or this one.
+    pub(super) fn inner(&self) -> &Statement {
+        self.contained.as_deref().unwrap_or(self)
+    }
+
+    /// The types of the parameters in its last plan.
+    pub(super) fn parameter_types(&self) -> Vec<DataType> {
+        self.planned.lock().as_ref().map(|planned| planned.parameters.clone()).unwrap_or_default()
     }
 
     /// [`with_formats`], which a client mostly asks for with the same formats each time.
@@ -528,7 +539,13 @@ impl Session {
                 if max_rows > 0 && !name.is_empty() {
                     self.transaction().portal_follows_settings = true;
                 }
-                let ran = pin!(self.run_planned(fitting, params, fields.as_ref(), u64::from(max_rows), commit, sink)).await?;
+                let ran = if self.is_forwardable(fitting, commit) {
+                    let kind =
+                        Kind::Query { planned: fitting, declared: Some(&statement.declared), values: &params, fields: fields.as_ref() };
+                    self.run_or_forward(Forwardable { parsed, kind }, sink).await?
+                } else {
+                    pin!(self.run_planned(fitting, params, fields.as_ref(), u64::from(max_rows), commit, sink)).await?
+                };
                 match ran {
                     Ran::Outdated => planned = self.planned(statement).await?,
                     ran => break ran,

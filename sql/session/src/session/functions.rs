@@ -12,6 +12,7 @@ use super::advisory::{self, Advisory};
 use super::blockers::Blockers;
 use super::cumulative::SessionStatistics;
 use super::database::Database;
+use super::forward::ProxyCall;
 use super::lending::Lent;
 use super::notifications::Notifications;
 use super::peers::{Signal, Signalled};
@@ -55,6 +56,8 @@ pub struct SessionFunctions {
     pub(super) lent: Option<Lent>,
     /// `SYSTEM_USER`
     pub(super) system_user: Option<String>,
+    /// The forwarded call that this proxy session runs, or has run last.
+    pub(super) proxy: Option<Arc<ProxyCall>>,
     /// What `pg_blocking_pids` has found out in this batch.
     blockers: Blockers,
     uuids: UuidV7Sequence,
@@ -83,6 +86,7 @@ impl SessionFunctions {
             newer_catalog: None,
             lent: None,
             system_user: None,
+            proxy: None,
             uuids: UuidV7Sequence::default(),
             uuid_rng: db.entropy.fork(&format!("uuids of session {pid}")).rng(),
         }
@@ -105,7 +109,7 @@ impl SessionFunctions {
             // A retry counts in the statistics, and gets new UUIDs.
             statistics: _, uuids: _, uuid_rng: _,
             // No statement changes these.
-            db: _, cancel: _, pid: _, database: _, system_user: _,
+            db: _, cancel: _, pid: _, database: _, system_user: _, proxy: _,
         } = self;
         advisory.mark()
     }
@@ -258,6 +262,9 @@ impl ExecutorFunctions for SessionFunctions {
     }
 
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {
+        if let Some(call) = &self.proxy {
+            call.check_function(function.name)?;
+        }
         match (function.name, args) {
             ("clock_timestamp", []) => Ok(Datum::TimestampTz(super::environment::clock_micros(&self.db))),
             ("uuidv7", []) => Ok(self.uuids.generate(super::environment::clock_micros(&self.db), &mut self.uuid_rng)),

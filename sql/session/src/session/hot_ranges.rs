@@ -10,7 +10,7 @@ use super::Session;
 use super::api::{Field, ResultSink};
 use super::hot_statements::Seen;
 use super::show::{field, text};
-use crate::catalog::keys;
+use crate::catalog::colocation::table_spans;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
 use crate::exec::dml::describe::describe_key;
@@ -121,8 +121,8 @@ fn key_of(shape: Option<&LoadPattern>) -> Option<&Key> {
 
 /// The tables with rows in a span: the name of the database and that of the table.
 fn tables_in<'c>(catalog: &'c CatalogSnapshot, span: &Span) -> Vec<(&'c str, &'c str)> {
-    let inside = |storage: u32| Span::prefix(keys::table_prefix(storage)).overlaps(span);
-    let tables = catalog.relations.values().filter(|relation| relation.table().is_some_and(|table| inside(table.storage_id)));
+    let inside = |table| table_spans(table).iter().any(|own| own.overlaps(span));
+    let tables = catalog.relations.values().filter(|relation| relation.table().is_some_and(inside));
     let database = |oid| catalog.databases.get(oid).map_or("", |database| database.name.as_str());
     tables.map(|relation| (database(&relation.database), relation.name.as_str())).collect()
 }

@@ -23,6 +23,7 @@
 //!   clear_database   who is connected to a database that is dropped
 //!   block          DO: procedural blocks
 //!   routine        functions, procedures and triggers of users
+//!   forward        calls that run at the node that leads their rows
 //!   filled_in      queries that are kept as text, with values for parameters and variables
 //!   copy explain show   COPY, EXPLAIN, SHOW and the other statements that make rows themselves
 //!   regions        SHOW REGIONS and its like
@@ -77,6 +78,7 @@ mod explain;
 mod extended;
 mod extras;
 mod filled_in;
+mod forward;
 mod functions;
 mod generic_plan;
 mod granted;
@@ -236,44 +238,27 @@ impl Session {
         settings.force("lc_collate", collate);
         settings.force("lc_ctype", ctype);
         settings.force("server_encoding", database.encoding().name());
-        let database_id = database.id;
-        let transactions = db.roster.transactions.lock().entry(database_id).or_default().clone();
+        let session = Session::assemble(db, settings, &start, pid, (role.id, database.id));
+        session.list(&start);
+        session.cancel.attach();
+        Ok(session)
+    }
+
+    /// A session that no view lists yet.
+    fn assemble(db: Arc<Database>, settings: Settings, start: &SessionStart, pid: i32, (role, database): (Oid, Oid)) -> Self {
+        let transactions = db.roster.transactions.lock().entry(database).or_default().clone();
         let cancel = CancelToken::default();
-        let env = Environment::new(&db, cancel.clone(), settings, &start, pid, database_id);
-        let entry = SessionEntry {
-            user: start.user.clone(),
-            database: start.database.clone(),
-            client: start.client.clone(),
-            application: env.settings.get("application_name").unwrap_or_default(),
-            query: Arc::from(""),
-            active: false,
-            failed: false,
-            changed: Instant::now(),
-            wait: None,
-            transaction_started: None,
-            started: env.now_micros(&db),
-            statement_started: 0,
-            prepared: BTreeMap::new(),
-            cursors: BTreeMap::new(),
-            cancel: cancel.clone(),
-        };
-        db.sessions.lock().insert(pid, entry);
-        db.roster
-            .details
-            .lock()
-            .insert(pid, database::SessionDetails { settings: env.functions.settings.clone(), tls: None, result_types: BTreeMap::new() });
-        cancel.attach();
-        Ok(Session {
+        Session {
+            env: Environment::new(&db, cancel.clone(), settings, start, pid, database),
             db,
             pid,
-            database: database_id,
-            env,
+            database,
             txn: None,
             temporary: Temporary::default(),
             with_temporary: None,
             transaction_commands: Vec::new(),
             deadlines: Default::default(),
-            limits: role_limits::SessionLimits::new(role.id),
+            limits: role_limits::SessionLimits::new(role),
             open_changes: Vec::new(),
             settings_at_begin: None,
             local_settings: BTreeMap::new(),
@@ -286,7 +271,31 @@ impl Session {
             trace_parent: None,
             deadlock_timeout: DEADLOCK_TIMEOUT,
             transactions,
-        })
+        }
+    }
+
+    /// Lets others see the session, and cancel it.
+    fn list(&self, start: &SessionStart) {
+        let entry = SessionEntry {
+            user: start.user.clone(),
+            database: start.database.clone(),
+            client: start.client.clone(),
+            application: self.env.settings.get("application_name").unwrap_or_default(),
+            query: Arc::from(""),
+            active: false,
+            failed: false,
+            changed: Instant::now(),
+            wait: None,
+            transaction_started: None,
+            started: self.env.now_micros(&self.db),
+            statement_started: 0,
+            prepared: BTreeMap::new(),
+            cursors: BTreeMap::new(),
+            cancel: self.cancel.clone(),
+        };
+        self.db.sessions.lock().insert(self.pid, entry);
+        let details = database::SessionDetails { settings: self.env.functions.settings.clone(), tls: None, result_types: BTreeMap::new() };
+        self.db.roster.details.lock().insert(self.pid, details);
     }
 
     /// ReadyForQuery's status.

@@ -1,18 +1,19 @@
 //! The columns of `SHOW RANGES` that name a range's table and index, and print its bounds as values.
 //!
 //! ```text
-//!   /Table/public.orders/orders_pkey/42/'abc'      /Catalog      /Sequences      /System      /Min      /Max
+//!   /Table/public.orders/orders_pkey/42/'abc'      /Bucket/shop/0/42      /Catalog      /Sequences      /System      /Min      /Max
 //! ```
 //! Bytes that are no whole value follow in hexadecimal. Keys are parts of rows, so only superusers may see them.
 
 use std::collections::BTreeMap;
 
 use meridian_storage::Span;
-use meridian_storage::key::{KEY_MAX, TABLE_PREFIX};
+use meridian_storage::key::{BUCKET_PREFIX, KEY_MAX, TABLE_PREFIX};
 
 use super::show::{hex, text};
+use crate::catalog::colocation::index_spans;
 use crate::catalog::descriptor::{IndexDescriptor, Oid, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
-use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, index_prefix, table_prefix};
+use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, table_prefix};
 use crate::catalog::partition::holder;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::functions::{quote_ident, quote_literal};
@@ -53,12 +54,10 @@ impl<'c> RangeNames<'c> {
 
     fn first_index(&self, span: &Span) -> Option<(&'c RelationDescriptor, &'c IndexDescriptor)> {
         let first = span.start.strip_prefix(&[TABLE_PREFIX]).and_then(|mut rest| take_id(&mut rest)).unwrap_or(0);
-        let mut tables = self.by_storage.range(first..).take_while(|(storage, _)| table_prefix(**storage)[..] < span.end[..]);
-        tables.find_map(|(storage, &(relation, table))| {
-            let overlaps = |index: &&IndexDescriptor| {
-                let own = Span::prefix(index_prefix(*storage, index.id));
-                own.start < span.end && span.start < own.end
-            };
+        let ordinary = self.by_storage.range(first..).take_while(|(storage, _)| table_prefix(**storage)[..] < span.end[..]);
+        let before = self.by_storage.range(..first).take_while(|_| span.end[..] > [BUCKET_PREFIX][..]);
+        ordinary.chain(before).find_map(|(_, &(relation, table))| {
+            let overlaps = |index: &&IndexDescriptor| index_spans(table, index).iter().any(|own| own.overlaps(span));
             Some((relation, table.all_indexes().filter(overlaps).min_by_key(|index| index.id)?))
         })
     }
@@ -79,12 +78,32 @@ impl<'c> RangeNames<'c> {
                 rest = after;
                 self.decode_table_key(&mut rest, &mut parts);
             }
+            Some((&BUCKET_PREFIX, after)) => {
+                rest = after;
+                self.decode_bucket_key(&mut rest, &mut parts);
+            }
             Some(_) => parts.push("System".to_owned()),
         }
         if !rest.is_empty() {
             parts.push(format!("0x{}", hex(rest)));
         }
         format!("/{}", parts.join("/"))
+    }
+
+    /// The database, the numbers of the region and of the bucket, and then the key of a table.
+    fn decode_bucket_key(&self, key: &mut &[u8], parts: &mut Vec<String>) {
+        parts.push("Bucket".to_owned());
+        let Some(id) = take_id(key) else { return };
+        parts.push(self.catalog.databases.get(&id).map_or_else(|| id.to_string(), |database| quote_ident(&database.name)));
+        for _ in ["region", "bucket"] {
+            let Some((number, rest)) = key.split_first_chunk() else { return };
+            parts.push(u16::from_be_bytes(*number).to_string());
+            *key = rest;
+        }
+        if let Some(rest) = key.strip_prefix(&[TABLE_PREFIX]) {
+            *key = rest;
+            self.decode_table_key(key, parts);
+        }
     }
 
     /// Moves as much of `key` as can be decoded to `parts`. A table or index that was dropped is shown by its id.

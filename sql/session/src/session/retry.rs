@@ -73,7 +73,7 @@ impl Session {
             }
             _ => false,
         };
-        is_curable && self.can_restore(&point.checkpoint)
+        is_curable && !self.is_changing_node() && self.can_restore(&point.checkpoint)
     }
 
     /// Whether the test switch wants work to run again that has just succeeded for the first time.

@@ -273,6 +273,7 @@ impl Session {
                     }
                     return self.complete(planned, rows, running.execution.affected(), commit, sink).await.map(Ran::Complete);
                 }
+                Err(error) if self.is_changing_node() => return Err(error),
                 Err(error) if self.is_granted() || self.has_guessed() => Box::pin(self.blame(error)).await?,
                 Err(error) => error,
             };
@@ -398,6 +399,11 @@ impl Session {
     pub(super) async fn give(&mut self, batch: &RowBatch, sink: &mut dyn ResultSink) -> Result<()> {
         let monitor = self.env.functions.statistics.monitor();
         if let Some(txn) = &mut self.txn {
+            if self.env.routines.probe.is_some_and(|probe| probe.is_query) && self.env.routines.depth == 0 {
+                // A statement whose rows have left cannot begin again elsewhere.
+                txn.kv.probe_leaseholder(false);
+                self.env.routines.probe = None;
+            }
             let _waiting = monitor.waits_for(WaitEvent::ClockUncertainty);
             self.cancel.run(txn.kv.wait_reply()).await?;
         }

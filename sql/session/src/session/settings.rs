@@ -5,6 +5,7 @@
 
 mod advice;
 mod date_style;
+mod export;
 mod identity;
 mod presets;
 mod privileged;
@@ -17,6 +18,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 pub use advice::{ADVICE, is_advice, is_listed};
+pub(super) use export::ExportedSettings;
 pub use identity::{Identity, Role};
 pub use presets::PRESETS;
 pub use privileged::must_be_allowed;
@@ -225,6 +227,7 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Int(-15, 3),
         "Above 0, floats print in their shortest exact form; otherwise it is added to the standard precision.",
     ),
+    s(super::forward::SETTING, "on", Kind::Bool, "Runs a call that is a transaction by itself at the node that leads its first rows."),
     s("geqo", "off", Kind::Fixed, "Always off: the planner has no genetic search."),
     s(
         "idle_in_transaction_session_timeout",

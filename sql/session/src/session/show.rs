@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use meridian_clock::Timestamp;
 use meridian_storage::Span;
+use meridian_txn::api::RangeInfo;
 use sqlparser::ast;
 
 use super::api::{Field, Format, ResultSink};
@@ -11,8 +12,8 @@ use super::range_names::RangeNames;
 use super::settings::Settings;
 use super::transaction::{BeginOptions, level, level_named};
 use super::{Session, settings};
+use crate::catalog::colocation::{index_spans, table_spans};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
-use crate::catalog::keys;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{RightsStatement, SettingValue};
@@ -236,12 +237,17 @@ impl Session {
             None => self.env.settings.reset(name)?,
         };
         self.env.refresh();
-        if canonical == "application_name"
-            && let Some(entry) = self.db.sessions.lock().get_mut(&self.pid)
-        {
-            entry.application = self.env.settings.get("application_name").unwrap_or_default();
+        if canonical == "application_name" {
+            self.show_application_name();
         }
         Ok(())
+    }
+
+    /// Updates the session's row of `pg_stat_activity`.
+    pub(super) fn show_application_name(&self) {
+        if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
+            entry.application = self.env.settings.get("application_name").unwrap_or_default();
+        }
     }
 
     /// `SET transaction_isolation` and friends act on the open transaction. `false`: it is another setting.
@@ -423,32 +429,32 @@ impl Session {
         if !self.is_superuser() {
             return Err(refused("must be superuser to show ranges"));
         }
-        let span = match table {
-            None => Span::all(),
+        let spans = match table {
+            None => vec![Span::all()],
             Some(name) => {
                 let relation = self.relation(name).await?;
                 let Some(t) = relation.table() else {
                     return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", relation.name)));
                 };
                 match index {
-                    None => Span::prefix(keys::table_prefix(t.storage_id)),
+                    None => table_spans(t),
                     Some(index) => {
                         let found = t
                             .all_indexes()
                             .find(|i| i.name == index)
                             .ok_or_else(|| SqlError::new(SqlState::UNDEFINED_OBJECT, format!("index \"{index}\" does not exist")))?;
-                        Span::prefix(keys::index_prefix(t.storage_id, found.id))
+                        index_spans(t, found)
                     }
                 }
             }
         };
-        let ranges = self.db.kv.ranges_with_leaseholders(span.clone()).await?;
+        let ranges = self.ranges_in(&spans).await?;
         // The list of all ranges must not wait for the range of the catalog, which may be the one that is lost.
         let catalog = if table.is_some() { self.catalog().await? } else { self.db.catalog.latest() };
         let names = RangeNames::new(&catalog, self.database);
         sink.begin(&range_fields()).await?;
         let count = ranges.len();
-        for range in ranges {
+        for (range, span) in ranges {
             let replicas: Vec<String> = range.descriptor.replicas.iter().map(|r| r.node.0.to_string()).collect();
             let silent = range.descriptor.replicas.iter().filter(|r| !r.role.votes());
             let silent: Vec<String> = silent.map(|r| r.node.0.to_string()).collect();
@@ -464,6 +470,21 @@ impl Session {
             sink.rows(&row, self.io()).await?;
         }
         sink.complete(&format!("SHOW {count}")).await
+    }
+
+    /// The ranges that overlap some of `spans`, which ascend, each with the first of those.
+    async fn ranges_in(&mut self, spans: &[Span]) -> Result<Vec<(RangeInfo, Span)>> {
+        let mut found: Vec<(RangeInfo, Span)> = Vec::new();
+        // One lookup serves all buckets of a table.
+        for near in spans.chunk_by(|a, b| a.start.first() == b.start.first()) {
+            let around = Span::new(near[0].start.clone(), near[near.len() - 1].end.clone());
+            for range in self.db.kv.ranges_with_leaseholders(around).await? {
+                let is_new = found.last().is_none_or(|(last, _)| last.descriptor.id != range.descriptor.id);
+                let first = near.iter().find(|span| is_new && span.overlaps(&range.descriptor.span));
+                found.extend(first.map(|span| (range, span.clone())));
+            }
+        }
+        Ok(found)
     }
 
     /// A relation by name, along the search path.

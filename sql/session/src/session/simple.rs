@@ -9,6 +9,7 @@ use sqlparser::ast::{Expr, Value};
 use super::api::ResultSink;
 use super::boxed::in_place;
 use super::extended::{Statement, plannable};
+use super::forward::{Forwardable, Kind};
 use super::plan_cache::{Found, Planned};
 use super::routine::CallQuery;
 use super::run::{Commit, Ran, tag};
@@ -130,6 +131,9 @@ impl Session {
 
     /// Runs one statement to its end and answers for it. `alone`: nothing else belongs to its implicit transaction.
     pub(super) async fn run_statement(&mut self, parsed: &Parsed, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+        if let Some(call) = &self.env.functions.proxy {
+            call.check_statement(&parsed.statement)?;
+        }
         let notices = parsed.notices.iter().map(|n| ("NOTICE", n.clone())).collect();
         self.send_notices(notices, sink).await?;
         if let front::Statement::Transaction(control) = &parsed.statement {
@@ -170,9 +174,17 @@ impl Session {
         self.check_usable()?;
         self.enter_past(call, false).await?;
         self.look_anew();
-        self.call_statement(query, alone, sink).await?;
+        self.call_anywhere(call, query, alone, sink).await?;
         self.txn.iter_mut().for_each(|txn| txn.note_statement());
         Ok(())
+    }
+
+    /// Runs a CALL here, or at the node that leads its rows.
+    async fn call_anywhere(&mut self, parsed: &Parsed, query: CallQuery<'_>, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+        if alone && self.may_forward() {
+            return self.run_or_forward(Forwardable { parsed, kind: Kind::Procedure(query) }, sink).await.map(|_| ());
+        }
+        self.call_statement(query, alone, sink).await
     }
 
     /// Runs a statement that has no plan. Each kind is boxed, or every statement's future would be as large as the largest. The box also hides the
@@ -222,7 +234,7 @@ impl Session {
             }),
             front::Statement::Notification(statement) => Box::pin(self.notification_statement(statement, sink)),
             front::Statement::Do(block) => Box::pin(self.do_block(block, alone, sink)),
-            front::Statement::Call(query) => Box::pin(self.call_statement(CallQuery::Text(query), alone, sink)),
+            front::Statement::Call(query) => Box::pin(self.call_anywhere(parsed, CallQuery::Text(query), alone, sink)),
             front::Statement::Transaction(_) | front::Statement::Query { .. } | front::Statement::Dml(_) => {
                 Box::pin(std::future::ready(Err(SqlError::internal("not a utility statement"))))
             }
@@ -245,7 +257,14 @@ impl Session {
         self.send_notices(notices, sink).await?;
         loop {
             let fields = planned.fields.clone();
-            match self.run_planned(&planned, Arc::from([]), fields.as_ref(), 0, commit, sink).await? {
+            let (values, fields) = (Arc::from([]), fields.as_ref());
+            let ran = if self.is_forwardable(&planned, commit) {
+                let kind = Kind::Query { planned: &planned, declared: None, values: &values, fields };
+                self.run_or_forward(Forwardable { parsed, kind }, sink).await?
+            } else {
+                self.run_planned(&planned, values, fields, 0, commit, sink).await?
+            };
+            match ran {
                 Ran::Complete(rows) => return sink.complete(&tag(planned.prepared.command, rows)).await,
                 Ran::Outdated => planned = self.plan(parsed, &[], false).await?,
                 Ran::Suspended(_) => return Err(SqlError::internal("a statement without a row limit was suspended")),

@@ -229,13 +229,16 @@ impl Session {
         let as_of = options.as_of.or_else(|| if options.read_only == Some(false) { None } else { nearby() });
         let read_only = options.read_only.unwrap_or(ready.read_only);
         let read_only = read_only || as_of.is_some();
-        let kv = self.db.kv.begin(TxnOptions {
+        let mut kv = self.db.kv.begin(TxnOptions {
             isolation,
             // The catalog version may be written by DDL in a read-write transaction only; SQL refuses writes of its own accord.
             read_only,
             as_of,
             session: SessionId(self.pid),
         });
+        if let Some(call) = &self.env.functions.proxy {
+            kv.run_for(call.gateway);
+        }
         // One that takes the place of another goes back to where that one began.
         if self.settings_at_begin.is_none() {
             self.settings_at_begin = Some(self.env.settings.clone());
@@ -467,6 +470,9 @@ impl Session {
             // A commit is not given up half way: its outcome would be unknown.
             Some(txn) => {
                 cancel.check()?;
+                if let Some(call) = &self.env.functions.proxy {
+                    call.begin_commit(txn.kv.as_ref(), self.env.functions.notifications.has_actions())?;
+                }
                 self.env.functions.advisory.protect(txn.kv.as_mut());
                 let committed = match &mut txn.changes {
                     Some(changes) => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use meridian_clock::Rng;
 use meridian_replication::api::RangeAdmin as _;
 use meridian_sql::catalog::descriptor::{IndexState, Oid, RelationDescriptor};
-use meridian_sql::catalog::{keys, partition};
+use meridian_sql::catalog::{colocation, keys, partition};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Kv as _, KvError, KvTxn, Scan, TxnOptions};
@@ -31,14 +31,10 @@ struct Index {
     storage: Oid,
     id: u32,
     primary: bool,
+    /// One, or one in each bucket.
+    spans: Vec<Span>,
     /// The rows that have exactly one entry; `None` for an inverted index.
     covers: Option<String>,
-}
-
-impl Index {
-    fn span(&self) -> Span {
-        Span::prefix(Key::from(keys::index_prefix(self.storage, self.id)))
-    }
 }
 
 fn indexes(process: &Process) -> Vec<Index> {
@@ -54,6 +50,7 @@ fn indexes(process: &Process) -> Vec<Index> {
             storage: table.storage_id,
             id: index.id,
             primary: index.id == table.primary.id,
+            spans: colocation::index_spans(table, index),
             covers: (!index.inverted).then(|| index.predicate.as_ref().map_or_else(|| "true".into(), |text| by_table_oid(relation, text))),
         }));
     }
@@ -71,8 +68,11 @@ fn by_table_oid(relation: &RelationDescriptor, predicate: &str) -> String {
 pub fn split_key(cluster: &Cluster, rng: &mut Rng) -> Key {
     let indexes = cluster.processes().choose(rng).map(|process| indexes(process)).unwrap_or_default();
     let Some(index) = indexes.choose(rng) else { return keys::catalog_end() };
+    if index.spans.len() > 1 {
+        return index.spans[rng.random_range(0..index.spans.len())].start.clone();
+    }
     match rng.random_range(0..3) {
-        0 => index.span().start,
+        0 => keys::index_prefix(index.storage, index.id).into(),
         1 => keys::partition_prefix(index.storage, index.id, rng.random_range(0..8)).into(),
         _ => keys::partition_prefix(index.storage, index.id, rng.random_range(1000..1300)).into(),
     }
@@ -93,13 +93,13 @@ pub async fn spread(cluster: &Arc<Cluster>, rng: &mut Rng) {
     }
 }
 
-async fn entries(txn: &mut dyn KvTxn, span: Span) -> Result<Vec<Key>, KvError> {
-    let (mut keys, mut left) = (Vec::new(), Some(span));
-    while let Some(span) = left {
+async fn entries(txn: &mut dyn KvTxn, index: &Index) -> Result<Vec<Key>, KvError> {
+    let (mut keys, mut left) = (Vec::new(), index.spans.clone());
+    while let Some(span) = left.pop() {
         let (direction, columns) = (Direction::Forward, Columns::All);
         let page = txn.scan(Scan { span, direction, columns, limit_rows: 0, limit_bytes: 0, program: None, lock: None }).await?;
         keys.extend(page.rows.into_iter().map(|(key, _)| key));
-        left = page.resume;
+        left.extend(page.resume);
     }
     Ok(keys)
 }
@@ -125,7 +125,7 @@ async fn difference(process: &Process, connection: &mut Connection, index: &Inde
     let query = format!("WITH whole AS MATERIALIZED (SELECT *{leaf} FROM {table}) SELECT * FROM whole WHERE {covers}");
     let rows = connection.run(&query).await.map_err(|error| format!("{query}: {error}"))?.rows.len();
     let mut txn = process.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-    let found = entries(txn.as_mut(), index.span()).await;
+    let found = entries(txn.as_mut(), index).await;
     txn.rollback().await;
     let found = found.map_err(|error| format!("reading the index {name}: {error}"))?.len();
     Ok((found != rows).then(|| format!("the index {name} has {found} entries for {rows} rows of {table}")))
@@ -140,7 +140,7 @@ pub async fn plant(process: &Process, damage: &Damage) -> Result<(), String> {
     let failed = |error: KvError| format!("planting damage: {error}");
     let mut txn = process.kv.begin(TxnOptions::default());
     for index in indexes(process).iter().filter(wanted) {
-        for key in entries(txn.as_mut(), index.span()).await.map_err(failed)? {
+        for key in entries(txn.as_mut(), index).await.map_err(failed)? {
             txn.delete(key).map_err(failed)?;
         }
     }

@@ -102,25 +102,14 @@ impl Txn {
     /// Sends the requests of a round and waits for all answers.
     async fn send_parts(&self, parts: Vec<Part>, anchor: &Key) -> Result<Vec<(Asked, Result<Response, SendError>)>, KvError> {
         let (router, header) = (self.gateway.router.clone(), self.header());
+        let is_small = parts.len() <= PARALLEL_MAX && parts.iter().all(|part| part.of.writes.len() < LARGE_CHUNK);
         self.guarded(pin!(async {
-            // A request to this node is evaluated at once, some milliseconds for a full one, and all that are under way within one turn of this task. They
-            // take turns, or everybody else would wait for the thread meanwhile, heartbeats among them.
-            let turns = tokio::sync::Mutex::new(());
-            let sends = parts.into_iter().map(|Part { route, request, of }| {
-                let (router, turns) = (&router, &turns);
-                async move {
-                    if of.writes.len() >= LARGE_CHUNK {
-                        let _turn = turns.lock().await;
-                        tokio::task::yield_now().await;
-                    }
-                    let answer = router.send(&route, &header, request).await;
-                    (of, answer)
-                }
-            });
             let sending = async {
-                // In order, a few at a time: a big transaction must not fill every queue at once.
-                let answers: Vec<_> = futures::stream::iter(sends).buffered(PARALLEL_MAX).collect().await;
-                Ok(answers)
+                Ok(if is_small {
+                    send_at_once(&router, &header, parts).await
+                } else {
+                    Box::pin(send_in_turn(&router, &header, parts)).await
+                })
             };
             tokio::select! {
                 biased;
@@ -149,6 +138,30 @@ impl Txn {
             }
         }
     }
+}
+
+/// Sends one message to each node.
+async fn send_at_once(router: &Router, header: &Header, parts: Vec<Part>) -> Vec<(Asked, Result<Response, SendError>)> {
+    let (routes, (requests, asked)): (Vec<Route>, (Vec<Request>, Vec<Asked>)) =
+        parts.into_iter().map(|Part { route, request, of }| (route, (request, of))).unzip();
+    let answers = router.send_combined(header, routes.iter().zip(requests).collect()).await;
+    asked.into_iter().zip(answers).collect()
+}
+
+/// Sends the requests in order, a few at a time: a big transaction must not fill every queue at once.
+async fn send_in_turn(router: &Router, header: &Header, parts: Vec<Part>) -> Vec<(Asked, Result<Response, SendError>)> {
+    // A request to this node is evaluated at once, some milliseconds for a full one, and all that are under way within one turn of this task. They
+    // take turns, or everybody else would wait for the thread meanwhile, heartbeats among them.
+    let turns = &tokio::sync::Mutex::new(());
+    let sends = parts.into_iter().map(|Part { route, request, of }| async move {
+        if of.writes.len() >= LARGE_CHUNK {
+            let _turn = turns.lock().await;
+            tokio::task::yield_now().await;
+        }
+        let answer = router.send(&route, header, request).await;
+        (of, answer)
+    });
+    futures::stream::iter(sends).buffered(PARALLEL_MAX).collect().await
 }
 
 /// Notes what the answers of a round say of the intents. `None`: whatever was asked for is there, at `at`.

@@ -24,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use meridian_storage::Key;
+use meridian_storage::key::{BUCKET_PREFIX, bucket_of};
 use meridian_txn::api::span_config::borders::border_key;
 use meridian_txn::api::span_config::span_config_key;
 
@@ -33,9 +34,10 @@ use self::rows::TableMove;
 use self::shapes::Shapes;
 use self::source::SourceDatabase;
 use super::backup::CatalogImage;
+use super::colocation::{area, ordinary_key};
 use super::descriptor::{FIRST_USER_OID, Oid, RelationDescriptor};
 use super::keys::{sequence_key, table_prefix};
-use super::locality::of_relation;
+use super::locality::{of_area, of_relation};
 use super::not_null::not_null_oids;
 use super::snapshot::CatalogSnapshot;
 use super::statistics::TableStatistics;
@@ -49,6 +51,8 @@ use crate::privileges::StoredSetting;
 pub struct DatabaseRestore {
     /// The new name.
     name: String,
+    /// The OID that the database has in the backup.
+    database: Oid,
     /// The catalog of the backup.
     source: CatalogSnapshot,
     numbering: Numbering,
@@ -170,6 +174,7 @@ impl DatabaseRestore {
         let SourceDatabase { database, catalog, descriptors } = source;
         let mut restore = DatabaseRestore {
             name: name.to_owned(),
+            database: database.id,
             role_settings: role_settings(&catalog, database.id, &numbering),
             source: catalog,
             numbering,
@@ -239,13 +244,20 @@ impl DatabaseRestore {
     }
 
     fn table_of<'k>(&self, key: &'k [u8]) -> Option<(&TableMove, &'k [u8])> {
-        let (storage, rest) = key.get(1..)?.split_first_chunk()?;
+        let (storage, rest) = ordinary_key(key).get(1..)?.split_first_chunk()?;
         Some((self.tables.get(&Oid::from_be_bytes(*storage))?, rest))
     }
 
     /// The place of a table's key in the running cluster. `None`: the key is of another database.
     pub fn key(&self, key: &[u8]) -> Option<Key> {
-        self.table_of(key).map(|(table, rest)| [&table_prefix(table.storage)[..], rest].concat().into())
+        let ordinary = || self.table_of(key).map(|(table, rest)| [&table_prefix(table.storage)[..], rest].concat());
+        if key.first() != Some(&BUCKET_PREFIX) {
+            return ordinary().map(Key::from);
+        }
+        let bucket = bucket_of(key)?.strip_prefix(&area(self.database)[..])?;
+        // The border of a range may be a bucket alone.
+        let rest = if ordinary_key(key).is_empty() { Vec::new() } else { ordinary()? };
+        Some([&area(self.numbering.get(Class::Database, self.database))[..], bucket, &rest].concat().into())
     }
 
     /// The value to store for a key of the backup.
@@ -264,6 +276,8 @@ impl DatabaseRestore {
         let mut catalog = CatalogSnapshot::default();
         self.descriptors.iter().for_each(|descriptor| catalog.insert(descriptor.clone()));
         let configs = catalog.relations.keys().flat_map(|relation| of_relation(&catalog, *relation));
+        let has_buckets = self.tables.values().any(|table| table.buckets.is_some());
+        let configs = configs.chain(catalog.databases.values().filter(|_| has_buckets).flat_map(|database| of_area(database)));
         configs.map(|(start, config)| (span_config_key(&start), config.to_stored())).collect()
     }
 }

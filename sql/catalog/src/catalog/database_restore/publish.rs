@@ -3,11 +3,11 @@
 //! Until the database is published, its storage is noted like that of this node's temporary tables. So the garbage job gets the rows of a restore that
 //! is abandoned, or whose node starts again.
 
-use bytes::Bytes;
 use meridian_txn::api::{Expect, KvError, KvTxn, LockMode, LockWait, ObjectLock, ObjectLocks, Queueing, SessionId, TxnOptions};
 
 use super::{DatabaseRestore, name_taken};
 use crate::catalog::changes::CatalogChanges;
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{Oid, RoleDescriptor};
 use crate::catalog::follow::{each_row, oid_at_end};
 use crate::catalog::object_locks::Lockable;
@@ -37,8 +37,8 @@ impl CatalogStore {
     pub async fn begin_database_restore(&self, restore: &DatabaseRestore) -> Result<()> {
         let home = self.home;
         self.internal(|txn| {
-            let storage_ids = restore.storage_ids();
-            Box::pin(async move { Ok(storage_ids.into_iter().try_for_each(|id| txn.put(home.note(id), Bytes::new(), Expect::AsRead))?) })
+            let notes: Vec<_> = restore.tables.values().map(|table| (home.note(table.storage), Buckets::encode(table.buckets))).collect();
+            Box::pin(async move { Ok(notes.into_iter().try_for_each(|(key, buckets)| txn.put(key, buckets, Expect::AsRead))?) })
         })
         .await
     }

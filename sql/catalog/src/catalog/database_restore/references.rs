@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::numbering::Class;
 use super::shapes::Shapes;
 use crate::catalog::advice::ReplicaIdentity;
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::TableLocality;
 use crate::catalog::routine::{Body, Routine};
@@ -214,6 +215,10 @@ impl References<'_> {
     }
 
     fn index(&mut self, index: &mut IndexDescriptor) -> Result<()> {
+        if let Some(mut buckets) = Buckets::of(index) {
+            self.oids(Class::Database, [&mut buckets.database]);
+            Buckets::set(index, Some(buckets));
+        }
         // The operators of an exclusion constraint are built in.
         #[rustfmt::skip]
         let IndexDescriptor {

@@ -8,6 +8,7 @@ use meridian_storage::row::{RowReader, RowWriter};
 
 use super::numbering::{Class, Numbering};
 use super::shapes::Shapes;
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{ColumnDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::names::columns_used;
 use crate::catalog::xmin::XMIN_COLUMN;
@@ -20,6 +21,8 @@ use crate::types::{DataType, Datum, Range};
 pub(super) struct TableMove {
     /// The new storage id.
     pub storage: Oid,
+    /// The new buckets, if it is co-located.
+    pub buckets: Option<Buckets>,
     /// The base types of the columns that can hold OIDs, by id.
     renumbered: BTreeMap<u32, DataType>,
     /// Rows hold transaction IDs. They are dropped, as in a rewrite, since another cluster gives out the same ones again.
@@ -38,6 +41,7 @@ impl TableMove {
         let renumbered = table.columns.iter().filter(|column| shapes.has_oids_in_rows(column.ty));
         Ok(TableMove {
             storage: numbering.get(Class::Object, table.storage_id),
+            buckets: Buckets::of(&table.primary).map(|old| Buckets { database: numbering.get(Class::Database, old.database), ..old }),
             renumbered: renumbered.map(|column| (column.id, shapes.base(column.ty))).collect(),
             has_xmin: relation.initial_xmin().is_some(),
         })

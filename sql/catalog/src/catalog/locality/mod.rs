@@ -18,11 +18,13 @@
 //! ```text
 //!   wishes   what placement is asked for, as a pure function of descriptors
 //!   placing  writes what has changed of it, in the schema change's transaction
+//!   areas    the same for the buckets of co-located tables
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
 //!   parameters  localities in dumps
 //! ```
 
+mod areas;
 pub mod parameters;
 mod placing;
 mod wishes;
@@ -31,7 +33,9 @@ mod zone;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use areas::forget_area;
 pub use placing::{Placing, is_confined, of_relation};
+pub(crate) use wishes::of_area;
 pub use wishes::{Wishes, of_table};
 pub use words::{list, locality_words, zone_words};
 pub use zone::{Zone, parse_constraints, parse_preferences};

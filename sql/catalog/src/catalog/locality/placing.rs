@@ -10,13 +10,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_storage::key::BUCKET_PREFIX;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::span_config::{Constraint, Demanded, Share, SpanConfig, span_config_key};
 use meridian_txn::api::{Columns, Expect, Kv, KvTxn, Scan};
 
 use super::wishes::of_sequences;
-use super::{Regions, Survival, TableLocality, Wishes, Zone, of_table};
+use super::{Regions, Survival, TableLocality, Wishes, Zone, areas, of_table};
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::catalog::garbage::Garbage;
 use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, catalog_end, index_prefix, table_prefix};
@@ -38,6 +40,8 @@ pub struct Placing {
     before: BTreeMap<Oid, Wishes>,
     /// What has been written already, since ranges had to be there first.
     prepared: Wishes,
+    /// The databases whose buckets may need another placement, and whether each has a co-located table.
+    areas: BTreeMap<Oid, bool>,
 }
 
 impl Placing {
@@ -48,7 +52,10 @@ impl Placing {
                 let relation = now.relations.get(&oid).or_else(|| then.relations.get(&oid));
                 // Its regions may change meanwhile: the transaction relies on those that it has seen.
                 if let Some(relation) = relation {
-                    let _ = now.databases.get(&relation.database);
+                    let database = now.databases.get(&relation.database);
+                    if is_colocated(relation) && database.is_some_and(|database| database.regions.is_some() || database.zone.is_some()) {
+                        self.areas.insert(relation.database, true);
+                    }
                 }
                 if counts_elsewhere(oid, then, now) {
                     self.before.entry(SEQUENCE_STORAGE).or_insert_with(|| of_all_sequences(then));
@@ -66,7 +73,9 @@ impl Placing {
                 }
                 self.before.entry(CATALOG_STORAGE).or_insert_with(|| of_catalog(then));
                 self.before.entry(SEQUENCE_STORAGE).or_insert_with(|| of_all_sequences(then));
+                let is_used = self.areas.entry(oid).or_default();
                 for relation in then.relations.values().filter(|relation| relation.database == oid) {
+                    *is_used |= is_colocated(relation);
                     self.before.entry(relation.id).or_insert_with(|| of_relation(then, relation.id));
                 }
             }
@@ -76,7 +85,10 @@ impl Placing {
 
     /// Before a table has its first row, its ranges must be where that may be ([`meridian_txn::prepare`]). One that has rows already moves with them.
     pub async fn prepare(&mut self, now: &CatalogSnapshot, kv: &dyn Kv, txn: &mut dyn KvTxn) -> Result<()> {
-        let (before, after) = self.wished(now);
+        let (before, mut after) = self.wished(now);
+        for (database, _) in self.areas.iter().filter(|(_, is_used)| **is_used) {
+            after.extend(areas::new_wishes(*database, now, txn).await?);
+        }
         let mut new = vec![];
         for (start, wishes) in after {
             let may_not_leave = wishes.placed.iter().any(|share| share.replicas == 0);
@@ -109,9 +121,11 @@ impl Placing {
     /// Writes what has changed. `garbage`: what the transaction has left behind.
     pub async fn flush(&mut self, now: &CatalogSnapshot, garbage: &[Garbage], txn: &mut dyn KvTxn) -> Result<()> {
         let (before, after) = self.wished(now);
-        *self = Placing::default();
+        for (database, is_used) in std::mem::take(self).areas {
+            areas::update(database, is_used, now, txn).await?;
+        }
         let left: Vec<Vec<u8>> = garbage.iter().filter_map(|left| stays(left, &before, &after)).collect();
-        for start in before.keys() {
+        for start in before.keys().filter(|start| start.first() != Some(&BUCKET_PREFIX)) {
             if !after.contains_key(start) && !left.iter().any(|prefix| start.starts_with(prefix)) {
                 txn.delete(span_config_key(start))?;
             }
@@ -144,6 +158,10 @@ impl Placing {
         }
         Ok(())
     }
+}
+
+fn is_colocated(relation: &RelationDescriptor) -> bool {
+    relation.table().is_some_and(|table| Buckets::of(&table.primary).is_some())
 }
 
 async fn is_empty(span: Span, txn: &mut dyn KvTxn) -> Result<bool> {

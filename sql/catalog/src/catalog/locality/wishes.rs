@@ -18,6 +18,7 @@ use meridian_storage::key::prefix_end;
 use meridian_txn::api::span_config::SpanConfig;
 
 use super::{TableLocality, Zone};
+use crate::catalog::colocation::{Buckets, area};
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::guard_index;
 use crate::catalog::keys::{SEQUENCE_STORAGE, index_prefix, partition_prefix, sequence_key, table_prefix};
@@ -77,6 +78,22 @@ pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, pa
     stretches.finish()
 }
 
+/// What is wished for the buckets of a database's co-located tables. They have no zones of their own.
+pub(crate) fn of_area(database: &DatabaseDescriptor) -> Wishes {
+    let prefix = area(database.id);
+    let mut stretches = Stretches::over(&prefix);
+    if let Some(regions) = &database.regions {
+        stretches.lay(&prefix, &Zone::at_home(regions, &regions.primary, false));
+    }
+    database.zone.iter().for_each(|zone| stretches.lay(&prefix, zone));
+    if let Some(regions) = &database.regions {
+        for region in &regions.all {
+            stretches.lay(&[&prefix[..], &(region.number as u16).to_be_bytes()].concat(), &Zone::at_home(regions, &region.name, false));
+        }
+    }
+    stretches.finish()
+}
+
 /// What is wished for the rows of sequences, given the zone of each. They lie side by side, so a stretch reaches to the next one that wants something else.
 pub fn of_sequences(zones: BTreeMap<Oid, Zone>) -> Wishes {
     let wished = |(oid, zone): (Oid, Zone)| {
@@ -87,9 +104,13 @@ pub fn of_sequences(zones: BTreeMap<Oid, Zone>) -> Wishes {
     Stretches { begin: zones.into_iter().map(wished).collect(), end: prefix_end(&table_prefix(SEQUENCE_STORAGE)).to_vec() }.finish()
 }
 
-/// Where the rows of a partition, or of a region, lie in each index.
+/// Where the rows of a partition, or of a region, lie in each index that is not co-located.
 fn numbered(table: &TableDescriptor, number: i32) -> Vec<Vec<u8>> {
-    table.kept_indexes().map(|index| partition_prefix(table.storage_id, index.id, number)).collect()
+    table
+        .kept_indexes()
+        .filter(|index| Buckets::of(index).is_none())
+        .map(|index| partition_prefix(table.storage_id, index.id, number))
+        .collect()
 }
 
 /// Neighbours, from where each begins; the last one ends with the table.

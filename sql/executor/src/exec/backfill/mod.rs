@@ -55,7 +55,7 @@ pub enum Chunk {
     Rows(Vec<Key>),
 }
 
-/// Where all rows of a table are.
+/// Where all rows of a table are that is not co-located.
 pub fn table_span(table: &RelationDescriptor) -> Result<Span> {
     let descriptor = table_of(table)?;
     Ok(Span::prefix(IndexLayout::new(descriptor, &descriptor.primary)?.prefix))
@@ -116,7 +116,7 @@ impl<'t> Filling<'t> {
         let columns = wanted.iter().map(|at| self.table.columns[*at].id).collect();
         let plan = rows_of(&self.writer.relation, columns, lock)?;
         let Node::Scan(scan) = &plan.node else { return Err(SqlError::internal("no scan")) };
-        let (mut operator, mut sorter) = (ScanOperator::new(scan), EntrySorter::new(layout.prefix.len(), cx));
+        let (mut operator, mut sorter) = (ScanOperator::new(scan), EntrySorter::new(layout.common_prefix().len(), cx));
         let mut row = vec![Datum::Null; self.table.columns.len()];
         while let Some(batch) = operator.next(&plan, cx).await? {
             for read in batch.rows() {
@@ -260,7 +260,7 @@ pub async fn fill_inside(
 ) -> Result<()> {
     let filling = Filling::new(table, index)?;
     let mut entries = filling.entries(checks, lock.then_some(LockStrength::Share), cx).await?;
-    let (span, mut last) = (Span::prefix(filling.layout().prefix.clone()), Key::new());
+    let (span, mut last) = (Span::prefix(filling.layout().common_prefix().to_vec()), Key::new());
     let mut portion = filling.portion(&mut entries, &mut last, cx)?;
     let mut next = filling.portion(&mut entries, &mut last, cx)?;
     // Few entries are written with the rest of the transaction.

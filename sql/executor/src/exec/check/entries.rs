@@ -78,7 +78,7 @@ impl EntriesPass {
         }
         // One byte says which key column the term belongs to.
         let (_, row) = read_bytes(rest.get(1..)?, Order::Ascending).ok()?;
-        Some([&self.table.primary.prefix[..], row].concat().into())
+        self.table.primary.key_of_encoded(row).ok()
     }
 
     /// Whether two values of one entry decode to the same columns. A NULL may be stored or left out, for example.

@@ -90,7 +90,7 @@ fn named_row(table: &CheckedTable, key: &Key, got: Got) -> Option<NamedRow> {
         return table.decode(key, &value).ok().map(|values| NamedRow { values, exists: true });
     }
     let mut values = vec![Datum::Null; table.descriptor().columns.len()];
-    let mut rest = key.strip_prefix(&table.primary.prefix[..])?;
+    let mut rest = key.get(table.primary.prefix.len()..).filter(|_| table.primary.has_key(key))?;
     for part in &table.primary.keys {
         values[part.ordinal] = value::decode_key(&mut rest, part.ty, part.descending).ok()?;
     }

@@ -9,6 +9,7 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Scan};
 
 use super::STEP_ROWS;
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::{index_prefix, partition_prefix};
 use crate::error::Result;
@@ -75,6 +76,9 @@ impl CheckedTable {
 
     pub fn entries(&self, index: u32) -> Pages {
         let storage = self.descriptor.storage_id;
+        if let Some(buckets) = self.index(index).ok().and_then(Buckets::of) {
+            return Pages(buckets.spans(&index_prefix(storage, index)).into());
+        }
         Pages(match &self.numbers {
             Some(numbers) => numbers.iter().map(|number| Span::prefix(partition_prefix(storage, index, *number))).collect(),
             None => [Span::prefix(index_prefix(storage, index))].into(),

@@ -2,6 +2,7 @@
 
 use meridian_storage::key::TABLE_PREFIX;
 
+use crate::catalog::colocation::ordinary_key;
 use crate::catalog::descriptor::{IndexDescriptor, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::guard_index;
 use crate::catalog::partition::{holder, index_name};
@@ -26,7 +27,7 @@ pub struct DescribedKey<'c> {
 
 /// Finds table and index of a key and prints its columns; `None` if it is no key of a table in this catalog.
 pub fn describe_key<'c>(catalog: &'c CatalogSnapshot, key: &[u8]) -> Option<DescribedKey<'c>> {
-    let rest = key.strip_prefix(&[TABLE_PREFIX])?;
+    let rest = ordinary_key(key).strip_prefix(&[TABLE_PREFIX])?;
     let storage = u32::from_be_bytes(rest.get(..4)?.try_into().ok()?);
     let index = u32::from_be_bytes(rest.get(4..8)?.try_into().ok()?) & !guard_index(0);
     // The storage id differs from the OID only after a rewrite.

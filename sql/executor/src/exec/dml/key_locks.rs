@@ -83,7 +83,7 @@ impl KeyLocks<'_> {
     }
 
     fn is_row(&self, key: &[u8]) -> bool {
-        key.starts_with(&self.writer.layouts[0].prefix)
+        self.writer.layouts[0].has_key(key)
     }
 
     fn is_arbiter(&self, layout: usize) -> bool {
@@ -96,7 +96,7 @@ impl KeyLocks<'_> {
         for layout in (1..layouts.len()).filter(|at| self.is_arbiter(*at)).map(|at| &layouts[at]) {
             let table = table_of(&self.writer.relation)?;
             let reader = layout.reader(table, &table.primary.keys.iter().map(|k| k.column).collect::<Vec<_>>())?;
-            for (key, got) in keys.iter().zip(got).filter(|(key, _)| key.starts_with(&layout.prefix)) {
+            for (key, got) in keys.iter().zip(got).filter(|(key, _)| layout.has_key(key)) {
                 let Got::Value(Some(value)) = got else { continue };
                 let mut primary = Vec::new();
                 reader.read(key, value, &mut primary)?;

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use super::describe::unique_violation;
 use super::index_calls::computes_with_calls;
 use super::key_locks::KeyLocks;
-use crate::catalog::descriptor::{IndexDescriptor, IndexState, RelationDescriptor};
+use crate::catalog::descriptor::{IndexDescriptor, IndexKey, IndexState, RelationDescriptor};
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::eval::{eval, eval_bool};
@@ -137,7 +137,8 @@ impl TableWriter {
         let layouts = table.kept_indexes().map(|i| IndexLayout::new(table, i)).collect::<Result<Vec<_>>>()?;
         let all: Vec<u32> = table.columns.iter().map(|c| c.id).collect();
         let reader = layouts[0].reader(table, &all)?;
-        let hidden_key = table.primary.keys.iter().all(|k| table.column(k.column).is_some_and(|c| c.hidden));
+        let is_hidden = |key: &IndexKey| table.column(key.column).is_some_and(|column| column.hidden);
+        let hidden_key = table.primary.keys.iter().all(is_hidden) || layouts[0].has_buckets() && table.primary.constraint.is_none();
         let expressions =
             (0..table.columns.len()).filter(|at| table.columns[*at].index_expression && table.computes(&table.columns[*at])).collect();
         let is_building =

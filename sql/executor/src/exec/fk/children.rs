@@ -62,10 +62,11 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
                     let place = columns.iter().position(|c| *c == part.column).unwrap_or(0);
                     part.encode(&values[place], &mut prefix)?;
                 }
+                layout.set_bucket(&mut prefix)?;
                 wanted.push((Key::from(prefix), at));
             }
             wanted.sort_unstable();
-            by_prefix(&wanted, cx).await?
+            by_prefix(&wanted, !layout.has_buckets(), cx).await?
         }
         // Without an index all rows are read, whatever is asked for.
         _ => by_rows(key, keys, if index.is_some() { BATCH_KEYS } else { keys.len() }, cx).await?,
@@ -79,11 +80,11 @@ fn scan_of(span: Span, limit_rows: u64) -> KvScan {
     KvScan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock: None }
 }
 
-/// The numbers of those of `wanted` that entries begin with. They ascend.
-async fn by_prefix(wanted: &[(Key, usize)], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+/// The numbers of those of `wanted` that entries begin with. They ascend. `is_contiguous`: only entries of this index lie between them.
+async fn by_prefix(wanted: &[(Key, usize)], is_contiguous: bool, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     let (Some((first, _)), Some((last, _))) = (wanted.first(), wanted.last()) else { return Ok(Vec::new()) };
     let (mut found, mut at, mut seen) = (Vec::new(), 0, 0);
-    let mut rest = (wanted.len() > 1).then(|| Span { start: first.clone(), end: prefix_end(last) });
+    let mut rest = (wanted.len() > 1 && is_contiguous).then(|| Span { start: first.clone(), end: prefix_end(last) });
     let in_one_go = rest.is_some();
     while let Some(span) = rest.take_if(|_| seen <= ROWS_A_KEY * wanted.len()) {
         cx.cancel.go_on().await?;

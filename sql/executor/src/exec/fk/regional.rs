@@ -48,7 +48,8 @@ pub struct Known {
 /// The unique indexes whose keys may stand in several regions.
 fn spread<'t>(table: &'t TableDescriptor, by_row: &'t ByRow) -> impl Iterator<Item = &'t IndexDescriptor> {
     let generated = move |index: &IndexDescriptor| {
-        index.declared().iter().all(|key| table.column(key.column).is_some_and(|c| c.hidden && !c.unlisted && !c.index_expression))
+        // The hidden key of a co-located table has that column in front.
+        index.declared().iter().any(|key| table.column(key.column).is_some_and(|c| c.hidden && !c.unlisted && !c.index_expression))
     };
     let unique = move |index: &&IndexDescriptor| index.unique || index.id == table.primary.id;
     table.ordered_indexes().filter(unique).filter(move |index| !generated(index) && !by_row.follows_from(index))

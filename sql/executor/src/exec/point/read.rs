@@ -73,6 +73,7 @@ impl PointRead {
                 value => part.encode(&value, &mut key)?,
             }
         }
+        layout.set_bucket(&mut key)?;
         Ok(Some(key.into()))
     }
 }

@@ -18,6 +18,7 @@ use meridian_txn::api::Columns;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
 use crate::catalog::sort_keys;
@@ -82,8 +83,9 @@ pub struct IndexLayout {
     nulls_equal: bool,
     /// Whether a key column stands for an expression, which rows are stored without.
     pub computed: bool,
-    /// Prefix of all its entries.
+    /// Prefix of all its entries, but for their bucket if they have one.
     pub prefix: Vec<u8>,
+    pub(super) buckets: Option<Buckets>,
     /// Key columns.
     pub keys: Vec<KeyPart>,
     /// Primary key columns, as they are appended.
@@ -151,10 +153,24 @@ impl IndexLayout {
             }
         }
         values.sort_unstable_by_key(|part| part.column);
-        let prefix = index_prefix(table.storage_id, index.id);
+        let buckets = Buckets::of(index);
+        let prefix = buckets.iter().flat_map(|buckets| buckets.prefix(0, 0)).chain(index_prefix(table.storage_id, index.id)).collect();
         let (unique, nulls_equal) = (index.unique || primary, index.nulls_not_distinct);
         let computed = keys.iter().any(|k| table.columns[k.ordinal].index_expression);
-        Ok(IndexLayout { id: index.id, primary, unique, nulls_equal, computed, prefix, keys, suffix, values, suffix_values, terms })
+        Ok(IndexLayout {
+            id: index.id,
+            primary,
+            unique,
+            nulls_equal,
+            computed,
+            prefix,
+            buckets,
+            keys,
+            suffix,
+            values,
+            suffix_values,
+            terms,
+        })
     }
 
     /// Whether an entry of this index gives this column.
@@ -178,10 +194,12 @@ impl IndexLayout {
 
     /// Appends the key of a row's entry.
     pub fn put_key(&self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
+        let start = out.len();
         out.extend_from_slice(&self.prefix);
         for part in &self.keys {
             part.encode(&row[part.ordinal], out)?;
         }
+        self.set_bucket(&mut out[start..])?;
         if !self.is_arbiter(row) {
             for part in &self.suffix {
                 value::encode_key(&row[part.ordinal], part.ty, false, false, out)?;
@@ -218,6 +236,7 @@ impl IndexLayout {
         for (part, datum) in self.keys.iter().zip(values) {
             part.encode(datum, &mut key)?;
         }
+        self.set_bucket(&mut key)?;
         Ok(key.into())
     }
 

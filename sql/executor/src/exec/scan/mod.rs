@@ -13,6 +13,7 @@
 //! An inverted index gives the keys of rows ([`terms`]). These rows are then read, locked and checked as points of the primary index.
 
 pub mod bound;
+mod buckets;
 pub mod layout;
 mod locked;
 mod other_regions;
@@ -255,11 +256,11 @@ impl ScanOperator {
         if is_spread {
             stretches = Box::pin(spread::by_range(stretches, direction, cx)).await?;
         }
+        let is_long = all && program.is_some() && lock.is_none() && left.is_none() && rows >= PIECES_FROM_ROWS;
         let pieces = match &stretches[..] {
             [_, _, ..] if is_spread && program.is_some() => Some(Pieces::of_ranges(&stretches)),
-            [Stretch::Span(span)] if all && program.is_some() && lock.is_none() && left.is_none() && rows >= PIECES_FROM_ROWS => {
-                Pieces::new(span, rows, scan.aggregate.is_some(), cx)
-            }
+            [Stretch::Span(span)] if is_long => Pieces::new(span, rows, scan.aggregate.is_some(), cx),
+            [_, _, ..] if is_long && access.layout.has_buckets() && matches!(part, Part::Whole) => Pieces::of_buckets(&stretches, cx),
             _ => None,
         };
         // On this node a program goes to each stretch by itself. A consumer that wants only a few rows must not cause others to be read.
@@ -328,7 +329,7 @@ fn crosses_regions(scan: &Scan) -> bool {
 async fn stretches_of(scan: &Scan, layout: &IndexLayout, cx: &mut ExecContext<'_>) -> Result<(Vec<Stretch>, Vec<Stretch>)> {
     let (mut stretches, mut elsewhere) = (Vec::new(), Vec::new());
     if scan.ranges.is_empty() {
-        stretches.push(ranges::whole(layout));
+        ranges::stretches(layout, &IndexRange::default(), &[], &mut cx.eval(), &mut stretches)?;
     } else if scan.ranges.iter().any(|r| walk::any_suspends(r.equal.iter().chain(r.lower.iter().chain(&r.upper).map(|b| &b.0)))) {
         for range in &scan.ranges {
             let settled = settle_range(range, cx).await?;
@@ -557,6 +558,7 @@ impl Started {
         for (part, datum) in layout.keys.iter().zip(key) {
             part.encode(datum, &mut encoded)?;
         }
+        layout.set_bucket(&mut encoded)?;
         let null = key[..layout.keys.len()].iter().any(|d| matches!(d, Datum::Null));
         if !layout.unique || null {
             for (part, datum) in layout.suffix.iter().zip(&key[layout.keys.len()..]) {

@@ -71,6 +71,12 @@ impl Pieces {
         Pieces { tasks: PARTS_AT_ONCE, queue: stretches.iter().map(|stretch| Piece::Left(stretch.clone().into_span())).collect() }
     }
 
+    /// The buckets of a co-located index. `None`: they are to be read one by one.
+    pub fn of_buckets(stretches: &[Stretch], cx: &ExecContext<'_>) -> Option<Pieces> {
+        let tasks = cx.txn.scan_tasks();
+        (tasks > 1).then(|| Pieces { tasks, ..Pieces::of_ranges(stretches) })
+    }
+
     /// Whether all is read and gone.
     pub fn is_over(&self) -> bool {
         self.queue.is_empty()

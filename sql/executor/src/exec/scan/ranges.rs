@@ -39,7 +39,7 @@ impl Stretch {
     }
 }
 
-/// Appends the stretches of `range`, whose expressions see `row`; in key order.
+/// Appends the stretches of `range`, whose expressions see `row`; in the order of the index, or bucket by bucket.
 pub fn stretches(layout: &IndexLayout, range: &IndexRange, row: &[Datum], cx: &mut EvalCx<'_>, out: &mut Vec<Stretch>) -> Result<()> {
     let mut prefix = layout.prefix.clone();
     let last = range.equal.len().checked_sub(1).filter(|_| range.any);
@@ -89,14 +89,20 @@ fn finish(
     layout: &IndexLayout,
     range: &IndexRange,
     equal: usize,
-    prefix: Vec<u8>,
+    mut prefix: Vec<u8>,
     has_null: bool,
     row: &[Datum],
     cx: &mut EvalCx<'_>,
     out: &mut Vec<Stretch>,
 ) -> Result<()> {
+    let crosses_buckets = layout.crosses_buckets(equal);
+    if !crosses_buckets {
+        layout.set_bucket(&mut prefix)?;
+    }
     if range.lower.is_none() && range.upper.is_none() {
-        if layout.unique && equal == layout.keys.len() && !has_null {
+        if crosses_buckets {
+            out.extend(layout.in_each_bucket(Span::prefix(prefix.clone()), &prefix)?.into_iter().map(Stretch::Span));
+        } else if layout.unique && equal == layout.keys.len() && !has_null {
             out.push(Stretch::Point(prefix.into()));
         } else {
             out.push(Stretch::Span(Span::prefix(prefix)));
@@ -133,13 +139,15 @@ fn finish(
         None if part.nulls_first => prefix_end(&prefix),
         None => with(&Datum::Null)?.into(),
     };
-    if start < end {
+    if start < end && crosses_buckets {
+        out.extend(layout.in_each_bucket(Span { start, end }, &prefix)?.into_iter().map(Stretch::Span));
+    } else if start < end {
         out.push(Stretch::Span(Span { start, end }));
     }
     Ok(())
 }
 
-/// The whole index.
+/// The whole of an index that is not co-located.
 pub fn whole(layout: &IndexLayout) -> Stretch {
     Stretch::Span(Span::prefix(layout.prefix.clone()))
 }

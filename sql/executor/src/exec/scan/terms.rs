@@ -21,7 +21,6 @@ use rustc_hash::FxHashSet;
 
 use super::layout::{IndexLayout, index_of};
 use super::ranges::{self, Stretch};
-use crate::catalog::keys::index_prefix;
 use crate::catalog::terms::TermKey;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
@@ -117,7 +116,7 @@ pub async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Res
     }
     let counted = cx.catalog.row_counts.get(&scan.table.id).map(|rows| usize::try_from(*rows).unwrap_or(usize::MAX) / FETCH_SHARE);
     let most = counted.unwrap_or(UNCOUNTED_ROWS).max(FETCHED_ROWS);
-    let primary = index_prefix(table.storage_id, table.primary.id);
+    let primary = IndexLayout::new(table, &table.primary)?;
     let mut found = Vec::new();
     for part in parts {
         let Stretch::Span(span) = part else { continue };
@@ -125,7 +124,9 @@ pub async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Res
         let mut reader = Reader { is_sure, under: &span.start, most, memory: cx.memory.reservation() };
         let Some(keys) = reader.keys(&wanted, cx).await? else { return Ok(None) };
         is_sure = reader.is_sure;
-        found.extend(keys.iter().map(|key| Stretch::Point([&primary[..], &key[..]].concat().into())));
+        for key in &keys {
+            found.push(Stretch::Point(primary.key_of_encoded(key)?));
+        }
     }
     Ok(Some(Found { points: found, is_sure }))
 }

@@ -175,7 +175,7 @@ pub(crate) fn shown(name: &ast::ObjectName) -> String {
 fn hidden_key(entry: &RelEntry) -> Option<ColId> {
     let (relation, columns) = entry.table.as_ref()?;
     let table = relation.table()?;
-    let [key] = table.primary.declared() else { return None };
+    let key = table.primary.declared().last()?;
     table.column(key.column).filter(|column| !column.has_name())?;
     columns.iter().find(|(_, id)| *id == key.column).map(|(column, _)| *column)
 }

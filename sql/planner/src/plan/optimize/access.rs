@@ -16,6 +16,7 @@ use super::selectivity::{EQUAL, ONE_SIDE, of_prefix, within};
 use super::skip_scan;
 use super::terms::{self, Found};
 use super::values::has_one_value;
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::functions::like::like_prefix;
 use crate::functions::registry::ComparisonKind;
@@ -619,7 +620,7 @@ pub(super) fn path(
     };
     let tops = each && request.limit.is_some() && !request.whole_row;
     let reverse = reverse && satisfied || reverse_each && tops;
-    let stretches = lists * partitions.count();
+    let stretches = lists * partitions.count() * buckets_read(index, &range);
     let mut read = scanned;
     if let Some(limit) = request.limit
         && (ordered || request.want.is_empty() || tops)
@@ -712,8 +713,17 @@ fn locale_of<'i>(index: &'i IndexDescriptor, keys: &[IndexKey], at: usize) -> Op
     index.locale_of_key(index.keys.len() - keys.len() + at)
 }
 
-/// Whether the rows of all partitions together come in the order of the index: there is one, or the next key is what they are divided by.
+/// How many buckets a range has a stretch in. An equality on the first key of a co-located index names one.
+pub(super) fn buckets_read(index: &IndexDescriptor, range: &Range) -> f64 {
+    Buckets::of(index).filter(|_| range.equal.is_empty()).map_or(1.0, |buckets| f64::from(buckets.count))
+}
+
+/// Whether the rows of all partitions together come in the order of the index: there is one, or the next key is what they are divided by. No order goes
+/// through several buckets.
 fn in_order(index: &IndexDescriptor, keys: &[IndexKey], range: &Range, partitions: &Partitions) -> bool {
+    if buckets_read(index, range) > 1.0 {
+        return false;
+    }
     let next = keys.get(range.equal.len()).filter(|_| locale_of(index, keys, range.equal.len()) == partitions.locale.as_deref());
     partitions.numbers.len() <= 1 || next.is_some_and(|key| partitions.ordered_by == Some(key.column) && !key.descending)
 }

@@ -7,12 +7,13 @@
 //! Each value costs one request, so both forms are considered only where ANALYZE has counted the values. If the count was too low, the executor
 //! falls back to reading sequentially.
 
-use super::access::{OrderCol, Path, Request, Sarg, covers, implied, path, sargs};
+use super::access::{OrderCol, Path, Request, Sarg, buckets_read, covers, implied, path, sargs};
 use super::cost;
 use super::estimate::Estimates;
 use super::lower::{Lowerer, Phys};
 use super::properties::order;
 use super::prune::{Partitions, partitions};
+use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::error::Result;
 use crate::plan::expr::Expr;
@@ -38,7 +39,7 @@ pub(super) fn under(
 ) -> Option<Path> {
     let [first, behind @ ..] = &index.keys[..] else { return None };
     let is_asked = |column: u32| sargs.iter().any(|s| s.column == column);
-    let plain = !index.inverted && index.exclusion.is_none() && partitions.numbers.is_empty();
+    let plain = !index.inverted && index.exclusion.is_none() && partitions.numbers.is_empty() && Buckets::of(index).is_none();
     // A join would do all of it for each row of its other side.
     if !plain || request.whole_row || !request.terms || is_asked(first.column) || !is_asked(behind.first()?.column) {
         return None;
@@ -122,6 +123,8 @@ fn firsts(request: &Request<'_>, groups: &[u32], then: Option<(u32, bool)>, valu
                 continue;
             }
         }
+        // Each bucket gives a first entry of its own.
+        let values = values.max(buckets_read(index, &range));
         path.rows = values;
         path.cost = cost::ROUND * (1.0 + values) + if path.covering { 0.0 } else { cost::ROUND * values };
         if best.as_ref().is_none_or(|(b, _)| path.cost < b.cost) {

@@ -130,6 +130,7 @@ impl DdlRun<'_> {
             return Err(undefined_column(name, &relation.name));
         };
         refuse_of_partition_key(&relation, column.id, "drop")?;
+        crate::ddl::colocation::refuse_drop(&relation, name)?;
         self.drop_column_viewers(id, name, cascade)?;
         self.drop_generated_from(id, &column, cascade).await?;
         self.drop_column_policies(id, &column, cascade)?;

@@ -271,12 +271,11 @@ impl DdlRun<'_> {
             AlterAction::SetSchema(schema) => self.set_schema(id, schema),
             AlterAction::SetLocality(clause) => self.set_locality(id, clause).await,
             AlterAction::OwnerTo(owner) => self.set_relation_owner(id, owner),
-            AlterAction::SetParameters(with) => self.set_parameters(id, with),
+            AlterAction::SetParameters(with) => self.set_parameters(id, with).await,
             AlterAction::ResetParameters(names) => {
                 let mut relation = self.current(id)?;
                 relation.options.retain(|(name, _)| !names.contains(name));
-                self.changes.put_relation(relation);
-                Ok(())
+                Box::pin(self.store_parameters(relation)).await
             }
             AlterAction::SetLogged(logged) => {
                 self.may_set_logged(id, *logged)?;
@@ -379,15 +378,14 @@ impl DdlRun<'_> {
         StoredName { schema: self.schema_name(relation.schema), name: relation.name.clone() }
     }
 
-    fn set_parameters(&mut self, id: Oid, with: &[(String, String)]) -> Result<()> {
+    async fn set_parameters(&mut self, id: Oid, with: &[(String, String)]) -> Result<()> {
         let mut relation = self.current(id)?;
         let options = match relation.kind {
             RelationKind::View(_) if relation.partition.is_none() => super::view::view_options(with)?,
             _ => self.storage_options(with, None)?,
         };
         set_options(&mut relation.options, options);
-        self.changes.put_relation(relation);
-        Ok(())
+        Box::pin(self.store_parameters(relation)).await
     }
 
     pub(super) fn check_rows(&self, relation: &RelationDescriptor, check: &CheckDescriptor) -> Job {
@@ -405,7 +403,7 @@ impl DdlRun<'_> {
     }
 
     /// The work that finds a row with NULL in a column.
-    pub(super) fn not_null_rows(&self, relation: &RelationDescriptor, column: &str) -> Job {
+    pub(in crate::ddl) fn not_null_rows(&self, relation: &RelationDescriptor, column: &str) -> Job {
         Job::MustBeEmpty {
             query: format!("SELECT 1 FROM {} WHERE {} IS NULL", self.own_rows(relation), super::names::quote(column)),
             error: Box::new(JobError {

@@ -86,6 +86,7 @@ impl DdlRun<'_> {
         own.checks = new.checks;
         own.storage_id = new.storage_id;
         relation.locality = copy.locality;
+        crate::ddl::colocation::take_over(&mut relation, &copy.options);
         if let Some(materialized) = &mut relation.materialized {
             materialized.populated = true;
         }

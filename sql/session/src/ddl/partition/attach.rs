@@ -36,6 +36,7 @@ impl DdlRun<'_> {
             error
         })?;
         self.refuse_to_attach(&table, &parent, &child)?;
+        crate::ddl::colocation::refuse(&child, "be a partition")?;
         let whole = if parent.id == table.id { as_declared(&table) } else { as_table(&parent, &table).unwrap_or_else(|| table.clone()) };
         let columns = fitting_columns(&whole, &child)?;
         if !self.catalog().forms.allows(COLUMN_ORDER) {

@@ -632,7 +632,7 @@ impl Host for BlockHost<'_> {
     }
 
     fn survives(&self, error: &SqlError) -> bool {
-        !(self.session.cancel.is_ended() || self.again && is_conflict(error))
+        !(self.session.cancel.is_ended() || self.session.is_changing_node() || self.again && is_conflict(error))
     }
 
     fn forgive(&mut self, error: &SqlError) {
@@ -652,6 +652,9 @@ impl Host for BlockHost<'_> {
         if around.changes {
             let message = "cannot perform transaction commands inside a cursor loop that is not read-only";
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        if let Some(call) = &self.session.env.functions.proxy {
+            return Err(call.decline());
         }
         self.checked = None;
         for cursor in around.cursors.iter().chain(&self.outer_cursors) {

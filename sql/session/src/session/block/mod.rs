@@ -113,7 +113,7 @@ impl Session {
             let changes_catalog = self.txn.as_ref().is_some_and(|txn| txn.changes.is_some());
             let error = match outcome {
                 Ok(_) if tries == 0 && point.is_some_and(|point| self.forces_retry(point)) && sink.rewind() => forced_conflict(),
-                Ok(outputs) if whole && self.txn.is_some() => match self.commit_kv().await {
+                Ok(outputs) if whole && self.txn.is_some() => match self.commit_with(&outputs).await {
                     Ok(()) => {
                         SqlCounters::add(&self.db.counters.commits);
                         self.env.functions.advisory.rollback_to(0).await;
@@ -135,6 +135,14 @@ impl Session {
             }
         }
         Err(SqlError::internal("a block that was run again without end"))
+    }
+
+    /// Commits a program whose outputs have not been sent yet.
+    async fn commit_with(&mut self, outputs: &Outputs) -> Result<()> {
+        if let (Some(call), Some((_, values))) = (&self.env.functions.proxy, outputs) {
+            call.check_output(crate::value::row_size(values))?;
+        }
+        self.commit_kv().await
     }
 
     async fn compile(&mut self, block: &DoBlock) -> Result<(Code, Vec<Sql>)> {

@@ -145,6 +145,11 @@ impl SessionStatistics {
         }
     }
 
+    /// For a proxy, whose client's session is counted at its gateway.
+    pub fn leave_session_uncounted(&self) {
+        self.slot.pending.lock().database.sessions = 0;
+    }
+
     /// Takes wait events, uses of tables and progress.
     pub fn monitor(&self) -> &SessionMonitor {
         &self.slot.monitor

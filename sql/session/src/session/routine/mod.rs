@@ -78,6 +78,8 @@ pub struct Routines {
     /// The event of the innermost event trigger.
     pub(super) event: CurrentEvent,
     pub(super) stack: CallStack,
+    /// The client's statement may be forwarded.
+    pub(super) probe: Option<super::forward::Probe>,
     /// The placeholders that the last execution used, for the next one.
     pub(super) spare_parts: Option<Box<Parts>>,
     cache: Cache,
@@ -88,7 +90,7 @@ impl Routines {
     pub(super) fn forget_calls(&mut self) {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.caller) = (0, None, false, false, None);
         (self.is_restricted, self.frozen_snapshot) = (false, None);
-        self.fixed_release = None;
+        (self.fixed_release, self.probe) = (None, None);
         self.in_use.clear();
         self.stack.truncate(0);
         self.transition = None;
@@ -219,6 +221,7 @@ impl Session {
         client: &mut dyn ResultSink,
     ) -> Result<Returned> {
         let mut compiled = self.compiled(routine, instance).await?;
+        self.probe_routine(routine, &compiled.code, control.retries);
         let results = match compiled.code.signature.as_ref().ok_or_else(|| SqlError::internal("a routine without a signature"))? {
             signature if signature.returns_set => Results::set(self.set_store()),
             signature if matches!(signature.returns, Returns::Void) && !signature.is_sql => Results::one(Datum::Void),

@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::Settings;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -59,6 +61,30 @@ impl Identity {
     /// Whether it ends with the transaction.
     pub fn is_local(&self) -> bool {
         self.after.is_some()
+    }
+}
+
+/// An [`Identity`] outside of transactions, by OIDs and names.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct ExportedIdentity {
+    login: (Oid, String),
+    session: (Oid, String),
+    role: Option<(Oid, String)>,
+    first: Option<(Oid, String)>,
+}
+
+impl Identity {
+    pub(super) fn export(&self) -> ExportedIdentity {
+        let pair = |role: &Role| (role.id, role.name.to_string());
+        let (role, first) = (self.role.as_ref().map(pair), self.first.as_ref().map(pair));
+        ExportedIdentity { login: pair(&self.login), session: pair(&self.session), role, first }
+    }
+}
+
+impl From<ExportedIdentity> for Identity {
+    fn from(ExportedIdentity { login, session, role, first }: ExportedIdentity) -> Identity {
+        let of = |(id, name): (Oid, String)| Role { id, name: name.into() };
+        Identity { login: of(login), session: of(session), role: role.map(of), first: first.map(of), after: None }
     }
 }
 

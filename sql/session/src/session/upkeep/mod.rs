@@ -35,7 +35,8 @@ pub async fn run(database: Arc<Database>) {
         changes::run(&database),
         upgrade::run(&database),
         give_a_range(&**database.kv()),
-        sweep(&database)
+        sweep(&database),
+        super::forward::serve(database.clone())
     );
 }
 

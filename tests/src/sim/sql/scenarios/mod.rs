@@ -5,10 +5,12 @@
 
 mod advisory;
 mod catalog;
+mod colocated;
 mod constraints;
 mod deadlocks;
 mod derived;
 mod foreign_keys;
+mod forwarded_calls;
 mod index_builds;
 mod layout;
 mod locks;
@@ -86,11 +88,16 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const ROUTINES: [(&str, Constructor); 2] = [("procedures", procedures::new), ("stable_functions", stable_functions::new)];
+const MORE_ON_REQUEST: [(&str, Constructor); 4] = [
+    ("procedures", procedures::new),
+    ("stable_functions", stable_functions::new),
+    ("forwarded_calls", forwarded_calls::new),
+    ("colocated", colocated::new),
+];
 
 /// Every scenario that can be asked for by name.
 pub(super) fn named() -> impl Iterator<Item = (&'static str, Constructor)> {
-    ALL.into_iter().chain(ON_REQUEST).chain(ROUTINES)
+    ALL.into_iter().chain(ON_REQUEST).chain(MORE_ON_REQUEST)
 }
 
 /// The scenarios of a seed: consecutive seeds take turns, and some get a second one, whose DDL and locks must not disturb the first.
