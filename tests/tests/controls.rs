@@ -39,10 +39,10 @@ recorded_seeds! {
     newest_version: NewestVersion, 1;
     record_first: RecordFirst, 1;
     recovery_cas: RecoveryCas, 8;
-    prevention: Prevention, 5;
+    prevention: Prevention, 6;
     push_record: PushRecord, 2;
     replay: Replay, 1;
-    seen_versions: SeenVersions, 6;
+    seen_versions: SeenVersions, 4;
     lease_promise: LeasePromise, 1;
     vote_promise: VotePromise, 1;
     low_water: LowWater, 4;
@@ -75,21 +75,21 @@ recorded_seeds! {
     notification_order: NotificationOrder, 1;
     notification_loss: NotificationLoss, 12;
     notification_lease: NotificationLease, 2;
-    period_locks: PeriodLocks, 2;
+    period_locks: PeriodLocks, 3;
     partition_exits: PartitionExits, 1;
     xmin_waits_for_writers: XminWaitsForWriters, 5;
     ctid_checksum: CtidChecksum, 1;
     restart_reads: RestartReads, 1;
     plan_snapshot: PlanSnapshot, 1;
-    spilled_reads: SpilledReads, 2;
+    spilled_reads: SpilledReads, 3;
     spilled_rollback: SpilledRollback, 4;
     spilled_locks: SpilledLocks, 4;
-    committed_intents: CommittedIntents, 29;
+    committed_intents: CommittedIntents, 5;
     exported_past: ExportedPast, 1;
     first_ingested: FirstIngested, 1;
-    forward_once: ForwardOnce, 1;
+    forward_once: ForwardOnce, 13;
     all_buckets: AllBuckets, 1;
-    combined_answers: CombinedAnswers, 1;
+    combined_answers: CombinedAnswers, 2;
 }
 
 /// How to see that a mechanism is gone.
