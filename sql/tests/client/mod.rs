@@ -178,7 +178,8 @@ impl Client {
 struct Answer {
     fields: Option<Arc<[Field]>>,
     rows: Rows,
-    mark: usize,
+    /// Rows and notices.
+    mark: (usize, usize),
     notices: Vec<String>,
 }
 
@@ -223,10 +224,11 @@ impl ResultSink for Answer {
         Ok(None)
     }
     fn mark(&mut self) {
-        self.mark = self.rows.len();
+        self.mark = (self.rows.len(), self.notices.len());
     }
     fn rewind(&mut self) -> bool {
-        self.rows.truncate(self.mark);
+        self.rows.truncate(self.mark.0);
+        self.notices.truncate(self.mark.1);
         true
     }
 }
