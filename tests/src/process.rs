@@ -9,6 +9,7 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -45,7 +46,9 @@ fn find_binary() -> Result<PathBuf> {
 }
 
 /// Ports in a window. The process that reserves a window listens on its last port.
-const WINDOW_PORTS: u16 = 1100;
+const WINDOW_PORTS: u16 = 1150;
+/// The offsets that [`next_port`] gives out. Tests name lower ones.
+const UNNAMED_PORTS: std::ops::Range<u16> = 1100..WINDOW_PORTS - 1;
 /// By default the windows end below the ports of a local cluster (26257) and below the ephemeral ports.
 const WINDOWS: u16 = 14;
 
@@ -54,6 +57,13 @@ pub fn port(offset: u16) -> u16 {
     static WINDOW: OnceLock<(u16, TcpListener)> = OnceLock::new();
     assert!(offset < WINDOW_PORTS - 1, "port offset {offset} is outside the window");
     WINDOW.get_or_init(|| reserve_window().expect("no window of ports")).0 + offset
+}
+
+/// A port of this process's window that no server listens on. Unlike an ephemeral port, no other process takes it before the caller's server does.
+pub fn next_port() -> Result<u16> {
+    static GIVEN: AtomicUsize = AtomicUsize::new(0);
+    let candidate = |_| port(UNNAMED_PORTS.start + (GIVEN.fetch_add(1, Ordering::Relaxed) % UNNAMED_PORTS.len()) as u16);
+    UNNAMED_PORTS.map(candidate).find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).context("no free port in the window")
 }
 
 /// The first port of a free window, and the listener that reserves it until the process ends.

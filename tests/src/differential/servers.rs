@@ -1,6 +1,5 @@
 //! The two servers under comparison, private to the test: own data directory, own port, stopped when dropped.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -9,7 +8,7 @@ use anyhow::{Context, bail, ensure};
 use tempfile::TempDir;
 
 use super::client::Client;
-use crate::process::report_held_threads;
+use crate::process::{next_port, report_held_threads};
 
 /// Where Debian's `postgresql-15` puts the server's programs.
 pub const POSTGRES_BIN: &str = "/usr/lib/postgresql/15/bin";
@@ -21,11 +20,6 @@ const START_POLLS_MAX: u32 = 600;
 /// The user and the first database on both sides.
 pub const USER: &str = "root";
 pub const DATABASE: &str = "defaultdb";
-
-/// A port that was free a moment ago.
-fn free_port() -> anyhow::Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
-}
 
 /// Polls until the server lets a client in.
 fn wait_until_ready(port: u16, name: &str, mut alive: impl FnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
@@ -64,7 +58,7 @@ impl Postgres {
         if is_root() {
             run(Command::new("chown").arg("postgres").arg(directory.path()))?;
         }
-        let postgres = Self { programs: programs.to_owned(), directory, port: free_port()? };
+        let postgres = Self { programs: programs.to_owned(), directory, port: next_port()? };
         let data = postgres.data();
         run(program(programs, "initdb").args([
             "-D",
@@ -146,7 +140,7 @@ impl Meridian {
     pub fn start_with_env(variables: &[(&str, &str)]) -> anyhow::Result<Self> {
         let binary = crate::process::binary();
         let directory = tempfile::Builder::new().prefix("meridian-differential").tempdir()?;
-        let (port, http) = (free_port()?, free_port()?);
+        let (port, http) = (next_port()?, next_port()?);
         let log = std::fs::File::create(directory.path().join("log"))?;
         let log_path = directory.path().join("log");
         let mut process = Command::new(&binary)
