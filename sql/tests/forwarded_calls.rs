@@ -110,6 +110,31 @@ fn a_call_returns_what_it_has_changed_of_its_session() {
 }
 
 #[test]
+fn a_result_is_printed_under_the_local_settings_of_its_call() {
+    far(async |far| {
+        let body = "update t set n = n + 1 where id = 1; set local timezone = 'Asia/Tokyo'; set local search_path = nowhere;";
+        let body = format!("begin {body} at := '2020-01-01 00:00Z'; name := 'public.t'; end");
+        far.client
+            .run(&format!("create function g(out at timestamptz, out name regclass) language plpgsql as $$ {body} $$"))
+            .await
+            .unwrap();
+        far.expect("select * from g()", "2020-01-01 09:00:00+09 public.t", 1).await;
+        far.expect("select '2020-01-01 00:00Z'::timestamptz, 't'::regclass", "2020-01-01 00:00:00+00 t", 0).await;
+    });
+}
+
+#[test]
+fn a_call_sees_the_channels_of_its_session() {
+    far(async |far| {
+        far.function("", "array(select pg_listening_channels())").await;
+        far.client.all("listen news").await;
+        far.expect("select f()", "{news}", 1).await;
+        far.client.all("unlisten news").await;
+        far.expect("select f()", "{}", 1).await;
+    });
+}
+
+#[test]
 fn notices_arrive_once_and_in_order() {
     far(async |far| {
         let body = "raise notice 'before'; perform from t; raise notice 'between'; perform pg_sleep(1); raise warning 'after';";

@@ -96,7 +96,7 @@ impl DdlRun<'_> {
     }
 
     /// Refuses what a table with these parameters cannot be.
-    fn check_colocated(&self, relation: &RelationDescriptor) -> Result<()> {
+    pub(super) fn check_colocated(&self, relation: &RelationDescriptor) -> Result<()> {
         let Some((name, _)) = wanted(relation) else {
             let message = format!("parameter \"{COUNT_OPTION}\" needs parameter \"{COLUMN_OPTION}\"");
             return parameter(relation, COUNT_OPTION).map_or(Ok(()), |_| Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)));

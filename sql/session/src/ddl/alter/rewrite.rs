@@ -33,6 +33,8 @@ impl DdlRun<'_> {
 
     /// Fills a copy of `relation` by `INSERT INTO copy` and `insert`, and lets the relation adopt it.
     pub(in crate::ddl) async fn fill_anew(&mut self, relation: RelationDescriptor, insert: &str) -> Result<()> {
+        // Before the copy has another name.
+        self.check_colocated(&relation)?;
         let scratch = self.store.allocate_oid().await?;
         let table = relation.id;
         // A materialized view reads what its owner may.

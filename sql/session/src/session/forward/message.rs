@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::descriptor::Oid;
 use crate::error::{ErrorFields, SqlError, SqlState};
+use crate::functions::SessionView;
 use crate::session::api::{Field, Format};
 use crate::session::settings::ExportedSettings;
 use crate::types::{DataType, Datum};
@@ -45,6 +46,8 @@ pub(super) struct Call {
     pub statement_micros: i64,
     pub settings: ExportedSettings,
     pub state: SessionState,
+    /// `pg_listening_channels()`.
+    pub channels: Vec<String>,
     pub text: String,
     pub parameters: Option<Parameters>,
     /// The types of the columns that the client expects of a query.
@@ -85,6 +88,8 @@ pub(super) struct Rows {
     pub fields: Option<Vec<Column>>,
     pub count: usize,
     pub values: Vec<Value>,
+    /// The settings that print the values, if the call had changed them by then. `SET LOCAL` has ended before the gateway prints.
+    pub printed_under: Option<Box<SessionView>>,
 }
 
 /// Name, type and modifier of an output parameter.

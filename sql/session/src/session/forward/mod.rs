@@ -42,7 +42,7 @@ use crate::catalog::routine::{Routine, RoutineKind};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;
 use crate::front::Parsed;
-use crate::functions::Volatility;
+use crate::functions::{SessionView, Volatility};
 use crate::plan::Command;
 use crate::procedural::code::{Code, Step};
 use crate::types::{DataType, Datum};
@@ -192,6 +192,7 @@ impl Session {
             statement_micros: self.env.statement_micros,
             settings: self.env.settings.export(),
             state: self.export_state(),
+            channels: self.env.functions.notifications.channels.lock().clone(),
             text: statement.parsed.source.text().to_string(),
             parameters,
             columns,
@@ -226,11 +227,8 @@ impl Session {
         };
         if let Some(fields) = fields {
             output.begin(&fields).await?;
-            self.give(
-                &RowBatch { width: fields.len(), len: rows.count, datums: rows.values.into_iter().map(|value| value.0).collect() },
-                output,
-            )
-            .await?;
+            let batch = RowBatch { width: fields.len(), len: rows.count, datums: rows.values.into_iter().map(|value| value.0).collect() };
+            self.give_under(rows.printed_under, &batch, output).await?;
         }
         self.note_rows(rows.count as u64);
         if matches!(kind, Kind::Procedure(_)) {
@@ -238,6 +236,17 @@ impl Session {
             output.complete("CALL").await?;
         }
         Ok(Ran::Complete(rows.count as u64))
+    }
+
+    /// Gives rows to the client, printed under `view` if there is one.
+    async fn give_under(&mut self, view: Option<Box<SessionView>>, batch: &RowBatch, output: &mut ClientOutput<'_>) -> Result<()> {
+        let Some(view) = view else { return self.give(batch, output).await };
+        let own = std::mem::replace(&mut self.env.view, view.into());
+        *self.env.names.lock() = None;
+        let given = self.give(batch, output).await;
+        self.env.view = own;
+        *self.env.names.lock() = None;
+        given
     }
 }
 

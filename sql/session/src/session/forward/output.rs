@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::message::{Column, Notices, Report, Rows, Value};
 use super::proxy::ProxyCall;
 use crate::error::{Result, SqlError};
+use crate::functions::SessionView;
 use crate::session::api::{Field, ResultSink};
 use crate::types::{DataType, Datum, Io};
 
@@ -156,19 +157,42 @@ impl NoticeBuffer {
     }
 }
 
+/// The settings that decide how values are printed.
+#[derive(PartialEq)]
+struct OutputSettings {
+    /// Time zone, date style and interval style.
+    styles: [String; 3],
+    extra_float_digits: i32,
+    bytea_escape: bool,
+    search_path: Vec<String>,
+}
+
+impl OutputSettings {
+    fn of(view: &SessionView) -> Self {
+        OutputSettings {
+            styles: [&view.timezone, &view.datestyle, &view.intervalstyle].map(String::clone),
+            extra_float_digits: view.extra_float_digits,
+            bytea_escape: view.bytea_escape,
+            search_path: view.search_path.clone(),
+        }
+    }
+}
+
 /// The output of a call at its proxy.
 pub(super) struct ProxyOutput<'a> {
     call: &'a ProxyCall,
     /// The types of the columns that the client expects.
     columns: Option<&'a [DataType]>,
+    /// As the call begins.
+    settings: OutputSettings,
     pub rows: Rows,
     row_bytes: usize,
     notices_at_mark: usize,
 }
 
 impl<'a> ProxyOutput<'a> {
-    pub fn new(call: &'a ProxyCall, columns: Option<&'a [DataType]>) -> Self {
-        ProxyOutput { call, columns, rows: Rows::default(), row_bytes: 0, notices_at_mark: 0 }
+    pub fn new(call: &'a ProxyCall, columns: Option<&'a [DataType]>, view: &SessionView) -> Self {
+        ProxyOutput { call, columns, settings: OutputSettings::of(view), rows: Rows::default(), row_bytes: 0, notices_at_mark: 0 }
     }
 
     fn check_size(&self) -> Result<()> {
@@ -187,7 +211,8 @@ impl ResultSink for ProxyOutput<'_> {
         Ok(())
     }
 
-    async fn rows(&mut self, datums: &[Datum], _: Io<'_>) -> Result<()> {
+    async fn rows(&mut self, datums: &[Datum], io: Io<'_>) -> Result<()> {
+        self.rows.printed_under = (OutputSettings::of(io.session) != self.settings).then(|| Box::new(io.session.clone()));
         let width = self.columns.map(<[DataType]>::len).or(self.rows.fields.as_ref().map(Vec::len)).unwrap_or(1);
         self.rows.count += datums.len() / width.max(1);
         self.row_bytes += crate::value::row_size(datums);

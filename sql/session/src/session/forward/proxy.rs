@@ -209,7 +209,7 @@ impl Proxies {
 
 impl Proxy {
     async fn run(&mut self, call: Call, running: &Arc<ProxyCall>) -> Option<Outcome> {
-        let Call { system_user, statement_micros, settings, state, text, parameters, columns, .. } = call;
+        let Call { system_user, statement_micros, settings, state, channels, text, parameters, columns, .. } = call;
         let session = &mut self.session;
         if self.settings != settings {
             self.settings = settings.clone();
@@ -217,11 +217,12 @@ impl Proxy {
             session.env.refresh();
         }
         session.import_state(state);
+        *session.env.functions.notifications.channels.lock() = channels;
         session.cancel.attach();
         session.env.routines.forget_calls();
         (session.env.statement_micros, session.env.functions.system_user) = (statement_micros, system_user);
         session.env.functions.proxy = Some(running.clone());
-        let (revision, mut output) = (session.env.settings.revision(), ProxyOutput::new(running, columns.as_deref()));
+        let (revision, mut output) = (session.env.settings.revision(), ProxyOutput::new(running, columns.as_deref(), &session.env.view));
         let result = Box::pin(self.run_statement(&text, parameters, running, &mut output)).await;
         let session = &mut self.session;
         let result = session.send_queued_notices(&mut output).await.and(result).map_err(|error| session.explain_commit_error(error));
