@@ -16,7 +16,7 @@
 //!
 //! **Groups.** A transaction gains most when all its ranges are at its gateway, and each of them alone may be asked too little to move. So gateways
 //! report the requests to all ranges that their transactions use together. A gateway counts with that sum if it clearly asks a range most, both lately and
-//! over the last minute. The longer count rules out chance at low rates.
+//! over the last minute. The longer count rules out chance at low rates. It also lets a moderate load that lasts move a replica.
 //!
 //! **No thrashing.** Under a constant load every move for the load halves what comes from other regions, or keeps that and halves what comes from other
 //! nodes. After a move for balance there is nothing to follow. A lease that has just come stays for [`OBSERVED`]: its holder does not know its load yet.
@@ -175,11 +175,13 @@ impl Workload {
         }
     }
 
-    /// The demand that placement follows: a gateway that dominates the range counts with its requests to the whole group.
+    /// The demand that placement follows. A gateway that dominates the range counts with its requests to the whole group, or with those of the last minute
+    /// once they are worth a copy.
     pub fn with_group(&self, range: RangeId, us: NodeId) -> Option<Demand> {
         let mut demand = self.of(range)?;
         let Some(recent) = self.ranges.get(&range) else { return Some(demand) };
-        for (gateway, sum) in recent.group.iter().filter(|(gateway, _)| recent.is_dominated_by(**gateway, us)) {
+        let lasting = recent.long_term.iter().filter(|(_, count)| **count >= COPY as f64);
+        for (gateway, sum) in recent.group.iter().chain(lasting).filter(|(gateway, _)| recent.is_dominated_by(**gateway, us)) {
             demand.0.entry(*gateway).and_modify(|own| *own = (sum.round() as u64).max(*own));
         }
         Some(demand)
@@ -212,15 +214,15 @@ mod tests {
     const RANGE: RangeId = RangeId(7);
     const US: NodeId = NodeId(1);
 
-    /// The demand after `seconds` of these requests a second by gateway, of which gateway 2 also reports 100 a second to the range's group.
-    fn demand(seconds: u64, requests: &[(u32, u64)]) -> Demand {
+    /// The demand after `seconds` of these requests a second by gateway, of which gateway 2 also reports `group` a second to the range's group.
+    fn demand(seconds: u64, requests: &[(u32, u64)], group: u64) -> Demand {
         let start = Instant::now();
         let range = RangeDescriptor { id: RANGE, span: Span::all(), ..crate::store::first_ranges(US).remove(0) };
         let (mut workload, held) = (Workload::new(start), [Arc::new(range)]);
         for second in 1..=seconds {
             let counted = requests.iter().map(|(gateway, count)| (NodeId(*gateway), *count)).collect();
             workload.note(start + Duration::from_secs(second), &held, vec![(RANGE, counted)]);
-            workload.note_groups(vec![((RANGE, NodeId(2)), 100)]);
+            workload.note_groups(vec![((RANGE, NodeId(2)), group)]);
         }
         workload.with_group(RANGE, US).unwrap()
     }
@@ -228,8 +230,14 @@ mod tests {
     #[test]
     fn only_a_gateway_that_clearly_dominates_counts_with_its_group() {
         let is_worth_a_copy = |demand: Demand| demand.0[&NodeId(2)] >= COPY;
-        assert!(is_worth_a_copy(demand(25, &[(2, 2)])));
-        assert!(!is_worth_a_copy(demand(10, &[(2, 2)])), "twenty requests may be chance");
-        assert!(!is_worth_a_copy(demand(100, &[(2, 2), (3, 1)])), "another gateway asks half as much");
+        assert!(is_worth_a_copy(demand(25, &[(2, 2)], 100)));
+        assert!(!is_worth_a_copy(demand(10, &[(2, 2)], 100)), "twenty requests may be chance");
+        assert!(!is_worth_a_copy(demand(100, &[(2, 2), (3, 1)], 100)), "another gateway asks half as much");
+    }
+
+    #[test]
+    fn a_moderate_load_is_worth_a_copy_once_it_has_lasted() {
+        let counts = [10, 30].map(|seconds| demand(seconds, &[(2, 30), (3, 3)], 0).0[&NodeId(2)]);
+        assert!(counts[0] < COPY && counts[1] >= COPY, "{counts:?}");
     }
 }
