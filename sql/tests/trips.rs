@@ -1,7 +1,7 @@
 //! Trips between regions, counted and not timed: what the usual statements and the five transactions of TPC-C wait for, one after the other, by where the catalog and the rows
 //! are led.
 //!
-//! The table stands in `docs/evidence/cost.md`. `UPDATE_COST=1 scripts/test trips::` writes it there.
+//! The tables stand in `docs/evidence/cost.md`. `UPDATE_COST=1 scripts/test -j1 trips::` writes them there.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -11,10 +11,16 @@ use crate::client::{Client, Gateways, simulated};
 use meridian_sql::catalog::keys;
 use meridian_storage::Span;
 use meridian_txn::api::Kv as _;
+use meridian_txn::solo::NetworkFaults;
+use tokio::time::Instant;
 
 /// The client's gateway, and a node in another region.
 const HERE: usize = 0;
 const ELSEWHERE: usize = 1;
+
+/// The longest round trip where time is checked, and what a statement may wait for besides: the clock's error, and the rounding of timers.
+const DELAY_MS_MAX: u32 = 50;
+const WAITS_MS_MAX: u64 = 10;
 
 /// Where things are led: the catalog, the rows, and whether the catalog closes timestamps ahead of the present.
 const PLACES: [(&str, usize, usize, bool); 5] = [
@@ -86,6 +92,13 @@ const STATEMENTS: [(&str, &str); 16] = [
         where ol_w_id = 1 and ol_d_id = 2 and ol_o_id >= 80 and ol_o_id < 100 and s_quantity < 60; commit",
     ),
 ];
+
+/// How many of them, from the first on, are one statement.
+const SINGLE_STATEMENTS: usize = 12;
+
+fn numbered(text: &str, n: usize) -> String {
+    text.replace("{n}", &n.to_string()).replace("{m}", &(n - 800).to_string())
+}
 
 /// New-Order with two lines.
 fn new_order(n: usize) -> String {
@@ -168,6 +181,16 @@ impl Counting {
         taken
     }
 
+    /// The trips of one run, which must explain its time.
+    async fn count_against_clock(&mut self, text: &str) -> u64 {
+        self.next += 1;
+        let (before, began) = (self.gateways.nodes[0].trips().1, Instant::now());
+        self.client.all(&numbered(text, self.next)).await;
+        let (trips, taken) = (self.gateways.nodes[0].trips().1 - before, began.elapsed());
+        assert!(taken <= Duration::from_millis(trips * u64::from(DELAY_MS_MAX) + WAITS_MS_MAX), "{trips} trips took {taken:?}: {text}");
+        trips
+    }
+
     async fn count_prepared(&mut self) -> u64 {
         let mut taken = 0;
         for _ in 0..2 {
@@ -182,8 +205,7 @@ impl Counting {
     async fn column(&mut self) -> Vec<(&'static str, u64)> {
         let mut column = vec![("the same, prepared", self.count_prepared().await)];
         for (name, text) in STATEMENTS {
-            let script = |n: usize| text.replace("{n}", &n.to_string()).replace("{m}", &(n - 800).to_string());
-            column.push((name, self.count(script).await));
+            column.push((name, self.count(|n| numbered(text, n)).await));
         }
         column.push(("New-Order of two lines", self.count(new_order).await));
         column.push(("the same as a procedure", self.count(|n| format!("call order_two({n})")).await));
@@ -211,18 +233,41 @@ fn statements_travel_as_often_as_the_manual_says() {
             counting.lead(catalog, rows, ahead).await;
             columns.push(counting.column().await);
         }
-        let table = print(&columns);
-        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/evidence/cost.md");
-        let text = std::fs::read_to_string(&page).expect("docs/evidence/cost.md");
-        let (begin, end) = ("<!-- trips -->\n", "<!-- end of trips -->");
-        let (before, rest) = text.split_once(begin).expect("where the table begins");
-        let (kept, after) = rest.split_once(end).expect("where it ends");
-        if std::env::var_os("UPDATE_COST").is_some() {
-            std::fs::write(&page, format!("{before}{begin}{table}{end}{after}")).expect("written");
-        } else {
-            assert_eq!(kept, table, "docs/evidence/cost.md says otherwise; UPDATE_COST=1 writes what is");
-        }
+        compare_with_manual("trips", &print(&columns));
     });
+}
+
+/// Default placement at a far gateway. Each statement runs once, and then ten times without a pause.
+#[test]
+fn reported_trips_explain_the_time_of_first_and_repeated_runs() {
+    simulated(async {
+        let mut counting = Counting::start().await;
+        counting.lead(ELSEWHERE, ELSEWHERE, false).await;
+        counting.gateways.cluster.set_network(NetworkFaults { delay_ms_max: DELAY_MS_MAX, ..NetworkFaults::default() });
+        let mut table = "| | first run | the most of ten more |\n|---|---:|---:|\n".to_owned();
+        for (name, text) in &STATEMENTS[..SINGLE_STATEMENTS] {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            let (first, mut most) = (counting.count_against_clock(text).await, 0);
+            for _ in 0..10 {
+                most = most.max(counting.count_against_clock(text).await);
+            }
+            let _ = writeln!(table, "| {name} | {first} | {most} |");
+        }
+        compare_with_manual("repeated trips", &table);
+    });
+}
+
+fn compare_with_manual(name: &str, table: &str) {
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/evidence/cost.md");
+    let text = std::fs::read_to_string(&page).expect("docs/evidence/cost.md");
+    let (begin, end) = (format!("<!-- {name} -->\n"), format!("<!-- end of {name} -->"));
+    let (before, rest) = text.split_once(&begin).expect("where the table begins");
+    let (kept, after) = rest.split_once(&end).expect("where it ends");
+    if std::env::var_os("UPDATE_COST").is_some() {
+        std::fs::write(&page, format!("{before}{begin}{table}{end}{after}")).expect("written");
+    } else {
+        assert_eq!(kept, table, "docs/evidence/cost.md says otherwise; UPDATE_COST=1 writes what is");
+    }
 }
 
 /// Default placement: one node leads the catalog and the rows, and no range closes timestamps ahead.

@@ -76,5 +76,9 @@ fn a_far_gateway_names_the_present_leaseholder_and_scans_in_one_trip() -> Result
     ensure!(sql(&cluster, 4, &kept)? == "t");
     ensure!(sql(&cluster, 4, &["SELECT count(*) FROM t WHERE note = 'n' || nextval('s')"])? == "5000");
     ensure!(sql(&cluster, 4, &["SELECT count(*) FROM t WHERE CASE WHEN id > 0 THEN true ELSE note = format('%z', 1) END"])? == "5000");
+    sql(&cluster, 2, &["UPDATE t SET note = repeat(md5(note), 64)"])?;
+    sql(&cluster, 4, &["SELECT count(note) FROM t"])?;
+    let plan = sql(&cluster, 4, &["EXPLAIN ANALYZE SELECT note FROM t WHERE random() < 2"])?;
+    ensure!(plan.contains("Round Trips: 5,"), "10 MB: the first page, and four that double: {plan}");
     Ok(())
 }

@@ -49,6 +49,9 @@ use crate::plan::expr::Expr;
 use crate::plan::node::{Extent, IndexRange, Node, Plan, Scan};
 use crate::types::Datum;
 
+/// The sizes of the pages that come from another region.
+const FAR_PAGE_BYTES_MIN: u64 = 1 << 20;
+const FAR_PAGE_BYTES_MAX: u64 = 8 << 20;
 /// Rows of a table, as ANALYZE counted them, from which it is read in pieces, some at the same time.
 const PIECES_FROM_ROWS: u64 = 50_000;
 /// Rows, as the planner thinks, from which a scan without a filter has a program all the same: only programs read columns.
@@ -107,6 +110,8 @@ struct Started {
     page_rows: u64,
     /// All entries are wanted, and nothing else is read for them. So once a page has come from another region, only bytes limit the next ones.
     fills_far_pages: bool,
+    /// Doubles with each such page. 0: the default.
+    page_bytes: u64,
     /// Rows that may be locked for the batch under way.
     lock_rows: u64,
     /// All stretches are read at the same time, and their rows come in no order.
@@ -280,6 +285,7 @@ impl ScanOperator {
             left,
             page_rows,
             fills_far_pages,
+            page_bytes: 0,
             lock_rows: u64::MAX,
             in_parts,
             elsewhere,
@@ -430,7 +436,7 @@ impl Started {
         let page = if of_snapshot { cx.scan_snapshot_rows(scan).await? } else { cx.scan(scan).await? };
         if let Some(resume) = page.resume {
             if trips.is_some_and(|before| cx.txn.stats().trips.regions > before) {
-                self.page_rows = 0;
+                (self.page_rows, self.page_bytes) = (0, (2 * self.page_bytes).clamp(FAR_PAGE_BYTES_MIN, FAR_PAGE_BYTES_MAX));
             }
             self.stretches.push_front(Stretch::Span(resume));
         }
@@ -491,7 +497,7 @@ impl Started {
             direction: self.direction,
             columns: if self.program.is_some() { Columns::All } else { self.access.reader.dependency() },
             limit_rows,
-            limit_bytes: 0,
+            limit_bytes: self.page_bytes,
             program: self.program.as_ref().map(|p| p.bytes.clone()),
             lock: if self.access.primary.is_none() { self.lock } else { None },
         }
