@@ -13,7 +13,7 @@ use super::Leaseholders;
 use super::cache::columns::{Known, Packed, Piece};
 use super::paced::gives_up;
 use super::range::RangeState;
-use super::stretch::{Dead, Stretch, VISITS_MAX, hash_output, rest};
+use super::stretch::{Stretch, VISITS_MAX, hash_output, rest};
 use crate::api::{KvError, Needs, Packer, Program};
 use crate::digest::Hasher;
 use crate::request::{RangeScan, storage_error};
@@ -140,7 +140,7 @@ impl Leaseholders {
         }
         let left = Span { start: done, end: scan.span.end.clone() };
         let resume = (!left.is_empty()).then_some(left);
-        Ok(Stretch { rows: out, handed, digest: hasher.finish(), newest, resume, visits, dead: Dead::default() })
+        Ok(Stretch { rows: out, handed, digest: hasher.finish(), newest, resume, visits, dead: Vec::new() })
     }
 
     /// Answers up to where.

@@ -18,6 +18,7 @@ use meridian_storage::mvcc::{self, AttemptId, Direction, Intent, IntentHead, Int
 use meridian_storage::{Key, Span};
 
 use super::contention::SUSPECT_AFTER;
+use super::dead_runs::Skip;
 use super::range::{Blocked, RangeState};
 use super::spill::strength_of;
 use super::stretch::{Merged, Portion, Source, Stretch, Verdict, before, run};
@@ -65,7 +66,10 @@ impl Leaseholders {
         let merged = Merged { reader: self.reader(), decide: &decide, stopped_at: Cell::new(None) };
         let portion = if scan.limit_rows > 0 { Portion::latched() } else { Portion::PAGE };
         let program = self.program(scan.program.as_ref())?;
-        let stretch = run(&Source::Merged(&merged), scan, begin, at, portion, program, &mut |_, _| Verdict::Take);
+        let stretch =
+            run(&Source::Merged(&merged), scan, &Skip { begin: begin.cloned(), ..Skip::default() }, at, portion, program, &mut |_, _| {
+                Verdict::Take
+            });
         match merged.stopped_at.take() {
             Some((key, intent)) => Err(Blocked::Undecided { key, intent: Box::new(intent), at }),
             None => Ok(stretch?),

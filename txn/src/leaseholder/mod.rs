@@ -39,6 +39,7 @@ mod cluster;
 mod column_scan;
 mod contention;
 mod counters;
+mod dead_runs;
 mod early_intents;
 mod eviction;
 mod export;

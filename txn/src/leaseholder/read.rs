@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::cache::rows::Ticket;
 use super::cache::{Known, gaps, runs};
+use super::dead_runs::Skip;
 use super::lock_checks::{check_read, least_hint};
 use super::locks::Acquired;
 use super::range::{Blocked, Inner, RangeState};
@@ -390,7 +391,7 @@ impl Leaseholders {
                 }
                 let stretch = self
                     .program(scan.program.as_ref())
-                    .and_then(|p| run(&Source::Engine(reader), scan, None, at, Portion::PAGE, p, &mut |_, _| Verdict::Take));
+                    .and_then(|p| run(&Source::Engine(reader), scan, &Skip::default(), at, Portion::PAGE, p, &mut |_, _| Verdict::Take));
                 (self.removals() == removals).then(|| stretch.map(|s| Response::Page(scan_reply(s, at, Vec::new(), Timestamp::ZERO))))
             }
             Request::Scans { scans } => {
@@ -522,9 +523,11 @@ impl Leaseholders {
         let unknown = read.digest == digest::UNTOUCHED;
         if !unknown {
             let program = self.program(read.program.as_ref())?;
-            let stretch = run(&Source::Engine(reader), &scan, None, at, Portion::ALL, program, &mut |_, _| Verdict::Take)?;
-            if stretch.digest == read.digest {
-                return Ok(stretch.newest);
+            match run(&Source::Engine(reader), &scan, &Skip::default(), at, Portion::ALL, program, &mut |_, _| Verdict::Take) {
+                Ok(stretch) if stretch.digest == read.digest => return Ok(stretch.newest),
+                // The program did not fail on the rows that were read.
+                Ok(_) | Err(KvError::Program(_)) => {}
+                Err(error) => return Err(error.into()),
             }
         }
         // For the message: a row that is new. One that went has left none.

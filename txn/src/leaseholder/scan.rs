@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::Leaseholders;
 use super::cache::columns::{self, Piece};
-use super::cache::dead::DEAD_MIN;
 use super::cache::runs::Kept;
+use super::dead_runs::{DeadRun, Skip};
 use super::latches::LatchSpec;
 use super::lock_checks::least_hint;
 use super::range::{Blocked, Inner, RangeState};
@@ -42,7 +42,8 @@ impl Leaseholders {
                 Ok(kept) => {
                     drop(inner);
                     let program = self.program(scan.program.as_ref())?;
-                    let mut stretch = run(&Source::Runs(&kept), scan, None, at, Portion::PAGE, program, &mut |_, _| Verdict::Take)?;
+                    let mut stretch =
+                        run(&Source::Runs(&kept), scan, &Skip::default(), at, Portion::PAGE, program, &mut |_, _| Verdict::Take)?;
                     stretch.newest = stretch.newest.max(kept.newest);
                     return Ok(scan_reply(stretch, at, Vec::new(), Timestamp::ZERO));
                 }
@@ -102,7 +103,7 @@ impl Leaseholders {
         stretch.newest = stretch.newest.max(skip.newest);
         let covered = covered(&scan.span, scan.direction, stretch.resume.as_ref());
         if latch.is_some() {
-            self.note_dead(state, scan, &skip, at, &stretch)?;
+            self.note_dead(state, at, &stretch)?;
             let mut inner = state.lock();
             state.admit_span(&inner, &scan.span)?;
             inner.tscache.raise_span(&covered, at, header.attempt);
@@ -128,7 +129,7 @@ impl Leaseholders {
             (_, program) => {
                 // Only with a limit is there a latch.
                 let portion = if scan.limit_rows > 0 { Portion::latched() } else { Portion::PAGE };
-                run(&Source::Engine(self.reader()), scan, skip.begin.as_ref(), at, portion, program, &mut |_, _| Verdict::Take)
+                run(&Source::Engine(self.reader()), scan, skip, at, portion, program, &mut |_, _| Verdict::Take)
             }
         }
     }
@@ -228,7 +229,7 @@ impl Leaseholders {
         let program = self.program(scan.program.as_ref())?;
         let mut locked = Vec::new();
         let mut stopped: Option<Blocked> = None;
-        let mut stretch = run(&Source::Engine(reader), scan, skip.begin.as_ref(), at, Portion::latched(), program, &mut |key, version| {
+        let mut stretch = run(&Source::Engine(reader), scan, &skip, at, Portion::latched(), program, &mut |key, version| {
             let key = Key::copy_from_slice(key);
             // SKIP LOCKED must know at once which rows are locked. Otherwise the rows are locked together once they have been read.
             if skips {
@@ -282,7 +283,7 @@ impl Leaseholders {
             None => {}
         }
         stretch.resume = after(asked, scan.direction, &covered);
-        self.note_dead(state, scan, &skip, at, &stretch)?;
+        self.note_dead(state, at, &stretch)?;
         state.lease_at(valid_at)?;
         let hint = {
             let mut inner = state.lock();
@@ -335,17 +336,13 @@ impl Leaseholders {
         Ok(hint)
     }
 
-    /// Notes what a scan, which still holds its read latch, found dead in front.
-    fn note_dead(&self, state: &RangeState, scan: &RangeScan, skip: &Skip, at: Timestamp, found: &Stretch) -> Result<(), Blocked> {
-        if scan.direction != Direction::Forward || found.dead.rows < DEAD_MIN {
-            return Ok(());
-        }
-        let end = found.dead.before.as_ref().or(found.resume.as_ref().map(|left| &left.start)).unwrap_or(&scan.span.end);
-        let dead = Span { start: skip.begin.as_ref().unwrap_or(&scan.span.start).clone(), end: end.clone() };
-        let intents = self.has_intents(self.reader(), &dead)?;
-        // What is newer than the snapshot of the scan may be alive.
-        if !intents && (at == Timestamp::MAX || mvcc::newest_above(self.reader(), &dead, at)?.is_none()) {
-            state.lock().cache.dead.add(&dead, found.dead.newest);
+    /// Notes the runs of deleted rows that a scan has found. It still holds its read latch.
+    fn note_dead(&self, state: &RangeState, at: Timestamp, found: &Stretch) -> Result<(), Blocked> {
+        for DeadRun { span, newest } in &found.dead {
+            // What is newer than the snapshot of the scan may be alive.
+            if !self.has_intents(self.reader(), span)? && (at == Timestamp::MAX || mvcc::newest_above(self.reader(), span, at)?.is_none()) {
+                state.lock().cache.dead.add(span, *newest);
+            }
         }
         Ok(())
     }
@@ -401,19 +398,12 @@ fn look_for_intents(
     Ok((found, any))
 }
 
-/// What a scan need not look at.
-struct Skip {
-    /// Nothing in front of this is alive.
-    begin: Option<Key>,
-    /// When the last of it died.
-    newest: Timestamp,
-}
-
 /// What a scan at `at` need not look at.
 fn skip(inner: &Inner, scan: &RangeScan, at: Timestamp) -> Skip {
     let found = if scan.direction == Direction::Forward { inner.cache.dead.skip(&scan.span, at) } else { None };
     let (begin, newest) = found.map_or((None, Timestamp::ZERO), |(begin, newest)| (Some(begin), newest));
-    Skip { begin, newest }
+    let later = inner.cache.dead.within(&from(scan, begin.as_ref()), scan.direction, at);
+    Skip { begin, newest, later }
 }
 
 pub(super) fn scan_reply(stretch: Stretch, valid_at: Timestamp, locked: Vec<LockedRow>, hint: Timestamp) -> ScanReply {

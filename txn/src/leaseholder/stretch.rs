@@ -9,8 +9,8 @@ use meridian_storage::mvcc::{self, Direction, Intent, IntentHead, IntentReading,
 use meridian_storage::{Key, Reader, Span, StorageError};
 use tokio::time::Instant;
 
-use super::cache::dead::DEAD_MIN;
 use super::cache::runs::Kept;
+use super::dead_runs::{DeadRun, RunFinder, Skip};
 use crate::api::{Handed, KvError, Program};
 use crate::digest::{self, Hasher};
 use crate::request::RangeScan;
@@ -63,6 +63,37 @@ pub(super) struct Merged<'a> {
 }
 
 impl Source<'_> {
+    /// Visits the rows of `span` outside of the later runs of `skip`. Returns the runs that it has met, and when the last of the skipped rows died.
+    fn scan_between(
+        &self,
+        skip: &Skip,
+        span: Span,
+        at: Timestamp,
+        direction: Direction,
+        mut visit: impl FnMut(&[u8], VersionRef<'_>) -> bool,
+    ) -> Result<(Vec<DeadRun>, Timestamp), StorageError> {
+        let (mut found, mut newest) = (Vec::new(), Timestamp::ZERO);
+        for part in skip.parts(span, direction) {
+            newest = newest.max(part.after.unwrap_or(Timestamp::ZERO));
+            if part.span.is_empty() && !skip.later.is_empty() {
+                continue;
+            }
+            let (mut finder, mut is_over) = (Some(RunFinder::new(&part, direction, &mut found)), false);
+            self.scan(&part.span, at, direction, &mut |key, version| {
+                finder.iter_mut().for_each(|finder| finder.visit(key, &version));
+                is_over = !visit(key, version);
+                finder.take_if(|_| is_over).into_iter().for_each(|finder| finder.finish(Some(key)));
+                !is_over
+            })?;
+            // A scan with intents may end before its span does.
+            finder.filter(|_| matches!(self, Source::Engine(_))).into_iter().for_each(|finder| finder.finish(None));
+            if is_over {
+                break;
+            }
+        }
+        Ok((found, newest))
+    }
+
     fn scan(
         &self,
         span: &Span,
@@ -100,34 +131,8 @@ pub(super) struct Stretch {
     pub resume: Option<Span>,
     /// Rows looked at.
     pub visits: usize,
-    /// Dead rows in front of the first live one.
-    pub dead: Dead,
-}
-
-/// The dead rows that a scan met before it met a live one.
-#[derive(Default)]
-pub(super) struct Dead {
-    pub rows: usize,
-    /// The newest of their tombstones.
-    pub newest: Timestamp,
-    /// The first live row, where there were enough dead ones to be noted.
-    pub before: Option<Key>,
-    met_live: bool,
-}
-
-impl Dead {
-    fn visit(&mut self, key: &[u8], version: &VersionRef<'_>) {
-        if self.met_live {
-            return;
-        }
-        if version.value.is_some() {
-            self.met_live = true;
-            self.before = (self.rows >= DEAD_MIN).then(|| Key::copy_from_slice(key));
-        } else {
-            self.rows += 1;
-            self.newest = self.newest.max(version.ts);
-        }
-    }
+    /// The runs of deleted rows that it has met.
+    pub dead: Vec<DeadRun>,
 }
 
 /// The part of `span` that was read, given what is left.
@@ -190,11 +195,11 @@ impl Packed {
     }
 }
 
-/// Reads versions at `at` until a limit, feeds the program, digests what comes out. `begin`: nothing in front of it is alive.
+/// Reads versions at `at` until a limit, feeds the program, digests what comes out.
 pub(super) fn run(
     source: &Source<'_>,
     scan: &RangeScan,
-    begin: Option<&Key>,
+    skip: &Skip,
     at: Timestamp,
     portion: Portion,
     mut program: Option<Box<dyn Program>>,
@@ -204,13 +209,11 @@ pub(super) fn run(
     let rows_max = if scan.limit_rows == 0 { usize::MAX } else { usize::try_from(scan.limit_rows).unwrap_or(usize::MAX) };
     let (mut packed, mut out) = (Packed::default(), Vec::new());
     let (mut hasher, mut newest, mut bytes, mut visits) = (Hasher::default(), Timestamp::ZERO, 0u64, 0usize);
-    let (mut resume, mut failed, mut dead) = (None, None, Dead::default());
-    let span = from(scan, begin);
-    source
-        .scan(&span, at, scan.direction, &mut |key, version| {
+    let (mut resume, mut failed) = (None, None);
+    let (dead, skipped_newest) = source
+        .scan_between(skip, from(scan, skip.begin.as_ref()), at, scan.direction, |key, version| {
             newest = newest.max(version.ts);
             visits += 1;
-            dead.visit(key, &version);
             if let Some(value) = version.value {
                 let before = out.len();
                 match &mut program {
@@ -265,7 +268,7 @@ pub(super) fn run(
             out
         }
     };
-    Ok(Stretch { rows, handed: None, digest: hasher.finish(), newest, resume, visits, dead })
+    Ok(Stretch { rows, handed: None, digest: hasher.finish(), newest: newest.max(skipped_newest), resume, visits, dead })
 }
 
 /// What is to be read of a scan, given that nothing in front of `begin` is alive.

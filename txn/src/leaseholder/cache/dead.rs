@@ -1,5 +1,5 @@
 //! Spans in which every row is deleted. A queue leaves them behind: its next row is looked for from the front, again and again, over the tombstones of all that were taken before.
-//! Reads begin behind such a span.
+//! Scans step over such spans.
 //!
 //! Every key there has a tombstone at or below `newest` as its newest version, or no version. A read notes it that holds a read latch over the span from its look to its note. It is cut at
 //! every key whose write latch is taken.
@@ -7,12 +7,17 @@
 use std::collections::BTreeMap;
 
 use meridian_clock::Timestamp;
+use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
+
+use crate::leaseholder::dead_runs::DeadRun;
 
 /// At least this many dead rows must stand in front of a live one to be noted.
 pub const DEAD_MIN: usize = 4;
 /// Spans of a range; with more, all are forgotten.
 pub const SPANS_MAX: usize = 512;
+/// The most spans that one scan steps over.
+const SKIPPED_MAX: usize = 32;
 
 #[derive(Debug)]
 struct Dead {
@@ -37,6 +42,17 @@ impl DeadSpans {
     pub fn skip(&self, span: &Span, at: Timestamp) -> Option<(Key, Timestamp)> {
         let (_, dead) = self.at(&span.start)?;
         (dead.newest <= at).then(|| (dead.end.clone().min(span.end.clone()), dead.newest))
+    }
+
+    /// The first spans that a scan of `span` at `at` can step over, in its order.
+    pub(in crate::leaseholder) fn within(&self, span: &Span, direction: Direction, at: Timestamp) -> Vec<DeadRun> {
+        if self.spans.is_empty() || span.is_empty() {
+            return Vec::new();
+        }
+        let first = self.at(&span.start).map_or(&span.start, |(start, _)| start);
+        let usable = self.spans.range::<Key, _>(first..&span.end).filter(|(_, dead)| dead.newest <= at);
+        let runs = usable.map(|(start, dead)| DeadRun { span: Span { start: start.clone(), end: dead.end.clone() }, newest: dead.newest });
+        if direction == Direction::Forward { runs.take(SKIPPED_MAX).collect() } else { runs.rev().take(SKIPPED_MAX).collect() }
     }
 
     fn at(&self, key: &Key) -> Option<(&Key, &Dead)> {
