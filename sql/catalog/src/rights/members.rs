@@ -5,6 +5,8 @@
 //!
 //! To SET ROLE, every membership on the way to the role must have SET. To have the privileges of a role without SET ROLE, every membership on the way to it must have INHERIT.
 
+use std::collections::BTreeSet;
+
 use crate::catalog::descriptor::{Oid, RoleDescriptor};
 use crate::catalog::predefined;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -31,35 +33,39 @@ impl<'c> Members<'c> {
 
     /// All roles that a role is a member of, itself first and the nearest next. `inherited`: only those whose privileges it has without SET ROLE.
     pub fn roles_of(&self, member: Oid, inherited: bool) -> Vec<Oid> {
-        self.roles_through(member, |below, above| !inherited || below.inherits(above))
+        self.roles_through(member, |below, above| !inherited || below.inherits(above), None)
     }
 
-    /// The roles that are reached by the memberships for which `counts(member, role)` holds.
-    fn roles_through(&self, member: Oid, counts: impl Fn(&RoleDescriptor, Oid) -> bool) -> Vec<Oid> {
-        let mut found = vec![member];
+    /// The roles that are reached by the memberships for which `counts(member, role)` holds. The search ends when it has found `wanted`.
+    fn roles_through(&self, member: Oid, counts: impl Fn(&RoleDescriptor, Oid) -> bool, wanted: Option<Oid>) -> Vec<Oid> {
+        let (mut found, mut seen) = (vec![member], BTreeSet::from([member]));
         let mut at = 0;
         while let Some(role) = found.get(at).copied() {
             at += 1;
             let Some(descriptor) = self.role(role) else { continue };
             let owns = self.catalog.databases.get(&self.database).is_some_and(|database| database.owner == role);
             let above = descriptor.memberships.iter().map(|m| m.role).chain(owns.then_some(predefined::DATABASE_OWNER));
-            for other in above.collect::<Vec<_>>() {
-                if !found.contains(&other) && counts(descriptor, other) {
-                    found.push(other);
-                }
+            if let Some(wanted) = wanted.filter(|wanted| above.clone().any(|other| other == *wanted) && counts(descriptor, *wanted)) {
+                found.push(wanted);
+                break;
             }
+            found.extend(above.filter(|other| counts(descriptor, *other) && seen.insert(*other)));
         }
         found
     }
 
+    fn reaches(&self, member: Oid, role: Oid, counts: impl Fn(&RoleDescriptor, Oid) -> bool) -> bool {
+        self.roles_through(member, counts, Some(role)).last() == Some(&role)
+    }
+
     /// Whether `member` has the privileges of `role` without SET ROLE.
     pub fn has_privileges_of(&self, member: Oid, role: Oid) -> bool {
-        member == role || self.is_superuser(member) || self.roles_of(member, true).contains(&role)
+        member == role || self.is_superuser(member) || self.reaches(member, role, RoleDescriptor::inherits)
     }
 
     /// Whether `member` may SET ROLE to `role`, and give objects to it.
     pub fn can_set_role(&self, member: Oid, role: Oid) -> bool {
-        member == role || self.is_superuser(member) || self.roles_through(member, RoleDescriptor::may_set).contains(&role)
+        member == role || self.is_superuser(member) || self.reaches(member, role, RoleDescriptor::may_set)
     }
 
     /// Whether `member` is a member of `role`, whatever the options of the memberships are.
@@ -69,7 +75,7 @@ impl<'c> Members<'c> {
 
     /// The same, but superusers are members of those roles alone that they were made members of.
     pub fn is_named_member_of(&self, member: Oid, role: Oid) -> bool {
-        member == role || self.roles_of(member, false).contains(&role)
+        member == role || self.reaches(member, role, |_, _| true)
     }
 
     /// Whether `member` may make others members of `role`.
@@ -111,6 +117,14 @@ pub(crate) mod tests {
         let mut catalog = CatalogSnapshot::default();
         roles.into_iter().for_each(|role| catalog.insert(Descriptor::Role(role)));
         catalog
+    }
+
+    #[test]
+    fn a_direct_membership_is_found_without_a_look_at_the_other_roles() {
+        let many: Vec<Oid> = (20_000..21_000).collect();
+        let catalog = catalog(many.iter().map(|id| role(*id, &[])).chain([role(1, &many)]).collect());
+        let (can, used) = crate::catalog::uses::of(|| Members { catalog: &catalog, database: 5 }.can_set_role(1, 20_999));
+        assert!(can && used.iter().count() == 2, "the member and the database");
     }
 
     #[test]
