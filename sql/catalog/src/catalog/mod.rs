@@ -48,6 +48,7 @@ pub mod colocation;
 mod compatibility;
 pub mod constraint;
 pub mod database_restore;
+pub mod dependencies;
 mod deprecated;
 pub mod descriptor;
 pub mod distribution;

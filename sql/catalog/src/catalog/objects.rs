@@ -13,7 +13,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use equivalent::{Comparable, Equivalent};
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::*;
@@ -75,6 +75,11 @@ pub trait Described {
     /// By what name it is found, and where: in a schema, in a database, or (0) in the cluster. Relations are found through [`Names`], since their indexes
     /// have names too.
     fn named(&self) -> Option<(Oid, &str)>;
+
+    /// The OIDs under which [`Objects::users_of`] finds it.
+    fn references(&self) -> Vec<Oid> {
+        Vec::new()
+    }
 }
 
 impl Described for DatabaseDescriptor {
@@ -102,6 +107,9 @@ impl Described for RelationDescriptor {
     const KIND: Kind = Kind::Relation;
     fn named(&self) -> Option<(Oid, &str)> {
         None
+    }
+    fn references(&self) -> Vec<Oid> {
+        super::dependencies::of_relation(self)
     }
 }
 
@@ -131,6 +139,9 @@ impl Comparable<(Oid, Arc<str>)> for Place<'_> {
 pub struct Objects<T> {
     by_oid: OrdMap<Oid, Arc<T>>,
     by_name: OrdMap<(Oid, Arc<str>), Oid>,
+    /// [`Described::references`] in both directions: (user, used), and (used, user).
+    references: OrdSet<(Oid, Oid)>,
+    users: OrdSet<(Oid, Oid)>,
 }
 
 impl<T: Described> Objects<T> {
@@ -167,6 +178,12 @@ impl<T: Described> Objects<T> {
         self.iter().map(|(_, object)| object)
     }
 
+    /// Those that refer to a type or relation, by OID. A later one may too, so the caller relies on the whole catalog.
+    pub fn users_of(&self, used: Oid) -> impl Iterator<Item = &Arc<T>> {
+        uses::everything();
+        self.users.range((used, 0)..=(used, Oid::MAX)).filter_map(|(_, user)| self.by_oid.get(user))
+    }
+
     /// All OIDs.
     pub fn keys(&self) -> impl Iterator<Item = &Oid> {
         self.iter().map(|(oid, _)| oid)
@@ -189,6 +206,10 @@ impl<T: Described> Objects<T> {
         if let Some((within, name)) = object.named() {
             self.by_name.insert((within, name.into()), oid);
         }
+        for used in object.references() {
+            self.references.insert((oid, used));
+            self.users.insert((used, oid));
+        }
         self.by_oid.insert(oid, object);
         before
     }
@@ -196,6 +217,10 @@ impl<T: Described> Objects<T> {
     /// Removes one.
     pub fn remove(&mut self, oid: &Oid) -> Option<Arc<T>> {
         let object = self.by_oid.remove(oid)?;
+        for (user, used) in self.references.range((*oid, 0)..=(*oid, Oid::MAX)).copied().collect::<Vec<_>>() {
+            self.references.remove(&(user, used));
+            self.users.remove(&(used, user));
+        }
         if let Some((within, name)) = object.named() {
             let place = Place(within, name);
             // Another one may have taken the name over.
@@ -209,13 +234,18 @@ impl<T: Described> Objects<T> {
 
 impl<T> Clone for Objects<T> {
     fn clone(&self) -> Self {
-        Objects { by_oid: self.by_oid.clone(), by_name: self.by_name.clone() }
+        Objects {
+            by_oid: self.by_oid.clone(),
+            by_name: self.by_name.clone(),
+            references: self.references.clone(),
+            users: self.users.clone(),
+        }
     }
 }
 
 impl<T> Default for Objects<T> {
     fn default() -> Self {
-        Objects { by_oid: OrdMap::new(), by_name: OrdMap::new() }
+        Objects { by_oid: OrdMap::new(), by_name: OrdMap::new(), references: OrdSet::new(), users: OrdSet::new() }
     }
 }
 
@@ -265,6 +295,12 @@ impl<T: Described, N: Named> Names<T, N> {
     /// What a name stands for.
     pub fn get(&self, name: &(Oid, String)) -> Option<&N> {
         self.find(name.0, &name.1)
+    }
+
+    /// What the names in one schema stand for. The caller relies on the whole catalog.
+    pub fn within(&self, schema: Oid) -> impl Iterator<Item = &N> {
+        uses::everything();
+        self.names.range((schema, Arc::<str>::from(""))..).take_while(move |(name, _)| name.0 == schema).map(|(_, named)| named)
     }
 
     /// Whether it is taken.

@@ -272,8 +272,11 @@ impl View {
     /// Adds the relations of some schemas.
     pub fn relations_in(&self, is_wanted: impl Fn(Oid) -> bool, found: &mut BTreeSet<Oid>) {
         found.extend(system_18::visible_relations().into_iter().filter(|r| is_wanted(r.schema)).map(|r| r.oid));
-        let wants_toast = is_wanted(toast::SCHEMA.0);
-        found.extend(self.relations().filter(|r| is_wanted(r.schema) || (wants_toast && toast::oid(r).is_some())).map(|r| r.id));
+        if is_wanted(toast::SCHEMA.0) {
+            return found.extend(self.relations().filter(|r| is_wanted(r.schema) || toast::oid(r).is_some()).map(|r| r.id));
+        }
+        let schemas = self.catalog.schemas.values().filter(|schema| schema.database == self.database && is_wanted(schema.id));
+        found.extend(schemas.flat_map(|schema| self.catalog.by_name.within(schema.id)));
     }
 
     /// What an OID of `pg_class` is, in this database.

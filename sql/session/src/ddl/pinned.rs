@@ -1,6 +1,7 @@
 //! Keeps stored definitions right when a schema change gives columns other ids, or a collation another name.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use sqlparser::ast::{self, Expr, ObjectName};
 
@@ -26,7 +27,7 @@ impl DdlRun<'_> {
                 }
             }
         };
-        let (relations, types) = self.with_definitions(&mut rewrite);
+        let (relations, types) = self.with_definitions(self.catalog().relations.values().collect(), &mut rewrite);
         relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
         types.into_iter().for_each(|ty| self.put_type(ty));
         for mut routine in self.routines_where(|routine| routine.definitions().any(|text| text.contains(needle))) {
@@ -40,13 +41,14 @@ impl DdlRun<'_> {
         outcome
     }
 
-    /// The relations and domains of the database whose definitions `rewrite` changes, with those changes.
+    /// Those of `candidates`, and of the domains of the database, whose definitions `rewrite` changes, with those changes.
     pub(super) fn with_definitions(
         &self,
+        candidates: Vec<&Arc<RelationDescriptor>>,
         rewrite: &mut dyn FnMut(Definition, &mut String),
     ) -> (Vec<RelationDescriptor>, Vec<TypeDescriptor>) {
         let (mut relations, mut types) = (Vec::new(), Vec::new());
-        for old in self.catalog().relations.values().filter(|relation| relation.database == self.database) {
+        for old in candidates.into_iter().filter(|relation| relation.database == self.database) {
             let mut relation = old.as_ref().clone();
             each_definition(&mut relation, rewrite);
             if relation != **old {

@@ -112,6 +112,9 @@ impl Division {
 
     fn path<'p>(&'p self, relation: Oid, path: &mut Vec<(&'p Division, &'p Part)>) -> bool {
         for part in &self.parts {
+            if part.relation != relation && part.division().is_none() {
+                continue;
+            }
             path.push((self, part));
             if part.relation == relation || part.division().is_some_and(|division| division.path(relation, path)) {
                 return true;
@@ -146,7 +149,13 @@ impl Partitioned {
 
     /// The partition whose rows have a number.
     pub fn leaf(&self, number: i32) -> Option<&Part> {
-        self.leaves().into_iter().find(|(n, _)| *n == number).map(|(_, part)| part)
+        fn find(division: &Division, number: i32) -> Option<&Part> {
+            division.parts.iter().find_map(|part| match &part.rows {
+                PartRows::Numbered(own) => (*own == number).then_some(part),
+                PartRows::Divided(division) => find(division, number),
+            })
+        }
+        find(&self.division, number)
     }
 
     /// The partitions that have rows, by number.
@@ -321,17 +330,21 @@ pub fn unlead(relation: &mut RelationDescriptor) {
         return;
     }
     if let RelationKind::Table(table) = &mut relation.kind {
-        for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
-            if let Some(exclusion) = index.exclusion.as_mut().filter(|_| index.keys.first().is_some_and(|k| k.column == PARTITION_NUMBER)) {
-                exclusion.operators.remove(0);
-            }
-            index.keys.retain(|k| k.column != PARTITION_NUMBER);
-            if let Some(only) = &index.only {
-                index.predicate.clone_from(&only.predicate);
-            }
-        }
-        table.checks.retain(|check| check.oid != 0);
+        unlead_table(table);
     }
+}
+
+fn unlead_table(table: &mut TableDescriptor) {
+    for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
+        if let Some(exclusion) = index.exclusion.as_mut().filter(|_| index.keys.first().is_some_and(|k| k.column == PARTITION_NUMBER)) {
+            exclusion.operators.remove(0);
+        }
+        index.keys.retain(|k| k.column != PARTITION_NUMBER);
+        if let Some(only) = &index.only {
+            index.predicate.clone_from(&only.predicate);
+        }
+    }
+    table.checks.retain(|check| check.oid != 0);
 }
 
 /// What a row is in, by its number: a partition of the table, or the table. Errors name that, and its indexes.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{bounds, division, has_index, unlead};
+use super::{bounds, division, has_index, unlead, unlead_table};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::object_name;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -27,9 +27,8 @@ pub fn as_declared(relation: &RelationDescriptor) -> RelationDescriptor {
 /// A partition as a table like any other, with its own names and OIDs. Its columns keep the ids that they have in `table`. It has no storage.
 pub fn as_table(partition: &RelationDescriptor, table: &RelationDescriptor) -> Option<RelationDescriptor> {
     let (of, partitioned) = (partition.partition.as_ref()?, table.partitioned.as_ref()?);
-    let mut shown = table.clone();
-    unlead(&mut shown);
-    let (RelationKind::Table(mut shown), RelationKind::View(own)) = (shown.kind, &partition.kind) else { return None };
+    let (Some(mut shown), RelationKind::View(own)) = (table.table().cloned(), &partition.kind) else { return None };
+    unlead_table(&mut shown);
     for column in &mut shown.columns {
         match own.columns.iter().find(|c| c.id == column.id) {
             Some(own) => *column = ColumnDescriptor { bound_order: column.bound_order.take(), ..own.clone() },

@@ -69,7 +69,7 @@ impl DdlRun<'_> {
         let table_id = table.id;
         self.changes.put_relation(table);
         self.changes.put_relation(partition);
-        self.settle_partitions(table_id).await?;
+        self.settle_new_partition(table_id, &parent, id).await?;
         self.add_own(id, &create.elements).await
     }
 

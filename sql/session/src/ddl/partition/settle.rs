@@ -30,6 +30,15 @@ impl DdlRun<'_> {
         self.clone_triggers(id, None).await
     }
 
+    /// The same for one new partition of `parent`, which changes nothing in the others.
+    pub(super) async fn settle_new_partition(&mut self, table: Oid, parent: &RelationDescriptor, id: Oid) -> Result<()> {
+        let Some(table) = self.catalog().relations.get(&table).cloned() else { return Ok(()) };
+        let (Some(partitioned), mut partition) = (&table.partitioned, self.current(id)?) else { return Ok(()) };
+        self.settle(&table, partitioned, &mut partition).await?;
+        self.changes.put_relation(partition);
+        if parent.triggers.list.is_empty() { Ok(()) } else { self.clone_triggers(table.id, None).await }
+    }
+
     async fn settle(&mut self, table: &RelationDescriptor, partitioned: &Partitioned, partition: &mut RelationDescriptor) -> Result<()> {
         let (Some(own), RelationKind::View(window), Some(mut of)) = (table.table(), &mut partition.kind, partition.partition.take()) else {
             return Ok(());

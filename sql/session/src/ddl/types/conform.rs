@@ -112,7 +112,8 @@ impl DdlRun<'_> {
                 Err(error) => outcome = Err(error),
             }
         };
-        let (relations, types) = uses::unnoted(|| self.with_definitions(&mut rewrite));
+        let (relations, types) =
+            uses::unnoted(|| self.with_definitions(self.catalog().relations_using(affected.iter().copied()), &mut rewrite));
         relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
         types.into_iter().for_each(|ty| self.put_type(ty));
         outcome

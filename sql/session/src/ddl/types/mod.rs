@@ -202,13 +202,26 @@ impl DdlRun<'_> {
     /// Columns of tables that hold values of a type, or contain such values, in order of their tables: table, column, and whether the column is of that very type.
     pub(super) fn columns_with(&self, ty: DataType) -> Vec<(RelationDescriptor, ColumnDescriptor, bool)> {
         let mut out = vec![];
-        for relation in self.catalog().relations.values() {
+        for relation in self.relations_around(ty) {
             let Some(table) = relation.table() else { continue };
             for column in table.columns.iter().filter(|c| self.contains(c.ty, ty, 0)) {
                 out.push((relation.as_ref().clone(), column.clone(), self.is_over(column.ty, ty)));
             }
         }
         out
+    }
+
+    /// The relations that may have a column with values of a type inside, by OID.
+    fn relations_around(&self, ty: DataType) -> Vec<&std::sync::Arc<RelationDescriptor>> {
+        let others = self.catalog().types.values().map(|other| other.ty);
+        let mut types: std::collections::BTreeSet<DataType> = others.filter(|other| self.contains(*other, ty, 0)).chain([ty]).collect();
+        loop {
+            let (relations, known) = (self.catalog().relations_using(types.iter().copied()), types.len());
+            types.extend(relations.iter().map(|relation| DataType(relation.id)).filter(|row| self.contains(*row, ty, 0)));
+            if types.len() == known {
+                return relations;
+            }
+        }
     }
 
     /// Whether a type is the other one or a domain over it.
