@@ -130,11 +130,13 @@ pub enum Control {
     AllBuckets,
     /// Each request of a combined message has its own answer. Off: all get that of the first.
     CombinedAnswers,
+    /// L1: a reader takes only the chunks of the value that its row refers to. Off: it takes those of its snapshot.
+    ChunkTags,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 60] = [
+    pub const ALL: [Control; 61] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -195,6 +197,7 @@ impl Control {
         Control::ForwardOnce,
         Control::AllBuckets,
         Control::CombinedAnswers,
+        Control::ChunkTags,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

@@ -8,6 +8,7 @@ mod consistency_check;
 mod fixture;
 mod forwarded_calls;
 mod indexes;
+mod large_values;
 mod plan_fuzz;
 mod plans;
 mod race_script;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::client::{Client, Gateways, simulated};
-use meridian_sql::catalog::keys;
+use meridian_sql::catalog::{keys, large_values};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::span_config::{SpanConfig, span_config_key, span_config_rows};
@@ -299,5 +299,32 @@ fn no_child_loses_its_parent() {
             left += usize::from(inserted.is_ok());
         }
         assert!(left > 0, "no child was ever written");
+    });
+}
+
+/// Also in a table from before cluster version 9, whose stored placement says nothing of chunks.
+#[test]
+fn large_values_are_placed_with_their_rows() {
+    simulated(async {
+        let gateways = Gateways::start(7).await;
+        let mut client = gateways.client(0).await;
+        client.all("alter database defaultdb set primary region \"us-east\"; alter database defaultdb add region \"eu-west\"").await;
+        client.all("create table t (id int primary key, doc text) locality regional by row").await;
+        let storage = client.run("select 't'::regclass::oid").await.unwrap()[0][0].parse().unwrap();
+        let stored = wishes(&gateways).await;
+        let home = |index: u32| {
+            let start = keys::partition_prefix(storage, index, 2);
+            stored.iter().find(|(from, _)| *from == start).map(|(_, wished)| wished.leases[0][0].value.clone())
+        };
+        assert_eq!([home(1), home(large_values::INDEX)], [Some("eu-west".to_owned()), Some("eu-west".to_owned())]);
+
+        let mut txn = gateways.nodes[0].begin(TxnOptions::default());
+        let of_chunks = stored.iter().filter(|(start, _)| start.starts_with(&keys::index_prefix(storage, large_values::INDEX)));
+        of_chunks.for_each(|(start, _)| txn.delete(span_config_key(start)).unwrap());
+        txn.commit().await.unwrap();
+        assert!(wishes(&gateways).await != stored);
+        gateways.start_upkeep(1);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert!(wishes(&gateways).await == stored);
     });
 }

@@ -6,6 +6,7 @@
 //!   kind 0  NULL                nothing            kind 3  integer   zigzag varint
 //!        1  false               nothing                 4  float     8 bytes, little endian
 //!        2  true                nothing                 5  bytes     length varint, bytes
+//!                                                       6  reference length and hash of a value that is stored apart ([`Reference`])
 //! ```
 //! A row says nothing of columns that did not exist when it was written, so adding a column rewrites nothing: *absent* means the
 //! default the catalog keeps for older rows, *NULL* means NULL. A dropped column's value stays until the row is next written.
@@ -13,6 +14,10 @@
 //!
 //! Reading allocates nothing: values borrow from the row.
 
+mod reference;
+
+use self::reference::REFERENCE_BYTES;
+pub use self::reference::{Reference, has_references, references, replace_columns};
 use crate::encoding::EncodingError;
 
 /// Identifies a column within its table, for ever; 0 is never given out.
@@ -26,6 +31,7 @@ const TRUE: u64 = 2;
 const INT: u64 = 3;
 const FLOAT: u64 = 4;
 const BYTES: u64 = 5;
+const REFERENCE: u64 = 6;
 
 /// A value of one column.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -119,7 +125,7 @@ impl<'a> RowReader<'a> {
 
     /// The columns with ascending ids. Ends after the first error.
     pub fn iter(&self) -> Columns<'a> {
-        Columns { rest: self.row, last: 0 }
+        Columns { rest: &self.row[usize::from(has_references(self.row))..], last: 0 }
     }
 
     /// The column with this id; `None` if the row does not have it. Reads no further than it has to.
@@ -187,6 +193,12 @@ impl<'a> Columns<'a> {
                 let (bytes, rest) = self.rest.split_at_checked(len).ok_or(EncodingError("a row ends within a value"))?;
                 self.rest = rest;
                 ColumnValue::Bytes(bytes)
+            }
+            REFERENCE => {
+                let (bytes, rest) =
+                    self.rest.split_first_chunk::<REFERENCE_BYTES>().ok_or(EncodingError("a row ends within a reference"))?;
+                self.rest = rest;
+                ColumnValue::Int(Reference::decode(bytes).tag())
             }
             _ => return Err(EncodingError("a row holds a value of an unknown kind")),
         };

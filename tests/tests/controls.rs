@@ -59,7 +59,7 @@ recorded_seeds! {
     steady_time: SteadyTime, 1;
     log_damage: LogDamage, 2;
     counter_row: CounterRow, 1;
-    closed_stays: ClosedStays, 57;
+    closed_stays: ClosedStays, 101;
     merge_together: MergeTogether, 1;
     disk_failover: DiskFailover, 1;
     unbroken_locks: UnbrokenLocks, 2;
@@ -73,9 +73,9 @@ recorded_seeds! {
     single_change: SingleChange, 1;
     invalid_indexes: InvalidIndexes, 1;
     notification_order: NotificationOrder, 1;
-    notification_loss: NotificationLoss, 12;
+    notification_loss: NotificationLoss, 6;
     notification_lease: NotificationLease, 2;
-    period_locks: PeriodLocks, 3;
+    period_locks: PeriodLocks, 1;
     partition_exits: PartitionExits, 1;
     xmin_waits_for_writers: XminWaitsForWriters, 5;
     ctid_checksum: CtidChecksum, 1;
@@ -87,9 +87,10 @@ recorded_seeds! {
     committed_intents: CommittedIntents, 5;
     exported_past: ExportedPast, 1;
     first_ingested: FirstIngested, 1;
-    forward_once: ForwardOnce, 13;
+    forward_once: ForwardOnce, 2;
     all_buckets: AllBuckets, 1;
     combined_answers: CombinedAnswers, 2;
+    chunk_tags: ChunkTags, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -223,6 +224,7 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::CtidChecksum, "optimistic_locks", ReadCommitted, &[]),
         sql_case(Control::RestartReads, "procedures", Serializable, &[]),
         sql_case(Control::PlanSnapshot, "stable_functions", ReadCommitted, &[]),
+        sql_case(Control::ChunkTags, "large_values", ReadCommitted, &[]),
         sql_case(Control::AllBuckets, "colocated", ReadCommitted, &[]),
         sql_case(Control::ForwardOnce, "forwarded_calls", ReadCommitted, &[Fault::Crash, Fault::Isolate]),
         spill_case(Control::SpilledReads, "constraints"),

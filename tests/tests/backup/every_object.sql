@@ -108,4 +108,6 @@ CREATE TABLE note (tenant int REFERENCES tenant, sizes size[], UNIQUE (tenant, s
 CREATE INDEX ON note (sizes);
 INSERT INTO tenant SELECT id, size FROM item;
 INSERT INTO note SELECT id, ARRAY[size] FROM item;
+CREATE TABLE attachment (id int PRIMARY KEY, sizes size[], body text);
+INSERT INTO attachment SELECT id, ARRAY[size], repeat(md5(name), 5000) FROM item WHERE id <= 3;
 ANALYZE;

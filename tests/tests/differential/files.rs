@@ -86,6 +86,13 @@ tests_with_switch! {
     triggers_and_keys triggers_reentrant
 }
 
+// The files that read and write rows in many ways, on a node that stores all but the shortest values apart.
+tests_with_switch! {
+    large_values, "MERIDIAN_INLINE_BYTES" = "2";
+    bulk current_of dml exclusion inverted joins migrations partitions point_statements queue savepoints system_columns
+    triggers_and_keys triggers_reentrant
+}
+
 // The files with many statements about one row, on a node that runs them by operators.
 tests_with_switch! {
     without_point_plans, "MERIDIAN_NO_POINT_PLANS" = "1";

@@ -58,6 +58,7 @@ pub mod extension;
 mod follow;
 pub mod garbage;
 pub mod keys;
+pub mod large_values;
 pub mod locale;
 pub mod locality;
 mod log;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::FutureExt as _;
 use meridian_clock::Rng;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Expect, Get, Got, Kv, KvError, KvTxn, LockWait, Page, Scan};
@@ -20,6 +21,7 @@ use super::dml::reentry::Reentry;
 use super::dml::written_rows::WrittenRows;
 use super::eval::EvalCx;
 use super::fk::{DeferredChecks, StatementChecks};
+use super::large_values::{is_incomplete, may_have_references};
 use super::memory::MemoryBudget;
 use super::monitor::{SessionMonitor, reading};
 use super::relational::cte::CteBuffer;
@@ -310,14 +312,28 @@ impl ExecContext<'_> {
         Ok(got)
     }
 
-    /// `KvTxn::scan`, given up on cancellation.
+    /// `KvTxn::scan`, given up on cancellation. Large values of the columns that the scan names are in its rows.
     pub async fn scan(&mut self, scan: Scan) -> Result<Page> {
-        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan(scan))).await?;
-        self.page(outcome).await
+        self.scan_page(scan, false).await
+    }
+
+    async fn scan_page(&mut self, scan: Scan, of_snapshot: bool) -> Result<Page> {
+        let asked = may_have_references(&scan).then(|| scan.clone());
+        let outcome = self.scan_stored(scan, of_snapshot).await?;
+        match asked.filter(|asked| is_incomplete(asked, outcome.as_ref(), self)) {
+            Some(asked) => self.complete_page(asked, outcome, of_snapshot).boxed().await,
+            None => self.page(outcome).await,
+        }
+    }
+
+    /// What `KvTxn::scan` answers, or `KvTxn::scan_snapshot_rows` if `of_snapshot`.
+    pub(super) async fn scan_stored(&mut self, scan: Scan, of_snapshot: bool) -> Result<Result<Page, KvError>> {
+        let read = if of_snapshot { self.txn.scan_snapshot_rows(scan) } else { self.txn.scan(scan) };
+        self.cancel.run(reading(self.functions.monitor(), read)).await
     }
 
     /// The outcome of a scan. A large page is processed on a thread of its own.
-    async fn page(&mut self, outcome: Result<Page, KvError>) -> Result<Page> {
+    pub(super) async fn page(&mut self, outcome: Result<Page, KvError>) -> Result<Page> {
         let page = self.outcome(outcome)?;
         let handed = page.handed.as_ref().map_or(0, |handed| handed.rows);
         if handed > LIGHT_ROWS || page.rows.iter().map(|(_, value)| value.len()).sum::<usize>() > LIGHT_BYTES {
@@ -328,8 +344,7 @@ impl ExecContext<'_> {
 
     /// `KvTxn::scan_snapshot_rows`, given up on cancellation.
     pub async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page> {
-        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_snapshot_rows(scan))).await?;
-        self.page(outcome).await
+        self.scan_page(scan, true).await
     }
 
     /// `KvTxn::check_not_moved`, given up on cancellation.
@@ -349,10 +364,27 @@ impl ExecContext<'_> {
 
     /// `KvTxn::scan_many`, given up on cancellation.
     pub async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
+        let asked = if scans.iter().any(may_have_references) { scans.clone() } else { Vec::new() };
         let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_many(scans))).await?;
+        let outcome_of = |at: usize| outcome.as_ref().map(|pages| &pages[at]);
+        if asked.iter().enumerate().any(|(at, scan)| is_incomplete(scan, outcome_of(at), self)) {
+            return self.complete_pages(asked, outcome.ok()).boxed().await;
+        }
         let pages = self.outcome(outcome)?;
         if pages.iter().flat_map(|page| &page.handed).map(|handed| handed.rows).sum::<usize>() > LIGHT_ROWS {
             self.cancel.enter().await;
+        }
+        Ok(pages)
+    }
+
+    /// Puts large values into the pages of scans. `None`: a program has failed on a reference, so each scan is read again by itself.
+    async fn complete_pages(&mut self, scans: Vec<Scan>, read: Option<Vec<Page>>) -> Result<Vec<Page>> {
+        let (mut read, mut pages) = (read.into_iter().flatten(), Vec::with_capacity(scans.len()));
+        for scan in scans {
+            pages.push(match read.next() {
+                Some(page) => self.complete_page(scan, Ok(page), false).await?,
+                None => self.scan(scan).await?,
+            });
         }
         Ok(pages)
     }
@@ -441,8 +473,9 @@ impl ExecContext<'_> {
     pub fn put(&mut self, key: Key, value: Bytes, expect: Expect) -> Result<()> {
         self.txn.write(key, Some(value), expect).map_err(kv_error)
     }
-    /// Buffers a delete.
+    /// Buffers a delete. A row that the statement has locked takes its large values along.
     pub fn delete(&mut self, key: Key) -> Result<()> {
+        self.delete_large_values(&key)?;
         self.txn.write(key, None, Expect::AsRead).map_err(kv_error)
     }
 }

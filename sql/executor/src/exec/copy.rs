@@ -9,13 +9,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_storage::Span;
+use meridian_storage::row::{ColumnValue, references};
 use meridian_txn::api::KvError;
 
 use super::context::{ExecContext, kv_error, table_of};
 use super::dml::checks::check_row;
 use super::dml::writer::{Pack, PackWriter, TableWriter, UniqueKeys};
+use super::large_values::with_values;
 use super::{fk, value};
 use crate::catalog::descriptor::{ForeignKeyDescriptor, OnCommit, RelationDescriptor};
+use crate::catalog::keys::index_prefix;
+use crate::catalog::large_values;
 use crate::error::{Result, SqlError};
 use crate::exec::monitor::{TableAccess, count_written};
 use crate::plan::node::RowChecks;
@@ -38,7 +42,7 @@ type Line = Option<u64>;
 pub struct BulkWriter {
     writer: TableWriter,
     checks: Arc<RowChecks>,
-    /// Where the entries of each index lie.
+    /// Where the entries of each index lie, and the chunks of large values.
     spans: Vec<Span>,
     /// For each row of this batch, the line that it comes from.
     lines: Vec<Line>,
@@ -66,9 +70,13 @@ impl BulkWriter {
         let reads = |key: &ForeignKeyDescriptor| key.referenced_table == relation.id || key.deferrable || relation.partitioned.is_some();
         let emptied = relation.on_commit == OnCommit::DeleteRows;
         let keep = !alone || emptied || checked || relation.by_row().is_some() || table.foreign_keys.iter().any(reads);
-        let spans = writer.layouts.iter().map(|l| Span::prefix(l.common_prefix().to_vec())).collect();
+        let mut spans: Vec<Span> = writer.layouts.iter().map(|l| Span::prefix(l.common_prefix().to_vec())).collect();
+        if !writer.large_columns.is_empty() {
+            let own = Span::prefix(index_prefix(table.storage_id, large_values::INDEX));
+            spans.push(if writer.layouts[0].has_buckets() { spans[0].clone() } else { own });
+        }
         let (lines, rows, recent) = (Vec::new(), Vec::new(), VecDeque::new());
-        let packs = writer.layouts.iter().map(|_| PackWriter::default()).collect();
+        let packs = spans.iter().map(|_| PackWriter::default()).collect();
         Ok(BulkWriter { writer, checks, spans, lines, rows, packs, bytes: 0, written: 0, keep, laying: false, recent })
     }
 
@@ -170,7 +178,12 @@ impl BulkWriter {
 
     /// `23505`, about the last row that has this key.
     fn exists(&self, key: &Bytes, cx: &mut ExecContext<'_>) -> SqlError {
+        let of_chunk = self.writer.relation.table().and_then(|table| large_values::parse_chunk_key(table, key));
+        let key = of_chunk.as_ref().map_or(key, |(row, ..)| row);
         for (line, (primary, value)) in self.recent.iter().rev().flat_map(|(lines, pack)| lines.iter().zip(pack.entries()).rev()) {
+            // A key that needs a large value is not found then, and the session names it without the line.
+            let unknown = references(&value).unwrap_or_default().into_iter().map(|(column, _)| (column, ColumnValue::Null));
+            let Ok(value) = with_values(&value, unknown) else { continue };
             let Ok(row) = self.writer.decode(&primary, &value) else { continue };
             let entries = self.writer.entries(&row, &self.checks, cx).unwrap_or_default();
             if let Some(entry) = entries.iter().find(|e| e.key == *key) {

@@ -14,6 +14,7 @@
 //!   scan           reading an index: key ranges, points, pages, primary rows
 //!   relational     everything between scans and the client: sort, limit, aggregate, window, joins, set operations, CTEs
 //!   dml            INSERT, UPDATE, DELETE: constraints, indexes, ON CONFLICT
+//!   large_values   values that are stored apart from their rows
 //!   fk             foreign keys: checks, actions, deferral
 //!   trigger        triggers: firing, the queue of AFTER events, transition tables
 //!   sequence       nextval and friends
@@ -39,6 +40,7 @@ pub mod copy;
 pub mod dml;
 pub mod fk;
 mod json_casts;
+pub mod large_values;
 pub mod memory;
 pub mod monitor;
 mod point;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use meridian_storage::Span;
 use meridian_storage::mvcc::Direction;
+use meridian_storage::row::references;
 use meridian_txn::api::{Columns, Scan};
 
 use super::context::ExecContext;
@@ -196,6 +197,8 @@ async fn key_and_value_bytes(entries: &Entries, cx: &mut ExecContext<'_>) -> Res
             count += 1;
             keys += key.len() as u64;
             values += value.len() as u64 + TIMESTAMP_BYTES;
+            // Large values count with their size before compression. The state of a sequence is no row.
+            values += references(value).unwrap_or_default().iter().map(|(_, reference)| u64::from(reference.length)).sum::<u64>();
         }
         rest.extend(page.resume);
     }

@@ -84,6 +84,7 @@ impl Gatherer<'_> {
         let called: Vec<usize> = computed.iter().filter(|(_, expr)| crate::plan::walk::suspends(expr)).map(|(at, _)| *at).collect();
         computed.retain(|(at, _)| !called.contains(at));
         let (session, lookup) = (self.session.clone(), self.lookup.clone());
+        let reads_values = !computed.is_empty();
         let complete = move |row: &mut [Datum]| {
             monitor.advance(|progress| progress.rows_read += 1);
             if computed.is_empty() {
@@ -107,7 +108,8 @@ impl Gatherer<'_> {
             rng: &mut *self.rng,
             entries: layout.reader(table, &all)?,
         };
-        let sample = reader.sample(&spans(relation, table)?, most * ROWS_A_VALUE, &complete).await?;
+        let completion = super::sample::Completion { complete: &complete, reads_values };
+        let sample = reader.sample(&spans(relation, table)?, most * ROWS_A_VALUE, completion).await?;
         monitor.advance(|progress| progress.has_read_all = true);
         let mut columns: BTreeMap<u32, ColumnStatistics> = BTreeMap::new();
         let mut detail = Detail { at: self.at, by_itself: self.by_itself, ..Detail::default() };

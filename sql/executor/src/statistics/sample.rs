@@ -15,6 +15,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::Rng;
 use meridian_storage::mvcc::Direction;
+use meridian_storage::row::{ColumnValue, has_references, references};
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Kv, KvError, KvTxn, Page, Scan};
 use rand::Rng as _;
@@ -24,6 +25,8 @@ use super::sketch::Sketch;
 use crate::cancel::CancelToken;
 use crate::error::Result;
 use crate::exec::context::kv_error;
+use crate::exec::large_values::chunks::{self, Stored};
+use crate::exec::large_values::with_values;
 use crate::exec::scan::layout::EntryReader;
 use crate::types::Datum;
 
@@ -110,9 +113,16 @@ pub struct Reader<'a> {
 /// What becomes of a row once it is read: computed columns are filled in.
 pub type Complete<'c> = &'c (dyn Fn(&mut [Datum]) -> Result<()> + Send + Sync);
 
+/// A [`Complete`], and whether it reads the row.
+#[derive(Clone, Copy)]
+pub struct Completion<'c> {
+    pub complete: Complete<'c>,
+    pub reads_values: bool,
+}
+
 impl Reader<'_> {
     /// At most `wanted` rows of those in `spans`.
-    pub async fn sample(&mut self, spans: &[Span], wanted: usize, complete: Complete<'_>) -> Result<Sample> {
+    pub async fn sample(&mut self, spans: &[Span], wanted: usize, complete: Completion<'_>) -> Result<Sample> {
         self.cancel.enter().await;
         self.txn.glance(true);
         let outcome = self.sample_within(spans, wanted, complete).await;
@@ -120,7 +130,7 @@ impl Reader<'_> {
         outcome
     }
 
-    async fn sample_within(&mut self, spans: &[Span], wanted: usize, complete: Complete<'_>) -> Result<Sample> {
+    async fn sample_within(&mut self, spans: &[Span], wanted: usize, complete: Completion<'_>) -> Result<Sample> {
         let mut pass = Pass::new(self.entries.width, wanted);
         let mut may_cut = true;
         for span in spans {
@@ -128,7 +138,7 @@ impl Reader<'_> {
             while let Some(span) = left {
                 let page = self.page(span, PAGE_ROWS).await?;
                 for (key, value) in &page.rows {
-                    let row = self.row(key, value, complete)?;
+                    let row = self.row(key, value, complete).await?;
                     pass.add(&row, self.rng);
                 }
                 left = page.resume;
@@ -144,11 +154,33 @@ impl Reader<'_> {
         Ok(pass.finish())
     }
 
-    fn row(&self, key: &Key, value: &Bytes, complete: Complete<'_>) -> Result<Vec<Datum>> {
+    async fn row(&mut self, key: &Key, value: &Bytes, completion: Completion<'_>) -> Result<Vec<Datum>> {
         let mut row = Vec::with_capacity(self.entries.width);
-        self.entries.read(key, value, &mut row)?;
-        complete(&mut row)?;
+        if has_references(value) {
+            Box::pin(self.read_with_references(key, value, completion.reads_values, &mut row)).await?;
+        } else {
+            self.entries.read(key, value, &mut row)?;
+        }
+        (completion.complete)(&mut row)?;
         Ok(row)
+    }
+
+    /// A sample keeps no wide value, and only counts the different ones. So unless `loads`, a wide value that is stored apart is replaced by its hash.
+    async fn read_with_references(&mut self, key: &Key, value: &Bytes, loads: bool, row: &mut Vec<Datum>) -> Result<()> {
+        let wanted = references(value)?.into_iter().filter(|(column, _)| self.entries.slot_of(*column).is_some());
+        let wanted = wanted.map(|(column, reference)| Stored { row: key.clone(), column, reference });
+        let (loaded, hashed): (Vec<_>, Vec<_>) = wanted.partition(|stored| loads || stored.reference.length as usize <= WIDE_BYTES);
+        let values = chunks::read(&loaded, None, self.txn, &self.cancel).await?;
+        let values = loaded
+            .iter()
+            .zip(&values)
+            .map(|(stored, value)| (stored.column, value.as_deref().map_or(ColumnValue::Null, ColumnValue::Bytes)));
+        self.entries.read(key, &with_values(value, values.chain(hashed.iter().map(|stored| (stored.column, ColumnValue::Null))))?, row)?;
+        for Stored { column, reference, .. } in hashed {
+            let wide = reference.hash.repeat(2 * WIDE_BYTES / reference.hash.len());
+            self.entries.slot_of(column).into_iter().for_each(|slot| row[slot] = Datum::Bytea(wide[..].into()));
+        }
+        Ok(())
     }
 
     async fn run<T>(cancel: &CancelToken, read: impl Future<Output = Result<T, KvError>>) -> Result<T> {
@@ -161,7 +193,7 @@ impl Reader<'_> {
     }
 
     /// A sample of a large table; `None` if nobody can cut it.
-    async fn read_everywhere(&mut self, spans: &[Span], wanted: usize, complete: Complete<'_>) -> Result<Option<Sample>> {
+    async fn read_everywhere(&mut self, spans: &[Span], wanted: usize, complete: Completion<'_>) -> Result<Option<Sample>> {
         let strata = self.strata(spans).await?;
         if strata.len() < STRATA_MIN {
             return Ok(None);
@@ -187,7 +219,7 @@ impl Reader<'_> {
                 for page in pages.iter().filter(|page| !page.rows.is_empty()) {
                     sample.clusters.push(sample.len());
                     for (key, value) in &page.rows {
-                        let row = self.row(key, value, complete)?;
+                        let row = self.row(key, value, complete).await?;
                         bytes += keep(&row, &mut sample.datums);
                     }
                 }
@@ -413,7 +445,10 @@ mod tests {
         let (mut txn, mut rng) = (kv.begin(TxnOptions::default()), Entropy::seeded(1).rng());
         let entries = layout.reader(&table, &[1, 2]).unwrap();
         let mut reader = Reader { txn: txn.as_mut(), kv: kv.clone(), cancel: CancelToken::default(), rng: &mut rng, entries };
-        reader.sample(&[Span::prefix(index_prefix(TABLE, 1))], 300, &|_| Ok(())).await.unwrap()
+        reader
+            .sample(&[Span::prefix(index_prefix(TABLE, 1))], 300, Completion { complete: &|_| Ok(()), reads_values: false })
+            .await
+            .unwrap()
     }
 
     #[tokio::test(start_paused = true)]

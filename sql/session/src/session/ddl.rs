@@ -306,7 +306,7 @@ impl Session {
             }
             break (changed, changes, uses);
         };
-        let db = self.db.clone();
+        let (db, with_dropped_values) = (self.db.clone(), super::dropped_values::tables(&changed.before, &changes));
         let txn = self.transaction();
         changes.prepare_ranges(&*db.kv, txn.kv.as_mut()).await?;
         let snapshot = changes.flush(txn.kv.as_mut()).await?;
@@ -320,6 +320,9 @@ impl Session {
             self.look_at_present().await?;
         }
         self.see_temporary();
+        for table in with_dropped_values {
+            Box::pin(self.remove_dropped_values(table)).await?;
+        }
         Ok(changed)
     }
 

@@ -69,6 +69,7 @@ mod database;
 mod ddl;
 mod ddl_locks;
 mod ddl_retry;
+mod dropped_values;
 mod entry_points;
 mod environment;
 mod error_redaction;

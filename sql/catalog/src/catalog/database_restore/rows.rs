@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_storage::row::{RowReader, RowWriter};
+use meridian_storage::row::{RowReader, RowWriter, references, replace_columns};
 
 use super::numbering::{Class, Numbering};
 use super::shapes::Shapes;
@@ -65,7 +65,8 @@ impl TableMove {
                 None => row.push(id, value),
             }
         }
-        Ok(row.finish().into())
+        let (row, references) = (row.finish(), references(&stored)?);
+        Ok(if references.is_empty() { row } else { replace_columns(&row, &[], &references)? }.into())
     }
 }
 

@@ -19,12 +19,14 @@
 //!   wishes   what placement is asked for, as a pure function of descriptors
 //!   placing  writes what has changed of it, in the schema change's transaction
 //!   areas    the same for the buckets of co-located tables
+//!   migration  adds the placement of large values to that of older tables
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
 //!   parameters  localities in dumps
 //! ```
 
 mod areas;
+mod migration;
 pub mod parameters;
 mod placing;
 mod wishes;

@@ -16,12 +16,13 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::span_config::{Constraint, Demanded, Share, SpanConfig, span_config_key};
 use meridian_txn::api::{Columns, Expect, Kv, KvTxn, Scan};
 
-use super::wishes::of_sequences;
-use super::{Regions, Survival, TableLocality, Wishes, Zone, areas, of_table};
+use super::wishes::{of_sequences, of_table_with};
+use super::{Regions, Survival, TableLocality, Wishes, Zone, areas};
 use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::catalog::garbage::Garbage;
 use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, catalog_end, index_prefix, table_prefix};
+use crate::catalog::large_values;
 use crate::catalog::objects::Kind;
 use crate::catalog::partition::parts;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -188,7 +189,8 @@ pub fn of_relation(catalog: &CatalogSnapshot, table: Oid) -> Wishes {
     let Some(database) = catalog.databases.get(&relation.database) else { return Wishes::new() };
     let zone = |part: &Part| Some((part.relation, (**catalog.relations.get(&part.relation)?.zone.as_ref()?).clone()));
     let partitions = relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)).filter_map(zone).collect();
-    of_table(relation, database, &partitions)
+    let has_chunks = catalog.forms.allows(large_values::SINCE) && relation.table().is_some_and(large_values::has_large_columns);
+    of_table_with(relation, database, &partitions, has_chunks)
 }
 
 /// Whether a change of a relation may be one of where a sequence counts.

@@ -22,6 +22,7 @@ use crate::catalog::colocation::{Buckets, area};
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::guard_index;
 use crate::catalog::keys::{SEQUENCE_STORAGE, index_prefix, partition_prefix, sequence_key, table_prefix};
+use crate::catalog::large_values;
 use crate::catalog::partition::parts;
 
 /// Stretches by where they begin.
@@ -29,6 +30,16 @@ pub type Wishes = BTreeMap<Vec<u8>, SpanConfig>;
 
 /// What is wished for a table. `partitions`: the zones of those of its partitions that have one.
 pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, partitions: &BTreeMap<Oid, Zone>) -> Wishes {
+    of_table_with(relation, database, partitions, false)
+}
+
+/// The same. `has_chunks`: it may have large values, which stay with their rows.
+pub(super) fn of_table_with(
+    relation: &RelationDescriptor,
+    database: &DatabaseDescriptor,
+    partitions: &BTreeMap<Oid, Zone>,
+    has_chunks: bool,
+) -> Wishes {
     let Some(table) = relation.table() else { return Wishes::new() };
     let of_index = |index: &IndexDescriptor| index.zone.is_some();
     let silent = database.regions.is_none() && database.zone.is_none() && relation.zone.is_none() && partitions.is_empty();
@@ -56,7 +67,7 @@ pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, pa
             Some(TableLocality::ByRow(_)) => {
                 for region in &regions.all {
                     let zone = Zone::at_home(regions, &region.name, false);
-                    numbered(table, region.number).iter().for_each(|prefix| stretches.lay(prefix, &zone));
+                    numbered(table, region.number, has_chunks).iter().for_each(|prefix| stretches.lay(prefix, &zone));
                 }
             }
         }
@@ -64,14 +75,15 @@ pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, pa
     lay(&mut stretches, &relation.zone);
     for index in table.all_indexes() {
         if let Some(zone) = &index.zone {
-            for id in [index.id, guard_index(index.id)] {
+            let chunks = (has_chunks && index.id == table.primary.id).then_some(large_values::INDEX);
+            for id in [index.id, guard_index(index.id)].into_iter().chain(chunks) {
                 stretches.lay(&index_prefix(table.storage_id, id), zone);
             }
         }
     }
     for part in relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)) {
         if let Some(zone) = partitions.get(&part.relation) {
-            let prefixes = part.numbers().into_iter().flat_map(|number| numbered(table, number));
+            let prefixes = part.numbers().into_iter().flat_map(|number| numbered(table, number, has_chunks));
             prefixes.for_each(|prefix| stretches.lay(&prefix, zone));
         }
     }
@@ -105,12 +117,10 @@ pub fn of_sequences(zones: BTreeMap<Oid, Zone>) -> Wishes {
 }
 
 /// Where the rows of a partition, or of a region, lie in each index that is not co-located.
-fn numbered(table: &TableDescriptor, number: i32) -> Vec<Vec<u8>> {
-    table
-        .kept_indexes()
-        .filter(|index| Buckets::of(index).is_none())
-        .map(|index| partition_prefix(table.storage_id, index.id, number))
-        .collect()
+fn numbered(table: &TableDescriptor, number: i32, has_chunks: bool) -> Vec<Vec<u8>> {
+    let indexes = table.kept_indexes().filter(|index| Buckets::of(index).is_none()).map(|index| index.id);
+    let chunks = (has_chunks && Buckets::of(&table.primary).is_none()).then_some(large_values::INDEX);
+    indexes.chain(chunks).map(|index| partition_prefix(table.storage_id, index, number)).collect()
 }
 
 /// Neighbours, from where each begins; the last one ends with the table.

@@ -291,7 +291,7 @@ async fn first_rows(
     lock: Locking,
     cx: &mut ExecContext<'_>,
 ) -> Result<(Vec<Vec<Datum>>, Option<Span>)> {
-    let (direction, columns, lock) = (Direction::Forward, Columns::All, Some(lock));
+    let (direction, columns, lock) = (Direction::Forward, writer.reader.dependency(), Some(lock));
     let page = cx.scan(meridian_txn::api::Scan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock }).await?;
     let mut rows = page.rows.iter().map(|(key, value)| writer.decode(key, value)).collect::<Result<Vec<_>>>()?;
     if let Some(partitioned) = &writer.relation.partitioned {
@@ -323,7 +323,9 @@ pub async fn backfill_chunk(
         Chunk::Rows(keys) => {
             let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: Some(lock) }).collect();
             let mut rows = Vec::with_capacity(keys.len());
-            for (key, got) in keys.iter().zip(cx.get(gets).await?) {
+            let mut got = cx.get(gets).await?;
+            cx.load_answers(&keys, &mut got, &writer.reader, true).await?;
+            for (key, got) in keys.iter().zip(got) {
                 if let Got::Value(Some(value)) = got {
                     rows.push(writer.decode(key, &value)?);
                 }

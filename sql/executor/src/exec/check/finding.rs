@@ -36,6 +36,8 @@ pub(super) enum Problem {
     Check { at: usize },
     Null { ordinal: usize },
     Misplaced,
+    MissingChunk { column: u32 },
+    OrphanedChunk { column: u32 },
 }
 
 /// Damage as the user sees it.
@@ -67,7 +69,12 @@ pub(super) async fn describe(table: &CheckedTable, damage: &[Damage], cx: &mut E
             _ => None,
         };
         let keys: Vec<Key> = some.iter().flat_map(|damage| [damage.row.clone()].into_iter().chain(other(damage))).collect();
-        let stored = cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: None }).collect()).await?;
+        let mut stored = cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: None }).collect()).await?;
+        for (key, got) in keys.iter().zip(&mut stored) {
+            if let (Got::Value(Some(row)), true) = (got, table.primary.has_key(key)) {
+                super::large_values::load(table, key, row, cx).await?;
+            }
+        }
         let mut rows = keys.iter().zip(stored).map(|(key, got)| named_row(table, key, got));
         for damage in some {
             let row = rows.next().flatten();
@@ -151,6 +158,16 @@ impl Describer<'_> {
                 }
             }
             Problem::Null { ordinal } => self.null(&self.table.descriptor().columns[*ordinal], cx)?,
+            Problem::MissingChunk { column } => {
+                let column = self.table.descriptor().column(*column).ok_or_else(|| SqlError::internal("the damaged column is gone"))?;
+                let detail = "A chunk of the large value is missing or damaged.";
+                ("missing chunk", column.name.clone(), detail.into(), repair::lost_value(self.table, column, &self.row, cx)?)
+            }
+            Problem::OrphanedChunk { column } => {
+                let name =
+                    self.table.descriptor().column(*column).map_or_else(|| format!("column number {column}"), |column| column.name.clone());
+                ("orphaned chunk", name, "The row does not refer to a chunk that is stored for it.".into(), repair::orphaned_chunk())
+            }
             Problem::Misplaced => {
                 let detail = "The row is stored in a partition or region that it does not belong in.";
                 ("partition", holder.name.clone(), detail.into(), repair::relocate(self.table, &self.row, cx)?)

@@ -91,7 +91,7 @@ impl TableFindings {
     fn progress_row(&self, cx: &ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
         let (Some(running), table) = (&self.check.running, &self.check.table) else { return Ok(None) };
         let object: &str = match running.task {
-            Task::Readable | Task::Rows => &table.relation.name,
+            Task::Readable | Task::Rows | Task::Chunks => &table.relation.name,
             Task::Entries(index) | Task::Unique(index) | Task::Exclusion(index) => &table.index(index)?.name,
             Task::ForeignKey(at) => table.descriptor().foreign_keys[at].shown_name(),
         };

@@ -7,6 +7,7 @@
 //!   unique        duplicate keys
 //!   exclusion     rows that exclude each other
 //!   foreign_key   orphans
+//!   large_values  missing and orphaned chunks
 //!   finding       describes damage for the user
 //!   repair        the SQL that repairs it
 //!   functions     meridian_check(), bt_index_check(), bt_index_parent_check()
@@ -25,6 +26,7 @@ mod exclusion;
 mod finding;
 mod foreign_key;
 pub mod functions;
+mod large_values;
 mod repair;
 mod rows;
 mod table;
@@ -36,7 +38,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use meridian_storage::Key;
 
-use self::finding::Damage;
+use self::finding::{Damage, Problem};
 use self::table::{CheckedTable, Pages};
 use super::backfill::sorted::{EntrySorter, SortedEntries};
 use super::context::ExecContext;
@@ -89,6 +91,7 @@ enum Task {
     Unique(u32),
     Exclusion(u32),
     ForeignKey(usize),
+    Chunks,
 }
 
 impl Task {
@@ -96,7 +99,7 @@ impl Task {
     fn index(self) -> Option<u32> {
         match self {
             Task::Entries(index) | Task::Unique(index) | Task::Exclusion(index) => Some(index),
-            Task::Readable | Task::Rows | Task::ForeignKey(_) => None,
+            Task::Readable | Task::Rows | Task::ForeignKey(_) | Task::Chunks => None,
         }
     }
 
@@ -118,13 +121,14 @@ impl Task {
         let indexes = table.descriptor().kept_indexes().filter(|index| index.state == IndexState::Public || index.needs_rebuild());
         let indexes = indexes.flat_map(|index| Task::of_index(table, index)).filter(|task| *task != Task::Readable);
         let keys = table.descriptor().foreign_keys.iter().enumerate().filter(|(_, key)| key.validated);
-        [Task::Rows].into_iter().chain(indexes).chain(keys.map(|(at, _)| Task::ForeignKey(at))).collect()
+        [Task::Rows, Task::Chunks].into_iter().chain(indexes).chain(keys.map(|(at, _)| Task::ForeignKey(at))).collect()
     }
 
     fn begin(self, table: &Arc<CheckedTable>, cx: &ExecContext<'_>) -> Result<Box<dyn Pass>> {
         Ok(match self {
             Task::Readable => Box::new(rows::RowsPass::without_constraints(table)),
             Task::Rows => Box::new(rows::RowsPass::new(table)),
+            Task::Chunks => Box::new(large_values::ChunksPass::new(table)),
             Task::Entries(index) => Box::new(entries::EntriesPass::new(table, index)?),
             Task::Unique(index) => Box::new(unique::UniquePass::new(table, index)?),
             Task::Exclusion(index) => Box::new(exclusion::ExclusionPass::new(table, index, cx)?),
@@ -156,8 +160,15 @@ impl Running {
                 if let Some(page) = pages.next(cx).await? {
                     self.rows_read += page.len() as u64;
                     let calling = self.task.index().filter(|_| computes_with_calls(&input.checks));
-                    for (key, value) in page {
+                    for (key, mut value) in page {
                         cx.cancel.check()?;
+                        let missing = large_values::load(input, &key, &mut value, cx).await?;
+                        if !missing.is_empty() && matches!(self.task, Task::Rows | Task::Readable) {
+                            found.extend(
+                                missing.into_iter().map(|column| Damage { problem: Problem::MissingChunk { column }, row: key.clone() }),
+                            );
+                            continue;
+                        }
                         let mut row = input.decode(&key, &value)?;
                         if let Some(index) = calling
                             && !input.call_functions(index, &mut row, cx).await?
@@ -198,7 +209,10 @@ impl Check {
             Some(running) => running,
             None => {
                 let Some(task) = self.tasks.pop_front() else { return Ok(None) };
-                let phase = Phase::Reading { input: self.table.clone(), pages: self.table.rows(), sorter: EntrySorter::new(0, cx) };
+                let phase = match (task, EntrySorter::new(0, cx)) {
+                    (Task::Chunks, sorter) => Phase::Comparing(sorter.finish()?),
+                    (_, sorter) => Phase::Reading { input: self.table.clone(), pages: self.table.rows(), sorter },
+                };
                 self.running.insert(Running { task, pass: task.begin(&self.table, cx)?, phase, rows_read: 0, found_damage: false })
             }
         };

@@ -96,6 +96,20 @@ pub(super) fn reindex(table: &CheckedTable, index: &IndexDescriptor, cx: &ExecCo
     Repair { step: Step::Rebuild, sql: format!("REINDEX INDEX {};", qualified(owner, index_name(owner, index), cx)) }
 }
 
+/// Gives a column whose large value is damaged its default, or NULL.
+pub(super) fn lost_value(table: &CheckedTable, column: &ColumnDescriptor, row: &NamedRow, cx: &mut ExecContext<'_>) -> Result<Repair> {
+    if column.not_null {
+        null(table, column, row, cx)
+    } else {
+        change_row(table, row, Some(format!("{} = DEFAULT", column_name(column))), cx)
+    }
+}
+
+/// No statement reads such a chunk, so it costs only space.
+pub(super) fn orphaned_chunk() -> Repair {
+    Repair { step: Step::Rebuild, sql: "-- None is needed. The next rewrite of the table frees the space.".into() }
+}
+
 /// Gives a NULL column its default. Without a default the row is deleted.
 pub(super) fn null(table: &CheckedTable, column: &ColumnDescriptor, row: &NamedRow, cx: &mut ExecContext<'_>) -> Result<Repair> {
     let has_default = column.default.is_some() || column.identity.is_some();

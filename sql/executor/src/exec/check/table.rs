@@ -76,7 +76,8 @@ impl CheckedTable {
 
     pub fn entries(&self, index: u32) -> Pages {
         let storage = self.descriptor.storage_id;
-        if let Some(buckets) = self.index(index).ok().and_then(Buckets::of) {
+        let placed_like = if index == crate::catalog::large_values::INDEX { self.primary.id } else { index };
+        if let Some(buckets) = self.index(placed_like).ok().and_then(Buckets::of) {
             return Pages(buckets.spans(&index_prefix(storage, index)).into());
         }
         Pages(match &self.numbers {

@@ -238,6 +238,9 @@ fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_
         .into_iter()
         .filter_map(|at| columns.get(at).zip(row.get(at)))
         .map(|(c, d)| {
+            if crate::exec::large_values::is_placeholder(d, c.ty) {
+                return "...".to_owned();
+            }
             let mut text = if c.is_virtual { "virtual".to_owned() } else { value::to_text(d, c.ty, &cx.session) };
             if text.len() > FIELD_BYTES_MAX {
                 let cut = (0..=FIELD_BYTES_MAX).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);

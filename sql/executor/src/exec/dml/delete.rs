@@ -13,6 +13,7 @@ use crate::catalog::descriptor::RelationDescriptor;
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::large_values::Unused;
 use crate::exec::relational::basic::mismatch;
 use crate::exec::{Operator, fk, subquery, walk};
 use crate::plan::expr::Expr;
@@ -72,18 +73,21 @@ impl Operator for DeleteOperator {
             return self.by_row.next(&mut *self.source, plan, cx).await;
         }
         let Node::Delete(delete) = &plan.node else { return Err(mismatch()) };
-        let writer = delete.derived.get(|| TableWriter::new(&delete.table))?;
-        let Some(mut batch) = self.source.next(&delete.source, cx).await? else { return Ok(None) };
+        let (writer, unused) = &*delete.derived.get(|| Ok((TableWriter::new(&delete.table)?, Unused::of_delete(delete))))?;
+        cx.state.written.large.unused = unused.clone().filter(|_| cx.state.writes_once);
+        let batch = self.source.next(&delete.source, cx).await;
+        cx.state.written.large.unused = None;
+        let Some(mut batch) = batch? else { return Ok(None) };
         cx.cancel.go_on().await?;
         let width = table_of(&delete.table)?.columns.len();
         if let Some(deleted) = &mut self.deleted {
-            deleted.remove_changed(&writer, &mut batch, true, cx).await?;
+            deleted.remove_changed(writer, &mut batch, true, cx).await?;
         }
-        if let Some(keep) = not_yet_written(&writer, width, &batch, cx)? {
+        if let Some(keep) = not_yet_written(writer, width, &batch, cx)? {
             batch.retain(&keep);
         }
-        batch.rows().try_for_each(|row| cx.state.written.record(&writer, &row[..width]))?;
-        delete_rows(delete, &writer, &batch.rows().collect::<Vec<_>>(), cx).await?;
+        batch.rows().try_for_each(|row| cx.state.written.record(writer, &row[..width]))?;
+        delete_rows(delete, writer, &batch.rows().collect::<Vec<_>>(), cx).await?;
         match &delete.returning {
             None => Ok(Some(RowBatch::new(0))),
             Some(exprs) => {

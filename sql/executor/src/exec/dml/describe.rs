@@ -35,6 +35,8 @@ pub fn describe_key<'c>(catalog: &'c CatalogSnapshot, key: &[u8]) -> Option<Desc
     let by_oid = catalog.relations.get(&storage).map(|r| &**r).filter(owns);
     let relation = by_oid.or_else(|| catalog.relations.values().map(|r| &**r).find(owns))?;
     let table = relation.table()?;
+    // The key of a chunk begins like that of its row.
+    let index = if index == crate::catalog::large_values::INDEX { table.primary.id } else { index };
     // The keys of an inverted index are terms, which say little.
     let index = table.all_indexes().find(|i| i.id == index && !i.inverted)?;
     let (mut columns, mut values) = (Vec::new(), Vec::new());

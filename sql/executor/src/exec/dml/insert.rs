@@ -224,7 +224,7 @@ fn write_blind(writer: &TableWriter, entry: &Entry, row: &[Datum], cx: &mut Exec
         cx.txn.mark_if_replaced(&entry.key)?;
     }
     let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
-    let value = writer.stored_value(entry.layout, entry.value.clone(), cx)?;
+    let value = writer.value_to_write(entry.layout, &entry.key, entry.value.clone(), true, cx)?;
     cx.txn.write(entry.key.clone(), Some(value), expect).map_err(|error| match error {
         meridian_txn::api::KvError::KeyExists { .. } => writer.violation(entry, row, cx),
         other => crate::exec::context::kv_error(other),

@@ -57,11 +57,16 @@ impl KeyLocks<'_> {
         let row_wait = if holds_entries { LockWait::SkipLocked } else { block };
         let mut new_locks: Vec<Bytes> = keys.iter().filter(|key| holds_entries && cx.txn.lock_strength(key).is_none()).cloned().collect();
         loop {
-            let got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { block })).collect()).await?;
+            let mut got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { block })).collect()).await?;
             let owners = self.owners(&keys, &got)?;
             new_locks.extend(owners.iter().map(|(_, row)| row).filter(|row| cx.txn.lock_strength(row).is_none()).cloned());
-            let owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
+            let mut owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
             if !got.iter().chain(&owner_rows).any(|got| *got == Got::Skipped) {
+                if self.is_arbiter(0) {
+                    cx.load_answers(&keys, &mut got, &self.writer.reader, true).await?;
+                }
+                let owner_keys: Vec<&Bytes> = owners.iter().map(|(_, row)| row).collect();
+                cx.load_answers(owner_keys, &mut owner_rows, &self.writer.reader, true).await?;
                 let found =
                     keys.iter().zip(&got).filter(|(key, _)| self.is_row(key) && self.is_arbiter(0)).map(|(key, got)| (key, key, got));
                 let rows = self.decode(found.chain(owners.iter().zip(&owner_rows).map(|((entry, row), got)| (entry, row, got))))?;

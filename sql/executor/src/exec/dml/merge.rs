@@ -120,7 +120,9 @@ pub(super) async fn choose<'p>(
         }
         chosen.push(action);
     }
-    let got = cx.get(gets).await?;
+    let mut got = cx.get(gets).await?;
+    let keys: Vec<_> = rows.iter().map(|(_, key)| key).collect();
+    cx.load_answers(keys, &mut got, &writer.reader, true).await?;
     for ((at, key), got) in rows.into_iter().zip(got) {
         let same = match got {
             Got::Value(Some(found)) => value::identical_rows(&writer.decode(&key, &found)?, &batch.row(at)[..width]),

@@ -209,7 +209,10 @@ pub(super) async fn must_be_unchanged(writer: &TableWriter, old: &[Datum], chang
         return Ok(());
     }
     let (key, primary) = (writer.primary_key(old)?, &writer.layouts[0]);
-    let own = cx.own_write(&key).await?;
+    let mut own = cx.own_write(&key).await?;
+    if let Some(Some(row)) = &mut own {
+        cx.load_row(&key, row, &writer.reader, true).await?;
+    }
     let nested = cx.state.reentry.watch.and_then(|watch| cx.deferred.triggers.nested_changes.get(watch));
     match own {
         None => Ok(()),

@@ -1,6 +1,7 @@
 //! UPDATE.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 
@@ -12,6 +13,7 @@ use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::eval::eval;
+use crate::exec::large_values::Unused;
 use crate::exec::relational::basic::mismatch;
 use crate::exec::{Operator, fk, sequence, subquery, walk};
 use crate::plan::expr::Expr;
@@ -42,6 +44,7 @@ pub(in crate::exec) struct Writing {
     touched: Vec<bool>,
     /// Whether rows may get another primary key.
     moves: bool,
+    pub unused: Option<Arc<Unused>>,
 }
 
 impl Writing {
@@ -55,7 +58,8 @@ impl Writing {
         let changes =
             |id: u32| columns.iter().position(|c| c.id == id).is_some_and(|at| ordinals.contains(&at) || columns[at].generated.is_some());
         let moves = table_of(&update.table)?.primary.keys.iter().any(|key| changes(key.column));
-        Ok(Writing { writer, ordinals, touched, moves })
+        let unused = Unused::of_update(update, &ordinals, &touched);
+        Ok(Writing { writer, ordinals, touched, moves, unused })
     }
 
     /// Completes and checks the new version of a row. Returns the index entries that may change, before and after.
@@ -152,7 +156,10 @@ impl Operator for UpdateOperator {
         let Node::Update(update) = &plan.node else { return Err(mismatch()) };
         let writing = update.derived.get(|| Writing::new(update))?;
         let Writing { writer, ordinals, moves, .. } = &*writing;
-        let Some(mut batch) = self.next_source(update, cx).await? else { return Ok(None) };
+        cx.state.written.large.unused = writing.unused.clone().filter(|_| cx.state.writes_once);
+        let batch = self.next_source(update, cx).await;
+        cx.state.written.large.unused = None;
+        let Some(mut batch) = batch? else { return Ok(None) };
         cx.cancel.go_on().await?;
         writer.prepare(cx).await?;
         let table = table_of(&update.table)?;

@@ -17,7 +17,7 @@ use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::eval::{eval, eval_bool};
 use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
-use crate::exec::transaction_id;
+use crate::exec::{large_values, transaction_id};
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
@@ -37,6 +37,8 @@ pub struct TableWriter {
     building: Vec<usize>,
     /// Rows are stored with the ID of their transaction.
     records_xmin: bool,
+    /// The ids of the columns whose large values are stored apart.
+    pub(crate) large_columns: Vec<u32>,
 }
 
 /// One index entry of a row.
@@ -99,6 +101,12 @@ impl PackWriter {
         self.bytes.len()
     }
 
+    fn push(&mut self, key: &[u8], value: &[u8]) {
+        self.bytes.extend_from_slice(key);
+        self.bytes.extend_from_slice(value);
+        self.ends.push((self.bytes.len() - value.len(), self.bytes.len()));
+    }
+
     /// What was written; the next one will take about as much.
     pub fn finish(&mut self) -> Pack {
         let (bytes, entries) = (self.bytes.len(), self.ends.len());
@@ -145,7 +153,8 @@ impl TableWriter {
             |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !controls::off(Control::IndexEntryOwner);
         let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();
         let records_xmin = relation.initial_xmin().is_some();
-        Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions, building, records_xmin })
+        let large_columns = crate::catalog::large_values::columns(table);
+        Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions, building, records_xmin, large_columns })
     }
 
     /// Takes the transaction's ID if the table records `xmin`, and makes room in its buffer. Must be called before a row or a batch is written.
@@ -162,6 +171,12 @@ impl TableWriter {
         let mut row = Vec::from(value);
         transaction_id::append_xmin(&mut row, 0, cx)?;
         Ok(row.into())
+    }
+
+    /// [`Self::stored_value`] of an entry that is about to be written. The large values of a row are written now.
+    pub(super) fn value_to_write(&self, layout: usize, key: &Bytes, value: Bytes, is_new: bool, cx: &mut ExecContext<'_>) -> Result<Bytes> {
+        let value = if layout == 0 { large_values::store(key, value, is_new, &self.large_columns, cx)? } else { value };
+        self.stored_value(layout, value, cx)
     }
 
     /// A row with its expressions computed: one that was read has none.
@@ -195,8 +210,9 @@ impl TableWriter {
         self.entries_where(row, checks, |_| true, true, cx)
     }
 
-    /// Appends the entries of a new row to the packs of their indexes.
+    /// Appends the entries of a new row to the packs of their indexes. One more pack, if there is one, takes the chunks of large values.
     pub fn pack(&self, row: &[Datum], checks: &RowChecks, packs: &mut [PackWriter], cx: &mut ExecContext<'_>) -> Result<()> {
+        let (packs, chunks) = packs.split_at_mut(self.layouts.len().min(packs.len()));
         for (layout, pack) in self.layouts.iter().zip(packs) {
             if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
                 && !eval_bool(predicate, row, &mut cx.eval())?
@@ -210,9 +226,17 @@ impl TableWriter {
                 }
                 continue;
             }
+            let start = pack.bytes.len();
             layout.put_key(row, &mut pack.bytes)?;
             let key_end = pack.bytes.len();
             layout.put_value(row, &mut pack.bytes);
+            if let Some(chunks) = chunks.first_mut().filter(|_| layout.primary)
+                && let Some(split) =
+                    large_values::split_new_row(&pack.bytes[start..key_end], &pack.bytes[key_end..], &self.large_columns, cx)?
+            {
+                pack.bytes.splice(key_end.., split.row);
+                split.chunks.iter().for_each(|(key, chunk)| chunks.push(key, chunk));
+            }
             if self.records_xmin && layout.primary {
                 transaction_id::append_xmin(&mut pack.bytes, key_end, cx)?;
             }
@@ -323,7 +347,7 @@ impl TableWriter {
                 cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
             }
             becomes(known, &entry.key, Some(&entry.value));
-            let value = self.stored_value(entry.layout, entry.value, cx)?;
+            let value = self.value_to_write(entry.layout, &entry.key, entry.value, true, cx)?;
             cx.put(entry.key, value, Expect::AsRead)?;
         }
         Ok(())
@@ -373,11 +397,12 @@ impl TableWriter {
             if same && entry.layout != 0 {
                 continue;
             }
-            if entry.layout == 0 && before.get(&entry.key).is_none() {
+            let is_new = entry.layout == 0 && before.get(&entry.key).is_none();
+            if is_new {
                 cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
             }
             becomes(known, &entry.key, Some(&entry.value));
-            let value = self.stored_value(entry.layout, entry.value, cx)?;
+            let value = self.value_to_write(entry.layout, &entry.key, entry.value, is_new, cx)?;
             cx.put(entry.key, value, Expect::AsRead)?;
         }
         Ok(())

@@ -22,6 +22,7 @@ use super::writer::TableWriter;
 use crate::catalog::descriptor::Oid;
 use crate::error::Result;
 use crate::exec::context::ExecContext;
+use crate::exec::large_values::LargeValues;
 use crate::exec::walk;
 use crate::plan::node::{Node, Plan, ScanLocks};
 use crate::types::Datum;
@@ -31,6 +32,8 @@ use crate::types::Datum;
 pub struct WrittenRows {
     tables: Vec<Oid>,
     keys: FxHashSet<Bytes>,
+    /// The large values of the rows that it is about to write.
+    pub(crate) large: LargeValues,
 }
 
 impl WrittenRows {
@@ -62,12 +65,17 @@ impl WrittenRows {
             false
         });
         let is_shared = |table: &Oid| places.iter().filter(|place| *place == table).count() > 1;
-        WrittenRows { tables: written.into_iter().filter(is_shared).collect(), keys: FxHashSet::default() }
+        WrittenRows { tables: written.into_iter().filter(is_shared).collect(), ..WrittenRows::default() }
     }
 
     /// An empty set for a re-entrant statement, which must tell its own changes of these tables from those of nested statements.
     pub fn of_tables(tables: &[Oid]) -> Self {
-        WrittenRows { tables: tables.to_vec(), keys: FxHashSet::default() }
+        WrittenRows { tables: tables.to_vec(), ..WrittenRows::default() }
+    }
+
+    /// Stops recording, and forgets what was recorded.
+    pub(crate) fn clear(&mut self) {
+        (self.tables, self.keys) = Default::default();
     }
 
     /// Whether the written rows of this table are recorded.

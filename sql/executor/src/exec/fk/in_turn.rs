@@ -60,7 +60,7 @@ impl ChecksInTurn {
         if due == 0 {
             return Ok(());
         }
-        cx.state.written = Default::default();
+        cx.state.written.clear();
         if !std::mem::replace(&mut self.is_tried, true) && due < self.waiting.len() {
             match make(self.waiting.iter().map(|(_, check)| check.clone()).collect(), cx).await {
                 Err(error) if error.code.as_str().starts_with(INTEGRITY_VIOLATION) => {}

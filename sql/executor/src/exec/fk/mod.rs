@@ -505,7 +505,7 @@ impl Round {
             }
             cx.cancel.go_on().await?;
             // Actions are statements of their own: they also reach the rows that this one has written.
-            cx.state.written = Default::default();
+            cx.state.written.clear();
             // The children are read by plain reads, which must see what the statement wrote.
             cx.txn.begin_statement();
             let affected = cx.state.affected;
@@ -522,7 +522,7 @@ async fn run_checks(cx: &mut ExecContext<'_>) -> Result<()> {
     if checks.is_empty() && parents.is_empty() {
         return Ok(());
     }
-    cx.state.written = Default::default();
+    cx.state.written.clear();
     let put_off = parents.put_off(cx);
     cx.deferred.checks.extend(put_off.into_iter().map(|(key, values)| Check::ParentExists { key, values }));
     let (deferred, now): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| cx.deferred.is_deferred(check));

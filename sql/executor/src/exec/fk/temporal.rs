@@ -205,7 +205,9 @@ impl<'a> ParentRows<'a> {
         let mut expected = values_of(table_of(self.relation)?, &self.key.descriptor()?.referenced_columns, row);
         let lock = Some(Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) });
         let lock = lock.filter(|_| !controls::off(Control::PeriodLocks));
-        let got = cx.get(parents.iter().map(|parent| Get { key: parent.row.clone(), columns: Columns::All, lock }).collect()).await?;
+        let mut got = cx.get(parents.iter().map(|parent| Get { key: parent.row.clone(), columns: Columns::All, lock }).collect()).await?;
+        let keys: Vec<&Key> = parents.iter().map(|parent| &parent.row).collect();
+        cx.load_answers(keys, &mut got, &self.row, lock.is_some()).await?;
         for (parent, got) in parents.iter().zip(got) {
             let mut present = Vec::with_capacity(self.row.width);
             if let Got::Value(Some(value)) = got {

@@ -23,6 +23,7 @@ use super::dml::reentry::Reentry;
 use super::dml::update::Writing;
 use super::dml::{TableWriter, delete, insert};
 use super::eval::eval;
+use super::large_values::Unused;
 use super::relational::basic::mismatch;
 use super::relational::limit::count_of;
 use super::{subquery, trigger, walk};
@@ -48,7 +49,7 @@ enum Action {
         ordinals: Vec<usize>,
     },
     Update(Writing),
-    Delete(TableWriter),
+    Delete(TableWriter, Option<Arc<Unused>>),
 }
 
 /// The nodes below the action: the source, and the steps from the last to the first.
@@ -127,7 +128,7 @@ impl Action {
                 let is_plain = !has_view_checks(&update.checks) && !walk::any_suspends(update.assignments.iter().map(|(_, value)| value));
                 is_plain.then(|| Writing::new(update).ok().map(Action::Update))?
             }
-            (Node::Delete(delete), Some(true)) => TableWriter::new(&delete.table).ok().map(Action::Delete),
+            (Node::Delete(delete), Some(true)) => Some(Action::Delete(TableWriter::new(&delete.table).ok()?, Unused::of_delete(delete))),
             (Node::Insert(_) | Node::Update(_) | Node::Delete(_), _) => None,
             _ => Some(Action::Return),
         }
@@ -203,11 +204,16 @@ impl PointPlan {
         if let (Action::Insert { writer, .. }, Node::Insert(insert)) = (&self.action, &plan.node) {
             insert::begin(insert, writer, cx).await?;
         }
-        let Some(source) = self.source_row(plan, cx).await? else { return Ok(None) };
+        if let Action::Update(Writing { unused, .. }) | Action::Delete(_, unused) = &self.action {
+            cx.state.written.large.unused.clone_from(unused);
+        }
+        let source = self.source_row(plan, cx).await;
+        cx.state.written.large.unused = None;
+        let Some(source) = source? else { return Ok(None) };
         let written = match (&self.action, &plan.node) {
             (Action::Insert { writer, ordinals }, Node::Insert(node)) => insert::insert_row(node, writer, ordinals, source, cx).await?,
             (Action::Update(writing), Node::Update(node)) => writing.update_row(node, source, cx).await?,
-            (Action::Delete(writer), Node::Delete(node)) => delete::delete_rows(node, writer, &[&source], cx).await.map(|()| source)?,
+            (Action::Delete(writer, _), Node::Delete(node)) => delete::delete_rows(node, writer, &[&source], cx).await.map(|()| source)?,
             _ => return Err(mismatch()),
         };
         let returned = returning(plan).map(|exprs| evaluate(exprs, &written, cx)).transpose()?;

@@ -51,14 +51,16 @@ impl PointRead {
         let Some(key) = self.key(scan, cx)? else { return Ok(None) };
         let lock = scan.lock.map(|lock| Locking { strength: lock.strength, wait: cx.lock_wait(lock.wait) });
         let get = Get { key, columns: self.columns.clone(), lock };
-        let Got::Value(Some(value)) = cx.get_one(&get).await? else { return Ok(None) };
+        let Got::Value(Some(mut value)) = cx.get_one(&get).await? else { return Ok(None) };
         if lock.is_some() && may_be_written_later(cx) && !Box::pin(written_later(vec![get.key.clone()], cx)).await?.is_empty() {
             return Ok(None);
         }
+        cx.load_row(&get.key, &mut value, &self.access.reader, lock.is_some()).await?;
         let entry = decode(&self.access.reader, &get.key, &value)?;
         let Some((primary, reader)) = &self.access.primary else { return Ok(Some(entry)) };
         let get = Get { key: primary.key_of_values(&entry)?, columns: reader.dependency(), lock: None };
-        let Got::Value(Some(value)) = cx.get_one(&get).await? else { return Ok(None) };
+        let Got::Value(Some(mut value)) = cx.get_one(&get).await? else { return Ok(None) };
+        cx.load_row(&get.key, &mut value, reader, false).await?;
         decode(reader, &get.key, &value).map(Some)
     }
 

@@ -17,6 +17,7 @@
 //! no bytes, in columns where possible (`handing.rs`).
 
 mod block;
+pub(super) mod deferred;
 #[cfg(test)]
 mod forms;
 mod handing;
@@ -32,6 +33,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::heavy;
 use meridian_storage::grown::{self, Writer};
+use meridian_storage::row::has_references;
 use meridian_storage::{Key, Version};
 use meridian_txn::api::{BlockProgram, Handed, Program, ProgramError, ProgramEvaluator};
 use rand::SeedableRng;
@@ -223,6 +225,8 @@ struct Run {
     width: usize,
     /// Where the output goes if somebody takes it as it is.
     handing: Option<Handing>,
+    /// It puts out single rows, and leaves those with references to the gateway.
+    defers: bool,
 }
 
 /// The aggregate calls resolved once a run, and what they project.
@@ -258,6 +262,7 @@ impl Run {
             }
         };
         Ok(Run {
+            defers: !program.packs && aggregate.is_none(),
             sieve: filter.as_ref().and_then(|filter| Sieve::new(filter, &program.reader)),
             reader: program.reader,
             filter,
@@ -284,12 +289,18 @@ impl Run {
         {
             return Ok(());
         }
-        self.row.clear();
-        self.reader.read(key, entry, &mut self.row)?;
-        if self.sieve.is_none()
-            && let Some(filter) = &self.filter
+        let (filter, is_deferred) = (self.filter.as_ref().filter(|_| self.sieve.is_none()), self.defers && has_references(entry));
+        if filter.is_some() || !is_deferred {
+            self.row.clear();
+            self.reader.read(key, entry, &mut self.row)?;
+        }
+        if let Some(filter) = filter
             && !eval_bool(filter, &self.row, &mut cx)?
         {
+            return Ok(());
+        }
+        if is_deferred {
+            out.push(deferred::defer(key, entry));
             return Ok(());
         }
         let (Some(prepared), Some(groups)) = (&self.prepared, &mut self.groups) else {
@@ -390,7 +401,8 @@ fn call_from_wire(wire: WireCall) -> Result<AggregateCall> {
 
 impl Program for Run {
     fn row(&mut self, key: &[u8], entry: &[u8], out: &mut Vec<(Key, Bytes)>) -> Result<(), ProgramError> {
-        self.feed(key, entry, out).map_err(|e| encode_error(&e))
+        let is_reference = |error: &SqlError| error.code == SqlState::DATA_CORRUPTED && has_references(entry);
+        self.feed(key, entry, out).map_err(|e| if is_reference(&e) { deferred::fail_at(&e, key) } else { encode_error(&e) })
     }
     fn finish(&mut self, out: &mut Vec<(Key, Bytes)>) -> Result<(), ProgramError> {
         if self.aggregate.is_none() {

@@ -39,6 +39,11 @@ impl Sieve {
         Some(Sieve { reader: reader.only(&slots), filter, row: Vec::with_capacity(slots.len()) })
     }
 
+    /// The columns that it looks at.
+    pub fn columns(&self) -> meridian_txn::api::Columns {
+        self.reader.dependency()
+    }
+
     /// Whether a row passes.
     pub fn passes(&mut self, key: &[u8], entry: &[u8], cx: &mut EvalCx<'_>) -> Result<bool> {
         self.row.clear();

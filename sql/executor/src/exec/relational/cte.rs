@@ -53,7 +53,10 @@ async fn pull(cte: usize, index: usize, cx: &mut ExecContext<'_>) -> Result<Opti
         let around = std::mem::replace(&mut cx.state.outer, buffer.outer.clone());
         // Rows that a CTE writes are not the statement's own.
         let affected = cx.state.affected;
+        // Its rows may have other readers than the UPDATE or DELETE that asks for them now.
+        let unused = cx.state.written.large.unused.take();
         let next = operator.next(&plan, cx).await;
+        cx.state.written.large.unused = unused;
         cx.state.outer = around;
         cx.state.affected = affected;
         let next = next?;

@@ -264,7 +264,13 @@ async fn lock_targets(
             places.push((at, table, key));
         }
     }
-    let got = cx.get(gets).await.map_err(|e| name_relation(e, cx))?;
+    let mut got = cx.get(gets).await.map_err(|e| name_relation(e, cx))?;
+    let mut rest = &mut got[..];
+    for of_table in places.chunk_by(|a, b| std::ptr::eq(a.1, b.1)).collect::<Vec<_>>() {
+        let answers = rest.split_off_mut(..of_table.len()).unwrap_or_default();
+        let keys: Vec<&Key> = of_table.iter().map(|(_, _, key)| key).collect();
+        cx.load_answers(keys, answers, &of_table[0].1.reader, true).await?;
+    }
     if may_be_written_later(cx) || (cx.state.reentry.is_possible && cx.state.routine_calls > 0) {
         let later = Box::pin(written_later(places.iter().map(|(_, _, key)| key.clone()).collect(), cx)).await?;
         if let Some((_, event)) = cx.state.reentry.target.filter(|(target, _)| *target == node_id(input) && !later.is_empty()) {

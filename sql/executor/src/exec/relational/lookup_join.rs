@@ -190,7 +190,10 @@ async fn read_stretches(
         })
         .collect();
     let gets = points.iter().map(|(_, key)| Get { key: (*key).clone(), columns: columns.clone(), lock }).collect();
-    for ((number, key), got) in points.iter().zip(cx.get(gets).await?) {
+    let mut got = cx.get(gets).await?;
+    let keys: Vec<&Key> = points.iter().map(|(_, key)| *key).collect();
+    cx.load_answers(keys, &mut got, &access.reader, lock.is_some()).await?;
+    for ((number, key), got) in points.iter().zip(got) {
         if let Got::Value(Some(value)) = got {
             entries.push((*number, (*key).clone(), value));
         }

@@ -335,6 +335,11 @@ impl EntryReader {
         if self.wanted.is_empty() { Columns::Existence } else { Columns::Some(self.wanted.iter().map(|w| w.0).collect()) }
     }
 
+    /// The position in the output of a column that is read from the value.
+    pub(crate) fn slot_of(&self, column: u32) -> Option<usize> {
+        self.wanted.iter().zip(&self.values).find(|(wanted, _)| wanted.0 == column).map(|(_, (slot, _))| *slot)
+    }
+
     /// Key parts up to the last one that is wanted.
     fn parts_used(&self) -> usize {
         let used = |parts: &[(KeyPart, SmallVec<[usize; 2]>)]| parts.iter().rposition(|p| !p.1.is_empty()).map_or(0, |at| at + 1);

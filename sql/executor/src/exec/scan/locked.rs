@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::exec::context::ExecContext;
 
 /// Whether a read with this lock must account for every row of the snapshot. `SKIP LOCKED` does not promise that.
-pub(super) fn follows_rows(lock: Option<Locking>, cx: &ExecContext<'_>) -> bool {
+pub(in crate::exec) fn follows_rows(lock: Option<Locking>, cx: &ExecContext<'_>) -> bool {
     cx.pace.isolation == Isolation::ReadCommitted && lock.is_some_and(|lock| lock.wait != LockWait::SkipLocked)
 }
 

@@ -15,7 +15,7 @@
 pub mod bound;
 mod buckets;
 pub mod layout;
-mod locked;
+pub(super) mod locked;
 mod other_regions;
 mod pieces;
 pub mod ranges;
@@ -393,7 +393,7 @@ impl Started {
             keys.push(key.clone());
             self.stretches.pop_front();
         }
-        let (keys, got) = match lock.filter(|lock| lock.wait != LockWait::SkipLocked) {
+        let (keys, mut got) = match lock.filter(|lock| lock.wait != LockWait::SkipLocked) {
             Some(lock) if self.in_other_regions => {
                 let lookup = other_regions::Lookup { columns: &columns, lock, rows: self.missing };
                 Box::pin(lookup.lock(keys, &mut self.absent_keys, cx)).await?
@@ -410,6 +410,7 @@ impl Started {
         if locked::follows_rows(lock, cx) {
             Box::pin(locked::check_points(&keys, &got, self.searched, cx)).await?;
         }
+        cx.load_answers(&keys, &mut got, &self.access.reader, lock.is_some()).await?;
         // What is locked by somebody else is there.
         self.missing = self.missing.saturating_sub(got.iter().filter(|got| !matches!(got, Got::Value(None))).count());
         Ok(keys
@@ -608,7 +609,8 @@ async fn fetch_rows(
 ) -> Result<Vec<Option<Vec<Datum>>>> {
     let columns = if lock.is_some() { Columns::All } else { reader.dependency() };
     let gets = keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect();
-    let got = cx.get(gets).await?;
+    let mut got = cx.get(gets).await?;
+    cx.load_answers(keys, &mut got, reader, lock.is_some()).await?;
     let mut rows = Vec::with_capacity(got.len());
     for (key, got) in keys.iter().zip(got) {
         rows.push(match got {

@@ -2,6 +2,7 @@
 
 use super::next_number;
 use crate::catalog::descriptor::*;
+use crate::catalog::large_values;
 use crate::catalog::partition::parts;
 use crate::ddl::DdlRun;
 use crate::error::Result;
@@ -28,6 +29,9 @@ impl DdlRun<'_> {
             for number in numbers {
                 self.changes.discard_partition(table.storage_id, index.id, *number);
             }
+        }
+        if let Some(table) = table.table().filter(|_| self.catalog().forms.allows(large_values::SINCE)) {
+            numbers.iter().for_each(|number| self.changes.discard_partition(table.storage_id, large_values::INDEX, *number));
         }
     }
 

@@ -34,6 +34,7 @@ pub async fn run(database: Arc<Database>) {
         follow_statistics(&database),
         changes::run(&database),
         upgrade::run(&database),
+        Box::pin(upgrade::place_large_values(&database)),
         give_a_range(&**database.kv()),
         sweep(&database),
         super::forward::serve(database.clone())

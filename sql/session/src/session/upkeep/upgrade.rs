@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{padded_attributes, pin, verify_indexes};
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
-use crate::catalog::pinned;
 use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::{large_values, pinned};
 use crate::error::Result;
 use crate::session::api::SessionStart;
 use crate::session::{Database, Session};
@@ -48,6 +48,21 @@ pub(super) async fn run(database: &Arc<Database>) {
                 sleep(RETRY_AFTER).await;
             }
         }
+    }
+}
+
+/// The migration to cluster version 9. Waits for that version, and returns when it is done.
+pub(super) async fn place_large_values(database: &Database) {
+    while !database.kv().version().allows(large_values::SINCE) {
+        sleep(VERSION_POLL).await;
+    }
+    loop {
+        match async { database.catalog.place_large_values(&*present_catalog(database).await?).await }.await {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(error) => tracing::debug!(%error, "large values have no placement yet"),
+        }
+        sleep(VERSION_POLL).await;
     }
 }
 

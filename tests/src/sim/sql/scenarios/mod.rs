@@ -12,6 +12,7 @@ mod derived;
 mod foreign_keys;
 mod forwarded_calls;
 mod index_builds;
+mod large_values;
 mod layout;
 mod locks;
 mod migrations;
@@ -88,11 +89,12 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 4] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 5] = [
     ("procedures", procedures::new),
     ("stable_functions", stable_functions::new),
     ("forwarded_calls", forwarded_calls::new),
     ("colocated", colocated::new),
+    ("large_values", large_values::new),
 ];
 
 /// Every scenario that can be asked for by name.

@@ -1,0 +1,197 @@
+//! The columns that the source of an UPDATE or DELETE reads only because it yields whole rows. Their large values are not loaded.
+//!
+//! Where the analysis is in doubt, a column counts as used. CTEs are outside of it, and load all values that they read.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::catalog::backup::storage_of;
+use crate::catalog::descriptor::{IndexDescriptor, Oid, TableDescriptor};
+use crate::catalog::large_values;
+use crate::catalog::names::columns_used;
+use crate::exec::walk;
+use crate::plan::expr::Expr;
+use crate::plan::node::{Delete, JoinKind, Node, Plan, Scan, Update};
+
+/// Columns of one table.
+#[derive(Debug)]
+pub(crate) struct Unused {
+    storage: Oid,
+    columns: Vec<u32>,
+}
+
+/// For each position of a row, the column of the table whose value stands there.
+type Origins = Vec<Option<u32>>;
+
+/// What a statement computes from a row of its source.
+struct Computed<'p> {
+    old: Vec<&'p Expr>,
+    /// These see new values in the positions that are `assigned`.
+    new: Vec<&'p Expr>,
+    assigned: &'p [usize],
+}
+
+impl Unused {
+    pub(super) fn contains(&self, key: &[u8], column: u32) -> bool {
+        self.columns.contains(&column) && storage_of(key) == Some(self.storage)
+    }
+
+    /// `ordinals`: the columns that are set. `touched`: for each kept index, whether its entries may change.
+    pub fn of_update(update: &Update, ordinals: &[usize], touched: &[bool]) -> Option<Arc<Unused>> {
+        let table = update.table.table()?;
+        // A row that moves takes its values along.
+        if may_move(update, table, ordinals) {
+            return None;
+        }
+        let checks = &update.checks;
+        let of_old = update.assignments.iter().chain(&checks.predicates).map(|(_, expr)| expr);
+        let old = of_old.chain(checks.generated.iter().map(|(_, expr)| expr)).collect();
+        let new = update.returning.iter().flatten().chain(checks.checks.iter().map(|(_, expr)| expr)).collect();
+        let indexes = table.kept_indexes().zip(touched).filter(|(index, touched)| **touched || !is_plain(index));
+        Self::of(
+            table,
+            &update.source,
+            Computed { old, new, assigned: ordinals },
+            indexes.flat_map(|(index, _)| index_columns(table, index)).collect(),
+        )
+    }
+
+    pub fn of_delete(delete: &Delete) -> Option<Arc<Unused>> {
+        let table = delete.table.table()?;
+        let computed = table.columns.iter().filter(|column| column.index_expression).filter_map(|column| column.generated.as_ref());
+        let texts = computed.chain(table.indexes.iter().filter_map(|index| index.predicate.as_ref()));
+        // An expression may name the whole row.
+        let named = texts.map(|text| Some(columns_used(text, &table.columns)).filter(|_| !names_row(text, &delete.table.name)));
+        let named: Vec<Vec<u32>> = named.collect::<Option<_>>()?;
+        let used = table.kept_indexes().flat_map(|index| index_columns(table, index)).chain(named.into_iter().flatten());
+        let computed = Computed { old: delete.returning.iter().flatten().collect(), new: Vec::new(), assigned: &[] };
+        Self::of(table, &delete.source, computed, used.collect())
+    }
+
+    fn of(table: &TableDescriptor, source: &Plan, computed: Computed<'_>, used: BTreeSet<u32>) -> Option<Arc<Unused>> {
+        let mut columns = Some(large_values::columns(table)).filter(|columns| !columns.is_empty())?;
+        let mut flow = Flow { storage: table.storage_id, used, outer: BTreeSet::new() };
+        // The first pass finds the positions that subqueries and lateral inputs read.
+        for _ in 0..2 {
+            let row = flow.plan(source);
+            flow.read(&computed.old, &[&row]);
+            let new_row = row.iter().enumerate().map(|(at, origin)| origin.filter(|_| !computed.assigned.contains(&at))).collect();
+            flow.read(&computed.new, &[&new_row]);
+            let is_in_place = |id: u32| table.columns.iter().zip(&row).any(|(column, origin)| column.id == id && *origin == Some(id));
+            columns.retain(|id| is_in_place(*id) && !flow.used.contains(id));
+        }
+        (!columns.is_empty()).then(|| Arc::new(Unused { storage: table.storage_id, columns }))
+    }
+}
+
+fn names_row(text: &str, table: &str) -> bool {
+    text.contains('*') || text.contains(table)
+}
+
+/// Whether an index serves no constraint, which might compare old and new values.
+fn is_plain(index: &IndexDescriptor) -> bool {
+    !index.unique && index.exclusion.is_none() && index.deferrable.is_none()
+}
+
+fn index_columns<'t>(table: &TableDescriptor, index: &'t IndexDescriptor) -> impl Iterator<Item = u32> + 't {
+    let is_primary = index.id == table.primary.id;
+    let values = index.include.iter().chain(index.exclusion.iter().flat_map(|exclusion| &exclusion.beside));
+    index.keys.iter().map(|key| key.column).chain(index.beside.iter().chain(values.filter(move |_| !is_primary)).copied())
+}
+
+/// Whether an update may give a row another primary key.
+fn may_move(update: &Update, table: &TableDescriptor, ordinals: &[usize]) -> bool {
+    let mut changed = ordinals.to_vec();
+    for _ in &update.checks.generated {
+        for (ordinal, expr) in &update.checks.generated {
+            let is_changed = |part: &Expr| matches!(part, Expr::Column { ordinal, .. } if changed.contains(ordinal));
+            if !changed.contains(ordinal) && walk::any(expr, &mut |part| is_changed(part)) {
+                changed.push(*ordinal);
+            }
+        }
+    }
+    changed
+        .iter()
+        .filter_map(|ordinal| table.columns.get(*ordinal))
+        .any(|column| table.primary.keys.iter().any(|key| key.column == column.id))
+}
+
+/// Follows the table's columns through a plan.
+struct Flow {
+    storage: Oid,
+    used: BTreeSet<u32>,
+    /// The positions that any expression reads of an outer row.
+    outer: BTreeSet<usize>,
+}
+
+impl Flow {
+    fn scan(&self, scan: &Scan) -> Origins {
+        let is_table = scan.table.table().is_some_and(|table| table.storage_id == self.storage);
+        scan.columns.iter().map(|column| is_table.then_some(*column)).collect()
+    }
+
+    /// Notes that `exprs` are evaluated over one of `rows`.
+    fn read(&mut self, exprs: &[&Expr], rows: &[&Origins]) {
+        let (mut ordinals, mut subqueries) = (Vec::new(), Vec::new());
+        for expr in exprs {
+            walk::any(expr, &mut |part| {
+                match part {
+                    Expr::Column { ordinal, .. } => ordinals.push(*ordinal),
+                    Expr::Outer { ordinal, .. } => _ = self.outer.insert(*ordinal),
+                    Expr::Subquery { plan, .. } => subqueries.push(plan.clone()),
+                    _ => {}
+                }
+                false
+            });
+        }
+        for plan in subqueries {
+            let output = self.plan(&plan);
+            self.used.extend(output.into_iter().flatten());
+        }
+        let read = ordinals.iter().chain(&self.outer).flat_map(|ordinal| rows.iter().filter_map(|row| *row.get(*ordinal)?));
+        self.used.extend(read);
+    }
+
+    /// The origins of a plan's output.
+    fn plan(&mut self, plan: &Plan) -> Origins {
+        let inputs = walk::inputs(plan).into_iter().map(|(input, _)| stacker::maybe_grow(128 << 10, 1 << 20, || self.plan(input)));
+        let mut inputs: Vec<Origins> = inputs.collect();
+        if let Node::Scan(scan) | Node::LookupJoin { lookup: scan, .. } = &plan.node {
+            inputs.push(self.scan(scan));
+        }
+        let mut row = inputs.concat();
+        if let Node::LockRows { targets, .. } = &plan.node {
+            for target in targets.iter().filter(|target| target.table.table().is_some_and(|table| table.storage_id == self.storage)) {
+                target.columns.iter().for_each(|(ordinal, id)| row.get_mut(*ordinal).into_iter().for_each(|origin| *origin = Some(*id)));
+                self.used.extend(target.decisive.iter().filter_map(|ordinal| *row.get(*ordinal)?));
+            }
+        }
+        let mut exprs = Vec::new();
+        walk::for_each_expr(plan, &mut |expr| exprs.push(expr));
+        exprs.retain(|expr| !matches!((&plan.node, expr), (Node::Project { .. }, Expr::Column { .. })));
+        self.read(&exprs, &inputs.iter().chain([&row]).collect::<Vec<_>>());
+        self.output(plan, inputs, row)
+    }
+
+    /// `row`: the concatenation of the node's `inputs`.
+    fn output(&mut self, plan: &Plan, inputs: Vec<Origins>, row: Origins) -> Origins {
+        match &plan.node {
+            Node::Project { exprs, .. } => {
+                exprs.iter().map(|expr| if let Expr::Column { ordinal, .. } = expr { *row.get(*ordinal)? } else { None }).collect()
+            }
+            Node::Scan(scan) if scan.aggregate.is_none() => row,
+            Node::Filter { .. } | Node::Sort { .. } | Node::Limit { .. } | Node::LockRows { .. } => row,
+            Node::HashJoin { kind, .. } | Node::MergeJoin { kind, .. } | Node::LookupJoin { kind, .. } | Node::NestedLoop { kind, .. } => {
+                if matches!(kind, JoinKind::Semi | JoinKind::Anti) {
+                    inputs.into_iter().next().unwrap_or_default()
+                } else {
+                    row
+                }
+            }
+            _ => {
+                self.used.extend(row.into_iter().flatten());
+                vec![None; plan.columns.len()]
+            }
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! Values that are stored apart from their rows: what a statement writes and reads of them, and that no chunk stays behind.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use meridian_sql::catalog::keys::index_prefix;
+use meridian_sql::catalog::large_values;
+use meridian_storage::mvcc::Direction;
+use meridian_storage::{Key, Span};
+use meridian_txn::api::{Columns, Expect, Kv as _, Scan, TxnOptions};
+
+use crate::client::{Client, Gateways, simulated};
+
+/// `noise(n, bytes)` hardly compresses. 300,000 bytes are three chunks.
+const SCHEMA: &str = "create function noise(n int, bytes int) returns text immutable language sql as \
+    $$ select left(string_agg(md5(n || '-' || g), ''), bytes) from generate_series(0, bytes / 32) g $$; \
+    create table t (id int primary key, state text, views int check (views >= 0), doc text not null)";
+
+struct Bench {
+    gateways: Gateways,
+    sql: Client,
+}
+
+impl Bench {
+    /// Rows 1 to 3 have large documents, and row 4 a small one.
+    async fn new() -> Bench {
+        let gateways = Gateways::start(1).await;
+        let mut sql = gateways.client(1).await;
+        sql.all(SCHEMA).await;
+        sql.all("insert into t select g, 'new', 0, noise(g, 10000) from generate_series(1, 3) g; insert into t values (4, 'new', 0, 'x')")
+            .await;
+        Bench { gateways, sql }
+    }
+
+    /// The values of a statement, or its SQLSTATE.
+    async fn answer(&mut self, statement: &str) -> String {
+        self.sql.run(statement).await.map_or_else(|error| error.code.to_string(), |rows| rows.concat().join(" "))
+    }
+
+    async fn expect(&mut self, statement: &str, answer: &str) {
+        assert_eq!(self.answer(statement).await, answer, "{statement}");
+    }
+
+    /// The entries of the chunks or of the rows of `t`, and when the last of them was written.
+    async fn stored(&mut self, of_chunks: bool) -> (Vec<(Key, Bytes)>, Timestamp) {
+        let oid = self.answer("select 't'::regclass::oid").await.parse().unwrap();
+        let catalog = self.gateways.database(1).catalog.latest();
+        let table = catalog.relations.get(&oid).unwrap().table().unwrap();
+        let mut left =
+            if of_chunks { large_values::spans(table) } else { vec![Span::prefix(index_prefix(table.storage_id, table.primary.id))] };
+        let (mut txn, mut stored) = (self.gateways.nodes[0].begin(TxnOptions::default()), Vec::new());
+        while let Some(span) = left.pop() {
+            let (direction, columns) = (Direction::Forward, Columns::All);
+            let page = txn.scan(Scan { span, direction, columns, limit_rows: 0, limit_bytes: 0, program: None, lock: None }).await.unwrap();
+            stored.extend(page.rows);
+            left.extend(page.resume);
+        }
+        let written = txn.newest_seen();
+        txn.rollback().await;
+        (stored, written)
+    }
+
+    async fn expect_chunks(&mut self, statements: &str, count: usize) {
+        self.sql.all(statements).await;
+        assert_eq!(self.stored(true).await.0.len(), count, "{statements}");
+        self.expect("select kind from meridian_check('t')", "").await;
+    }
+
+    async fn write(&mut self, writes: impl IntoIterator<Item = (Key, Option<Bytes>)>) {
+        let mut txn = self.gateways.nodes[0].begin(TxnOptions::default());
+        writes.into_iter().for_each(|(key, value)| txn.write(key, value, Expect::AsRead).unwrap());
+        txn.commit().await.unwrap();
+    }
+
+    async fn lose_chunks(&mut self) {
+        let (chunks, _) = self.stored(true).await;
+        self.write(chunks.into_iter().map(|(key, _)| (key, None))).await;
+    }
+}
+
+#[test]
+fn an_update_beside_a_large_value_writes_a_small_row_and_no_chunk() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let before = bench.stored(true).await;
+        let trigger = "create function same() returns trigger language plpgsql as $$ begin return new; end $$; \
+            create trigger same before update on t for each row execute function same()";
+        for statement in [
+            "update t set views = views + 1 where id = 1",
+            "update t set views = length(doc) where state = 'new'",
+            "update t set doc = noise(id, 10000) where id < 4",
+            "insert into t values (2, 'x', 0, '') on conflict (id) do update set views = 1",
+            "merge into t using (values (3)) v (id) on t.id = v.id when matched then update set views = 2",
+            trigger,
+            "update t set views = views + 1",
+        ] {
+            bench.sql.run(statement).await.unwrap();
+            assert!(bench.stored(true).await == before, "{statement}");
+            assert!(bench.stored(false).await.0.iter().all(|(_, row)| row.len() < 50), "{statement}");
+        }
+        bench.expect("select count(*) from t where doc = noise(id, 10000)", "3").await;
+    });
+}
+
+#[test]
+fn only_a_statement_that_uses_a_large_value_reads_it() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        bench.sql.all("create index on t (state); create table other (id int primary key, n int); insert into other values (1, 7)").await;
+        bench.lose_chunks().await;
+        for (statement, answer) in [
+            ("select state from t where id = 1", "new"),
+            ("select id from t order by id limit 2", "1 2"),
+            ("select count(*) from t where views = 0", "4"),
+            ("select id from t where state = 'new' order by id for update", "1 2 3 4"),
+            ("select doc from t where views = 0 and id + 0 = 4", "x"),
+            ("update t set views = 1 where id = 1 returning state", "new"),
+            ("update t set views = 2 where views = 0 returning id", "2 3 4"),
+            ("update t set state = 'old' where state = 'new' and views = 1 returning id", "1"),
+            ("update t set views = n from other where t.id = other.id returning views", "7"),
+            ("update t set views = 3 where id = (select id from t where state = 'old' for update skip locked) returning id", "1"),
+            ("update t set views = -1 where id = 1", "23514"),
+            ("analyze t", ""),
+            ("update t set doc = 'replaced' where id = 2 returning doc", "replaced"),
+            ("delete from t where id = 3 returning state", "new"),
+            ("select doc from t where id = 1", "XX001"),
+            ("select id from t where doc like 'x%'", "XX001"),
+            ("update t set views = 0 where id = 1 returning doc", "XX001"),
+            ("update t set views = (select length(doc) + n from other) where id = 1", "XX001"),
+            ("update t set id = 9 where id = 1", "XX001"),
+        ] {
+            bench.expect(statement, answer).await;
+        }
+    });
+}
+
+#[test]
+fn a_cte_gives_its_values_to_an_update_that_does_not_use_its_own() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let all = "with c as materialized (select * from t)";
+        bench.expect(&format!("{all} delete from t where id not in (select min(id) from c group by doc) returning id"), "").await;
+        bench.sql.all(&format!("{all} update t set doc = c.doc from c where c.id = t.id + 1")).await;
+        bench.expect("select id from t where doc = noise(id + 1, 10000) order by id", "1 2").await;
+    });
+}
+
+#[test]
+fn a_row_that_replaces_a_locked_and_deleted_one_gets_its_own_chunks() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        bench.sql.all("create function remove(i int) returns int language sql as 'delete from t where id = i returning id'").await;
+        bench.expect_chunks("insert into t select remove(id), 'again', 0, doc from (select * from t for update) old", 3).await;
+    });
+}
+
+#[test]
+fn no_chunk_outlives_its_value() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        for (statements, chunks) in [
+            ("update t set doc = noise(1, 300000) where id = 1", 5),
+            ("update t set doc = noise(1, 200000) where id = 1", 4),
+            ("update t set id = id + 10", 4),
+            ("begin; savepoint s; update t set doc = noise(9, 300000); rollback to s; commit", 4),
+            ("begin; update t set doc = noise(9, 300000) where id = 12; update t set doc = 'y' where id = 12; commit", 3),
+            ("alter table t alter views type bigint", 3),
+            ("alter table t set (colocate_by = id)", 3),
+            ("insert into t select g, 'many', 0, repeat('ab', 5000) from generate_series(100, 699) g", 603),
+            ("delete from t where state = 'many' and doc like 'ab%'", 3),
+            ("alter table t add more text; update t set more = noise(5, 9000)", 7),
+            ("alter table t drop doc", 4),
+            ("update t set views = 1; delete from t where id = 11", 3),
+            ("truncate t", 0),
+        ] {
+            bench.expect_chunks(statements, chunks).await;
+        }
+    });
+}
+
+#[test]
+fn a_waiting_update_reads_the_value_that_it_has_waited_for() {
+    for condition in ["id = 1", "id + 0 = 1", "length(doc) >= 10000 and id + 0 = 1"] {
+        simulated(async move {
+            let mut bench = Bench::new().await;
+            let mut first = bench.gateways.client(2).await;
+            first.all("begin; update t set doc = noise(7, 200000) where id = 1").await;
+            bench.sql.all("begin isolation level read committed").await;
+            let commit = async {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                first.all("commit").await;
+            };
+            let update = format!("update t set doc = doc || '!' where {condition} returning doc = noise(7, 200000) || '!'");
+            tokio::join!(bench.expect(&update, "t"), commit);
+            bench.expect_chunks("commit", 4).await;
+        });
+    }
+}
+
+#[test]
+fn a_filter_on_a_large_value_locks_only_the_rows_that_pass() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let mut other = bench.gateways.client(2).await;
+        other.all("begin; update t set views = 1 where id = 1").await;
+        bench.sql.all("set lock_timeout = '1s'; set default_transaction_isolation = 'read committed'").await;
+        bench.expect("update t set views = 2 where doc = noise(2, 10000) returning id", "2").await;
+    });
+}
+
+#[test]
+fn a_commit_fails_with_a_conflict_when_a_filtered_value_has_become_large() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let mut other = bench.gateways.client(2).await;
+        bench.sql.all("update t set doc = 'x'; create table log (n int)").await;
+        bench.sql.all("begin isolation level serializable; insert into log select count(*) from t where doc like 'x%'").await;
+        other.all("begin; select from log; update t set doc = noise(1, 10000) where id = 1; commit").await;
+        bench.expect("commit", "40001").await;
+    });
+}
+
+#[test]
+fn scans_keep_their_order_among_large_and_small_values() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let doc = "repeat('a', case when g % 700 = 0 then 3000000 else g % 5 end)";
+        bench.sql.all(&format!("truncate t; insert into t select g, 's', g, {doc} from generate_series(1, 3000) g; analyze t")).await;
+        let long = "from t where length(doc) > 3 and views % 350 < 5";
+        bench.expect(&format!("select id {long} order by id limit 6"), "4 354 700 704 1054 1400").await;
+        bench.expect(&format!("select id {long} order by id desc limit 4"), "2804 2800 2454 2104").await;
+        bench.expect("select sum(length(doc)), count(*) from t", "12006000 3000").await;
+        let ids: Vec<String> = bench
+            .sql
+            .run("select id, doc from t where views > 0 order by id")
+            .await
+            .unwrap()
+            .into_iter()
+            .map(|row| row[0].clone())
+            .collect();
+        assert!(ids.into_iter().eq((1..=3000).map(|id| id.to_string())));
+    });
+}
+
+#[test]
+fn the_check_finds_missing_and_orphaned_chunks() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let (chunks, _) = bench.stored(true).await;
+        bench.sql.all("alter table t alter doc drop not null; delete from t where id = 1").await;
+        let [first, second, _] = chunks.try_into().unwrap();
+        bench.write([(first.0, Some(first.1)), (second.0, None)]).await;
+        let findings = "select kind, object, row_key from meridian_check('t') order by 1";
+        bench.expect(findings, "missing chunk doc (id)=(2) orphaned chunk doc (id)=(1)").await;
+        let repair = bench.answer("select repair from meridian_check('t') where kind = 'missing chunk'").await;
+        bench.sql.all(&repair).await;
+        bench.expect_chunks("alter table t alter views type bigint", 1).await;
+    });
+}
