@@ -17,3 +17,8 @@ pub mod tls;
 pub mod transcript;
 pub mod wire;
 pub mod workloads;
+
+/// An SQL expression for a text of this many bytes that the database does not compress. It repeats only beyond the window of LZ4.
+pub fn incompressible_text(bytes: usize) -> String {
+    format!("rpad('', {bytes}, (SELECT string_agg(md5(n::text), '') FROM generate_series(1, 2100) n))")
+}

@@ -13,6 +13,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use meridian_tests::incompressible_text;
 use meridian_tests::pages::root;
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port, rpc_address};
 
@@ -102,6 +103,11 @@ fn contains_text(directory: &Path, text: &str) -> Result<bool> {
     let status = Command::new("grep").args(["-rqaF", text]).arg(directory).status()?;
     ensure!(matches!(status.code(), Some(0 | 1)), "grep: {status}");
     Ok(status.success())
+}
+
+/// Inserts rows of 1.25 MB into a table with one column.
+fn insert_large_rows(table: &str, rows: usize) -> String {
+    format!("INSERT INTO {table} SELECT g || {} FROM generate_series(1, {rows}) g", incompressible_text(1_250_000))
 }
 
 const SHOP: [&str; 6] = [

@@ -52,8 +52,9 @@ async fn a_full_disk_refuses_writes_serves_reads_and_recovers() -> Result<()> {
     let free = free_bytes(&disk)?;
     Command::new("fallocate").args(["-l", &(free - (56 << 20)).to_string()]).arg(&ballast).status()?;
     let mut acknowledged = 0;
+    let insert = format!("INSERT INTO t VALUES ($1, {})", meridian_tests::incompressible_text(65_536));
     let refusal = loop {
-        match client.execute("INSERT INTO t VALUES ($1, repeat('x', 65536))", &[&(1000 + acknowledged)]).await {
+        match client.execute(&insert, &[&(1000 + acknowledged)]).await {
             Ok(_) => acknowledged += 1,
             Err(error) => break error,
         }

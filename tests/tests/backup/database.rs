@@ -83,7 +83,7 @@ fn a_dropped_database_comes_back_and_is_backed_up_again() -> Result<()> {
 fn a_failed_restore_leaves_its_rows_to_the_garbage_job() -> Result<()> {
     let scratch = Scratch::new("backup-abandoned")?;
     let server = start(&scratch, "node", port(748))?;
-    let fill = ["CREATE TABLE t (line text)", "INSERT INTO t SELECT repeat(g::text, 1000000) FROM generate_series(1, 12) g"];
+    let fill = ["CREATE TABLE t (line text)", &insert_large_rows("t", 12)];
     sql(&server, "defaultdb", &fill)?;
     meridian(&server, &["backup", "create", "--to", "target"])?;
     let mut chunks = files(&scratch.path().join("target"), ".chunk")?;

@@ -23,7 +23,7 @@ fn a_backup_needs_its_key_until_that_is_rotated() -> Result<()> {
     let scratch = Scratch::new("backup-keys")?;
     let source = start_with_keys(&scratch, "source", port(734), &[OLD_KEY.0])?;
     create_shop(&source)?;
-    let large = format!("INSERT INTO log SELECT '{MARKER}' || repeat(g::text, 1000000) FROM generate_series(1, 6) g");
+    let large = format!("INSERT INTO log SELECT '{MARKER}' || g || {} FROM generate_series(1, 6) g", incompressible_text(1_000_000));
     sql(&source, "shop", &[&large, &format!("INSERT INTO item (name) VALUES ('{MARKER}')")])?;
     meridian(&source, &["backup", "create", "--to", "target"])?;
     set_keys(&scratch, &[NEW_KEY.0])?;

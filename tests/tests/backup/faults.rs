@@ -7,7 +7,7 @@ fn a_damaged_backup_is_named_and_never_served() -> Result<()> {
     let scratch = Scratch::new("backup-damage")?;
     let (source, target) = (start(&scratch, "source", port(614))?, scratch.path().join("target"));
     create_shop(&source)?;
-    sql(&source, "shop", &["INSERT INTO log SELECT repeat(g::text, 1000000) FROM generate_series(1, 12) g"])?;
+    sql(&source, "shop", &[&insert_large_rows("log", 12)])?;
     meridian(&source, &["backup", "create", "--to", "target"])?;
     let (increment, verify) = (["backup", "create", "--incremental", "--to", "target"], ["backup", "verify", "--from", "target"]);
     for _ in 0..2 {

@@ -104,7 +104,7 @@ fn a_bucket_holds_backups_and_an_archive() -> Result<()> {
     s3.put("/shop/0-[0001-1100]")?;
     let (source, target) = (start_with_buckets(&scratch, "source", port(730))?, "s3://backups/shop");
     create_shop(&source)?;
-    sql(&source, "shop", &["INSERT INTO log SELECT repeat(g::text, 1000000) FROM generate_series(1, 6) g"])?;
+    sql(&source, "shop", &[&insert_large_rows("log", 5)])?;
     faults.store(4, Ordering::SeqCst);
     let first = meridian(&source, &["backup", "create", "--to", target])?;
     ensure!(faults.load(Ordering::SeqCst) == 0, "the requests were repeated");

@@ -141,7 +141,8 @@ fn sessions_share_the_budget() -> Result<()> {
         sessions.iter_mut().try_for_each(|session| expect(session, "ROLLBACK", ""))?;
 
         // Open transactions of 12 MB: the first two fit, and small ones still run.
-        let write = "BEGIN; INSERT INTO t SELECT g, repeat('x', 100000) FROM generate_series(1, 120) g";
+        let write =
+            &format!("BEGIN; INSERT INTO t SELECT g, {} FROM generate_series(1, 120) g", meridian_tests::incompressible_text(100_000));
         let outcomes = sessions.iter_mut().take(4).map(|session| outcome(session, write)).collect::<Result<Vec<_>>>()?;
         ensure!(outcomes == ["", "", "53200", "53200"], "{outcomes:?}");
         expect(&mut client, "INSERT INTO t VALUES (0, 'small')", "")?;
