@@ -517,6 +517,11 @@ impl Leaseholders {
         Ok(if unchanged { Look::Bound } else { Look::All })
     }
 
+    /// Whether a transaction began within half of the time for which all versions are kept.
+    fn is_younger_than_garbage(&self, attempt: AttemptId) -> bool {
+        self.gc_ttl.get().is_some_and(|ttl| self.clock.now().latest.since(crate::attempt::started(attempt)) < *ttl / 2)
+    }
+
     /// C4, C8, R1.
     pub(super) fn check_landing(&self, state: &RangeState, header: &Header, write: &Write, found: &Found) -> Result<Checked, Blocked> {
         let Found { newest, live } = *found;
@@ -536,7 +541,10 @@ impl Leaseholders {
             Landing::Absent | Landing::Fresh(_) if live => return Err(KvError::KeyExists { key: write.key.clone() }.into()),
             Landing::Absent | Landing::Fresh(_) => true,
             Landing::Version(_) | Landing::Unlocked(_) | Landing::Locked(..) if controls::off(Control::NewestVersion) => true,
-            Landing::Version(expected) | Landing::Unlocked(expected) | Landing::Locked(expected, _) => newest == expected,
+            Landing::Version(expected) | Landing::Unlocked(expected) | Landing::Locked(expected, _) if newest == expected => true,
+            // The version that was read is a tombstone, and was collected since. No version from the time of so young a transaction can have been.
+            Landing::Version(_) | Landing::Locked(..) => newest.is_none() && self.is_younger_than_garbage(header.attempt),
+            Landing::Unlocked(_) => false,
         };
         if !holds {
             let other = newest.map(|(_, writer)| writer);
