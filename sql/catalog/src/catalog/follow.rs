@@ -133,14 +133,19 @@ impl CatalogStore {
 
     /// The catalog at `at`, read in a transaction of its own.
     pub async fn snapshot_at(&self, at: Timestamp) -> Result<Arc<CatalogSnapshot>> {
-        // A snapshot that has moved to a row of a GLOBAL table is ahead of the clock.
-        while self.kv.now() < at {
-            tokio::time::sleep(at.since(self.kv.now())).await;
+        loop {
+            // A snapshot that has moved to a row of a GLOBAL table is ahead of the clock.
+            while self.kv.now() < at {
+                tokio::time::sleep(at.since(self.kv.now())).await;
+            }
+            let mut txn = self.kv.begin(TxnOptions { read_only: true, as_of: Some(at), ..TxnOptions::default() });
+            match self.snapshot(txn.as_mut()).await {
+                // The clock's upper bound has fallen below `at` again, since its error has become smaller.
+                Err(_) if self.kv.now() < at => txn.rollback().await,
+                Err(error) => return Err(error),
+                Ok(snapshot) => return Ok(txn.commit().await.map(|_| snapshot)?),
+            }
         }
-        let mut txn = self.kv.begin(TxnOptions { read_only: true, as_of: Some(at), ..TxnOptions::default() });
-        let snapshot = self.snapshot(txn.as_mut()).await?;
-        txn.commit().await?;
-        Ok(snapshot)
     }
 
     /// Reads each new version of the catalog as soon as this gateway learns of it, so that statements find it at hand. Runs for as long as the node does.
