@@ -12,7 +12,7 @@ use crate::request::{RangeScan, Request};
 
 impl Leaseholders {
     /// The node that the requests of an attempt count for. What a forwarded transaction does here counts for its client's node, so that the lease still
-    /// follows the clients. Node 0 stands for nobody.
+    /// follows the clients. Node 0 means that they count for no node.
     pub(super) fn client_node(&self, attempt: AttemptId) -> NodeId {
         let coordinator = attempt::coordinator(attempt);
         if attempt.0 & u128::from(attempt::FORWARDED) == 0 || self.host.get().is_none_or(|host| host.node() != coordinator) {

@@ -151,7 +151,7 @@ async fn send_at_once(router: &Router, header: &Header, parts: Vec<Part>) -> Vec
 /// Sends the requests in order, a few at a time: a big transaction must not fill every queue at once.
 async fn send_in_turn(router: &Router, header: &Header, parts: Vec<Part>) -> Vec<(Asked, Result<Response, SendError>)> {
     // A request to this node is evaluated at once, some milliseconds for a full one, and all that are under way within one turn of this task. They
-    // take turns, or everybody else would wait for the thread meanwhile, heartbeats among them.
+    // take turns, or other tasks, heartbeats among them, would wait for the thread meanwhile.
     let turns = &tokio::sync::Mutex::new(());
     let sends = parts.into_iter().map(|Part { route, request, of }| async move {
         if of.writes.len() >= LARGE_CHUNK {

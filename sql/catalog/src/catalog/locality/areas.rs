@@ -17,7 +17,7 @@ use crate::error::Result;
 /// The stored span configurations of a database's buckets.
 async fn stored(database: Oid, txn: &mut dyn KvTxn) -> Result<BTreeMap<Key, Bytes>> {
     let mut rows = BTreeMap::new();
-    // Whoever changes them relies on the database's descriptor. Preparing a range writes them too, and is no conflict.
+    // A transaction that changes them relies on the database's descriptor. Preparing a range writes them too, and is no conflict.
     txn.glance(true);
     let prefix = span_config_key(&area(database));
     let read = each_row(txn, &prefix, |key, value| {
