@@ -23,20 +23,35 @@ fn rank(bound: &RangeBound) -> i32 {
 
 /// Where two bounds of ranges lie to one another.
 pub fn compare(key: &[&ColumnDescriptor], a: &[RangeBound], b: &[RangeBound]) -> Result<Ordering> {
-    for ((column, a), b) in key.iter().zip(a).zip(b) {
-        let order = match (a, b) {
-            (RangeBound::Value(a), RangeBound::Value(b)) if column.bound_order.is_some() => {
-                compare_values(column, &read(a, column)?, &read(b, column)?)?
-            }
-            (RangeBound::Value(a), RangeBound::Value(b)) => value::compare(&read(a, column)?, &read(b, column)?),
-            _ => rank(a).cmp(&rank(b)),
+    ParsedBound::new(key, a)?.compare(&ParsedBound::new(key, b)?, key)
+}
+
+/// A bound of a range whose values are parsed, for comparing it with many others.
+pub(super) struct ParsedBound(Vec<(i32, Option<Datum>)>);
+
+impl ParsedBound {
+    pub(super) fn new(key: &[&ColumnDescriptor], bound: &[RangeBound]) -> Result<Self> {
+        let parse = |(column, bound): (&&ColumnDescriptor, &RangeBound)| match bound {
+            RangeBound::Value(text) => Ok((rank(bound), Some(read(text, column)?))),
+            _ => Ok((rank(bound), None)),
         };
-        // Behind MINVALUE and MAXVALUE nothing counts any more.
-        if order != Ordering::Equal || !matches!(a, RangeBound::Value(_)) {
-            return Ok(order);
-        }
+        key.iter().zip(bound).map(parse).collect::<Result<_>>().map(ParsedBound)
     }
-    Ok(Ordering::Equal)
+
+    pub(super) fn compare(&self, other: &Self, key: &[&ColumnDescriptor]) -> Result<Ordering> {
+        for ((column, a), b) in key.iter().zip(&self.0).zip(&other.0) {
+            let order = match (&a.1, &b.1) {
+                (Some(a), Some(b)) if column.bound_order.is_some() => compare_values(column, a, b)?,
+                (Some(a), Some(b)) => value::compare(a, b),
+                // Behind MINVALUE and MAXVALUE nothing counts any more.
+                _ => return Ok(a.0.cmp(&b.0)),
+            };
+            if order != Ordering::Equal {
+                return Ok(order);
+            }
+        }
+        Ok(Ordering::Equal)
+    }
 }
 
 /// Where a row lies to a bound.
@@ -101,16 +116,17 @@ pub fn conflict<'d>(key: &[&ColumnDescriptor], division: &'d Division, new: &Par
             parts.iter().find(meets)
         }
         PartitionBound::Range { from, to } => {
-            let mut first: Option<(&Part, &[RangeBound])> = None;
+            let (from, to) = (ParsedBound::new(key, from)?, ParsedBound::new(key, to)?);
+            let mut first: Option<(&Part, ParsedBound)> = None;
             for part in parts {
-                let PartitionBound::Range { from: other, to: end } = &part.bound else { continue };
-                let meet = compare(key, from, end)? == Ordering::Less && compare(key, other, to)? == Ordering::Less;
-                let before = match first {
-                    Some((_, least)) => compare(key, other, least)? == Ordering::Less,
-                    None => true,
-                };
-                if meet && before {
-                    first = Some((part, other));
+                let PartitionBound::Range { from: start, to: end } = &part.bound else { continue };
+                if from.compare(&ParsedBound::new(key, end)?, key)?.is_ge() {
+                    continue;
+                }
+                let start = ParsedBound::new(key, start)?;
+                let is_first = first.as_ref().map_or(Ok(Ordering::Less), |(_, least)| start.compare(least, key))?.is_lt();
+                if is_first && start.compare(&to, key)?.is_lt() {
+                    first = Some((part, start));
                 }
             }
             first.map(|(part, _)| part)

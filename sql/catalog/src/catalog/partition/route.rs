@@ -8,7 +8,7 @@
 
 use std::cmp::Ordering;
 
-use super::bounds::{compare, read};
+use super::bounds::{ParsedBound, read};
 use super::{compare_values, has_collated_keys};
 use crate::catalog::descriptor::*;
 use crate::functions::{quote_ident, quote_literal};
@@ -164,17 +164,17 @@ impl Router<'_> {
 }
 
 fn by_range(key: &[Named<'_>], targets: &[(&Part, String)], otherwise: &str) -> String {
-    let mut ranges: Vec<(&[RangeBound], &[RangeBound], &String)> = vec![];
+    let columns: Vec<&ColumnDescriptor> = key.iter().map(|k| k.column).collect();
+    let mut ranges: Vec<(Option<ParsedBound>, &[RangeBound], &[RangeBound], &String)> = vec![];
     for (part, target) in targets {
         if let PartitionBound::Range { from, to } = &part.bound {
-            ranges.push((from, to, target));
+            ranges.push((ParsedBound::new(&columns, from).ok(), from, to, target));
         }
     }
-    let columns: Vec<&ColumnDescriptor> = key.iter().map(|k| k.column).collect();
-    ranges.sort_by(|a, b| compare(&columns, a.0, b.0).unwrap_or(Ordering::Equal));
+    ranges.sort_by(|a, b| a.0.as_ref().zip(b.0.as_ref()).and_then(|(a, b)| a.compare(b, &columns).ok()).unwrap_or(Ordering::Equal));
     let choices: Vec<Choice> = ranges
         .into_iter()
-        .map(|(from, to, target)| {
+        .map(|(_, from, to, target)| {
             let both: Vec<String> = [beyond(key, from, '>'), beyond(key, to, '<')].into_iter().flatten().collect();
             let within = if both.is_empty() { format!("{} IS NOT NULL", key[0].name) } else { both.join(" AND ") };
             Choice { within, before: beyond(key, from, '<').unwrap_or_else(|| "false".into()), target: target.clone() }
