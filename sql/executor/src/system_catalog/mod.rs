@@ -37,6 +37,7 @@ mod activity;
 mod asked;
 mod attributes;
 pub(crate) mod build_config;
+mod by_key;
 mod cells;
 mod classes;
 mod constraints;
@@ -124,6 +125,8 @@ pub(crate) struct Cx<'a> {
     extras: &'a dyn SystemExtras,
     /// The relations that rows are wanted of; `None`: all.
     only: Option<BTreeSet<Oid>>,
+    /// The values that the statement wants in some columns.
+    conditions: Vec<Asked>,
 }
 
 impl<'a> Cx<'a> {
@@ -131,11 +134,12 @@ impl<'a> Cx<'a> {
         let database = catalog.database_named(&session.database).map_or(0, |d| d.id);
         let mut lookup = Lookup::new(catalog.clone(), database).for_session(session);
         lookup.view.region_display = view::RegionDisplay::of(catalog, database, session);
-        Cx { view: lookup.view.clone(), lookup, session, extras, only: None }
+        Cx { view: lookup.view.clone(), lookup, session, extras, only: None, conditions: Vec::new() }
     }
 
     fn asked(mut self, table: &str, asked: &[Asked]) -> Self {
         self.only = asked::relations(&self.view, table, asked);
+        self.conditions = asked.to_vec();
         self
     }
 
@@ -218,7 +222,7 @@ impl SystemCatalog {
             };
             rows.extend(extension_classes::rows(table, &cx.view));
             rows.extend(cx.view.user_object_rows(table));
-            rows.extend(cx.view.routine_rows(table).into_iter().filter(|row| is_asked(row, asked)));
+            rows.extend(cx.view.routine_rows(table, asked).into_iter().filter(|row| is_asked(row, asked)));
             if table == "pg_proc" {
                 let database = catalog.databases.get(&cx.view.database);
                 for (function, items) in database.iter().flat_map(|database| &database.functions) {

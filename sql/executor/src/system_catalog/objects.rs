@@ -28,7 +28,9 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
                 Some(schema) => cx.view.shown_acl(&schema.grants, ObjectKind::Schema, schema.owner),
                 None => cx.view.acl(&system_schema_items()),
             };
-            let schemas = cx.view.schemas().into_iter().map(|(oid, name, owner, _)| row![oid, name, owner, granted(oid)]);
+            let system = [(PG_CATALOG_OID, "pg_catalog", ROOT_ROLE_OID), (INFORMATION_SCHEMA_OID, "information_schema", ROOT_ROLE_OID)];
+            let own = cx.wanted_schemas().into_iter().map(|schema| (schema.id, schema.name.as_str(), schema.owner));
+            let schemas = system.into_iter().chain(own).map(|(oid, name, owner)| row![oid, name, owner, granted(oid)]);
             schemas.chain([row![super::toast::SCHEMA.0, super::toast::SCHEMA.1, ROOT_ROLE_OID, ()]]).collect()
         }
         "pg_init_privs" => {

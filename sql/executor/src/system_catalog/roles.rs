@@ -10,7 +10,7 @@ use crate::types::{DataType, Datum};
 
 /// Rows of the tables of this topic.
 pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
-    let all = || cx.view.catalog.all_roles().map(|r| &**r);
+    let all = || cx.wanted_roles(table).into_iter();
     let login = || all().filter(|r| r.login);
     Some(match table {
         // A role that may not read passwords is refused when the statement is planned.

@@ -190,10 +190,10 @@ impl View {
     }
 
     /// The users' rows of `pg_proc` or `pg_aggregate`.
-    pub fn routine_rows(&self, table: &str) -> Vec<Row> {
+    pub fn routine_rows(&self, table: &str, asked: &[crate::exec::Asked]) -> Vec<Row> {
         match table {
-            "pg_proc" => self.routines().map(|routine| self.proc_row(routine)).collect(),
-            "pg_aggregate" => self.routines().filter_map(aggregate_row).collect(),
+            "pg_proc" => self.wanted_routines(table, asked).into_iter().map(|routine| self.proc_row(routine)).collect(),
+            "pg_aggregate" => self.wanted_routines(table, asked).into_iter().filter_map(aggregate_row).collect(),
             _ => vec![],
         }
     }

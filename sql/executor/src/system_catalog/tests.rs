@@ -79,6 +79,37 @@ fn schemas_have_the_rows_that_are_asked_for() {
     assert!(compared > 20);
 }
 
+/// A condition on a name or an OID finds the same rows as a filter would, and no others are made.
+#[test]
+fn a_role_or_schema_is_found_without_a_look_at_the_others() {
+    let mut snapshot = fixture::snapshot();
+    let database = snapshot.database_named("defaultdb").unwrap().id;
+    for n in 0..500 {
+        let role = RoleDescriptor { id: 50_000 + n, name: format!("r{n}"), login: true, ..RoleDescriptor::default() };
+        snapshot.roles.insert(role.id, Arc::new(role));
+        let schema = SchemaDescriptor { id: 60_000 + n, database, name: format!("s{n}"), owner: 10, ..SchemaDescriptor::default() };
+        snapshot.schemas.insert(schema.id, Arc::new(schema));
+    }
+    let (system, snapshot) = (SystemCatalog::new(Arc::new(Alone)), Arc::new(snapshot));
+    for (table, name, value) in [
+        ("pg_roles", "rolname", Datum::text("r7")),
+        ("pg_roles", "rolname", Datum::text("pg_monitor")),
+        ("pg_authid", "oid", Datum::Oid(50_007)),
+        ("pg_user", "usename", Datum::text("r7")),
+        ("pg_namespace", "nspname", Datum::text("s7")),
+        ("pg_namespace", "nspname", Datum::text("pg_catalog")),
+        ("pg_namespace", "oid", Datum::Oid(60_007)),
+    ] {
+        let column = fixed::relation_named(table).unwrap().columns.iter().position(|c| c.0 == name).unwrap();
+        let made = |asked: &[Asked]| futures::executor::block_on(system.table_rows(table, asked, &snapshot, &session())).unwrap();
+        let some = made(&[Asked { column, values: Arc::from([value.clone(), Datum::Null, value.clone()]) }]);
+        let matching = |rows: Vec<Row>| rows.into_iter().filter(|row| row[column] == value).collect::<Vec<Row>>();
+        assert!(some.len() <= 4, "{table}: {} rows", some.len());
+        assert_eq!(matching(made(&[])).len(), 1);
+        assert_eq!(matching(some), matching(made(&[])), "{table}.{name}");
+    }
+}
+
 /// What a column type may hold.
 fn fits(ty: DataType, value: &Datum) -> bool {
     match (ty, value) {

@@ -26,7 +26,7 @@ fn all<'r>(cx: &Cx<'_>, of_users: &'r [Row]) -> Vec<&'r Row> {
 
 /// The rows of the users' routines that the role may call.
 fn of_users(cx: &Cx<'_>) -> Vec<Row> {
-    let mut rows = cx.view.routine_rows("pg_proc");
+    let mut rows = cx.view.routine_rows("pg_proc", &[]);
     rows.retain(|proc| cx.rights().on_function(identity(proc).0));
     rows
 }
