@@ -7,6 +7,7 @@ mod colocation;
 mod consistency_check;
 mod fixture;
 mod forwarded_calls;
+mod grown_tables;
 mod indexes;
 mod large_values;
 mod plan_fuzz;

@@ -61,6 +61,9 @@ impl Cache {
         if self.newest.stored.statistics > snapshot.stored.statistics {
             snapshot.take_statistics(&self.newest);
         }
+        if self.newest.stored.statistics >= snapshot.stored.statistics {
+            snapshot.take_growth(&self.newest);
+        }
         let snapshot = Arc::new(snapshot);
         let newer = snapshot.stored.version > self.newest.stored.version;
         let older = if newer { std::mem::replace(&mut self.newest, snapshot.clone()) } else { snapshot.clone() };

@@ -20,6 +20,7 @@
 //!   object_locks   which tables and other objects a statement locks; table_locks: the same before cluster version 8
 //!   predefined     the roles that PostgreSQL brings: pg_monitor, …
 //!   statistics     what ANALYZE found out
+//!   growth         row estimates for tables that have outgrown their statistics
 //!   distribution   what estimates ask of that
 //!   keys           where rows and index entries of a table live in the key space
 //!   login_secret   what keeps salts from telling which users exist
@@ -57,6 +58,7 @@ pub mod extended_statistics;
 pub mod extension;
 mod follow;
 pub mod garbage;
+pub mod growth;
 pub mod keys;
 pub mod large_values;
 pub mod locale;

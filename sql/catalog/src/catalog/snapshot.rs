@@ -90,6 +90,8 @@ pub struct Stored {
     pub(super) fingerprints: OrdMap<(Kind, Oid), Fingerprint>,
     /// The same of what ANALYZE found out about tables.
     pub(super) analyzed: OrdMap<Oid, Fingerprint>,
+    /// This gateway's row estimates for tables that have outgrown that ([`super::growth`]).
+    pub(super) grown: OrdMap<Oid, u64>,
     /// What only this session sees: what its transaction has changed, and its temporary objects.
     pub(super) own: OrdSet<Use>,
     pub(super) temporary: Temporary,
@@ -189,7 +191,7 @@ impl CatalogSnapshot {
 
     pub(super) fn fingerprint(&self, one: &Use) -> Option<Fingerprint> {
         match one {
-            Use::Object(Kind::Statistics, table) => self.stored.analyzed.get(table).copied(),
+            Use::Object(Kind::Statistics, table) => self.estimate_fingerprint(*table),
             Use::Object(kind, oid) => self.stored.fingerprints.get(&(*kind, *oid)).copied(),
             Use::NoSuchName(..) => None,
         }

@@ -175,9 +175,11 @@ impl CatalogStore {
 
     /// Takes statistics into the newest catalog: those with which the log went from one version to another.
     fn learn(&self, found: &[TableStatistics], from: u64, to: u64) {
+        let mut added = self.added_rows.lock();
         let mut cache = self.cache.write();
         let mut snapshot = (*cache.newest).clone();
         for table in found {
+            added.remove(&table.table);
             snapshot.learn(table);
         }
         // With a gap, the rest is still to be read.
@@ -240,6 +242,7 @@ impl CatalogSnapshot {
     pub(super) fn learn(&mut self, found: &TableStatistics) {
         let bytes = encode(&(found.rows, &found.columns, &found.detail[..])).unwrap_or_default();
         self.stored.analyzed.insert(found.table, Fingerprint::of(Some(&bytes)));
+        self.stored.grown.remove(&found.table);
         self.row_counts.insert(found.table, found.rows);
         self.column_statistics.insert(found.table, found.columns.clone());
         self.details.insert(found.table, StoredDetail::new(found.detail.clone()));
@@ -277,7 +280,7 @@ pub(super) async fn load_statistics(txn: &mut dyn KvTxn) -> Result<Vec<TableStat
 impl CatalogSnapshot {
     /// What ANALYZE has found out about a column.
     pub fn known_of(&self, table: Oid, column: u32) -> Option<Known<'_>> {
-        let numbers = *self.column_statistics.get(&table)?.get(&column)?;
+        let numbers = *self.usable_column_statistics(table)?.get(&column)?;
         let rows = self.row_counts.get(&table).map_or(0.0, |rows| *rows as f64).max(1.0);
         let distribution = self.details.get(&table).and_then(|detail| detail.get().columns.get(&column));
         Some(Known { rows, numbers, distribution })

@@ -205,6 +205,8 @@ pub struct CatalogStore {
     pub(super) home: Home,
     /// The version had to be asked for elsewhere when it was last looked at.
     pub(super) elsewhere: AtomicBool,
+    /// Rows that this gateway has added to each table since its last ANALYZE.
+    pub(super) added_rows: Mutex<std::collections::BTreeMap<Oid, i64>>,
 }
 
 impl CatalogStore {
@@ -212,8 +214,8 @@ impl CatalogStore {
     pub fn new(kv: Arc<dyn Kv>) -> Self {
         let home = Home::new(&*kv);
         kv.watch(VERSION_KEY.clone());
-        let (cache, following, elsewhere) = Default::default();
-        CatalogStore { kv, cache, following, oids: Mutex::new((0, 0)), home, elsewhere }
+        let (cache, following, elsewhere, added_rows) = Default::default();
+        CatalogStore { kv, cache, following, oids: Mutex::new((0, 0)), home, elsewhere, added_rows }
     }
 
     /// Whether this gateway has to ask another node for the catalog's version.

@@ -475,6 +475,9 @@ impl Session {
         }
         while self.next_batch(&mut running, Arc::from([]), Commit::Later).await?.is_some() {}
         self.note_rows(running.execution.affected());
+        if role.is_some() {
+            self.count_written(running.execution.plan(), running.execution.affected());
+        }
         Ok(running.execution.affected())
     }
 

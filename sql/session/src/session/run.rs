@@ -311,8 +311,7 @@ impl Session {
         if planned.prepared.command == Command::Select {
             return Ok(rows);
         }
-        let counted = self.txn.as_ref().map_or(&self.db.changes, |txn| &txn.written);
-        counted.of_statement(&planned.prepared.plan, affected);
+        self.count_written(&planned.prepared.plan, affected);
         Ok(affected)
     }
 

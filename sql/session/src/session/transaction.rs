@@ -531,7 +531,7 @@ impl Session {
             && committed
         {
             self.open_changes.clear();
-            txn.written.take().into_iter().for_each(|(table, rows)| self.db.changes.add(table, rows));
+            txn.written.commit_to(&self.db);
         }
         self.leave_former_database();
         self.env.functions.notifications.end_transaction();

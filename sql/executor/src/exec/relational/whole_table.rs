@@ -102,7 +102,7 @@ fn join<'p>(plan: &'p Plan, right: &'p Plan, keys: &'p [Expr]) -> Result<Join<'p
 impl WholeTable {
     /// Whether so many look-ups are enough.
     pub fn is_due(lookup: &Scan, looked_up: u64, cx: &ExecContext<'_>) -> bool {
-        let rows = cx.catalog.row_counts.get(&lookup.table.id).copied().unwrap_or(0);
+        let rows = cx.catalog.expected_rows(lookup.table.id).unwrap_or(0);
         let is_validated = cx.pace.isolation == Isolation::Serializable && !cx.autocommit && !cx.read_only;
         let enough = rows > 0 && looked_up >= (rows / if is_validated { ROWS_A_VALIDATED_LOOKUP } else { ROWS_A_LOOKUP }).max(FEW);
         enough && cx.state.only_reads && cx.pace.wanted == u64::MAX
@@ -111,7 +111,7 @@ impl WholeTable {
     /// Reads the table of a look-up join; `None`: it has to go on as it is.
     pub async fn read(plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<Self>> {
         let Node::LookupJoin { lookup, .. } = &plan.node else { return Err(mismatch()) };
-        let rows = cx.catalog.row_counts.get(&lookup.table.id).copied().unwrap_or(0);
+        let rows = cx.catalog.expected_rows(lookup.table.id).unwrap_or(0);
         let Some((right, keys)) = whole(lookup, rows)? else { return Ok(None) };
         let mut operator = open_node(&right, false);
         // The left side is large by now, whatever the plan says of it, and however few rows the table's filter lets through.

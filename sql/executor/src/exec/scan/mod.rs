@@ -224,7 +224,7 @@ impl ScanOperator {
             None => None,
         };
         let lock = scan.lock.filter(|_| !cx.pace.locked_above).map(|l| Locking { strength: l.strength, wait: cx.lock_wait(l.wait) });
-        let rows = cx.catalog.row_counts.get(&scan.table.id).copied().unwrap_or(0);
+        let rows = cx.catalog.expected_rows(scan.table.id).unwrap_or(0);
         // A program does not report rows that it filters out. So none is sent where it matters whether there was a row.
         let without =
             in_points || filters_lazily(scan, cx) || !elsewhere.is_empty() || matches!(scan.extent, Extent::Firsts(_) | Extent::Under);

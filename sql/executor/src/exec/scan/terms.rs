@@ -114,7 +114,7 @@ pub async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Res
         let settled = super::settle_range(range, cx).await?;
         ranges::stretches(&layout, &settled, &[], &mut cx.eval(), &mut parts)?;
     }
-    let counted = cx.catalog.row_counts.get(&scan.table.id).map(|rows| usize::try_from(*rows).unwrap_or(usize::MAX) / FETCH_SHARE);
+    let counted = cx.catalog.expected_rows(scan.table.id).map(|rows| usize::try_from(rows).unwrap_or(usize::MAX) / FETCH_SHARE);
     let most = counted.unwrap_or(UNCOUNTED_ROWS).max(FETCHED_ROWS);
     let primary = IndexLayout::new(table, &table.primary)?;
     let mut found = Vec::new();

@@ -3,7 +3,7 @@
 use crate::plan::expr::Expr;
 
 /// Rows of a table that nothing is known of.
-pub(super) const UNKNOWN_ROWS: f64 = 1000.0;
+pub(super) const UNKNOWN_ROWS: f64 = crate::catalog::growth::DEFAULT_ROWS as f64;
 /// One round of requests to ranges.
 pub(super) const ROUND: f64 = 4.0;
 /// Reading one index entry.

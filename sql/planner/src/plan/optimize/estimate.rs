@@ -30,7 +30,7 @@ pub(super) struct Estimates<'a> {
 impl<'a> Estimates<'a> {
     /// Rows of a table.
     pub fn table_rows(&self, table: Oid) -> f64 {
-        self.cx.catalog.row_counts.get(&table).map_or(UNKNOWN_ROWS, |n| (*n as f64).max(1.0))
+        self.cx.catalog.expected_rows(table).map_or(UNKNOWN_ROWS, |n| (n as f64).max(1.0))
     }
 
     /// What is known of a table's column.
@@ -57,7 +57,7 @@ impl<'a> Estimates<'a> {
 
     /// Whether ANALYZE has counted the values of a column.
     pub fn is_counted(&self, table: Oid, column: u32) -> bool {
-        self.cx.catalog.column_statistics.get(&table).is_some_and(|t| t.contains_key(&column))
+        self.cx.catalog.usable_column_statistics(table).is_some_and(|t| t.contains_key(&column))
     }
 
     /// What is known of an expression: it is a table's column, perhaps widened, or a statistics object has it.
@@ -87,7 +87,7 @@ impl<'a> Estimates<'a> {
     /// The share of NULLs, if it is known.
     pub fn null_share(&self, e: &Expr) -> Option<f64> {
         let Some((table, column)) = self.origin(e) else { return Some(f64::from(self.known_expression(e)?.numbers.null_share)) };
-        self.cx.catalog.column_statistics.get(&table)?.get(&column).map(|c| f64::from(c.null_share))
+        self.cx.catalog.usable_column_statistics(table)?.get(&column).map(|c| f64::from(c.null_share))
     }
 
     /// The share of pairs of rows of two relations that are equal in all of `pairs`. `left` and `right`: rows of the relations, for columns of which

@@ -84,7 +84,7 @@ impl Session {
         let parsed = self.parsed_columns(&relation, columns).await?;
         let target = Target { relation: &relation, columns: &parsed, given, never_null, null_in_quotes };
         let written = self.load(&relation, &target, Input::new(options, &target), filter.as_ref(), commit, sink).await?;
-        self.txn.as_ref().map_or(&self.db.changes, |txn| &txn.written).add(relation.id, written);
+        self.count_loaded(relation.id, written);
         Ok(written)
     }
 
