@@ -32,7 +32,7 @@ const fn built_in(name: &'static str, version: &'static str, comment: &'static s
     BuiltInExtension { name, version, comment }
 }
 
-/// All of them, by name.
+/// Those of cluster version 8, by name. See [`all_extensions`].
 pub const EXTENSIONS: [BuiltInExtension; 18] = [
     built_in("amcheck", "1.3", "compares indexes with their tables"),
     built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
@@ -53,6 +53,22 @@ pub const EXTENSIONS: [BuiltInExtension; 18] = [
     built_in("unaccent", "1.1", "unaccent(): strips diacritics from text"),
     built_in("uuid-ossp", "1.1", "functions that create UUIDs"),
 ];
+
+const VECTOR: BuiltInExtension = built_in("vector", "0.8.1", "vector, halfvec and sparsevec, with indexes for nearest-neighbor search");
+
+/// All built-in extensions, by name.
+pub fn all_extensions() -> impl Iterator<Item = &'static BuiltInExtension> {
+    EXTENSIONS.iter().chain([&VECTOR])
+}
+
+/// The cluster version from which a database may create an extension.
+pub fn available_since(extension: &str) -> Version {
+    match extension {
+        "vector" => Version::SPILLED_WRITES,
+        _ if must_be_created(extension) => CREATED_SINCE,
+        _ => Version::OLDEST,
+    }
+}
 
 /// The cluster version from which every node knows the extensions that [`must_be_created`].
 pub const CREATED_SINCE: Version = Version::GATEWAY_LEASES;

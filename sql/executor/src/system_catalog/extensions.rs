@@ -6,7 +6,7 @@ use super::cells::{Row, row};
 use super::view::View;
 use super::{Cx, extension_classes, fixed};
 use crate::catalog::descriptor::{ExtensionDescriptor, INFORMATION_SCHEMA_OID, Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
-use crate::catalog::extension::{BuiltInExtension, EXTENSIONS, required_by};
+use crate::catalog::extension::{BuiltInExtension, all_extensions, required_by};
 use crate::functions::registry::needs_extension;
 use crate::functions::{OperatorDef, all_functions, all_operators, extension_of, function_by_oid, operators_named};
 use crate::types::other::language::{UNACCENT_DICTIONARY, UNACCENT_TEMPLATE};
@@ -80,7 +80,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             [row![PLPGSQL, "plpgsql", ROOT_ROLE_OID, PG_CATALOG_OID, false, "1.0", (), ()]].into_iter().chain(created).collect()
         }
         "pg_available_extensions" => {
-            EXTENSIONS.iter().map(|e| row![e.name, e.version, installed(e).then_some(e.version), e.comment]).collect()
+            all_extensions().map(|e| row![e.name, e.version, installed(e).then_some(e.version), e.comment]).collect()
         }
         "pg_available_extension_versions" => {
             let version = |e: &BuiltInExtension| {
@@ -88,7 +88,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
                 // Every one is trusted: CREATE on the database is enough.
                 row![e.name, e.version, installed(e), true, true, schema.is_none(), schema, required(e.name), e.comment]
             };
-            EXTENSIONS.iter().map(version).collect()
+            all_extensions().map(version).collect()
         }
         _ => return None,
     })

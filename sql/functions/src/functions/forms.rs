@@ -23,6 +23,7 @@ pub(super) const SENDS: &[Entry] = sends! {
     "regproceduresend" "regprocsend" "regrolesend" "regtypesend" "textsend" "tidsend" "time_send" "timestamp_send" "timestamptz_send" "timetz_send"
     "tsquerysend" "tsvectorsend" "unknownsend" "uuid_send" "varbit_send" "varcharsend" "xid8send" "xidsend"
     "point_send" "lseg_send" "path_send" "box_send" "poly_send" "line_send" "circle_send" "cube_send" "lquery_send" "ltree_send" "ltxtq_send"
+    "vector_send"
 };
 
 macro_rules! three_ways {

@@ -270,7 +270,7 @@ pub fn all_operators() -> impl Iterator<Item = &'static OperatorDef> {
 
 /// The overloads of a name (lower case, unqualified) that the database of the running statement has.
 pub fn functions_named(name: &str) -> &'static [FunctionDef] {
-    // A function that needs an extension shares its name only with others of that extension.
+    // A function that needs an extension shares its name only with others of that extension, or takes a type of it.
     let installed = REGISTRY.by_name.get(name).filter(|(first, _)| is_installed(REGISTRY.functions[*first].oid));
     installed.map_or(&[], |(a, b)| &REGISTRY.functions[*a..*b])
 }

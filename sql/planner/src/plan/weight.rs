@@ -26,6 +26,7 @@ const LINEAR: &[&str] = &[
     "bpcharle",
     "bpcharlt",
     "bpcharne",
+    "bit_hamming_distance",
     "btrim",
     "bttextcmp",
     "byteaeq",
@@ -44,6 +45,10 @@ const LINEAR: &[&str] = &[
     "encode",
     "extract",
     "floor",
+    "halfvec_cosine_distance",
+    "halfvec_l1_distance",
+    "halfvec_l2_distance",
+    "halfvec_negative_inner_product",
     "initcap",
     "json_array_element",
     "json_array_element_text",
@@ -103,6 +108,10 @@ const LINEAR: &[&str] = &[
     "to_timestamp",
     "trunc",
     "upper",
+    "vector_cosine_distance",
+    "vector_l1_distance",
+    "vector_l2_distance",
+    "vector_negative_inner_product",
 ];
 
 /// The same for functions whose cost is the product of two lengths, of which one is short as a rule: patterns, factors.

@@ -6,7 +6,7 @@ use super::DdlRun;
 use super::names::display;
 use super::remove::dependents;
 use crate::catalog::descriptor::*;
-use crate::catalog::extension::{CREATED_SINCE, EXTENSIONS, must_be_created, required_by};
+use crate::catalog::extension::{available_since, all_extensions, must_be_created, required_by};
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateExtension, DropObjects, ExtensionAction};
@@ -37,8 +37,8 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
         }
-        let Some(extension) = EXTENSIONS.iter().find(|e| e.name == name) else {
-            let known: Vec<&str> = EXTENSIONS.iter().map(|e| e.name).filter(|name| *name != "plpgsql").collect();
+        let Some(extension) = all_extensions().find(|e| e.name == name) else {
+            let known: Vec<&str> = all_extensions().map(|e| e.name).filter(|name| *name != "plpgsql").collect();
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
                 .hint(format!("These are built in: {}.", known.join(", "))));
         };
@@ -66,9 +66,10 @@ impl DdlRun<'_> {
     }
 
     fn check_prerequisites(&self, name: &str) -> Result<()> {
-        if must_be_created(name) && !self.catalog().forms.allows(CREATED_SINCE) {
+        let since = available_since(name);
+        if !self.catalog().forms.allows(since) {
             let error =
-                SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" needs cluster version {CREATED_SINCE}"));
+                SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" needs cluster version {since}"));
             return Err(error.hint("Finish the upgrade of the cluster first."));
         }
         let Some(missing) = required_by(name).filter(|required| !self.has_extension(required)) else { return Ok(()) };
@@ -97,7 +98,7 @@ impl DdlRun<'_> {
     pub(super) fn alter_extension(&mut self, name: &str, action: &ExtensionAction) -> Result<()> {
         let mut database = self.current_database()?;
         let at = database.extensions.iter().position(|e| e.name == name);
-        let built_in = EXTENSIONS.iter().find(|e| e.name == name && (at.is_some() || name == "plpgsql"));
+        let built_in = all_extensions().find(|e| e.name == name && (at.is_some() || name == "plpgsql"));
         let Some(built_in) = built_in else { return self.no_extension(name, false) };
         match (action, at) {
             (ExtensionAction::Update(Some(version)), _) if version != built_in.version => {
@@ -155,7 +156,7 @@ impl DdlRun<'_> {
         names.sort_by_key(|name| required_by(name).is_none());
         for name in &names {
             let needs_it = |other: &&str| required_by(other) == Some(name.as_str()) && self.has_extension(other);
-            let requiring: Vec<&str> = EXTENSIONS.iter().map(|other| other.name).filter(needs_it).collect();
+            let requiring: Vec<&str> = all_extensions().map(|other| other.name).filter(needs_it).collect();
             if name == "unaccent" {
                 self.drop_unaccent_users(what, cascade)?;
             }

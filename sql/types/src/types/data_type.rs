@@ -1,5 +1,6 @@
 //! What is known of a type from its OID: the columns of `pg_type`, its names, and its place among arrays.
 
+use super::other::vector::VectorKind;
 use super::own::OwnKind;
 use super::type_table::{ROWS, Row};
 use super::{DataType, NO_TYPMOD, own};
@@ -119,6 +120,7 @@ impl DataType {
             14005..=14010 => Some("ltree"),
             14011 | 14012 => Some("cube"),
             14013 | 14014 => Some("intarray"),
+            14015..=14020 => Some("vector"),
             _ if matches!(self, DataType::EARTH | DataType::EARTH_ARRAY) => Some("earthdistance"),
             _ => None,
         }
@@ -284,7 +286,8 @@ pub fn format_type(ty: DataType, typmod: i32) -> String {
         return format!("{}[]", format_type(element, typmod));
     }
     if ty.extension().is_some() {
-        return super::own::type_name(ty).unwrap_or_else(|| info.name.to_owned());
+        let name = super::own::type_name(ty).unwrap_or_else(|| info.name.to_owned());
+        return if typmod > 0 && VectorKind::of(ty).is_some() { format!("{name}({typmod})") } else { name };
     }
     let precision = |suffix: &str, base: &str| {
         if typmod >= 0 { format!("{base}({typmod}){suffix}") } else { format!("{base}{suffix}") }

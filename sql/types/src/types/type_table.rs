@@ -199,4 +199,10 @@ rows! {
     (14012, "_cube", -1, false, 'b', 'A', false, 0, 14011, 'd', 'x', 0, "array_");
     (14013, "query_int", -1, false, 'b', 'U', false, 14014, 0, 'i', 'p', 0, "bqarr_");
     (14014, "_query_int", -1, false, 'b', 'A', false, 0, 14013, 'i', 'x', 0, "array_");
+    (14015, "vector", -1, false, 'b', 'U', false, 14016, 0, 'i', 'e', 0, "vector_");
+    (14016, "_vector", -1, false, 'b', 'A', false, 0, 14015, 'i', 'x', 0, "array_");
+    (14017, "halfvec", -1, false, 'b', 'U', false, 14018, 0, 'i', 'e', 0, "halfvec_");
+    (14018, "_halfvec", -1, false, 'b', 'A', false, 0, 14017, 'i', 'x', 0, "array_");
+    (14019, "sparsevec", -1, false, 'b', 'U', false, 14020, 0, 'i', 'e', 0, "sparsevec_");
+    (14020, "_sparsevec", -1, false, 'b', 'A', false, 0, 14019, 'i', 'x', 0, "array_");
 }

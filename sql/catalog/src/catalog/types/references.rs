@@ -140,7 +140,17 @@ fn own_type(ty: &ast::DataType) -> Option<DataType> {
 /// Replaces the name of a user's type by a reference.
 fn pin_type(data_type: &mut ast::DataType) {
     if let Some(ty) = own_type(data_type) {
-        *data_type = reference(ty);
+        *data_type = ast::DataType::Custom(ObjectName::from(vec![type_reference(ty)]), modifiers(data_type));
+    }
+}
+
+/// The modifiers of a named type, or of the elements of an array of one.
+fn modifiers(data_type: &ast::DataType) -> Vec<ast::TypeModifier> {
+    use ast::ArrayElemTypeDef::{Qualified, SquareBracket};
+    match data_type {
+        ast::DataType::Custom(_, modifiers) => modifiers.clone(),
+        ast::DataType::Array(SquareBracket(element, _) | Qualified(element, _)) => modifiers(element),
+        _ => Vec::new(),
     }
 }
 
@@ -279,10 +289,15 @@ fn call_as_cast(call: &ast::Function) -> Option<Expr> {
 /// The replacement of `inner::data_type`, if it needs one.
 fn explicit_cast(inner: &Expr, data_type: &ast::DataType) -> Option<Expr> {
     let (to, typmod) = syntax::resolve_written(data_type).ok()?;
+    let pinned = || {
+        let mut pinned = data_type.clone_tree();
+        pin_type(&mut pinned);
+        pinned
+    };
     match typed_literal(inner) {
         Some((_, ty)) if (ty == to && typmod == NO_TYPMOD) || to == DataType::UNKNOWN => Some(inner.clone_tree()),
-        Some((literal, ty)) if ty == to => Some(cast(literal.clone_tree(), data_type.clone_tree())),
-        _ => is_in_schema(to).then(|| cast(inner.clone_tree(), reference(to))),
+        Some((literal, ty)) if ty == to => Some(cast(literal.clone_tree(), pinned())),
+        _ => is_in_schema(to).then(|| cast(inner.clone_tree(), pinned())),
     }
 }
 
@@ -378,9 +393,10 @@ pub fn fields(chain: &mut [AccessExpr]) -> impl Iterator<Item = &mut Ident> {
 
 /// Replaces a reference by the name of its type, and returns the type.
 fn show_type(data_type: &mut ast::DataType) -> Option<DataType> {
-    let ast::DataType::Custom(name, _) = data_type else { return None };
+    let ast::DataType::Custom(name, modifiers) = &*data_type else { return None };
     let ty = referenced(&name.0.first()?.as_ident()?.value)?;
-    *name = ObjectName::from(vec![Ident::new(format_typed(ty, NO_TYPMOD))]);
+    let typmod = modifiers.first().and_then(|dimensions| dimensions.to_string().trim_matches('\'').parse().ok()).unwrap_or(NO_TYPMOD);
+    *data_type = ast::DataType::Custom(ObjectName::from(vec![Ident::new(format_typed(ty, typmod))]), vec![]);
     Some(ty)
 }
 

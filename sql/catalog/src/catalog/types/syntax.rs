@@ -4,8 +4,10 @@ use sqlparser::ast::{self, ArrayElemTypeDef, CharacterLength, ExactNumberInfo, T
 
 use super::references;
 use crate::error::{Result, SqlError, SqlState};
+use crate::types::other::vector::VectorKind;
 use crate::types::own::find_type;
-use crate::types::{DataType, NO_TYPMOD};
+use crate::types::{DataType, NO_TYPMOD, parse_text};
+use crate::value::neutral_session;
 
 /// Longest declarable `varchar`/`char`.
 const MAX_CHAR_LENGTH: u64 = 10_485_760;
@@ -213,10 +215,22 @@ fn own(schema: Option<&ast::Ident>, name: &ast::Ident, modifiers: &[ast::TypeMod
         return Err(SqlError::unsupported(format!("type {shown}")).hint("Use its base type, which the columns of information_schema have."));
     }
     let Some(ty) = found else { return Err(missing(&shown)) };
-    if !modifiers.is_empty() {
-        return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{shown}\"")));
+    with_dimensions(ty, &shown, modifiers)
+}
+
+/// Among the types of users and extensions only vectors take a modifier.
+fn with_dimensions(ty: DataType, shown: &str, modifiers: &[ast::TypeModifier]) -> Result<(DataType, i32)> {
+    let (kind, dimensions) = match (VectorKind::of(ty.element().unwrap_or(ty)), modifiers) {
+        (_, []) => return Ok((ty, NO_TYPMOD)),
+        (None, _) => return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{shown}\""))),
+        (Some(kind), [dimensions]) => (kind, parse_text(DataType::INT4, NO_TYPMOD, dimensions.to_string().trim_matches('\''), neutral_session())?),
+        (Some(_), _) => return Err(invalid("invalid type modifier".into())),
+    };
+    match dimensions.as_i64().unwrap_or(0) {
+        ..1 => Err(invalid(format!("dimensions for type {} must be at least 1", kind.name()))),
+        n if n as usize > kind.dimensions_max() => Err(invalid(format!("dimensions for type {} cannot exceed {}", kind.name(), kind.dimensions_max()))),
+        n => Ok((ty, n as i32)),
     }
-    Ok((ty, NO_TYPMOD))
 }
 
 fn custom(name: &ast::ObjectName, modifiers: &[ast::TypeModifier]) -> Result<(DataType, i32)> {
@@ -233,8 +247,8 @@ fn custom(name: &ast::ObjectName, modifiers: &[ast::TypeModifier]) -> Result<(Da
         _ => return Err(missing(&name.to_string())),
     };
     let lower = ident.value.as_str();
-    if let Some(ty) = references::referenced(lower).filter(|_| modifiers.is_empty()) {
-        return Ok((ty, NO_TYPMOD));
+    if let Some(ty) = references::referenced(lower) {
+        return with_dimensions(ty, lower, modifiers);
     }
     // `"char"` in quotes or with its schema is the one-byte type.
     let found = match lower {

@@ -15,6 +15,7 @@ pub(super) mod tablefunc;
 pub(super) mod trigrams;
 mod unaccents;
 mod uuids;
+mod vectors;
 
 pub(super) use unaccents::unaccent;
 
@@ -39,4 +40,6 @@ pub(super) const TOPICS: &[&[Entry]] = &[
     trigrams::ENTRIES,
     unaccents::ENTRIES,
     uuids::ENTRIES,
+    vectors::COMPARISON,
+    vectors::ENTRIES,
 ];

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::bits::Bits;
 use super::hstore::Hstore;
 use super::net::Mac;
+use super::vector::{Vector, VectorKind};
 use super::{Other, geometry, money};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::text_io::Io;
@@ -64,6 +65,11 @@ fn from_other(value: &Other, from: DataType, to: DataType) -> Option<Result<Datu
         (Other::Xid8(id), DataType::XID) => Ok(Datum::Oid(*id as u32)),
         (Other::Hstore(pairs), DataType::JSONB) => Ok(Datum::Jsonb(Arc::new(pairs.to_json(false)))),
         (Other::Hstore(pairs), DataType::JSON) => Ok(Datum::Json(pairs.to_json(false).to_string().into())),
+        (Other::Vector(vector), DataType::FLOAT4_ARRAY) => {
+            let (dims, elements) = (vec![(vector.values().len() as i32, 1)], vector.values().iter().copied().map(Datum::Float4).collect());
+            Ok(Datum::Array(Arc::new(Array { element: DataType::FLOAT4, dims, elements })))
+        }
+        (Other::Vector(vector), _) => vector.convert(VectorKind::of(to)?).map(|vector| Other::Vector(vector).into()),
         (Other::Shape(shape), _) => return geometry::cast(shape, to),
         _ if from == to => Ok(Datum::Other(Arc::new(value.clone()))),
         _ => return None,
@@ -94,6 +100,9 @@ pub fn convert(value: &Datum, from: DataType, to: DataType, _io: &Io<'_>) -> Opt
     }
     if let (DataType::HSTORE, Datum::Array(array)) = (to, value) {
         return Some(hstore_of_array(array).map(|pairs| Other::Hstore(pairs).into()));
+    }
+    if let (Some(kind), Datum::Array(array)) = (VectorKind::of(to), value) {
+        return Some(Vector::from_array(kind, array).map(|vector| Other::Vector(vector).into()));
     }
     from_integer(value, to, -1).map(Ok)
 }

@@ -22,6 +22,7 @@ pub mod shapes;
 pub mod snapshot;
 pub mod tsquery;
 pub mod tsvector;
+pub mod vector;
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -47,6 +48,7 @@ use shapes::Shape;
 use snapshot::Snapshot;
 use tsquery::TsQuery;
 use tsvector::TsVector;
+use vector::{Vector, VectorKind};
 
 impl DataType {
     /// `bit`
@@ -99,6 +101,12 @@ impl DataType {
     pub const CUBE: DataType = DataType(14_011);
     /// `query_int`, of `intarray`.
     pub const QUERY_INT: DataType = DataType(14_013);
+    /// `vector`, of the extension of that name.
+    pub const VECTOR: DataType = DataType(14_015);
+    /// `halfvec`, of `vector`.
+    pub const HALFVEC: DataType = DataType(14_017);
+    /// `sparsevec`, of `vector`.
+    pub const SPARSEVEC: DataType = DataType(14_019);
     /// `xml`
     pub const XML: DataType = DataType(142);
 }
@@ -150,6 +158,8 @@ pub enum Other {
     IntQuery(IntQuery),
     /// `citext` whose lower case is not that of [`CaseFolding::Full`]
     FoldedCiText(Arc<str>, CaseFolding),
+    /// `vector`, `halfvec`, `sparsevec`
+    Vector(Vector),
 }
 
 impl From<Other> for Datum {
@@ -181,6 +191,7 @@ impl Other {
             Other::Lquery(_) => DataType::LQUERY,
             Other::LtxtQuery(_) => DataType::LTXTQUERY,
             Other::Cube(_) => DataType::CUBE,
+Other::Vector(v) => v.kind().data_type(),
             Other::IntQuery(_) => DataType::QUERY_INT,
         }
     }
@@ -207,6 +218,7 @@ impl Other {
             Other::Lquery(v) => out.push_str(&v.to_string()),
             Other::LtxtQuery(v) => out.push_str(&v.to_string()),
             Other::Cube(v) => v.write(io.session.extra_float_digits, out),
+Other::Vector(v) => v.write(out),
             Other::IntQuery(v) => out.push_str(&v.to_string()),
         }
     }
@@ -242,6 +254,7 @@ impl Other {
             Other::Lquery(v) => write_versioned_text(&v.to_string(), out),
             Other::LtxtQuery(v) => write_versioned_text(&v.to_string(), out),
             Other::Cube(v) => v.write_binary(out),
+Other::Vector(v) => v.write_binary(out),
             Other::IntQuery(v) => write_versioned_text(&v.to_string(), out),
         }
     }
@@ -266,6 +279,7 @@ impl Other {
             }
             Other::Ltree(v) => v.sort_key(),
             Other::Cube(v) => v.sort_key(),
+Other::Vector(v) => v.sort_key(),
             Other::Snapshot(_) | Other::JsonPath(_) | Other::Shape(_) => return None,
             Other::Lquery(_) | Other::LtxtQuery(_) | Other::IntQuery(_) => return None,
         })
@@ -293,6 +307,7 @@ impl Other {
             (Other::Shape(_), Other::Shape(_)) | (Other::JsonPath(_), Other::JsonPath(_)) => self.stored().cmp(&other.stored()),
             (Other::Ltree(a), Other::Ltree(b)) => a.compare(b),
             (Other::Cube(a), Other::Cube(b)) => a.operator_order(b),
+(Other::Vector(a), Other::Vector(b)) => a.compare(b),
             (Other::Lquery(_), Other::Lquery(_))
             | (Other::LtxtQuery(_), Other::LtxtQuery(_))
             | (Other::IntQuery(_), Other::IntQuery(_)) => self.stored().cmp(&other.stored()),
@@ -317,6 +332,7 @@ impl Other {
             Other::Hstore(v) => v.hash(&mut state),
             Other::Ltree(v) => v.hash(&mut state),
             Other::Cube(v) => v.sort_key().hash(&mut state),
+Other::Vector(v) => v.sort_key().hash(&mut state),
             Other::JsonPath(_) | Other::Shape(_) | Other::Lquery(_) | Other::LtxtQuery(_) | Other::IntQuery(_) => {
                 self.stored().hash(&mut state)
             }
@@ -339,6 +355,7 @@ impl Other {
                 Other::Lquery(v) => v.size(),
                 Other::LtxtQuery(v) => v.size(),
                 Other::Cube(v) => v.size(),
+Other::Vector(v) => v.size(),
                 Other::IntQuery(v) => v.size(),
                 _ => 0,
             }
@@ -445,6 +462,7 @@ pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option
         DataType::LQUERY => Lquery::parse(text).map(Other::Lquery),
         DataType::LTXTQUERY => LtxtQuery::parse_words(text).map(Other::LtxtQuery),
         DataType::CUBE => Cube::parse(text).map(Other::Cube),
+_ if let Some(kind) = VectorKind::of(ty) => Vector::parse(kind, text).and_then(|v| v.check_modifier(typmod).map(|()| Other::Vector(v))),
         DataType::QUERY_INT => IntQuery::parse_numbers(text).map(Other::IntQuery),
         DataType::XML => Err(no_xml()),
         _ => Shape::parse(ty, text)?.map(Other::Shape),
@@ -478,6 +496,7 @@ fn read_binary(ty: DataType, c: &mut Cursor<'_>) -> Option<Result<Other>> {
         DataType::LTXTQUERY => versioned_text(ty, c).and_then(LtxtQuery::parse_words).map(Other::LtxtQuery),
         DataType::QUERY_INT => versioned_text(ty, c).and_then(IntQuery::parse_numbers).map(Other::IntQuery),
         DataType::CUBE => Cube::read_binary(c).map(Other::Cube),
+_ if let Some(kind) = VectorKind::of(ty) => Vector::read_binary(kind, c).map(Other::Vector),
         DataType::CITEXT => all_text(c).map(|s| citext::from_text(s.into())),
         DataType::HSTORE => Hstore::read_binary(c).map(Other::Hstore),
         DataType::TSVECTOR => TsVector::read_binary(c).map(Other::TsVector),
@@ -521,7 +540,7 @@ fn from_sort_key(ty: DataType, key: &[u8]) -> Option<Other> {
         DataType::HSTORE => Other::Hstore(Hstore::read_binary(&mut Cursor(key)).ok()?),
         DataType::LTREE => Other::Ltree(Ltree::from_sort_key(key)?),
         DataType::CUBE => Other::Cube(Cube::from_sort_key(key)?),
-        _ => return None,
+        _ => Other::Vector(Vector::from_sort_key(VectorKind::of(ty)?, key)?),
     })
 }
 
@@ -544,6 +563,9 @@ pub fn read_key(ty: DataType, input: &[u8], order: Order) -> Option<Result<(Datu
         DataType::HSTORE,
         DataType::LTREE,
         DataType::CUBE,
+        DataType::VECTOR,
+        DataType::HALFVEC,
+        DataType::SPARSEVEC,
     ];
     ordered.contains(&ty).then(|| {
         let (key, rest) = encoding::read_bytes(input, order)?;
@@ -554,7 +576,7 @@ pub fn read_key(ty: DataType, input: &[u8], order: Order) -> Option<Result<(Datu
 
 /// Whether a key gives back the very value, not just an equal one.
 pub fn key_is_lossless(ty: DataType) -> bool {
-    !matches!(ty, DataType::CITEXT | DataType::CUBE)
+    !matches!(ty, DataType::CITEXT | DataType::CUBE | DataType::VECTOR | DataType::HALFVEC)
 }
 
 /// Reads what [`Other::stored`] gave.
@@ -572,6 +594,7 @@ pub fn apply_typmod(ty: DataType, typmod: i32, value: Datum, explicit: bool) -> 
     match (ty, &**other) {
         (DataType::BIT, Other::Bits(bits)) => bits.clone().with_length(typmod, explicit).map(|b| Other::Bits(b).into()),
         (DataType::VARBIT, Other::Bits(bits)) => bits.clone().within_length(typmod, explicit).map(|b| Other::Bits(b).into()),
+        (_, Other::Vector(vector)) => vector.check_modifier(typmod).map(|()| value.clone()),
         _ => Ok(value),
     }
 }

@@ -63,10 +63,11 @@ fn has_class_of(extension: &str, table: &TableDescriptor, index: &IndexDescripto
     })
 }
 
-/// The names of the extension's functions, and the symbols that only its operators have.
+/// The names and symbols that only the extension's functions and operators have.
 fn callable_names(extension: &str) -> Vec<&'static str> {
     let brings = |function: u32| extension_of(function) == Some(extension);
-    let functions = all_functions().filter(|function| brings(function.oid)).map(|function| function.name);
+    let is_own_name = |name: &&str| all_functions().all(|function| function.name != *name || brings(function.oid));
+    let functions = all_functions().filter(|function| brings(function.oid)).map(|function| function.name).filter(is_own_name);
     let symbols = all_operators().map(|operator| operator.name);
     functions.chain(symbols.filter(|symbol| operators_named(symbol).iter().all(|operator| brings(operator.function.oid)))).collect()
 }
