@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use meridian_tests::everyday::list::List;
-use meridian_tests::everyday::measure::{Options, measure};
+use meridian_tests::everyday::measure::{Options, measure_with_first_run};
 use meridian_tests::everyday::report::{Line, Report};
 use meridian_tests::everyday::server::Server;
 use meridian_tests::everyday::text::Numbers;
@@ -135,9 +135,13 @@ fn day(words: &Words, servers: &mut [Server; 2]) -> Result<()> {
     load(servers, &list, &numbers)?;
     for (at, piece) in pieces.iter().enumerate() {
         let share = time.saturating_sub(began.elapsed()) / (pieces.len() - at) as u32;
-        let line = Line::new(piece, measure(servers, piece, &numbers, &words.options(), share));
+        let (measured, first_run) = measure_with_first_run(servers, piece, &numbers, &words.options(), share);
+        let line = Line::new(piece, measured);
+        first_run.inspect(|seconds| report.add_first_run(&line.name, *seconds));
         eprintln!("{}", line.brief());
-        writeln!(lines, "{}", line.json(words.rows))?;
+        let mut json = line.json(words.rows);
+        json["first_run_seconds"] = first_run.map(Vec::from).into();
+        writeln!(lines, "{json}")?;
         periods.write_all(line.periods().as_bytes())?;
         report.lines.push(line);
         // What is there if somebody stops it.

@@ -91,6 +91,17 @@ struct Round {
 
 /// Measures a piece; after so much `time` no further round begins.
 pub fn measure(servers: &mut [Server; 2], piece: &Piece, numbers: &Numbers, options: &Options, time: Duration) -> Measured {
+    measure_with_first_run(servers, piece, numbers, options, time).0
+}
+
+/// [`measure`], and the seconds of the first run on each server if both have finished it.
+pub fn measure_with_first_run(
+    servers: &mut [Server; 2],
+    piece: &Piece,
+    numbers: &Numbers,
+    options: &Options,
+    time: Duration,
+) -> (Measured, Option<[f64; 2]>) {
     let (began, mut taken, mut first) = (Instant::now(), [Taken::default(), Taken::default()], vec![]);
     for (server, taken) in servers.iter_mut().zip(&mut taken) {
         match server.begin(piece, numbers).and_then(|()| round(server, piece, numbers, options, 0..1)) {
@@ -98,8 +109,9 @@ pub fn measure(servers: &mut [Server; 2], piece: &Piece, numbers: &Numbers, opti
             Err(failure) => taken.failure = Some(failure),
         }
     }
-    let mut difference = None;
+    let (mut difference, mut first_run) = (None, None);
     if let [theirs, ours] = &first[..] {
+        first_run = Some([theirs.seconds, ours.seconds]);
         difference = theirs.answer.difference(&ours.answer).filter(|_| piece.compared);
         let is_quick = first.iter().all(|round| round.whole < ROUND.as_secs_f64());
         let mut warm = vec![];
@@ -138,7 +150,7 @@ pub fn measure(servers: &mut [Server; 2], piece: &Piece, numbers: &Numbers, opti
             taken.failure.get_or_insert(failure);
         }
     }
-    Measured { taken, difference }
+    (Measured { taken, difference }, first_run)
 }
 
 /// How many runs make a round.

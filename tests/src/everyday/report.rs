@@ -14,6 +14,8 @@ use super::measure::{Measured, Taken};
 
 /// The worst pieces that are named below the table.
 const WORST: usize = 20;
+/// First runs that take more than so many times as long are named too.
+const SLOW_FIRST_RUN: f64 = 4.0;
 
 /// A measured piece.
 #[derive(Clone, Debug)]
@@ -36,6 +38,8 @@ pub struct Report {
     /// In the order of the list.
     pub lines: Vec<Line>,
     earlier: BTreeMap<String, f64>,
+    /// The seconds of the first run on both servers, by the name of the piece.
+    first_runs: BTreeMap<String, [f64; 2]>,
 }
 
 impl Line {
@@ -103,10 +107,22 @@ impl Report {
         Ok(report)
     }
 
+    /// Notes the seconds of a piece's first run on PostgreSQL and on Meridian.
+    pub fn add_first_run(&mut self, name: &str, seconds: [f64; 2]) {
+        self.first_runs.insert(name.to_owned(), seconds);
+    }
+
+    fn first_ratio(&self, line: &Line) -> Option<f64> {
+        self.first_runs.get(&line.name).map(|[theirs, ours]| ours / theirs)
+    }
+
     /// The table, the means, and what is wrong.
     pub fn markdown(&self) -> String {
         let waits = self.lines.iter().any(|line| line.taken.iter().any(|taken| taken.waits.count() > 0));
         let mut heads = vec!["work", "PostgreSQL s", "Meridian s", "×"];
+        if !self.first_runs.is_empty() {
+            heads.extend(["first run there, s", "here, s", "× first"]);
+        }
         if !self.earlier.is_empty() {
             heads.push("× earlier");
         }
@@ -118,6 +134,10 @@ impl Report {
             let [theirs, ours] = line.taken.each_ref().map(shown);
             let mut cells =
                 vec![if line.watched { format!("{} *", line.name) } else { line.name.clone() }, theirs, ours, line.shown_ratio()];
+            if !self.first_runs.is_empty() {
+                let first = self.first_runs.get(&line.name).map(|[theirs, ours]| [*theirs, *ours, ours / theirs].map(figures));
+                cells.extend(first.unwrap_or_default());
+            }
             if !self.earlier.is_empty() {
                 cells.push(self.earlier.get(&line.name).map_or_else(String::new, |ratio| figures(*ratio)));
             }
@@ -126,15 +146,17 @@ impl Report {
             }
             let _ = writeln!(text, "| {} |", cells.join(" | "));
         }
-        text + "\n" + &self.means() + &self.worst() + &self.wrong()
+        text + "\n" + &self.means() + &self.worst() + &self.worst_first_runs() + &self.wrong()
     }
 
     fn means(&self) -> String {
-        let mut text = String::from("| geometric mean of | pieces | × |\n|---|---:|---:|\n");
+        let mut text = String::from("| geometric mean of | pieces | × | × first |\n|---|---:|---:|---:|\n");
         let mut mean = |name: &str, chosen: &dyn Fn(&Line) -> bool| {
             let ratios: Vec<f64> = self.lines.iter().filter(|line| chosen(line)).filter_map(Line::ratio).collect();
             if !ratios.is_empty() {
-                let _ = writeln!(text, "| {name} | {} | **{}** |", ratios.len(), figures(geometric_mean(&ratios)));
+                let first: Vec<f64> = self.lines.iter().filter(|line| chosen(line)).filter_map(|line| self.first_ratio(line)).collect();
+                let first = if first.is_empty() { "–".to_owned() } else { figures(geometric_mean(&first)) };
+                let _ = writeln!(text, "| {name} | {} | **{}** | {first} |", ratios.len(), figures(geometric_mean(&ratios)));
             }
         };
         mean("all", &|_| true);
@@ -152,6 +174,14 @@ impl Report {
         let above = ratios.iter().filter(|(ratio, _)| *ratio > 2.0).count();
         let worst: Vec<String> = ratios.iter().take(WORST).map(|(_, line)| format!("{} ({})", line.name, line.shown_ratio())).collect();
         format!("\nMore than twice as long: {above} pieces. The longest: {}.\n", worst.join("; "))
+    }
+
+    fn worst_first_runs(&self) -> String {
+        let mut ratios: Vec<(f64, &Line)> = self.lines.iter().filter_map(|line| Some((self.first_ratio(line)?, line))).collect();
+        ratios.retain(|(ratio, _)| *ratio > SLOW_FIRST_RUN);
+        ratios.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let worst: Vec<String> = ratios.iter().map(|(ratio, line)| format!("{} ({})", line.name, figures(*ratio))).collect();
+        if worst.is_empty() { String::new() } else { format!("\nFirst runs above {SLOW_FIRST_RUN} times: {}.\n", worst.join("; ")) }
     }
 
     /// What failed, and where answers differ.

@@ -116,6 +116,22 @@ select id, placed, status, total from orders order by id desc limit 50 offset ${
 --- a page of a list behind the last key | application
 select id, placed, status, total from orders where id > ${n * 7919 % orders} order by id limit 50;
 
+--- a page of a list with a join | application
+select o.id, o.total, c.name from orders o join customer c on c.id = o.customer_id order by o.id limit 10 offset 40;
+
+--- a page of a list through two relations | application
+select id, took from event where customer_id in (select customer_id from orders where status <> 'open' and customer_id in (select id from customer where name ilike '%%'))
+order by id limit 10;
+
+--- newest reading of each of 100 devices | application
+-- first
+create table reading (id int primary key, device int not null, at timestamptz not null, value int not null);
+fill reading with many rows of select g, g % 100, timestamptz '2024-01-01 00:00:00+00' + g * interval '1 second', g % 777 from generate_series(${first}::bigint, ${last}) g;
+create index on reading (device, at);
+analyze reading;
+-- work
+select d, r.at, r.value from generate_series(0, 99) d, lateral (select at, value from reading where device = d order by at desc limit 1) r order by d;
+
 --- how many pages are there | application
 select count(*) from orders where customer_id = ${n * 7919 % customers + 1} and status <> 'cancelled';
 
@@ -533,6 +549,25 @@ drop index line_price;
 alter table lines add constraint line_quantity check (quantity > 0);
 -- after
 alter table lines drop constraint line_quantity;
+
+--- ADD CHECK after an update | administrator
+-- first
+create table entry (id int primary key, amount int not null, note text);
+fill entry with many rows of select g, g % 777, md5(g::text) from generate_series(${first}::bigint, ${last}) g;
+-- before
+update entry set amount = amount + 1;
+-- work
+alter table entry add constraint entry_amount check (amount > 0);
+-- after
+alter table entry drop constraint entry_amount;
+
+--- correlated subquery on a new table | analyst
+-- first
+create table entry (id int primary key, account int not null, amount int not null);
+fill entry with many rows of select g, g % 1000, g % 777 from generate_series(${first}::bigint, ${last}) g;
+create index on entry (account);
+-- work
+select count(*) from customer c where c.balance > (select max(amount) from entry e where e.account = c.id);
 
 --- ADD FOREIGN KEY to a table that is full | administrator
 alter table event add constraint event_customer foreign key (customer_id) references customer;
