@@ -74,7 +74,7 @@ impl Plan {
                 let separator = if separator == '\t' { "tabs".into() } else { format!("\"{separator}\"") };
                 format!("fields with {separator} between them, {}", text.encoding.name())
             }
-            Form::Json(text, _) => format!("JSON, {}", text.encoding.name()),
+            Form::Json(text, ..) => format!("JSON, {}", text.encoding.name()),
             Form::Workbook { sheet, others, .. } => {
                 let other = |(name, hidden): &(String, bool)| format!("{name}{}", if *hidden { " (hidden)" } else { "" });
                 let others: Vec<String> = others.iter().map(other).collect();

@@ -1,11 +1,12 @@
 //! A file and how its bytes become rows: found out once, then read as often as needed.
 
 use std::fs::File;
-use std::io::{BufReader, Read, Seek, SeekFrom};
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use encoding_rs::{Encoding, UTF_8};
+use flate2::bufread::MultiGzDecoder;
 
 use super::json::{DuplicateKeys, Objects};
 use super::options::{Answer, Question, Reading};
@@ -29,8 +30,8 @@ pub enum Form {
         /// How it is cut into fields.
         dialect: Dialect,
     },
-    /// Objects with names.
-    Json(Text, Option<DuplicateKeys>),
+    /// Objects with names, and the key of the array that holds them (`--unwrap`).
+    Json(Text, Option<DuplicateKeys>, Option<String>),
     /// A sheet of a workbook.
     Workbook {
         /// Its name.
@@ -89,9 +90,13 @@ impl Input {
     pub fn each(&mut self, take: &mut Taker<'_>) -> Result<()> {
         match &self.form {
             Form::Table { text, dialect } => table::each(text.open(&self.path)?, *dialect, take),
-            Form::Json(text, duplicates) => {
+            Form::Json(text, duplicates, wrapper) => {
                 let mut objects = Objects::new(std::mem::take(&mut self.names), *duplicates);
-                let read = objects.each(text.open(&self.path)?, take);
+                let text = text.open(&self.path)?;
+                let read = match wrapper {
+                    Some(key) => objects.each_under(key, text, take),
+                    None => objects.each(text, take),
+                };
                 self.names = objects.names().to_vec();
                 read
             }
@@ -102,16 +107,13 @@ impl Input {
 
 impl Text {
     fn open(self, path: &Path) -> Result<impl Read> {
-        let mut file = File::open(path)?;
-        file.seek(SeekFrom::Start(self.mark))?;
+        let mut file = unpacked(path)?;
+        std::io::copy(&mut file.by_ref().take(self.mark), &mut std::io::sink())?;
         Ok(Decoded::new(file, self.encoding))
     }
 
     fn find(path: &Path, named: Option<&str>) -> Result<Self> {
-        let mut head = [0; 4];
-        let mut file = File::open(path)?;
-        let length = file.read(&mut head)?;
-        let marked = encoding::marked(&head[..length])?;
+        let marked = encoding::marked(&head(unpacked(path)?, 4)?)?;
         if let Some(name) = named {
             let encoding = Encoding::for_label(label(name).as_bytes()).with_context(|| format!("there is no encoding \"{name}\""))?;
             let mark = marked.filter(|(marked, _)| *marked == encoding).map_or(0, |(_, length)| length as u64);
@@ -120,8 +122,7 @@ impl Text {
         if let Some((encoding, mark)) = marked {
             return Ok(Text { encoding, mark: mark as u64 });
         }
-        file.seek(SeekFrom::Start(0))?;
-        match encoding::detect(BufReader::new(file))? {
+        match encoding::detect(BufReader::new(unpacked(path)?))? {
             encoding::Found::Known(encoding) => Ok(Text { encoding, mark: 0 }),
             encoding::Found::Open(open) => {
                 let about = "The encoding of the text is not known: a word of it has several readings.";
@@ -142,6 +143,23 @@ impl Text {
     }
 }
 
+/// The bytes of a file, unpacked if it is compressed with gzip.
+fn unpacked(path: &Path) -> Result<Box<dyn Read>> {
+    let mut file = BufReader::new(File::open(path)?);
+    Ok(if file.fill_buf()?.starts_with(b"\x1f\x8b") { Box::new(MultiGzDecoder::new(file)) } else { Box::new(file) })
+}
+
+fn head(file: impl Read, length: u64) -> Result<Vec<u8>> {
+    let mut head = vec![];
+    file.take(length).read_to_end(&mut head)?;
+    Ok(head)
+}
+
+/// A file's name without `.gz`.
+pub fn unpacked_name(path: &Path) -> PathBuf {
+    if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("gz")) { path.with_extension("") } else { path.to_owned() }
+}
+
 /// PostgreSQL's names of encodings, in the form that others know.
 fn label(name: &str) -> String {
     let lower = name.to_ascii_lowercase();
@@ -152,29 +170,31 @@ fn label(name: &str) -> String {
 }
 
 fn form(path: &Path, reading: &Reading) -> Result<Form> {
-    let mut head = [0; 8];
-    let length = File::open(path)?.read(&mut head)?;
-    if length == 0 {
-        bail!("the file is empty");
-    }
-    if head.starts_with(b"PK\x03\x04") {
+    if head(File::open(path)?, 4)? == b"PK\x03\x04" {
         return workbook(path, reading);
+    }
+    let head = head(unpacked(path)?, 8)?;
+    if head.is_empty() {
+        bail!("the file is empty");
     }
     if head.starts_with(b"\xd0\xcf\x11\xe0") {
         bail!("this is a workbook of Excel 2003 or before, or one with a password: save it as .xlsx or CSV");
     }
-    if head.starts_with(b"\x1f\x8b") || head.starts_with(b"%PDF") || head.starts_with(b"PAR1") {
-        bail!("this is neither a table nor JSON nor a workbook (compressed files are unpacked first)");
+    if [&b"\x1f\x8b"[..], b"PK\x03\x04", b"\x28\xb5\x2f\xfd", b"\xfd7zXZ", b"%PDF", b"PAR1"].iter().any(|magic| head.starts_with(magic)) {
+        bail!("this is neither a table nor JSON nor a workbook (of compressed files, only text in gzip is read)");
     }
     let text = Text::find(path, reading.encoding.as_deref())?;
     let (sample, whole) = text.sample(path)?;
-    let extension = path.extension().map(|extension| extension.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
+    let extension = unpacked_name(path).extension().map(|extension| extension.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
     let first = sample.trim_start().chars().next();
     if matches!(extension.as_str(), "json" | "jsonl" | "ndjson") || (first == Some('{') && reading.separator.is_none()) {
         if text.encoding != UTF_8 && reading.encoding.is_none() && text.mark == 0 && !text.encoding.name().starts_with("UTF") {
             bail!("JSON is in UTF-8, and this is not: say which encoding it is with --encoding");
         }
-        return Ok(Form::Json(text, reading.duplicate_keys));
+        return Ok(Form::Json(text, reading.duplicate_keys, reading.unwrap.clone()));
+    }
+    if reading.unwrap.is_some() {
+        bail!("--unwrap is for JSON, and this is a table");
     }
     let (hinted, quotes) = (table::hinted(&sample), !reading.no_quotes);
     let separator = match (reading.separator.or(hinted), table::separators(&sample, whole, quotes)) {

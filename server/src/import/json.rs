@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
-use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
 use super::options::{Answer, Question};
@@ -26,12 +26,14 @@ pub enum DuplicateKeys {
 pub struct Objects {
     names: Vec<String>,
     duplicates: Option<DuplicateKeys>,
+    /// The objects of arrays so far.
+    count: u64,
 }
 
 impl Objects {
     /// With the names that are known.
     pub fn new(names: Vec<String>, duplicates: Option<DuplicateKeys>) -> Self {
-        Objects { names, duplicates }
+        Objects { names, duplicates, count: 0 }
     }
 
     /// All names that have come up.
@@ -77,6 +79,59 @@ impl Objects {
             }
         }
         Ok(())
+    }
+
+    /// The same for the objects of the array under `key` in one object, or in each of several.
+    pub fn each_under(&mut self, key: &str, text: impl Read, take: &mut Taker<'_>) -> Result<()> {
+        let mut deserializer = serde_json::Deserializer::from_reader(BufReader::with_capacity(64 << 10, text));
+        let mut stopped = None;
+        let read = loop {
+            let array = Array { objects: &mut *self, take: &mut *take, stopped: &mut stopped };
+            match deserializer.deserialize_map(Wrapper { key, array }) {
+                Ok(()) if deserializer.end().is_err() => {}
+                read => break read,
+            }
+        };
+        stopped.unwrap_or_else(|| read.context("reading JSON"))
+    }
+}
+
+/// An object with the rows under `key`, or under a path of keys with dots between them.
+struct Wrapper<'k, 'a, 't> {
+    key: &'k str,
+    array: Array<'a, 't>,
+}
+
+impl<'de> DeserializeSeed<'de> for Wrapper<'_, '_, '_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_map(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Wrapper<'_, '_, '_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "an object with the key \"{}\"", self.key)
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<(), M::Error> {
+        let mut unread = Some(self.array);
+        while let Some(name) = map.next_key::<String>()? {
+            let rest = self.key.strip_prefix(name.as_str());
+            let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with('.')) else {
+                map.next_value::<IgnoredAny>()?;
+                continue;
+            };
+            let array = unread.take().ok_or_else(|| M::Error::custom(format!("the key \"{name}\" occurs twice")))?;
+            match rest.strip_prefix('.') {
+                Some(key) => map.next_value_seed(Wrapper { key, array })?,
+                None => map.next_value_seed(array)?,
+            }
+        }
+        if unread.is_some() { Err(M::Error::custom(format!("there is no key \"{}\"", self.key))) } else { Ok(()) }
     }
 }
 
@@ -195,6 +250,18 @@ impl<'de> Visitor<'de> for NodeVisitor {
     }
 }
 
+/// The length and the path of the longest array of objects in the JSON text under `key`, outside of other arrays.
+pub fn array_of_objects(key: &str, text: &str) -> Option<(usize, String)> {
+    fn find(path: String, value: &Value) -> Option<(usize, String)> {
+        match value {
+            Value::Array(elements) => elements.first().filter(|first| first.is_object()).map(|_| (elements.len(), path)),
+            Value::Object(members) => members.iter().filter_map(|(key, value)| find(format!("{path}.{key}"), value)).max(),
+            _ => None,
+        }
+    }
+    find(key.to_owned(), &serde_json::from_str(text).ok()?)
+}
+
 /// A key that an object in this JSON text has twice, with different values.
 pub fn duplicate_key(text: &str) -> Option<String> {
     serde_json::from_str::<Node>(text).ok()?.into_value(None).err()
@@ -263,10 +330,9 @@ impl<'de> Visitor<'de> for Array<'_, '_> {
     }
 
     fn visit_seq<S: SeqAccess<'de>>(self, mut sequence: S) -> Result<(), S::Error> {
-        let mut number = 0;
         while let Some(object) = sequence.next_element::<Object>()? {
-            number += 1;
-            let taken = self.objects.row(number, object).and_then(|row| (self.take)(&row));
+            self.objects.count += 1;
+            let taken = self.objects.row(self.objects.count, object).and_then(|row| (self.take)(&row));
             if !matches!(taken, Ok(ControlFlow::Continue(()))) {
                 *self.stopped = Some(taken.map(|_| ()));
                 return Err(S::Error::custom("no more is wanted"));

@@ -159,6 +159,14 @@ pub fn is_value(cell: &Cell) -> bool {
             || Date::read(text, DateOrder::Dmy).or(Date::read(text, DateOrder::Mdy)).is_some())
 }
 
+/// Whether a cell is a date that names a column of numbers, as in a table with one column for each day.
+fn is_date_above_numbers(cell: &Cell, at: usize, below: &[Row]) -> bool {
+    let is_date = |text: &str| Date::read(text, DateOrder::Dmy).or(Date::read(text, DateOrder::Mdy)).is_some();
+    let is_number = |text: &str| [Decimal::Point, Decimal::Comma].iter().any(|decimal| Number::read(text, *decimal, "").is_some());
+    let mut values = below.iter().map(|row| row.text(at)).filter(|text| !text.is_empty() && !is_gap(text)).peekable();
+    is_date(cell.text.trim()) && values.peek().is_some() && values.all(|text| is_number(text) && !is_date(text))
+}
+
 /// Whether a row may hold names: different ones, in as many columns as the rows below it fill.
 fn is_header(row: &Row, below: &[Row]) -> bool {
     let texts: Vec<&str> = (0..row.width()).map(|at| row.text(at)).filter(|text| !text.is_empty()).collect();
@@ -169,7 +177,8 @@ fn is_header(row: &Row, below: &[Row]) -> bool {
     // pandas and R leave the column of row labels without a name, and pandas numbers columns that have none.
     let has_index = row.text(0).is_empty() && texts.len() + 1 == row.width() && row.width() >= common_width(below);
     let is_numbered = has_index && texts.iter().enumerate().all(|(at, text)| *text == at.to_string());
-    let is_named = different.len() == texts.len() && !row.cells.iter().any(is_value) && !is_fence(row);
+    let is_name = |(at, cell): (usize, &Cell)| !is_value(cell) || is_date_above_numbers(cell, at, below);
+    let is_named = different.len() == texts.len() && row.cells.iter().enumerate().all(is_name) && !is_fence(row);
     texts.len() + usize::from(has_index) >= usual && (is_named || is_numbered)
 }
 
@@ -232,6 +241,8 @@ mod tests {
         assert_eq!(header("Details,,Values,\nid,name,x,y\n1,Anna,5,6\n2,Ben,6,7"), "2");
         assert_eq!(header("country,2019,2020\nPeru,1,2\nChad,3,4"), "1");
         assert_eq!(header("first,last\nAnna,Bo\nBen,Li"), "1");
+        assert_eq!(header("city,2024-01-01,1/2/24\nRome,1,2.5\nOslo,3,"), "1");
+        assert!(header("Rome,2024-01-01\nOslo,2024-01-02").contains("--header 0"));
         assert!(header("1,Anna\n2,Ben").contains("--header 0"));
         assert!(header("A,B\nid,sum\n1,5\n2,6").starts_with("Two lines look like"));
     }

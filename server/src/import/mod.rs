@@ -119,7 +119,7 @@ pub async fn run(options: &ImportOptions) -> Result<bool> {
 }
 
 fn named_after(file: &Path) -> Result<String> {
-    let name = names::plain(&file.file_stem().unwrap_or_default().to_string_lossy());
+    let name = names::plain(&file::unpacked_name(file).file_stem().unwrap_or_default().to_string_lossy());
     if name.is_empty() {
         bail!("{}: no table can be named after this file: say --table", file.display());
     }

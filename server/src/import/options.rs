@@ -98,6 +98,9 @@ pub struct Reading {
     /// Which value counts if a JSON object or an hstore has a key twice: first or last.
     #[arg(long, value_enum, value_name = "WHICH")]
     pub duplicate_keys: Option<DuplicateKeys>,
+    /// The rows are the array under this key of one JSON object, such as data; may be a path, such as result.items.
+    #[arg(long, value_name = "KEY")]
+    pub unwrap: Option<String>,
     /// What the server has said of the types that the table and `--type` name.
     #[arg(skip)]
     pub user_types: UserTypes,
@@ -143,7 +146,7 @@ pub enum Answer {
 }
 
 /// A value as a shell takes it.
-fn quoted(value: &str) -> String {
+pub fn quoted(value: &str) -> String {
     let plain = !value.is_empty() && value.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | ',' | '=' | '/' | ':'));
     if plain { value.to_owned() } else { format!("'{}'", value.replace('\'', "'\\''")) }
 }

@@ -8,9 +8,11 @@ use super::check::Origin;
 use super::date::{Date, DateOrder};
 use super::file::{Form, Input};
 use super::hstore::is_hstore;
+use super::json::array_of_objects;
 use super::layout::Layout;
 use super::names::{Likeness, likeness, plain, unique};
 use super::number::Decimal;
+use super::options::quoted;
 use super::options::{Answer, Question, Reading, Totals};
 use super::profile::{Column, Example, Fit, Profile, Role, is_gap, role};
 use super::serial::Epoch;
@@ -138,6 +140,7 @@ impl Plan {
         }
         let rows: Vec<u64> = left_out.iter().map(|(row, _)| *row).collect();
         let mut notes: Vec<String> = reading.last_line.iter().map(|last| format!("everything below {unit} {last} is left out")).collect();
+        notes.extend(wrapped_rows(&profile).filter(|_| matches!(input.form, Form::Json(_, _, None))));
         let placed = place_columns(&profile, table, reading, &mut notes)?;
         let parsed: Vec<&Column> = placed.iter().filter(|placed| placed.is_parsed(types)).map(|placed| placed.column).collect();
         let epoch = if let Form::Workbook { epoch, .. } = input.form { epoch } else { Epoch::Year1900 };
@@ -227,6 +230,14 @@ impl Plan {
             take(row.number, &values)
         })
     }
+}
+
+/// A warning about a file of one JSON object, whose rows are probably in an array inside it.
+fn wrapped_rows(profile: &Profile) -> Option<String> {
+    let cells = profile.columns.iter().zip(&profile.first.cells).filter(|_| profile.rows == 1);
+    let paths = cells.filter(|(column, _)| column.json > 0).filter_map(|(column, cell)| array_of_objects(&column.name, &cell.text));
+    let (_, path) = paths.max()?;
+    Some(format!("the file is one object, and becomes ONE row; --unwrap {} loads the objects of that array as rows", quoted(&path)))
 }
 
 /// Finds the name, and the type if one is given, of each column that is loaded.

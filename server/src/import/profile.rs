@@ -20,6 +20,8 @@ use super::sum::Sum;
 
 /// Examples of each kind that are kept.
 const EXAMPLES_MAX: usize = 8;
+/// Different numbers of a column whose spellings are compared.
+const SPELLINGS_MAX: usize = 2000;
 /// Fields of a composite type, at most.
 const FIELDS_MAX: usize = 1600;
 /// Blank rows whose numbers are kept.
@@ -132,6 +134,10 @@ pub struct Numbers {
     pub cut: Option<Example>,
     /// What stands beside them, with an example each.
     pub units: BTreeMap<String, Example>,
+    /// Two values such as `1.1` and `1.10`: equal as numbers, and different as versions or sections.
+    pub equal_spellings: Option<[Example; 2]>,
+    /// The digits after the point of the first values that may be such, by their number.
+    spellings: BTreeMap<String, (usize, Example)>,
     /// All rows so far together.
     sum: Sum,
 }
@@ -502,6 +508,9 @@ impl Column {
             numbers.fit.count(number.is_some(), at, text);
             if let Some(number) = number {
                 numbers.take(&number, (at, text));
+                if !matches!(cell.form, Form::Number | Form::Float) {
+                    numbers.take_spelling(&number, (at, text));
+                }
             }
         }
     }
@@ -575,6 +584,21 @@ impl Numbers {
     pub fn may_be_identifiers(&self) -> bool {
         let vary = self.digits.is_some_and(|(fewest, most)| fewest <= 6 && fewest < most);
         self.grouped.is_some() && self.fraction.is_none() && !self.negative && !vary && self.units.keys().all(String::is_empty)
+    }
+
+    fn take_spelling(&mut self, number: &Number, (at, text): (u64, &str)) {
+        let is_plain = number.plain == text && !text.starts_with('-');
+        if self.equal_spellings.is_some() || !is_plain || number.is_whole() || number.fraction > 3 {
+            return;
+        }
+        let value = text.trim_end_matches('0');
+        match self.spellings.get(value) {
+            Some((fraction, first)) if *fraction != number.fraction => self.equal_spellings = Some([first.clone(), (at, text.to_owned())]),
+            None if self.spellings.len() < SPELLINGS_MAX => {
+                _ = self.spellings.insert(value.to_owned(), (number.fraction, (at, text.to_owned())))
+            }
+            _ => {}
+        }
     }
 
     fn take(&mut self, number: &Number, (at, text): (u64, &str)) {

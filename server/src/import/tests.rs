@@ -178,3 +178,43 @@ fn an_answer_is_written_as_a_shell_takes_it() {
     assert_eq!(Answer::Null("it's #1".into()).to_string(), "--null 'it'\\''s #1'");
     assert_eq!(Answer::Sheet("2024".into()).to_string(), "--sheet 2024");
 }
+
+#[test]
+fn gzip_is_unpacked_and_a_cut_file_is_refused() {
+    use std::io::Write;
+    let scratch = Scratch::new("gzip");
+    let pack = |text: &str| {
+        let mut packer = flate2::write::GzEncoder::new(vec![], flate2::Compression::default());
+        packer.write_all(text.as_bytes()).unwrap();
+        packer.finish().unwrap()
+    };
+    let packed = [pack("\u{feff}id;name\n1;Zoë\n"), pack("2;Bo\n")].concat();
+    let read = |name: &str, bytes: &[u8]| rows(&plan(&scratch.write(name, bytes), &Reading::default(), None)?);
+    assert_eq!(read("people.csv.gz", &packed).unwrap(), read("people.csv", "id,name\n1,Zoë\n2,Bo\n".as_bytes()).unwrap());
+    assert_eq!(read("people.json.gz", &pack("[{\"a\": 1}, {\"a\": 2}]")).unwrap().len(), 2);
+    assert!(read("cut.csv.gz", &packed[..packed.len() - 6]).is_err());
+    assert_eq!(super::named_after(Path::new("people.csv.gz")).unwrap(), "people");
+}
+
+#[test]
+fn rows_inside_one_object_are_named_and_unwrapped() {
+    let scratch = Scratch::new("unwrap");
+    let page = r#"{"page": 1, "result": {"tags": [{"t": 1}], "items": [{"a": 1}, {"a": 2, "b": "x"}]}, "next": null}"#;
+    let whole = plan(&scratch.write("page.json", page), &Reading::default(), None).unwrap();
+    assert!(whole.rows == 1 && whole.notes.iter().any(|note| note.contains("--unwrap result.items ")), "{:?}", whole.notes);
+    let pages = scratch.write("pages.json", format!("{page}\n{page}\n"));
+    let unwrapped = |key: &str| plan(&pages, &Reading { unwrap: Some(key.into()), ..Reading::default() }, None);
+    let values: Vec<String> =
+        rows(&unwrapped("result.items").unwrap()).unwrap().iter().map(|row| format!("{} {}", row["a"], row["b"])).collect();
+    assert_eq!(values, ["1 ∅", "2 x", "1 ∅", "2 x"]);
+    assert!(format!("{:#}", unwrapped("data").err().unwrap()).contains("there is no key \"data\""));
+}
+
+#[test]
+fn values_that_are_equal_only_as_numbers_are_asked_about() {
+    let scratch = Scratch::new("spellings");
+    let read = |text: &str| plan(&scratch.write("file.csv", text), &Reading::default(), None);
+    let error = read("id,section\n1,1.1\n2,1.2\n3,1.10\n").err().unwrap();
+    assert!(error.downcast_ref::<Question>().is_some_and(|question| question.about.contains("\"1.10\"")), "{error:#}");
+    assert!(read("id,price\n1,1.10\n2,1.5\n3,1.10\n4,2\n5,2.0\n").is_ok());
+}

@@ -404,6 +404,10 @@ impl Subject<'_> {
             let question = or_text(format!("has groups of digits, as identifiers and amounts have, {}", self.place(grouped)));
             return Err(question.or(self.keep_as(sql), "numbers with thousands separators").into());
         }
+        if let Some([one, other]) = numbers.equal_spellings.as_ref().filter(|both| both.iter().all(|value| self.is_loaded(value))) {
+            let question = or_text(format!("has values that are equal only as numbers, {} and {}", self.place(one), self.place(other)));
+            return Err(question.or(self.keep_as(sql), "numbers").into());
+        }
         let lists = self.column.lists.ambiguous(self.conventions.decimal, self.conventions.is_comma_separated);
         if let Some(list) = lists.filter(|_| self.reading.decimal.is_none()) {
             let question = or_text(format!("has numbers with commas, which may be lists, {}", self.place(list)));
