@@ -78,7 +78,8 @@ pub enum Command {
     /// Runs a multi-region cluster on this machine.
     #[command(subcommand, subcommands = TrialCommand::definitions())]
     Cluster(ClusterCommand),
-    /// Runs SQL: statements of --execute, or of standard input.
+    /// Runs SQL: statements of --execute, of files, or of standard input.
+    #[command(args = crate::shell::PsqlFlags::arguments())]
     Sql {
         /// Where to connect, in libpq's words, those about TLS included: postgresql://root@HOST:26257/defaultdb?sslmode=verify-full&sslrootcert=certs/ca.crt. Without it,
         /// where PGHOST and its kin say, or else postgresql://root@127.0.0.1:26257/defaultdb.

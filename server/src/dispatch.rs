@@ -67,7 +67,9 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
         Command::Upgrade(command) => crate::upgrade::run(command).await.map(|()| true),
         Command::Node(command) => crate::node_command::run(command).await.map(|()| true),
         Command::Cluster(command) => crate::cluster::run(command).await.map(|()| true),
-        Command::Sql { url, execute } => crate::shell::run(url.as_deref(), &execute).await,
+        Command::Sql { url, execute } => {
+            crate::shell::run_with(url.as_deref(), execute, matches.subcommand_matches("sql").unwrap_or(matches)).await
+        }
         Command::Check(options) => crate::check::run(&options).await,
         Command::Import(options) => crate::import::run(&options).await,
         Command::Workload(command) => meridian_workload::command::run(command).await,

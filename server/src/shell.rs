@@ -1,99 +1,176 @@
 //! `meridian sql`: a small SQL shell, for machines without psql.
 
-use std::io::{BufRead, IsTerminal, Write};
+use std::fs::File;
+use std::io::{BufRead, BufReader, IsTerminal, Write};
+use std::path::PathBuf;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow};
+use clap::{ArgMatches, Args, FromArgMatches};
+use meridian_sql::front::script::whole_statements;
 use meridian_workload::frame::gateway::Gateway;
-use tokio_postgres::SimpleQueryMessage;
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::advice::unreached;
 
+// These are no fields of `Command::Sql`, because new fields would break programs that match that variant.
+#[derive(Clone, Debug, Default, Args)]
+#[group(skip)]
+pub(crate) struct PsqlFlags {
+    /// The same as --execute.
+    #[arg(short, long, value_name = "SQL")]
+    command: Vec<String>,
+    /// A file whose statements run one at a time, or - for standard input; may be repeated.
+    #[arg(short, long, value_name = "FILE")]
+    file: Vec<PathBuf>,
+    /// Separates values by | and does not pad them.
+    #[arg(short = 'A', long)]
+    no_align: bool,
+    /// Prints rows only: no names of columns, and no count.
+    #[arg(short, long)]
+    tuples_only: bool,
+}
+
+impl PsqlFlags {
+    pub fn arguments() -> Vec<clap::Arg> {
+        PsqlFlags::augment_args(clap::Command::new("meridian")).get_arguments().map(|flag| flag.clone().display_order(999)).collect()
+    }
+}
+
+/// Where statements come from.
+enum Input {
+    Text(String),
+    File(PathBuf),
+}
+
 /// Runs statements from `execute`, or from standard input, one result after the other. Answers whether all succeeded. Without a `url` the server is where libpq's variables say.
 pub async fn run(url: Option<&str>, execute: &[String]) -> Result<bool> {
+    run_inputs(url, execute.iter().cloned().map(Input::Text).collect(), &PsqlFlags::default()).await
+}
+
+/// [`run`] with psql's flags. Statements and files run in the order of the command line.
+pub(crate) async fn run_with(url: Option<&str>, execute: Vec<String>, matches: &ArgMatches) -> Result<bool> {
+    let flags = PsqlFlags::from_arg_matches(matches)?;
+    let places = |flag: &str| matches.indices_of(flag).into_iter().flatten();
+    let texts = places("execute").zip(execute).chain(places("command").zip(flags.command.clone()));
+    let files = places("file").zip(flags.file.iter().cloned().map(Input::File));
+    let mut inputs: Vec<(usize, Input)> = texts.map(|(place, text)| (place, Input::Text(text))).chain(files).collect();
+    inputs.sort_by_key(|(place, _)| *place);
+    run_inputs(url, inputs.into_iter().map(|(_, input)| input).collect(), &flags).await
+}
+
+async fn run_inputs(url: Option<&str>, inputs: Vec<Input>, flags: &PsqlFlags) -> Result<bool> {
     let gateway = url.map_or_else(Gateway::of_environment, str::parse).map_err(|error| anyhow!("{error}"))?;
     let (client, connection) = gateway.dial().await.map_err(|error| anyhow!("connecting to {gateway}: {}", unreached(&error)))?;
-    let mut ok = true;
-    if execute.is_empty() {
+    let mut shell = Shell { client, flags, ok: true };
+    if inputs.is_empty() {
         let stdin = std::io::stdin();
-        let interactive = stdin.is_terminal();
-        let mut pending = String::new();
-        loop {
-            if interactive {
-                print!("{}", if pending.is_empty() { "meridian> " } else { "       -> " });
-                std::io::stdout().flush()?;
+        let reading = if stdin.is_terminal() { Reading::Terminal } else { Reading::Pipe };
+        shell.read(BufReader::new(stdin), reading).await?;
+    }
+    for input in inputs {
+        match input {
+            Input::Text(sql) => shell.statement(&sql).await?,
+            Input::File(path) if path.as_os_str() == "-" => shell.read(BufReader::new(std::io::stdin()), Reading::File).await?,
+            Input::File(path) => {
+                let read = async { shell.read(BufReader::new(File::open(&path)?), Reading::File).await };
+                read.await.with_context(|| path.display().to_string())?;
             }
-            let mut line = String::new();
-            // A terminal is read from rarely and by this task alone: blocking is fine.
-            if stdin.lock().read_line(&mut line)? == 0 {
-                break;
-            }
-            if pending.is_empty() && matches!(line.trim(), "\\q" | "quit" | "exit") {
-                break;
-            }
-            pending.push_str(&line);
-            if line.trim_end().ends_with(';') {
-                ok &= statement(&client, &std::mem::take(&mut pending)).await?;
-            }
-        }
-        if !pending.trim().is_empty() {
-            ok &= statement(&client, &pending).await?;
-        }
-    } else {
-        for sql in execute {
-            ok &= statement(&client, sql).await?;
         }
     }
-    drop(client);
+    let ok = shell.ok;
+    drop(shell);
     connection.await?;
     Ok(ok)
 }
 
-async fn statement(client: &tokio_postgres::Client, sql: &str) -> Result<bool> {
-    let messages = match client.simple_query(sql).await {
-        Ok(messages) => messages,
-        Err(error) => {
-            match error.as_db_error() {
-                Some(db) => {
-                    eprintln!("{}:  {} (SQLSTATE {})", db.severity(), db.message(), db.code().code());
-                    for (label, text) in [("DETAIL", db.detail()), ("HINT", db.hint())] {
-                        if let Some(text) = text {
-                            eprintln!("{label}:  {text}");
-                        }
-                    }
-                }
-                None => return Err(error.into()),
-            }
-            return Ok(false);
-        }
-    };
-    let mut table: Vec<Vec<String>> = vec![];
-    for message in messages {
-        match message {
-            SimpleQueryMessage::RowDescription(columns) => table = vec![columns.iter().map(|c| c.name().to_owned()).collect()],
-            SimpleQueryMessage::Row(row) => table.push((0..row.len()).map(|i| row.get(i).unwrap_or("").to_owned()).collect()),
-            SimpleQueryMessage::CommandComplete(rows) => {
-                if table.is_empty() {
-                    println!("OK, {rows} rows affected");
-                } else {
-                    print_table(&table);
-                }
-                table.clear();
-            }
-            _ => {}
-        }
-    }
-    Ok(true)
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    Terminal,
+    Pipe,
+    /// Statements that share a line are sent one at a time too, as psql sends them.
+    File,
 }
 
-fn print_table(table: &[Vec<String>]) {
-    let width = |column: usize| table.iter().map(|row| row.get(column).map_or(0, |v| v.chars().count())).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..table[0].len()).map(width).collect();
-    for (number, row) in table.iter().enumerate() {
-        let cells: Vec<String> = row.iter().zip(&widths).map(|(value, width)| format!(" {value:<width$} ")).collect();
-        println!("{}", cells.join("|").trim_end());
-        if number == 0 {
-            println!("{}", widths.iter().map(|w| "-".repeat(w + 2)).collect::<Vec<_>>().join("+"));
+struct Shell<'f> {
+    client: Client,
+    flags: &'f PsqlFlags,
+    /// No statement has failed.
+    ok: bool,
+}
+
+impl Shell<'_> {
+    async fn read(&mut self, mut lines: impl BufRead, reading: Reading) -> Result<()> {
+        let mut pending = String::new();
+        loop {
+            if reading == Reading::Terminal {
+                print!("{}", if pending.is_empty() { "meridian> " } else { "       -> " });
+                std::io::stdout().flush()?;
+            }
+            let mut line = String::new();
+            // Only this task reads, so blocking is fine.
+            if lines.read_line(&mut line)? == 0 || pending.trim().is_empty() && matches!(line.trim(), "\\q" | "quit" | "exit") {
+                break;
+            }
+            pending.push_str(&line);
+            let Some(statements) = line.contains(';').then(|| whole_statements(&pending)).flatten() else { continue };
+            for sql in if reading == Reading::File { statements } else { vec![pending.as_str()] } {
+                self.statement(sql).await?;
+            }
+            pending.clear();
+        }
+        if pending.trim().is_empty() { Ok(()) } else { self.statement(&pending).await }
+    }
+
+    async fn statement(&mut self, sql: &str) -> Result<()> {
+        let error = match self.client.simple_query(sql).await {
+            Ok(messages) => return Ok(self.print(messages, &mut std::io::stdout().lock())?),
+            Err(error) => error,
+        };
+        let Some(db) = error.as_db_error() else { return Err(error.into()) };
+        eprintln!("{}:  {} (SQLSTATE {})", db.severity(), db.message(), db.code().code());
+        for (label, text) in [("DETAIL", db.detail()), ("HINT", db.hint())] {
+            if let Some(text) = text {
+                eprintln!("{label}:  {text}");
+            }
+        }
+        self.ok = false;
+        Ok(())
+    }
+
+    fn print(&self, messages: Vec<SimpleQueryMessage>, out: &mut impl Write) -> std::io::Result<()> {
+        let mut table: Vec<Vec<String>> = vec![];
+        for message in messages {
+            match message {
+                SimpleQueryMessage::RowDescription(columns) => table = vec![columns.iter().map(|c| c.name().to_owned()).collect()],
+                SimpleQueryMessage::Row(row) => table.push((0..row.len()).map(|i| row.get(i).unwrap_or("").to_owned()).collect()),
+                SimpleQueryMessage::CommandComplete(rows) => match std::mem::take(&mut table).split_first() {
+                    Some((names, rows)) => print_table(names, rows, self.flags, out)?,
+                    None if self.flags.tuples_only => {}
+                    None => writeln!(out, "OK, {rows} rows affected")?,
+                },
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn print_table(names: &[String], rows: &[Vec<String>], flags: &PsqlFlags, out: &mut impl Write) -> std::io::Result<()> {
+    let width = |column: usize| rows.iter().map(|row| &row[column]).chain([&names[column]]).map(|value| value.chars().count()).max();
+    let widths: Vec<usize> = (0..names.len()).filter_map(width).collect();
+    let line = |row: &[String]| {
+        if flags.no_align {
+            return row.join("|");
+        }
+        let padded = |(value, width): (&String, &usize)| format!(" {value}{} ", " ".repeat(width - value.chars().count()));
+        row.iter().zip(&widths).map(padded).collect::<Vec<_>>().join("|").trim_end().to_owned()
+    };
+    if !flags.tuples_only {
+        writeln!(out, "{}", line(names))?;
+        if !flags.no_align {
+            writeln!(out, "{}", widths.iter().map(|width| "-".repeat(width + 2)).collect::<Vec<_>>().join("+"))?;
         }
     }
-    println!("({} rows)", table.len() - 1);
+    rows.iter().try_for_each(|row| writeln!(out, "{}", line(row)))?;
+    if flags.tuples_only { Ok(()) } else { writeln!(out, "({} rows)", rows.len()) }
 }

@@ -44,6 +44,7 @@ mod rights;
 mod row_locks;
 mod security;
 mod sessions;
+mod shell;
 mod splits;
 mod startup;
 mod test_layout;

@@ -19,6 +19,7 @@ mod copy;
 mod leading;
 pub mod lex;
 mod schema;
+pub mod script;
 mod settings;
 pub mod statement;
 mod tokens;
