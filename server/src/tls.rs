@@ -22,6 +22,8 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::http::Metric;
 
+/// The name of PostgreSQL's protocol in TLS.
+const POSTGRESQL_ALPN: &[u8] = b"postgresql";
 /// Warnings begin this long before a certificate expires.
 const WARN_BEFORE: Duration = Duration::from_secs(30 * 86_400);
 
@@ -34,6 +36,8 @@ pub struct Keys {
 /// What connections begin with.
 pub struct Material {
     acceptor: TlsAcceptor,
+    /// The same with the application protocol of PostgreSQL.
+    sql_acceptor: TlsAcceptor,
     clients: Arc<dyn ClientCertVerifier>,
     /// Digest of all files.
     digest: [u8; 32],
@@ -79,6 +83,11 @@ impl Material {
     /// For the SQL and HTTP ports.
     pub fn acceptor(&self) -> &TlsAcceptor {
         &self.acceptor
+    }
+
+    /// The server's side of a handshake on the SQL port.
+    pub(crate) fn sql_acceptor(&self) -> &TlsAcceptor {
+        &self.sql_acceptor
     }
 
     /// The certificate that a client has shown; `Err`: why it is worth nothing.
@@ -162,7 +171,10 @@ impl Files {
             .with_client_cert_verifier(Arc::new(Asks(clients.clone())))
             .with_single_cert(chain, key)
             .context("node.crt and node.key")?;
-        Ok(Material { acceptor: TlsAcceptor::from(Arc::new(config)), clients, digest: self.digest(), node, authorities })
+        let mut for_sql = config.clone();
+        for_sql.alpn_protocols = vec![POSTGRESQL_ALPN.to_vec()];
+        let (acceptor, sql_acceptor) = (TlsAcceptor::from(Arc::new(config)), TlsAcceptor::from(Arc::new(for_sql)));
+        Ok(Material { acceptor, sql_acceptor, clients, digest: self.digest(), node, authorities })
     }
 }
 

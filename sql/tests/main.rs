@@ -15,6 +15,7 @@ mod plans;
 mod race_script;
 mod regions;
 mod released_api;
+mod reported_settings;
 mod rights;
 mod routine_races;
 mod row_races;

@@ -128,8 +128,31 @@ fn rules_decide_who_comes_in_and_traces_tell_no_password() -> Result<()> {
     wait_until("the new rules", SOON, || node.psql("eve", "eve-geheim", "", "SELECT 1").is_ok_and(|said| said == "1"))?;
 
     connections_are_shown(&node)?;
+    tls_can_begin_at_once(&node)?;
     pages(&node, &server)?;
     no_password_is_seen(&node, &server, &dir)
+}
+
+/// `sslnegotiation=direct`, which the psql of release 15 lacks: the handshake comes first, and must name PostgreSQL's protocol.
+fn tls_can_begin_at_once(node: &Secured) -> Result<()> {
+    use rustls_pki_types::pem::PemObject;
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(rustls_pki_types::CertificateDer::from_pem_file(node.dir.join("certs/ca.crt"))?)?;
+    let config = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+    let config = config.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
+    let first_answer = |protocols: &[&str]| -> Result<u8> {
+        let mut config = config.clone();
+        config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        let connection = rustls::ClientConnection::new(Arc::new(config), "localhost".try_into()?)?;
+        let mut stream = rustls::StreamOwned::new(connection, std::net::TcpStream::connect(("127.0.0.1", node.sql_port))?);
+        let (body, mut answer) = (b"\0\x03\0\0user\0eve\0database\0defaultdb\0\0", [0]);
+        stream.write_all(&[&(body.len() as u32 + 4).to_be_bytes()[..], body].concat())?;
+        std::io::Read::read_exact(&mut stream, &mut answer)?;
+        Ok(answer[0])
+    };
+    ensure!(first_answer(&["postgresql"])? == b'R', "the server does not ask for a password");
+    ensure!(first_answer(&[]).is_err() && first_answer(&["h2"]).is_err());
+    Ok(())
 }
 
 /// `pg_stat_ssl` agrees with what psql says of its own connection.

@@ -222,7 +222,7 @@ impl SqlListener {
         let material = self.config.keys.as_ref().map(|keys| keys.now());
         // If there are rules, they decide who may come without TLS.
         let wants_tls = material.is_some() && !self.config.door.has_rules();
-        let opening = startup::open(stream, place, material.as_deref().map(Material::acceptor), wants_tls).await;
+        let opening = startup::open(stream, place, material.as_deref().map(Material::sql_acceptor), wants_tls).await;
         let (mut io, mut start) = match opening {
             Ok(startup::Opening::Session(io, start)) => (io, start),
             Ok(startup::Opening::Cancel(pid, secret)) => {

@@ -50,6 +50,12 @@ impl Stream {
         Stream { read, write: Arc::new(write) }
     }
 
+    /// Waits for the next byte, and leaves it to be read. `None`: the client has gone.
+    pub(super) async fn peek(&mut self) -> io::Result<Option<u8>> {
+        let mut byte = [0];
+        Ok((self.read.peek(&mut byte).await? == 1).then_some(byte[0]))
+    }
+
     /// What others may hold of it.
     pub fn line(&self) -> Line {
         Line { write: self.write.clone(), outbox: None }

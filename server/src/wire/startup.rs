@@ -13,6 +13,8 @@ use super::io::{ClientIo, MAX_STARTUP_BYTES};
 use super::login_slots::LoginSlot;
 use super::socket::{Socket, Stream};
 
+/// The first byte of a TLS handshake. No start-up packet is long enough to begin with it.
+const TLS_HANDSHAKE: u8 = 0x16;
 const SSL_REQUEST: u32 = 80_877_103;
 const GSS_REQUEST: u32 = 80_877_104;
 const CANCEL_REQUEST: u32 = 80_877_102;
@@ -31,7 +33,7 @@ pub enum Opening {
 
 /// Answers TLS and GSS requests until a start-up or cancel packet comes.
 pub async fn open(stream: Stream, place: &LoginSlot, tls: Option<&TlsAcceptor>, require_tls: bool) -> Result<Opening> {
-    let mut io = Box::new(ClientIo::new(Socket::plain(stream), MAX_STARTUP_BYTES));
+    let mut io = Box::new(ClientIo::new(first_socket(stream, place, tls).await?, MAX_STARTUP_BYTES));
     // Each request may be made once: more is a client playing games.
     for _ in 0..3 {
         let Some(mut packet) = io.startup_packet().await? else { return Ok(Opening::Gone) };
@@ -74,6 +76,21 @@ pub async fn open(stream: Stream, place: &LoginSlot, tls: Option<&TlsAcceptor>, 
         }
     }
     fatal(&mut io, violation("too many negotiation requests")).await
+}
+
+/// The socket, under TLS if the client begins with a handshake (`sslnegotiation=direct`).
+async fn first_socket(mut stream: Stream, place: &LoginSlot, tls: Option<&TlsAcceptor>) -> Result<Socket> {
+    let Some(acceptor) = tls else { return Ok(Socket::plain(stream)) };
+    if stream.peek().await.map_err(super::io::lost)? != Some(TLS_HANDSHAKE) {
+        return Ok(Socket::plain(stream));
+    }
+    place.heard();
+    let stream = acceptor.accept(stream).await.map_err(super::io::lost)?;
+    // Without it, the client may have meant a server of another protocol.
+    if stream.get_ref().1.alpn_protocol().is_none() {
+        return Err(violation("received direct SSL connection request without ALPN protocol negotiation extension"));
+    }
+    Ok(Socket::Tls(Box::new(stream)))
 }
 
 async fn fatal<T>(io: &mut ClientIo, error: SqlError) -> Result<T> {

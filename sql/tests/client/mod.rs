@@ -139,6 +139,11 @@ impl Client {
         Ok(answer.rows)
     }
 
+    /// The settings that the next `ParameterStatus` messages would report.
+    pub fn reported(&mut self) -> Vec<(String, String)> {
+        self.0.untold_parameters()
+    }
+
     /// Prepares one.
     pub async fn prepare(&mut self, name: &str, sql: &str) -> Result<()> {
         self.0.parse(name, sql, &[]).await?;

@@ -98,3 +98,18 @@ async fn transaction_timeout_ends_a_busy_and_an_idle_session() -> Result<()> {
     assert!(observer.query("SELECT 1 FROM t", &[]).await?.is_empty());
     Ok(())
 }
+
+#[test]
+fn statement_statistics_have_the_columns_of_the_release() -> Result<()> {
+    let meridian = Meridian::start()?;
+    let mut client = Client::connect(meridian.port, USER, DATABASE)?;
+    let mut code = |sql: &str| client.simple(sql).map(|answer| answer.error.map(|error| error.sqlstate).unwrap_or_default());
+    let (of_15, of_18) =
+        ("SELECT blk_read_time FROM pg_stat_statements", "SELECT shared_blk_read_time, stats_since FROM public.pg_stat_statements");
+    assert_eq!(code("SET postgresql_version = 18")? + &code("TABLE pg_stat_statements")?, "42P01");
+    assert_eq!(code("CREATE EXTENSION pg_stat_statements")?, "");
+    assert_eq!([code(of_15)?, code(of_18)?, code(&format!("CREATE VIEW kept AS {of_18}"))?], ["42703", "", ""]);
+    assert_eq!([code("SET postgresql_version = 15")?, code(of_15)?, code(of_18)?], ["", "", "42703"]);
+    assert_eq!(client.simple("SELECT bool_and(stats_since <= now()) FROM kept")?.rows, [[Some("t".to_owned())]]);
+    Ok(())
+}

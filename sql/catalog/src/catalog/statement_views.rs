@@ -26,7 +26,12 @@ fn belongs_to_extension(view: &SystemRelation) -> bool {
 
 /// The first view that passes `is_wanted`, if the database of the running statement has it.
 pub(super) fn find(is_wanted: impl Fn(&SystemRelation) -> bool) -> Option<&'static SystemRelation> {
-    all().iter().find(|view| is_wanted(view) && (!belongs_to_extension(view) || own::has_extension(EXTENSION)))
+    all().iter().find(|view| is_wanted(view) && is_present(view))
+}
+
+/// Whether the database of the running statement has a system relation.
+pub(super) fn is_present(relation: &SystemRelation) -> bool {
+    !belongs_to_extension(relation) || own::has_extension(EXTENSION)
 }
 
 /// The views of the extension, if the database of the running statement has created it.

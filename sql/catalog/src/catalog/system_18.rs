@@ -55,7 +55,7 @@ fn parse(line: &'static str, new_oid: Oid) -> Option<Layout> {
         not_null.push(ty.ends_with('!'));
         columns.push((name, known(DataType(ty.trim_end_matches('!').parse().ok()?))));
     }
-    let old = system::relation_named(name);
+    let old = statement_views::all().iter().find(|view| view.name == name).or_else(|| system::relation_named(name));
     let (oid, schema, kind, row_type) =
         old.map_or((new_oid, PG_CATALOG_OID, 'v', new_oid + 1), |old| (old.oid, old.schema, old.kind, old.row_type));
     Some(layout(old, SystemRelation { oid, schema, name, kind, row_type, columns: columns.leak(), not_null }))
@@ -69,7 +69,7 @@ static LAYOUTS: LazyLock<BTreeMap<&'static str, Layout>> = LazyLock::new(|| {
 
 /// The layout of a relation that 15 lacks or has with other columns.
 pub fn layout_of(name: &str) -> Option<&'static Layout> {
-    LAYOUTS.get(name)
+    LAYOUTS.get(name).filter(|layout| statement_views::is_present(&layout.relation))
 }
 
 /// The release that a name in a stored definition is marked with.
@@ -96,8 +96,12 @@ pub fn visible_relations() -> Vec<&'static SystemRelation> {
     if !Release::is_18() {
         return system::relations().iter().chain(statement_views::installed()).collect();
     }
-    let unchanged = system::relations().iter().filter(|relation| layout_of(relation.name).is_none());
-    unchanged.chain(LAYOUTS.values().map(|layout| &layout.relation)).chain(statement_views::installed()).collect()
+    let unchanged = system::relations().iter().chain(statement_views::installed()).filter(|relation| layout_of(relation.name).is_none());
+    unchanged.chain(changed()).collect()
+}
+
+fn changed() -> impl Iterator<Item = &'static SystemRelation> {
+    LAYOUTS.values().map(|layout| &layout.relation).filter(|relation| statement_views::is_present(relation))
 }
 
 /// One of [`visible_relations`] by name.
@@ -109,7 +113,7 @@ pub fn visible_named(name: &str) -> Option<&'static SystemRelation> {
 pub fn visible_by_oid(oid: Oid) -> Option<&'static SystemRelation> {
     match system::relation_by_oid(oid) {
         Some(relation) => visible_named(relation.name),
-        None => LAYOUTS.values().map(|layout| &layout.relation).find(|relation| relation.oid == oid && Release::is_18()),
+        None => changed().find(|relation| relation.oid == oid && Release::is_18()),
     }
 }
 

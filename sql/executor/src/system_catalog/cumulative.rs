@@ -85,7 +85,10 @@ fn statements(cx: &Cx<'_>, table: &str, report: &Report) -> Vec<Row> {
     let listed = report.statements.iter().filter(|(_, statement)| statement.counts.calls > 0 || table != statement_views::EXTENSION);
     let row = |(key, statement): (&StatementKey, &StatementReport)| {
         let is_visible = sees_all || reader == Some(key.role);
-        filled(table, row![key.role, key.database], |column| statement_cell(column, key, statement, is_visible))
+        filled(table, row![key.role, key.database], |column| match column {
+            "stats_since" | "minmax_stats_since" => Some(time(report.statements_since)),
+            _ => statement_cell(column, key, statement, is_visible),
+        })
     };
     listed.map(row).collect()
 }

@@ -647,7 +647,9 @@ impl Settings {
 
     /// What clients are told at start.
     pub fn reported(&self) -> Vec<(String, String)> {
-        SETTINGS.iter().filter(|d| d.reported).map(|d| (d.name.to_owned(), self.value(d))).collect()
+        let release = Release::of_setting(self.values.get(RELEASE_SETTING).map(String::as_str));
+        let is_reported = |d: &&Setting| d.reported || d.name == "search_path" && release == Release::Pg18;
+        SETTINGS.iter().filter(is_reported).map(|d| (d.name.to_owned(), self.value(d))).collect()
     }
 }
 

@@ -206,7 +206,8 @@ impl Binder<'_> {
             return Some(Found::System(table, schema_name.to_owned()));
         }
         let own = self.cx.catalog.relation_named(schema, name).map(|r| Found::Relation(r.clone(), schema_name.to_owned()));
-        own.or_else(|| statement_views::in_extension_schema(schema_name, name).map(|view| Found::System(view, "pg_catalog".to_owned())))
+        let of_extension = || statement_views::in_extension_schema(schema_name, name).and_then(|_| find("pg_catalog", name));
+        own.or_else(|| of_extension().map(|view| Found::System(view, "pg_catalog".to_owned())))
     }
 
     /// Looks a relation name up.
