@@ -38,7 +38,7 @@ file_tests! {
     notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans
     point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
-    regression rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
+    record_types regression rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
     row_in savepoints schema search sequences settings_within_statements shapes small_conversions sort_operators sql_json_names stored
     stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates
     temporary_routines triggers triggers_and_keys triggers_catalog triggers_order triggers_reentrant type_collations user_casts

@@ -89,7 +89,7 @@ impl Frame {
     pub fn kind(&self, slot: usize) -> Kind {
         match &self.held[slot] {
             Held::Value(typed) => Kind::Value(typed.ty, typed.typmod),
-            Held::Row(fields, _) => Kind::Record(fields.clone(), self.row_type(slot)),
+            Held::Row(fields, _) => Kind::Record(fields.clone(), self.held_type(slot)),
         }
     }
 
@@ -98,7 +98,9 @@ impl Frame {
     pub fn is_still(&self, slot: usize, kind: &Kind) -> bool {
         match (&self.held[slot], kind) {
             (Held::Value(typed), Kind::Value(ty, typmod)) => (typed.ty, typed.typmod) == (*ty, *typmod),
-            (Held::Row(Some(now), _), Kind::Record(Some(then), _)) => Arc::ptr_eq(now, then) || now == then,
+            (Held::Row(Some(now), _), Kind::Record(Some(then), ty)) => {
+                (Arc::ptr_eq(now, then) || now == then) && *ty == self.held_type(slot)
+            }
             (Held::Row(None, _), Kind::Record(None, _)) => true,
             _ => false,
         }
@@ -110,7 +112,7 @@ impl Frame {
             (Held::Value(typed), _) => typed.value.clone(),
             (Held::Row(_, None), _) => Datum::Null,
             (Held::Row(_, Some(values)), Some(at)) => values.get(at).cloned().unwrap_or(Datum::Null),
-            (Held::Row(_, Some(values)), None) => whole(self.row_type(used.slot), values),
+            (Held::Row(_, Some(values)), None) => whole(self.held_type(used.slot), values),
         }
     }
 
@@ -251,8 +253,20 @@ impl Frame {
         }
     }
 
+    /// The composite type of a record: its declared one, or that of the value that was assigned to it.
+    fn held_type(&self, slot: usize) -> Option<DataType> {
+        match (&self.code.variables[slot].ty, &self.held[slot], self.field_collations.get(slot)) {
+            (VariableType::Row(_, ty), ..) => *ty,
+            (_, Held::Row(Some(_), _), Some(FieldCollations::OfRowType(ty))) => Some(ty.base()),
+            _ => None,
+        }
+    }
+
     /// A record gets a row.
     pub fn set_row(&mut self, slot: usize, fields: Arc<[Field]>, values: Vec<Datum>) -> Result<()> {
+        if let Some(collations) = self.field_collations.get_mut(slot) {
+            *collations = FieldCollations::OfTypes;
+        }
         self.hold(slot, Held::Row(Some(fields), Some(values)))
     }
 

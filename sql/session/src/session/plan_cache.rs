@@ -72,6 +72,8 @@ pub struct Planned {
     pub relies_on: Arc<[Known]>,
     /// The relations that were looked up for it.
     pub relations: Arc<[Oid]>,
+    /// The relations that it names, reads or writes. A `regclass` constant is not among them.
+    pub(super) in_use: Arc<[Oid]>,
     /// The tables of which it reads every column.
     pub whole_rows: Arc<[Oid]>,
     /// Plans for particular values of the parameters.
@@ -99,6 +101,7 @@ impl Planned {
         (catalog, uses): (&CatalogSnapshot, &Uses),
     ) -> Self {
         Planned {
+            in_use: relations_in_use(&prepared),
             whole_rows: prepared.asked.whole_rows(catalog).collect(),
             prepared,
             light,
@@ -131,6 +134,19 @@ impl Planned {
         }
         fits
     }
+}
+
+fn relations_in_use(prepared: &Prepared) -> Arc<[Oid]> {
+    let mut found = prepared.relations.clone();
+    walk::any_node(&prepared.plan, &mut |plan| {
+        found.extend(match &plan.node {
+            Node::Scan(scan) | Node::LookupJoin { lookup: scan, .. } => Some(scan.table.id),
+            Node::Insert(insert) => Some(insert.table.id),
+            _ => None,
+        });
+        false
+    });
+    found.into()
 }
 
 /// The cache.

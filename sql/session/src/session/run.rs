@@ -80,6 +80,8 @@ pub struct Running {
     uses: Option<Arc<[ObjectLock]>>,
     /// The relations that were looked up for it.
     relations: Arc<[Oid]>,
+    /// Those that it names, reads or writes.
+    in_use: Arc<[Oid]>,
     /// Those of which it reads every column.
     whole_rows: Arc<[Oid]>,
     /// What it saw last: other statements may come between two portions.
@@ -433,6 +435,7 @@ impl Session {
             table_locks: planned.prepared.table_locks.clone(),
             uses: Some(planned.prepared.object_locks().clone()),
             relations: planned.relations.clone(),
+            in_use: planned.in_use.clone(),
             whole_rows: planned.whole_rows.clone(),
             view: None,
             snapshot: self.snapshot_of_plan(planned),
@@ -507,7 +510,7 @@ impl Session {
         // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
         let looked = (running.writes && !leased).then(Recorder::default);
         let batch = {
-            let mut lender = Lender::new(self, catalog, Some(&running.relations));
+            let mut lender = Lender::new(self, catalog, Some(&running.in_use));
             let mut cx = lender.context(params, commit, memory, spill)?;
             cx.pace.wanted = wanted;
             match &looked {

@@ -1,0 +1,24 @@
+-- A record variable has the type of the row that was assigned to it, and a regclass argument does not keep its table in use.
+create table pet (id int primary key, gone int, "Name" text);
+alter table pet drop column gone;
+create table toy (code text primary key, id bigint);
+create table seen (at serial primary key, what text);
+create function note_key() returns trigger language plpgsql as $$ declare subject record; other record; value text; begin if tg_op = 'DELETE' then subject := old; else subject := new; end if; other := subject; execute format('select ($1).%I::text', tg_argv[0]) into value using other; insert into seen (what) values (concat_ws(' ', value, pg_typeof(subject), subject, to_jsonb(other))); return null; end $$;
+create trigger noted after insert or delete on pet for each row execute function note_key('Name');
+create trigger noted after insert or delete on toy for each row execute function note_key('id');
+insert into pet values (1, 'Rex');
+insert into toy values ('ball', 7);
+delete from pet;
+select what from seen order by at;
+create function copy_row() returns bigint language plpgsql as $$ declare r record; t toy; begin t := row('rope', 8); r := t; r.id := 9; execute 'insert into toy select ($1).*' using r; select 1 as one into r; return r.one + (select id from toy where code = 'rope'); end $$;
+select copy_row();
+create function add_note(target regclass) returns text language plpgsql as $$ begin execute format('alter table %s add column note text', target); return target::text; end $$;
+select add_note('toy');
+select * from toy order by code;
+create materialized view toy_count as select count(*) from toy;
+create function refresh(target regclass) returns void language plpgsql as $$ begin execute format('refresh materialized view %s', target); end $$;
+delete from toy where code = 'ball';
+select refresh('toy_count');
+select * from toy_count;
+insert into pet values (2, 'Tom');
+select add_note('pet') from pet;
