@@ -132,11 +132,13 @@ pub enum Control {
     CombinedAnswers,
     /// L1: a reader takes only the chunks of the value that its row refers to. Off: it takes those of its snapshot.
     ChunkTags,
+    /// X1: a transaction that ended after a snapshot counts as open in it.
+    EndedIds,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 61] = [
+    pub const ALL: [Control; 62] = [
         Control::StartAtLatest,
         Control::ReadIntents,
         Control::ReplyRule,
@@ -198,6 +200,7 @@ impl Control {
         Control::AllBuckets,
         Control::CombinedAnswers,
         Control::ChunkTags,
+        Control::EndedIds,
     ];
 
     /// The control named so (as `Debug` prints it, in any case).

@@ -22,4 +22,5 @@ mod row_races;
 mod schema_changes;
 mod spread;
 mod table_locks;
+mod transaction_snapshots;
 mod trips;

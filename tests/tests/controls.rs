@@ -91,6 +91,7 @@ recorded_seeds! {
     all_buckets: AllBuckets, 1;
     combined_answers: CombinedAnswers, 2;
     chunk_tags: ChunkTags, 1;
+    ended_ids: EndedIds, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -225,6 +226,7 @@ fn sql_cases() -> Vec<Case> {
         sql_case(Control::RestartReads, "procedures", Serializable, &[]),
         sql_case(Control::PlanSnapshot, "stable_functions", ReadCommitted, &[]),
         sql_case(Control::ChunkTags, "large_values", ReadCommitted, &[]),
+        sql_case(Control::EndedIds, "outbox", Serializable, &[]),
         sql_case(Control::AllBuckets, "colocated", ReadCommitted, &[]),
         sql_case(Control::ForwardOnce, "forwarded_calls", ReadCommitted, &[Fault::Crash, Fault::Isolate]),
         spill_case(Control::SpilledReads, "constraints"),

@@ -7,6 +7,7 @@ mod calls;
 mod lock_mode;
 mod notifications;
 mod object_locks;
+mod transaction_ids;
 
 use std::any::Any;
 use std::fmt;
@@ -34,6 +35,7 @@ pub(crate) use self::notifications::{Delivery, QueueShare};
 pub use self::notifications::{Inbox, Listener, Notification, NotificationLoss, NotificationQueue, Publication};
 pub(crate) use self::object_locks::ObjectLockHolder;
 pub use self::object_locks::{LockCover, ObjectLockInfo, ObjectLocks, Queueing};
+pub use self::transaction_ids::{OPEN_IDS, OpenIds};
 pub use crate::counter::{CountRule, CountState, Numbers};
 pub use crate::digest::Columns;
 use crate::digest::{self, Digest};
@@ -732,6 +734,16 @@ pub trait KvTxn: Send {
     /// On behalf of the transaction something outside of it was waited for, such as numbers of a counter.
     fn also_waited(&mut self, trips: Trips) {
         let _ = trips;
+    }
+    /// Takes the next number of `counter` as the ID of this attempt, in place of an earlier one. `None`: the counter is at its end.
+    async fn take_id(&mut self, counter: &Key, rule: &CountRule) -> Result<Option<u64>, KvError> {
+        let _ = (counter, rule);
+        Err(KvError::Internal("this transaction takes no ID".into()))
+    }
+    /// The IDs of [`KvTxn::take_id`] whose transactions had not ended at the snapshot, on all gateways. Only from [`OPEN_IDS`] on.
+    async fn open_ids(&mut self, counter: &Key, rule: &CountRule) -> Result<OpenIds, KvError> {
+        let _ = (counter, rule);
+        Err(KvError::Internal("this transaction knows no IDs".into()))
     }
     /// Reads one page. Pages of one scan see one snapshot.
     async fn scan(&mut self, scan: Scan) -> Result<Page, KvError>;

@@ -375,6 +375,10 @@ impl KvTxn for Txn {
         let _stay = self.stay_if_large().await;
         let announcement = if self.writes_watched() { Some(Box::pin(self.announce()).await?) } else { None };
         self.state = State::Doomed;
+        let (mut id, writes) = (self.id.take(), self.has_writes());
+        if let Some(id) = id.as_mut().filter(|_| writes) {
+            id.outcome = transaction_ids::Outcome::Unknown;
+        }
         // Most transactions only read. Their commit gets a small future of its own.
         let outcome = if self.bulk.is_none() && self.buffer.is_empty() {
             self.commit_without_writes().await
@@ -387,6 +391,9 @@ impl KvTxn for Txn {
         }
         if matches!(outcome, Err(KvError::Ambiguous(_))) {
             self.gateway.unknown_commits.fetch_add(1, Ordering::Relaxed);
+        }
+        if let Some(mut id) = id.filter(|_| writes) {
+            id.outcome = transaction_ids::Outcome::of(&outcome);
         }
         self.let_go();
         // T3, C10: an error depends on what was seen, too.
@@ -423,6 +430,15 @@ impl KvTxn for Txn {
             self.state = State::Done;
             self.let_go();
         }
+        self.id = None;
+    }
+
+    async fn take_id(&mut self, counter: &Key, rule: &CountRule) -> Result<Option<u64>, KvError> {
+        self.take_transaction_id(counter, rule).await
+    }
+
+    async fn open_ids(&mut self, counter: &Key, rule: &CountRule) -> Result<OpenIds, KvError> {
+        self.open_transaction_ids(counter, rule).await
     }
 
     async fn wait_reply(&mut self) {
@@ -450,7 +466,7 @@ impl KvTxn for Txn {
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
         (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, spill::Unspilled::default());
         (self.continued_under_locks, self.read_under_locks) = (false, false);
-        (self.snapshot_reads, self.lease_epoch) = (SnapshotReads::default(), None);
+        (self.snapshot_reads, self.lease_epoch, self.id) = (SnapshotReads::default(), None, None);
         (self.reads, self.long_reads) = (ReadSet::default(), false);
         (self.hint, self.commit_floor) = (Timestamp::ZERO, Timestamp::ZERO);
         self.state = State::Open;

@@ -25,6 +25,7 @@
 //! | `session_locks` | locks that outlive transactions |
 //! | `object_locks` | the gateway's lease, and locks on tables |
 //! | `notifications` | messages from committing transactions to listeners on any node |
+//! | `transaction_ids` | the IDs of transactions, and which of them a snapshot sees |
 //! | `snapshot_reads` | moves a snapshot whose reads the commit does not validate |
 
 mod backup;
@@ -52,6 +53,7 @@ mod session_locks;
 mod snapshot_reads;
 mod spill;
 mod spilled_reads;
+mod transaction_ids;
 mod trips;
 mod waits;
 
@@ -75,8 +77,8 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::api::{
-    Expect, Get, Got, Isolation, Known, KvError, KvTxn, LockCover, LockStrength, LockWait, Locking, Page, Savepoint, Scan, StatementState,
-    Trips, TxnOptions, TxnStats, View,
+    CountRule, Expect, Get, Got, Isolation, Known, KvError, KvTxn, LockCover, LockStrength, LockWait, Locking, OpenIds, Page, Savepoint,
+    Scan, StatementState, Trips, TxnOptions, TxnStats, View,
 };
 use crate::attempt;
 use crate::config::Config;
@@ -114,6 +116,8 @@ pub(crate) struct Gateway {
     pub lease: Arc<OwnersLease>,
     pub object_locks: GatewayLocks,
     pub notifications: Notifications,
+    /// Locked after the lock table.
+    pub transaction_ids: Mutex<transaction_ids::IdTable>,
     pub waits: Waits,
     /// Commits that ended with [`KvError::Ambiguous`].
     pub unknown_commits: AtomicU64,
@@ -179,6 +183,8 @@ pub(crate) struct Txn {
     background: bool,
     /// G3: the epoch of the gateway in which the transaction must commit.
     lease_epoch: Option<u64>,
+    /// [`KvTxn::take_id`].
+    id: Option<Box<transaction_ids::IdEntry>>,
     /// [`KvTxn::presume`].
     presumed: Option<PendingCheck>,
     /// Something that was presumed in this attempt has turned out to be wrong.
@@ -258,6 +264,7 @@ impl Txn {
             snapshot_ended: false,
             background: false,
             lease_epoch: None,
+            id: None,
             presumed: None,
             presumed_wrongly: false,
             guesses: false,

@@ -51,6 +51,8 @@ pub struct Sequences {
     ahead: Vec<Oid>,
     /// The last transaction ID that the session has taken, and the attempt that has it.
     pub(super) transaction_id: Option<(AttemptId, u64)>,
+    /// The last result of `pg_current_snapshot()`, and the attempt and timestamp that it is for.
+    pub(super) snapshot: Option<((AttemptId, meridian_clock::Timestamp), Datum)>,
 }
 
 /// What `currval` and `lastval` answered at some moment.

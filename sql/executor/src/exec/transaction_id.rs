@@ -1,10 +1,10 @@
-//! Transaction IDs: `pg_current_xact_id()`, and the `xmin` of the rows that a transaction writes.
+//! Transaction IDs: `pg_current_xact_id()`, `pg_current_snapshot()`, and the `xmin` of the rows that a transaction writes.
 //!
 //! IDs come from one counter of the cluster, so they are unique and a later request gets a higher one. A transaction takes its ID when it first
 //! needs one: when it is asked for it, or writes a table that records `xmin` (`catalog::xmin`). A new attempt takes a new ID.
 
 use meridian_storage::row::{ColumnValue, RowReader, RowWriter};
-use meridian_txn::api::{CountRule, Kv, KvTxn, RetryCause, SessionId};
+use meridian_txn::api::{CountRule, Kv, KvTxn, OPEN_IDS, RetryCause, SessionId};
 
 use super::context::{ExecContext, kv_error, table_of};
 use super::scan::layout::IndexLayout;
@@ -15,6 +15,7 @@ use crate::catalog::xmin::{SINCE, XMIN_COLUMN};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
 use crate::plan::system_column::untracked_xmin;
+use crate::types::other::snapshot::Snapshot;
 use crate::types::{Datum, Other};
 
 /// The counter is stored like a sequence with this OID, which no relation has.
@@ -32,13 +33,56 @@ fn assigned(sequences: &Sequences, txn: &dyn KvTxn) -> Option<u64> {
 ///
 /// # Errors
 /// `0A000` before cluster version 8.
-pub async fn assign(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn, sequences: &mut Sequences) -> Result<u64> {
+pub async fn assign(kv: &dyn Kv, _: SessionId, txn: &mut dyn KvTxn, sequences: &mut Sequences) -> Result<u64> {
     if let Some(id) = assigned(sequences, txn) {
         return Ok(id);
     }
-    let id = draw(kv, session, txn).await?;
-    sequences.transaction_id = Some((txn.attempt(), id));
-    Ok(id)
+    require_ids(kv)?;
+    loop {
+        let id = txn.take_id(&sequence_key(COUNTER), &RULE).await.map_err(kv_error)?.ok_or_else(exhausted)?;
+        if id as u32 >= FIRST_NORMAL_XID {
+            sequences.transaction_id = Some((txn.attempt(), id));
+            return Ok(id);
+        }
+    }
+}
+
+fn require_ids(kv: &dyn Kv) -> Result<()> {
+    if kv.version().allows(SINCE) {
+        Ok(())
+    } else {
+        Err(SqlError::unsupported(format!("a transaction ID before cluster version {}", SINCE.0)))
+    }
+}
+
+fn exhausted() -> SqlError {
+    SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "transaction IDs are exhausted")
+}
+
+/// `pg_current_snapshot()`. The answer is kept for as long as the transaction reads at the same timestamp.
+async fn current_snapshot(cx: &mut ExecContext<'_>) -> Result<Datum> {
+    let taken_at = (cx.txn.attempt(), cx.txn.read_timestamp());
+    if let Some((_, snapshot)) = cx.sequences.snapshot.as_ref().filter(|(at, _)| *at == taken_at) {
+        return Ok(snapshot.clone());
+    }
+    if !cx.kv.version().allows(OPEN_IDS) {
+        return Err(SqlError::unsupported(format!("pg_current_snapshot() before cluster version {}", OPEN_IDS.0)));
+    }
+    let counter = sequence_key(COUNTER);
+    let ids = cx.cancel.run(cx.txn.open_ids(&counter, &RULE)).await?.map_err(kv_error)?;
+    let snapshot = Datum::from(Other::Snapshot(snapshot_of(ids.open, ids.below, assigned(cx.sequences, cx.txn))));
+    cx.sequences.snapshot = Some((taken_at, snapshot.clone()));
+    Ok(snapshot)
+}
+
+/// As in PostgreSQL, `xmax` follows the highest ID that has ended, and the reader's own ID counts for `xmin` but is not listed.
+fn snapshot_of(mut open: Vec<u64>, mut xmax: u64, own: Option<u64>) -> Snapshot {
+    while open.pop_if(|last| *last + 1 == xmax).is_some() {
+        xmax -= 1;
+    }
+    let xmin = open.first().copied().unwrap_or(xmax);
+    open.retain(|id| Some(*id) != own);
+    Snapshot { xmin, xmax, running: open }
 }
 
 /// The next ID of the counter. `txn` only waits for it.
@@ -46,12 +90,10 @@ pub async fn assign(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn, sequen
 /// # Errors
 /// `0A000` before cluster version 8.
 pub async fn draw(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn) -> Result<u64> {
-    if !kv.version().allows(SINCE) {
-        return Err(SqlError::unsupported(format!("a transaction ID before cluster version {}", SINCE.0)));
-    }
+    require_ids(kv)?;
     loop {
         let grant = kv.count(session, &sequence_key(COUNTER), &RULE, 1).await.map_err(kv_error)?;
-        let grant = grant.ok_or_else(|| SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "transaction IDs are exhausted"))?;
+        let grant = grant.ok_or_else(exhausted)?;
         txn.also_waited(grant.trips);
         let id = grant.numbers.first.unsigned_abs();
         if id as u32 >= FIRST_NORMAL_XID {
@@ -83,6 +125,7 @@ pub(super) fn append_xmin(bytes: &mut Vec<u8>, start: usize, cx: &ExecContext<'_
 pub(super) fn computes(function: &FunctionDef) -> bool {
     match function.name {
         "txid_current" | "txid_current_if_assigned" | "pg_current_xact_id" | "pg_current_xact_id_if_assigned" => true,
+        "txid_current_snapshot" | "pg_current_snapshot" => true,
         "current_xid" | "untracked_xmin" | "unrecorded_xmin" | "require_unchanged" => function.oid == 0,
         _ => false,
     }
@@ -101,6 +144,7 @@ pub(super) async fn call(function: &FunctionDef, args: &[Datum], cx: &mut ExecCo
             };
             Ok(Datum::Oid(if is_own { *writer } else { *initial }))
         }
+        ("txid_current_snapshot" | "pg_current_snapshot", _) => Box::pin(current_snapshot(cx)).await,
         ("current_xid", _) => Ok(Datum::Oid(current(cx).await? as u32)),
         // In PostgreSQL a transaction has an ID from its first write.
         (name, _) if name.ends_with("_if_assigned") && assigned(cx.sequences, cx.txn).is_none() && !cx.txn.has_writes() => Ok(Datum::Null),

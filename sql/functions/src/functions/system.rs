@@ -389,6 +389,7 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("current_query"),
     executor("pg_current_xact_id"),
     executor("pg_current_xact_id_if_assigned"),
+    executor("pg_current_snapshot"),
     executor("pg_export_snapshot"),
     executor("pg_notify"),
     executor("pg_notification_queue_usage"),

@@ -14,7 +14,7 @@ use crate::api::{Fingerprint, Known, KvError, KvTxn, LockCover, LockWait, Object
 use crate::coordinator::Txn;
 
 /// The error of a transaction whose locks are lost.
-pub(super) fn lease_lost() -> KvError {
+pub(in crate::coordinator) fn lease_lost() -> KvError {
     RetryCause::TakenForDead.at(Key::new())
 }
 
@@ -65,6 +65,7 @@ impl Txn {
         if self.lease_epoch.is_some_and(|epoch| epoch != cover.epoch) {
             return Err(lease_lost());
         }
+        self.check_id_epoch(cover.epoch)?;
         self.lease_epoch = Some(cover.epoch);
         self.commit_floor = self.commit_floor.max(cover.floor.next());
         // A gateway that has read the catalog at a timestamp above the switch has heard of the cluster's version with it (U2).

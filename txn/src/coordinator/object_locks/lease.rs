@@ -186,7 +186,9 @@ async fn join(gateway: &Arc<Gateway>, last_renewal: Timestamp) -> Result<(), KvE
     try_join_all(others.into_iter().map(fetch)).await?;
     let mut state = locks.state.lock();
     if state.members.stage == Stage::Registered {
-        state.table.raise_low_water(gateway.clock.now().latest);
+        let now = gateway.clock.now().latest;
+        state.table.raise_low_water(now);
+        gateway.transaction_ids.lock().forget_before(now);
         state.members.stage = Stage::Joined;
     }
     Ok(())
@@ -263,6 +265,7 @@ fn fence(gateway: &Gateway, member: Member) {
 fn drop_locks_of(gateway: &Gateway, state: &mut State, member: Member) {
     let now = gateway.clock.now().latest;
     state.table.raise_low_water(now);
+    gateway.transaction_ids.lock().forget_before(now);
     let of_member = |holder, epoch| member.node != gateway.router.node && Member { node: attempt::coordinator(holder), epoch } == member;
     drop_holders(gateway, state, now, of_member);
 }

@@ -15,7 +15,7 @@ use super::members::Member;
 use super::table::{Holder, Progress, Request, Update};
 use crate::api::{LOCKS_SHOWN_MAX, ObjectLock, ObjectLockInfo};
 use crate::attempt;
-use crate::coordinator::{Gateway, notifications};
+use crate::coordinator::{Gateway, notifications, transaction_ids};
 use crate::request::Envelope;
 use crate::router::ObjectLockService;
 
@@ -32,6 +32,8 @@ pub(in crate::coordinator) enum Question {
     Holders(Vec<AttemptId>),
     /// Answered with [`Answer::Notifications`].
     Notifications(notifications::Request),
+    /// Answered with [`Answer::OpenIds`]. Only from [`crate::api::OPEN_IDS`] on.
+    OpenIds(transaction_ids::Request),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,6 +47,7 @@ pub(in crate::coordinator) enum Answer {
     /// The member that was asked has stopped serving.
     OtherEpoch,
     Notifications(notifications::Reply),
+    OpenIds(transaction_ids::Reply),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -156,6 +159,7 @@ fn receive(gateway: &Gateway, from: Member, to: Member, question: Question) -> O
         Question::Holders(ids) => {
             Some(Answer::Holders(ids.into_iter().filter_map(|id| Some((id, state.table.holder(id)?))).filter_map(whole).collect()))
         }
+        Question::OpenIds(request) => Some(Answer::OpenIds(gateway.transaction_ids.lock().answer(request))),
         Question::Notifications(request) => {
             // The queues of notifications are locked before the lock table.
             drop(state);
@@ -172,7 +176,7 @@ impl ObjectLockService for Gateway {
         };
         let polled = match &question {
             Question::Update { update, wait } => Some((update.holder, *wait)),
-            Question::Join | Question::Holders(_) | Question::Notifications(_) => None,
+            Question::Join | Question::Holders(_) | Question::Notifications(_) | Question::OpenIds(_) => None,
         };
         let answer = match (receive(self, from, to, question), polled) {
             (Some(answer), _) => answer,

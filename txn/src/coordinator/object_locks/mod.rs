@@ -37,8 +37,8 @@ mod members;
 mod messages;
 mod table;
 
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
@@ -46,7 +46,7 @@ use meridian_storage::Key;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-pub(super) use self::cover::end_announcement;
+pub(super) use self::cover::{end_announcement, lease_lost};
 pub(crate) use self::handle::LockStack;
 pub(crate) use self::lease::start;
 pub(super) use self::lease::{ask_or_fence, wait_for_lease};
@@ -55,6 +55,7 @@ pub(super) use self::members::{Lease, Member};
 pub(crate) use self::messages::list;
 pub(super) use self::messages::{Answer, Question};
 use self::table::LockTable;
+use super::Gateway;
 use crate::api::KvError;
 use crate::attempt;
 
@@ -104,6 +105,20 @@ impl GatewayLocks {
     pub(super) fn lease_at(&self, now: Timestamp) -> Lease {
         let members = &self.state.lock().members;
         Lease { epoch: members.serving().map(|(epoch, _)| epoch), is_valid: members.covers(now) }
+    }
+
+    /// Waits for a lease, and answers its epoch. `None`: the cluster has no leases.
+    pub(super) async fn serving_epoch(&self, gateway: &Arc<Gateway>) -> Result<Option<u64>, KvError> {
+        if !lease::is_active(gateway) {
+            return Ok(None);
+        }
+        wait_for_lease(gateway).await?;
+        self.state.lock().members.serving().map(|(epoch, _)| Some(epoch)).ok_or_else(lease_lost)
+    }
+
+    /// The other members that may still commit transactions.
+    pub(super) fn other_members(&self) -> Vec<Member> {
+        self.state.lock().members.unfenced().collect()
     }
 
     /// The members that have confirmed a strong lock on `object`.

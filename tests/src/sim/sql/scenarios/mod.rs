@@ -19,6 +19,7 @@ mod migrations;
 mod moved_rows;
 mod notifications;
 mod optimistic_locks;
+mod outbox;
 mod partition_references;
 mod periods;
 mod privileges;

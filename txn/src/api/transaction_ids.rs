@@ -1,0 +1,16 @@
+//! Transaction IDs as readers see them.
+
+use meridian_storage::Version;
+
+/// The cluster version from which gateways answer [`super::KvTxn::open_ids`].
+pub const OPEN_IDS: Version = Version::SPILLED_WRITES;
+
+/// The transactions whose writes a snapshot may lack. It has those of all others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OpenIds {
+    /// The IDs below [`OpenIds::below`] that had not ended, in ascending order.
+    pub open: Vec<u64>,
+    /// This ID and the higher ones had not been given out.
+    pub below: u64,
+}
