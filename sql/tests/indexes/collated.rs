@@ -193,3 +193,25 @@ fn range_boundaries_show_the_texts() {
         }
     });
 }
+
+#[test]
+fn an_index_under_a_nondeterministic_collation_serves_equality() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client.all("create collation any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false)").await;
+        client.all("create table word (id int, w text collate any_case primary key, n int)").await;
+        client.all("create table usage (w text collate any_case references word)").await;
+        client.all(&format!("{WORDS}; insert into usage select upper(w collate \"C\") from word; analyze")).await;
+        for (condition, is_served) in [("w = 'b'", true), ("w in ('b', 'c')", true), ("w collate \"C\" = 'b'", false)] {
+            let plan = plan(&mut client, &format!("select n from word where {condition}")).await;
+            assert_eq!(plan.contains("Index Cond"), is_served, "{condition}:\n{plan}");
+        }
+        for table in ["word", "usage"] {
+            assert!(client.run(&format!("select * from meridian_check('{table}')")).await.unwrap().is_empty(), "{table}");
+        }
+        for sql in ["create table other (w text references word)", "alter table word alter w type text"] {
+            assert_eq!(client.run(sql).await.expect_err(sql).code.as_str(), "42P21", "{sql}");
+        }
+    });
+}

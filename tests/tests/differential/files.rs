@@ -35,7 +35,7 @@ file_tests! {
     extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
     intarray introspection inverted joins jsonpath large_writes layout_orders locale_ascii locale_indexes locale_language
     locale_partitions locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
-    notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
+    nondeterministic_keys notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans
     point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
     record_types regression rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once

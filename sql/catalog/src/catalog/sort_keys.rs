@@ -3,9 +3,12 @@
 //! ```text
 //!   a key column in byte order      … ‖ text ‖ …
 //!   one in a language's order       … ‖ sort key ‖ text ‖ …
+//!   a folded one                    … ‖ sort key ‖ …           → text
 //! ```
 //! The text behind the sort key orders the texts that the language does not tell apart, and lets a scan read the column from the index.
 //! Equal texts still have equal keys and different texts different ones, so lookups and uniqueness work as in any index.
+//!
+//! A key under a nondeterministic collation is *folded*: texts that the collation calls equal have one key, and the entry's value has the text.
 //!
 //! The locales are fixed when the entries are built, together with the version of the sort keys. A node with another version would
 //! compute other keys for the same text, so it refuses the index. The primary index never has sort keys: REINDEX could not rebuild it.
@@ -22,6 +25,11 @@ use crate::value;
 
 /// The cluster version from which an index can have sort keys.
 pub const SINCE: Version = Version::GATEWAY_LEASES;
+
+/// The cluster version from which an index can have folded keys.
+pub const FOLDED_SINCE: Version = Version::SPILLED_WRITES;
+/// Stands before the locale of a folded key in [`SortKeys::locales`]. So that locale equals none that orders rows.
+pub const FOLDED: char = '=';
 
 /// The sort keys in the entries of an index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +51,7 @@ pub fn is_supported(ty: DataType) -> bool {
 /// ICU has no such locale.
 pub fn encode(locale: &str, text: &Datum, descending: bool, nulls_first: bool, out: &mut Vec<u8>) -> Result<()> {
     let key = match text.as_str() {
-        Some(text) => Datum::Bytea(sort_key(locale, text)?.into()),
+        Some(text) => Datum::Bytea(sort_key(locale.trim_start_matches(FOLDED), text)?.into()),
         None => Datum::Null,
     };
     value::encode_key(&key, DataType::BYTEA, descending, nulls_first, out)
@@ -55,6 +63,28 @@ impl IndexDescriptor {
         let locales = &self.sort_keys.as_ref()?.locales;
         // Counted from the end, because the number of a partition may stand before the declared keys.
         locales.get((locales.len() + at).checked_sub(self.keys.len())?)?.as_deref()
+    }
+
+    /// The locale of `keys[at]`, if that key is folded.
+    pub fn folding_of_key(&self, at: usize) -> Option<&str> {
+        self.locale_of_key(at)?.strip_prefix(FOLDED)
+    }
+
+    /// Whether entries with equal keys can have different texts.
+    pub fn has_folded_key(&self) -> bool {
+        self.sort_keys.iter().flat_map(|keys| keys.locales.iter().flatten()).any(|locale| locale.starts_with(FOLDED))
+    }
+
+    /// Appends the value of `keys[at]`, which has the type `ty`, to a key.
+    ///
+    /// # Errors
+    /// ICU has no such locale, or the type has no key form.
+    pub fn encode_key(&self, at: usize, value: &Datum, ty: DataType, out: &mut Vec<u8>) -> Result<()> {
+        let Some(key) = self.keys.get(at) else { return Err(SqlError::internal("more values than keys")) };
+        if let Some(locale) = self.locale_of_key(at) {
+            encode(locale, value, key.descending, key.nulls_first, out)?;
+        }
+        if self.folding_of_key(at).is_some() { Ok(()) } else { value::encode_key(value, ty, key.descending, key.nulls_first, out) }
     }
 
     /// The version of its sort keys, if this node computes other ones.

@@ -28,8 +28,8 @@ fn unknown(name: &ast::ObjectName) -> SqlError {
 }
 
 fn nondeterministic_key() -> SqlError {
-    SqlError::unsupported("a key or a foreign key over texts whose collation is nondeterministic")
-        .hint("Use a unique index on an expression like lower(column COLLATE \"default\"), or a column of type citext.")
+    SqlError::unsupported("this key over texts whose collation is nondeterministic")
+        .hint("Primary keys, unique keys and foreign keys over text and varchar can have one, once an upgrade of the cluster is complete.")
 }
 
 impl DdlRun<'_> {
@@ -250,7 +250,7 @@ impl DdlRun<'_> {
         Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail))
     }
 
-    /// Keys are compared by their bytes, and so are the bounds of tables partitioned before cluster version 8. Refuses the tables for which the statement has made that wrong.
+    /// Keys that are not folded are compared by their bytes, and so are the bounds of tables partitioned before cluster version 8. Refuses the tables for which the statement has made that wrong.
     ///
     /// Earlier releases accepted some such indexes. Those in `before` pass, so that their tables can still be altered.
     pub(super) fn collations_must_fit(&self, before: &CatalogSnapshot) -> Result<()> {
@@ -260,11 +260,10 @@ impl DdlRun<'_> {
                 let Some(old) = before.relations.get(&relation.id).and_then(|old| old.table()) else { return false };
                 old.all_indexes().any(|other| other.oid == index.oid && self.has_nondeterministic_key(before, old, other))
             };
-            if table.all_indexes().any(|index| self.has_nondeterministic_key(self.catalog(), table, index) && !existed(index))
-                || table.foreign_keys.iter().any(|key| self.has_nondeterministic_column(table, key))
-            {
+            if table.all_indexes().any(|index| self.has_nondeterministic_key(self.catalog(), table, index) && !existed(index)) {
                 return Err(nondeterministic_key());
             }
+            table.foreign_keys.iter().try_for_each(|key| self.reference_must_fit(relation, key))?;
             let Some(partitioned) = &relation.partitioned else { continue };
             let has_order =
                 |id: u32| self.order_of_column(table, id).is_some() || table.column(id).is_some_and(|c| c.bound_order.is_some());
@@ -279,16 +278,51 @@ impl DdlRun<'_> {
         collation::order(self.catalog(), self.database, table.column(id)?.collation.as_deref()?)
     }
 
-    /// Whether a column on either side of a foreign key has a nondeterministic collation.
-    fn has_nondeterministic_column(&self, table: &TableDescriptor, key: &ForeignKeyDescriptor) -> bool {
-        let has_one = |table: &TableDescriptor, columns: &[u32]| {
-            columns.iter().any(|id| self.order_of_column(table, *id).is_some_and(|order| !order.deterministic))
-        };
-        let referenced = self.catalog().relations.get(&key.referenced_table).and_then(|relation| relation.table());
-        has_one(table, &key.columns) || referenced.is_some_and(|referenced| has_one(referenced, &key.referenced_columns))
+    fn folding_of_column(&self, table: &TableDescriptor, id: u32) -> Option<String> {
+        self.order_of_column(table, id).filter(|order| !order.deterministic).map(|order| order.locale.clone())
     }
 
-    /// Whether an index enforces a constraint over a key for which different bytes can be equal.
+    /// A foreign key compares as the referenced index does, so that index must fold what the columns' collations call equal.
+    fn reference_must_fit(&self, child: &RelationDescriptor, key: &ForeignKeyDescriptor) -> Result<()> {
+        let Some(parent) = self.catalog().relations.get(&key.referenced_table) else { return Ok(()) };
+        let (Some(own), Some(referenced)) = (child.table(), parent.table()) else { return Ok(()) };
+        self.collations_must_agree(own, key, referenced)?;
+        let Some(index) = crate::catalog::partition::referenced_index(child, key, parent) else { return Ok(()) };
+        let fits = |(at, part): (usize, &IndexKey)| index.folding_of_key(at) == self.folding_of_column(referenced, part.column).as_deref();
+        if index.keys.iter().enumerate().all(fits) { Ok(()) } else { Err(nondeterministic_key()) }
+    }
+
+    /// As in PostgreSQL 18, a column with a nondeterministic collation refers to, and is referred to by, only columns with the same one.
+    pub(super) fn collations_must_agree(
+        &self,
+        own: &TableDescriptor,
+        key: &ForeignKeyDescriptor,
+        referenced: &TableDescriptor,
+    ) -> Result<()> {
+        let mut pairs = key.columns.iter().zip(&key.referenced_columns);
+        if pairs.all(|(a, b)| self.folding_of_column(own, *a) == self.folding_of_column(referenced, *b)) {
+            return Ok(());
+        }
+        let message = format!("foreign key constraint \"{}\" cannot be implemented", key.shown_name());
+        let detail = "If either collation is nondeterministic, then both collations have to be the same.";
+        Err(SqlError::new(SqlState::of("42P21"), message).detail(detail))
+    }
+
+    /// Moves a primary key with a nondeterministic collation into a secondary index, because the primary index has no sort keys. Answers whether it did.
+    pub(super) fn demote_folded_primary(&self, relation: &mut RelationDescriptor) -> bool {
+        let RelationKind::Table(table) = &mut relation.kind else { return false };
+        if table.primary.constraint.is_none() || !self.has_nondeterministic_key(self.catalog(), table, &table.primary) {
+            return false;
+        }
+        let hidden = IndexDescriptor { id: table.primary.id, unique: true, state: IndexState::Public, ..IndexDescriptor::default() };
+        let mut key = std::mem::replace(&mut table.primary, hidden);
+        (key.id, key.include, table.primary.zone) = (table.next_index, std::mem::take(&mut key.beside), key.zone.take());
+        table.next_index += 1;
+        table.indexes.push(key);
+        true
+    }
+
+    /// Whether an index enforces a constraint over a key for which different bytes can be equal, and is not folded there.
     fn has_nondeterministic_key(&self, catalog: &CatalogSnapshot, table: &TableDescriptor, index: &IndexDescriptor) -> bool {
         let is_nondeterministic = |name: &String| collation::order(catalog, self.database, name).is_some_and(|order| !order.deterministic);
         let of_key = |(place, key): (u32, &IndexKey)| match (index.collations.get(&place), table.column(key.column)) {
@@ -300,6 +334,8 @@ impl DdlRun<'_> {
             }
             (None, column) => column.and_then(|column| column.collation.as_ref()).is_some_and(is_nondeterministic),
         };
-        (index.unique || index.constraint.is_some()) && (0..).zip(index.declared()).any(of_key)
+        let first = index.keys.len() - index.declared().len();
+        let compares_bytes = |(place, _): &(u32, &IndexKey)| index.folding_of_key(first + *place as usize).is_none();
+        (index.unique || index.constraint.is_some()) && (0..).zip(index.declared()).filter(compares_bytes).any(of_key)
     }
 }

@@ -400,12 +400,14 @@ impl DdlRun<'_> {
             let target = current(key.referenced_table)?;
             let Some(target) = target.table() else { continue };
             comparable(table, &key.columns, target, &key.referenced_columns, key.shown_name())?;
+            self.collations_must_agree(table, key, target)?;
         }
         for child in &table.referenced_by {
             let Ok(child) = current(*child) else { continue };
             let Some(own) = child.table() else { continue };
             for key in own.foreign_keys.iter().filter(|key| key.referenced_table == relation.id) {
                 comparable(own, &key.columns, table, &key.referenced_columns, key.shown_name())?;
+                self.collations_must_agree(own, key, table)?;
             }
         }
         Ok(())

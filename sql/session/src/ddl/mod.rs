@@ -314,8 +314,8 @@ impl DdlRun<'_> {
         let tag = self.change(ddl).await?;
         self.drop_orphans().await?;
         self.templates_must_stay_empty(ddl, &before)?;
-        self.collations_must_fit(&before)?;
         self.pin_sort_keys(&before);
+        self.collations_must_fit(&before)?;
         self.assign_buckets(&before)?;
         Ok(tag)
     }

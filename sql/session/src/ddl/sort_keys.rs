@@ -9,7 +9,7 @@ use super::DdlRun;
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::sort_keys::{SINCE, SortKeys, is_supported};
+use crate::catalog::sort_keys::{FOLDED, FOLDED_SINCE, SINCE, SortKeys, is_supported};
 use crate::functions::sort_key::VERSION;
 use crate::types::DataType;
 
@@ -55,8 +55,8 @@ impl DdlRun<'_> {
                 (None, Some(text)) if column.index_expression => self.analyzer.collation_effect(self.catalog(), table, text).ok()?.order,
                 _ => named(column.collation.as_deref().unwrap_or(if column.ty.stored() == DataType::NAME { "C" } else { "default" })),
             };
-            // Under a nondeterministic collation the text behind the sort key would separate equal values.
-            order.filter(|order| order.deterministic).map(|order| order.locale)
+            let order = order.filter(|order| order.deterministic || self.catalog().forms.allows(FOLDED_SINCE))?;
+            Some(if order.deterministic { order.locale } else { format!("{FOLDED}{}", order.locale) })
         };
         let locales: Vec<Option<String>> = (0..).zip(index.declared()).map(locale).collect();
         locales.iter().any(Option::is_some).then(|| SortKeys { version: VERSION.to_owned(), locales })

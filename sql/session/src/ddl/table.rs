@@ -219,6 +219,12 @@ impl DdlRun<'_> {
     /// Gives a table without a primary key its hidden one, and every index its OID.
     pub(super) async fn finish_primary(&mut self, relation: &mut RelationDescriptor) -> Result<()> {
         self.bind_generated(relation)?;
+        self.demote_folded_primary(relation);
+        self.add_hidden_key(relation).await
+    }
+
+    /// The same for the hidden key alone.
+    pub(super) async fn add_hidden_key(&mut self, relation: &mut RelationDescriptor) -> Result<()> {
         let name = relation.name.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
         if table.primary.keys.is_empty() {

@@ -522,10 +522,7 @@ impl Session {
                 let expected = Some((column.name.as_str(), column.ty, column.typmod));
                 let bound = stored::bind_ast(&cx, &Source::new(""), expr, &[], Purpose::Other, expected)?;
                 let value = evaluate(&bound, &self.env.view, self.env.statement_micros, &*lookup)?;
-                if let Some(locale) = index.locale_of_key(at) {
-                    crate::catalog::sort_keys::encode(locale, &value, part.descending, part.nulls_first, &mut key)?;
-                }
-                crate::types::codec::encode_key(column.ty, &value, part.descending, part.nulls_first, &mut key)?;
+                index.encode_key(at, &value, column.ty, &mut key)?;
             }
             for prefix in &prefixes {
                 let border = border_at(descriptor, index, [&prefix[..], &key].concat(), row.len())?;

@@ -124,6 +124,9 @@ impl<'c> RangeNames<'c> {
         for (at, part) in index.stored_keys().iter().enumerate().filter(|_| !index.inverted) {
             let Some(column) = table.column(part.column).filter(|_| !key.is_empty()) else { return };
             // A sort key is shown only if its text does not follow.
+            if index.folding_of_key(at).is_some() {
+                return;
+            }
             if index.locale_of_key(at).is_some() {
                 let mut text = *key;
                 if value::decode_key(&mut text, DataType::BYTEA, part.descending).is_err() || text.is_empty() {

@@ -21,6 +21,8 @@ use crate::catalog::terms::ordinal_of;
 use crate::error::Result;
 use crate::exec::backfill::sorted::SortedEntries;
 use crate::exec::context::ExecContext;
+use crate::exec::fk::ForeignKey;
+use crate::exec::fk::equality::Equality;
 use crate::exec::fk::temporal::ranges_of;
 use crate::exec::memory::Reservation;
 use crate::exec::value;
@@ -37,6 +39,9 @@ pub(super) struct ForeignKeyPass {
     /// The position of the foreign key in the child's list.
     at: usize,
     match_full: bool,
+    equality: Equality,
+    /// The child's ids of the key columns.
+    ids: Vec<u32>,
     /// The partition numbers of the rows that have the key, if not all have it.
     partitions: Option<Vec<i32>>,
     /// The key columns of the table that is being read.
@@ -99,6 +104,8 @@ impl ForeignKeyPass {
         Ok(ForeignKeyPass {
             at,
             match_full: key.match_full,
+            equality: Equality::of(&ForeignKey { child: child.relation.clone(), index: at }, cx)?,
+            ids: key.columns.clone(),
             partitions: key.partition_numbers(&child.relation),
             columns,
             parent,
@@ -129,7 +136,15 @@ impl Pass for ForeignKeyPass {
         }
         let (equal, last) = self.columns.split_at(self.columns.len() - usize::from(self.coverage.is_some()));
         let (mut values, mut period) = (Vec::new(), Vec::new());
-        equal.iter().try_for_each(|(at, ty)| value::encode_key(&row[*at], *ty, false, false, &mut values))?;
+        for (datum, (_, ty)) in self.equality.folded(&self.ids, equal.iter().map(|(at, _)| row[*at].clone()).collect())?.iter().zip(equal) {
+            value::encode_key(
+                datum,
+                if matches!(datum, Datum::Bytea(_)) && ty.is_string() { DataType::BYTEA } else { *ty },
+                false,
+                false,
+                &mut values,
+            )?;
+        }
         last.iter().try_for_each(|(at, ty)| value::encode_key(&row[*at], *ty, false, false, &mut period))?;
         self.has_children |= is_child;
         let (side, row) = if is_child { (CHILD, &key[..]) } else { (PARENT, &[][..]) };

@@ -18,7 +18,6 @@ use crate::error::Result;
 use crate::exec::backfill::sorted::SortedEntries;
 use crate::exec::context::ExecContext;
 use crate::exec::scan::layout::IndexLayout;
-use crate::exec::value;
 use crate::types::Datum;
 
 pub(super) struct UniquePass {
@@ -48,7 +47,7 @@ impl Pass for UniquePass {
             if row[part.ordinal].is_null() && !self.nulls_not_distinct {
                 return Ok(());
             }
-            value::encode_key(&row[part.ordinal], part.ty, false, false, &mut unique)?;
+            part.encode(&row[part.ordinal], &mut unique)?;
         }
         push_record(out.sorter, &[&unique, key], &[key])
     }

@@ -50,7 +50,9 @@ pub fn describe_key<'c>(catalog: &'c CatalogSnapshot, key: &[u8]) -> Option<Desc
             value::decode_key(&mut input, crate::types::DataType::BYTEA, part.descending).ok()?;
         }
         let column = table.column(part.column)?;
-        values.push(value::decode_key(&mut input, column.ty, part.descending).ok()?);
+        // A folded key does not have the text.
+        let is_folded = index.folding_of_key(at).is_some();
+        values.push(if is_folded { Datum::text("...") } else { value::decode_key(&mut input, column.ty, part.descending).ok()? });
         columns.push(part.column);
     }
     let number = usize::from(columns.first() == Some(&PARTITION_NUMBER));

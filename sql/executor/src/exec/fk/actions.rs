@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use meridian_txn::api::{Columns, Get, Isolation, LockStrength, LockWait, Locking};
 
+use super::equality::Equality;
 use super::{
     BATCH_KEYS, Check, ForeignKey, ParentChange, check_no_children, children, is_check, is_enforced, note_delete, referencing,
     still_referenced, values_of,
@@ -318,11 +319,15 @@ impl Children<'_> {
             Some(new) if action == ReferentialAction::Cascade => to_child_types(key, new, cx)?,
             _ => Vec::new(),
         };
+        let (equality, columns) = (Equality::of(key, cx)?, &key.descriptor()?.columns);
+        let keys = equality.all_folded(columns, keys)?;
         for row in rows {
             if deletes {
                 writer.delete(&row, checks, cx).await?;
             } else {
-                let mut changed = changed_child(key, action, only, &row, keys, &replacement, cx).await?;
+                let present = equality.folded(columns, values_of(table_of(&key.child)?, columns, &row))?;
+                let new = keys.iter().zip(&replacement).find(|(old, _)| value::equal_rows(old, &present)).map(|(_, new)| &new[..]);
+                let mut changed = changed_child(key, action, only, &row, new, cx).await?;
                 writer.update(&row, &mut changed, UpdatedBy::Update, checks, cx).await?;
             }
         }
@@ -336,14 +341,12 @@ async fn changed_child(
     action: ReferentialAction,
     only: Option<&[u32]>,
     row: &[Datum],
-    old_keys: &[Vec<Datum>],
-    new_keys: &[Vec<Datum>],
+    new_key: Option<&[Datum]>,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<Datum>> {
     let descriptor = key.descriptor()?;
     let table = table_of(&key.child)?;
     let mut changed = row.to_vec();
-    let present = values_of(table, &descriptor.columns, row);
     for (at, column) in descriptor.columns.iter().enumerate() {
         if only.is_some_and(|only| !only.contains(column)) {
             continue;
@@ -355,7 +358,7 @@ async fn changed_child(
                 let default = cx.expressions.column_default(&key.child, *column)?;
                 subquery::eval_suspending(&default, &[], cx).await?
             }
-            _ => match old_keys.iter().position(|old| value::equal_rows(old, &present)).and_then(|n| new_keys.get(n)) {
+            _ => match new_key {
                 Some(new) => fitted(&new[at], &table.columns[ordinal], cx)?,
                 None => continue,
             },

@@ -8,6 +8,7 @@ use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Isolation, LOCK_CHECKS, LockStrength, LockWait, Scan as KvScan};
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::equality::Equality;
 use super::{BATCH_KEYS, ForeignKey, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::catalog::locality::TableLocality;
@@ -51,7 +52,9 @@ fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
 async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     let table = table_of(&key.child)?;
     let columns = &key.descriptor()?.columns;
-    let index = best_index(key, table, columns);
+    let equality = Equality::of(key, cx)?;
+    let keys = &equality.all_folded(columns, keys)?;
+    let index = best_index(key, table, columns, &equality);
     let mut found = match index {
         Some((index, leading)) if leading == columns.len() && key.child.divided().is_none() => {
             let layout = IndexLayout::new(table, index)?;
@@ -69,7 +72,7 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
             by_prefix(&wanted, !layout.has_buckets(), cx).await?
         }
         // Without an index all rows are read, whatever is asked for.
-        _ => by_rows(key, keys, if index.is_some() { BATCH_KEYS } else { keys.len() }, cx).await?,
+        _ => by_rows(key, &equality, keys, if index.is_some() { BATCH_KEYS } else { keys.len() }, cx).await?,
     };
     found.sort_unstable();
     Ok(found)
@@ -116,19 +119,27 @@ async fn by_prefix(wanted: &[(Key, usize)], is_contiguous: bool, cx: &mut ExecCo
 }
 
 /// The same by reading rows, for `at_once` keys at a time.
-async fn by_rows(key: &ForeignKey, keys: &[Vec<Datum>], at_once: usize, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+async fn by_rows(
+    key: &ForeignKey,
+    equality: &Equality,
+    keys: &[Vec<Datum>],
+    at_once: usize,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<usize>> {
     let table = table_of(&key.child)?;
     let columns = &key.descriptor()?.columns;
     let mut found = Vec::new();
     for (n, some) in keys.chunks(at_once.max(1)).enumerate() {
         let mut wanted: FxHashMap<&[Datum], usize> = some.iter().enumerate().map(|(at, values)| (&values[..], n * at_once + at)).collect();
-        let plan = scan_plan(key, table, columns, some, None);
+        let plan = scan_plan(key, table, (columns, equality), some, None);
         let Node::Scan(scan) = &plan.node else { continue };
         let mut operator = ScanOperator::new(scan);
         while !wanted.is_empty()
             && let Some(batch) = operator.next(&plan, cx).await?
         {
-            found.extend(batch.rows().filter_map(|row| wanted.remove(&values_of(table, columns, row)[..])));
+            for row in batch.rows() {
+                found.extend(wanted.remove(&equality.folded(columns, values_of(table, columns, row))?[..]));
+            }
         }
     }
     Ok(found)
@@ -152,7 +163,9 @@ pub async fn rows_by(
     }
     insist(key, cx)?;
     let table = table_of(&key.child)?;
-    let plan = scan_plan(key, table, columns, keys, lock);
+    let equality = Equality::of(key, cx)?;
+    let keys = &equality.all_folded(columns, keys)?;
+    let plan = scan_plan(key, table, (columns, &equality), keys, lock);
     let Node::Scan(scan) = &plan.node else { return Ok(Vec::new()) };
     let wanted: FxHashSet<&[Datum]> = keys.iter().map(Vec::as_slice).collect();
     let mut operator = ScanOperator::new(scan);
@@ -160,7 +173,7 @@ pub async fn rows_by(
     let mut memory = cx.memory.reservation();
     while let Some(batch) = operator.next(&plan, cx).await? {
         for row in batch.rows() {
-            if wanted.contains(values_of(table, columns, row).as_slice()) {
+            if wanted.contains(equality.folded(columns, values_of(table, columns, row))?.as_slice()) {
                 memory.require(value::row_size(row), "A foreign key action")?;
                 found.push(row.to_vec());
             }
@@ -171,7 +184,12 @@ pub async fn rows_by(
 }
 
 /// The index with the most leading columns among `columns`.
-fn best_index<'t>(key: &ForeignKey, table: &'t TableDescriptor, columns: &[u32]) -> Option<(&'t IndexDescriptor, usize)> {
+fn best_index<'t>(
+    key: &ForeignKey,
+    table: &'t TableDescriptor,
+    columns: &[u32],
+    equality: &Equality,
+) -> Option<(&'t IndexDescriptor, usize)> {
     let partitions = key.descriptor().ok().and_then(|key| key.partition()).map(|only| lineage(&key.child, only)).unwrap_or_default();
     let has_all_rows = |index: &IndexDescriptor| match &index.only {
         Some(only) => only.predicate.is_none() && partitions.contains(&only.relation),
@@ -181,7 +199,7 @@ fn best_index<'t>(key: &ForeignKey, table: &'t TableDescriptor, columns: &[u32])
         .ordered_indexes()
         // The keys of an exclusion constraint are stored in another order.
         .filter(|i| i.state == IndexState::Public && has_all_rows(i) && i.exclusion.is_none())
-        .map(|i| (i, i.declared().iter().take_while(|k| columns.contains(&k.column)).count()))
+        .map(|i| (i, equality.leading_keys(i, columns)))
         .filter(|(_, leading)| *leading > 0)
         .max_by_key(|(_, leading)| *leading)
 }
@@ -197,14 +215,21 @@ fn constrained_ranges(key: &ForeignKey, ranges: Vec<IndexRange>) -> Vec<IndexRan
     numbers.iter().flat_map(|number| ranges.iter().map(|range| range.within(number))).collect()
 }
 
-fn scan_plan(key: &ForeignKey, table: &TableDescriptor, columns: &[u32], keys: &[Vec<Datum>], lock: Option<LockStrength>) -> Plan {
+fn scan_plan(
+    key: &ForeignKey,
+    table: &TableDescriptor,
+    (columns, equality): (&[u32], &Equality),
+    keys: &[Vec<Datum>],
+    lock: Option<LockStrength>,
+) -> Plan {
     let all: Vec<u32> = table.columns.iter().map(|c| c.id).collect();
     let constant = |column: u32, values: &[Datum]| {
         let at = columns.iter().position(|c| *c == column).unwrap_or(0);
         let ty = table.column(column).map_or(DataType::UNKNOWN, |c| c.ty);
-        Expr::Const { value: values[at].clone(), ty }
+        let is_sort_key = matches!(values[at], Datum::Bytea(_)) && ty.base().is_string();
+        Expr::Const { value: values[at].clone(), ty: if is_sort_key { DataType::BYTEA } else { ty } }
     };
-    let (index, ranges) = match best_index(key, table, columns) {
+    let (index, ranges) = match best_index(key, table, columns, equality) {
         Some((index, leading)) => {
             let ranges = keys
                 .iter()
@@ -224,7 +249,7 @@ fn scan_plan(key: &ForeignKey, table: &TableDescriptor, columns: &[u32], keys: &
                 .iter()
                 .filter_map(|id| Some((table.columns.iter().position(|c| c.id == *id)?, *id)))
                 .map(|(ordinal, id)| Expr::IsDistinct {
-                    left: Box::new(Expr::Column { ordinal, ty: table.columns[ordinal].ty }),
+                    left: Box::new(equality.folded_expr(id, Expr::Column { ordinal, ty: table.columns[ordinal].ty })),
                     right: Box::new(constant(id, values)),
                     negated: true,
                 })

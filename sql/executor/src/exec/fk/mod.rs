@@ -16,6 +16,7 @@
 
 mod actions;
 mod children;
+pub(crate) mod equality;
 pub mod exclude;
 mod in_turn;
 mod parent_changes;

@@ -97,11 +97,8 @@ pub(super) async fn check(keys: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecContext
         let (table, index) = key.index()?;
         let mut encoded = Vec::new();
         for (at, (part, datum)) in index.keys.iter().zip(values).enumerate() {
-            if let Some(locale) = index.locale_of_key(at) {
-                crate::catalog::sort_keys::encode(locale, datum, part.descending, part.nulls_first, &mut encoded)?;
-            }
             let ty = table.column(part.column).map_or(crate::types::DataType::TEXT, |c| c.ty);
-            value::encode_key(datum, ty, part.descending, part.nulls_first, &mut encoded)?;
+            index.encode_key(at, datum, ty, &mut encoded)?;
         }
         let under = |id: u32| Key::from([&index_prefix(table.storage_id, id)[..], &encoded[..]].concat());
         guards.push(under(guard_index(index.id)));

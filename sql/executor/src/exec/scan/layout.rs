@@ -59,6 +59,9 @@ impl KeyPart {
             (Some(_), Datum::Bytea(_)) => return value::encode_key(datum, DataType::BYTEA, self.descending, self.nulls_first, out),
             (Some(locale), _) => sort_keys::encode(locale, datum, self.descending, self.nulls_first, out)?,
         }
+        if self.is_folded() {
+            return Ok(());
+        }
         value::encode_key(datum, self.ty, self.descending, self.nulls_first, out)
     }
 
@@ -66,7 +69,16 @@ impl KeyPart {
     pub fn stored(&self) -> impl Iterator<Item = KeyPart> {
         let value = KeyPart { locale: None, ..self.clone() };
         let sort_key = self.locale.is_some().then(|| KeyPart { column: NO_COLUMN, ty: DataType::BYTEA, ..value.clone() });
-        sort_key.into_iter().chain([value])
+        sort_key.into_iter().chain((!self.is_folded()).then_some(value))
+    }
+
+    /// Whether the key has only the sort key.
+    pub(crate) fn is_folded(&self) -> bool {
+        self.locale.as_ref().is_some_and(|locale| locale.starts_with(sort_keys::FOLDED))
+    }
+
+    fn is_exact(&self) -> bool {
+        value::key_is_exact(self.ty) && !self.is_folded()
     }
 }
 
@@ -129,7 +141,7 @@ impl IndexLayout {
             let c = &table.columns[ordinal];
             Ok(ValuePart { column, ordinal, ty: c.ty.stored(), explicit_null: c.missing_value.is_some() })
         };
-        let exact_in_key = |id: u32, parts: &[KeyPart]| parts.iter().any(|p| p.column == id && value::key_is_exact(p.ty));
+        let exact_in_key = |id: u32, parts: &[KeyPart]| parts.iter().any(|p| p.column == id && p.is_exact());
         let mut values = Vec::new();
         let mut suffix_values = Vec::new();
         if primary {
@@ -140,7 +152,7 @@ impl IndexLayout {
         } else if terms.is_empty() {
             let mut ids: Vec<u32> = index.include.clone();
             ids.extend(index.exclusion.iter().flat_map(|e| &e.beside));
-            ids.extend(keys.iter().filter(|k| !value::key_is_exact(k.ty)).map(|k| k.column));
+            ids.extend(keys.iter().filter(|k| !k.is_exact()).map(|k| k.column));
             ids.extend(suffix.iter().filter(|k| !value::key_is_exact(k.ty)).map(|k| k.column));
             ids.retain(|id| !exact_in_key(*id, &keys));
             ids.sort_unstable();

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::collated::{compared_text, prefix_bounds, sorted_text};
+use super::collated::{FOLDED_COLUMN, compared_text, folded_text, prefix_bounds, sorted_text};
 use super::cost;
 use super::estimate::Estimates;
 use super::group::pushable;
@@ -250,11 +250,29 @@ pub(super) fn sargs(request: &Request<'_>, table: &TableDescriptor) -> Vec<Sarg>
     let mut out = Vec::new();
     for (n, pred) in request.preds.iter().enumerate() {
         analyse(&own, pred, n, &mut out);
+        out.extend(of_folded_key(&own, pred, n));
     }
     // A row may have changed by the time it is locked, and its expressions are not stored: their conditions are looked at again.
-    let computed = |s: &Sarg| own.expressions.iter().any(|(column, _)| *column == s.column);
+    let computed = |s: &Sarg| own.expressions.iter().any(|(column, _)| *column == s.column & !FOLDED_COLUMN);
     out.iter_mut().filter(|s| request.whole_row && computed(s)).for_each(|s| s.exact = false);
     out
+}
+
+/// `=` or `IN` under a nondeterministic collation. The bound is a sort key, or an array of them.
+fn of_folded_key(own: &Own<'_>, pred: &Expr, n: usize) -> Option<Sarg> {
+    let sarg = |key: &Expr, value: &Expr, test: fn(Expr) -> Test| {
+        let (text, locale) = folded_text(key).filter(|_| own.is_known(value))?;
+        Some(Sarg { locale: Some(locale.clone()), ..Sarg::exact(own.column(text)?.0 | FOLDED_COLUMN, test(value.clone()), n) })
+    };
+    match pred {
+        Expr::Call { function, args, .. } if args.len() == 2 && comparison(*function) == Some(ComparisonKind::Eq) => {
+            sarg(&args[0], &args[1], Test::Equal).or_else(|| sarg(&args[1], &args[0], Test::Equal))
+        }
+        Expr::AnyAll { left, array, function, all: false } if comparison(*function) == Some(ComparisonKind::Eq) => {
+            sarg(left, array, Test::In)
+        }
+        _ => None,
+    }
 }
 
 fn analyse(own: &Own<'_>, pred: &Expr, n: usize, out: &mut Vec<Sarg>) {
@@ -522,7 +540,10 @@ pub(super) fn path(
     let (mut share, mut shares) = (1.0, Vec::new());
     let mut lists = 1.0;
     for (at, key) in keys.iter().enumerate() {
-        let on = |s: &&Sarg| s.column == key.column;
+        let on = |s: &&Sarg| match folding_of(index, keys, at) {
+            Some(locale) => s.column == key.column | FOLDED_COLUMN && s.locale.as_deref() == Some(locale),
+            None => s.column == key.column,
+        };
         if let Some(s) = sargs.iter().filter(on).find(|s| matches!(s.test, Test::Equal(_) | Test::Null)) {
             match &s.test {
                 Test::Equal(value) => range.equal.push(value.clone()),
@@ -533,7 +554,7 @@ pub(super) fn path(
                 }
             }
             let alone = match &s.test {
-                Test::Equal(value) => share_of(&estimates, of, key.column, Some(value)),
+                Test::Equal(value) => share_of(&estimates, of, key.column, Some(value).filter(|_| s.column == key.column)),
                 _ => estimates.column(of, key.column).map_or(0.1, |known| f64::from(known.numbers.null_share).max(0.5 / known.rows)),
             };
             shares.push((key.column, alone));
@@ -549,7 +570,7 @@ pub(super) fn path(
             range.equal.push(array.clone());
             range.any = true;
             lists = cost::array_length(array);
-            share *= match (estimates.value(array), estimates.column(of, key.column)) {
+            share *= match (estimates.value(array).filter(|_| s.column == key.column), estimates.column(of, key.column)) {
                 (Some(Datum::Array(values)), Some(known)) => values.elements.iter().map(|value| known.equal(value)).sum::<f64>().min(1.0),
                 _ => (share_of(&estimates, of, key.column, None) * lists).min(0.5),
             };
@@ -713,6 +734,11 @@ fn locale_of<'i>(index: &'i IndexDescriptor, keys: &[IndexKey], at: usize) -> Op
     index.locale_of_key(index.keys.len() - keys.len() + at)
 }
 
+/// The same if that key is folded.
+fn folding_of<'i>(index: &'i IndexDescriptor, keys: &[IndexKey], at: usize) -> Option<&'i str> {
+    index.folding_of_key(index.keys.len() - keys.len() + at)
+}
+
 /// How many buckets a range has a stretch in. An equality on the first key of a co-located index names one.
 pub(super) fn buckets_read(index: &IndexDescriptor, range: &Range) -> f64 {
     Buckets::of(index).filter(|_| range.equal.is_empty()).map_or(1.0, |buckets| f64::from(buckets.count))
@@ -744,6 +770,7 @@ fn order(
         .iter()
         .enumerate()
         .filter(|(n, _)| partitions.is_none() || !(range.any && n + 1 == range.equal.len()))
+        .filter(|(n, _)| folding_of(index, own, *n).is_none())
         .map(|(_, k)| k.column)
         .collect();
     let id_of = |col: ColId| request.table.cols.iter().find(|c| c.0 == col).map(|c| c.1);

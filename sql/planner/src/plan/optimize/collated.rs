@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::catalog::descriptor::TableDescriptor;
-use crate::catalog::sort_keys::is_supported;
+use crate::catalog::sort_keys::{FOLDED, is_supported};
 use crate::functions::collation::SORT_KEY;
 use crate::functions::sort_key::of_prefix;
 use crate::plan::expr::{Expr, FunctionRef};
@@ -16,6 +16,18 @@ use crate::types::{DataType, Datum};
 pub(super) fn sorted_text(key: &Expr) -> Option<(&Expr, &Arc<str>)> {
     let Expr::Call { function, args, .. } = key else { return None };
     let [text, Expr::Const { value: Datum::Text(locale), .. }, Expr::Const { value: Datum::Bool(false), .. }] = &args[..] else {
+        return None;
+    };
+    (*function == FunctionRef(&SORT_KEY) && is_supported(text.ty())).then_some((text, locale))
+}
+
+/// Marks the column of a condition on sort keys under a nondeterministic collation. Only a folded key answers that; to all others it is no column.
+pub(super) const FOLDED_COLUMN: u32 = 1 << 31;
+
+/// The text and the locale of a sort key under a nondeterministic collation.
+pub(super) fn folded_text(key: &Expr) -> Option<(&Expr, &Arc<str>)> {
+    let Expr::Call { function, args, .. } = key else { return None };
+    let [text, Expr::Const { value: Datum::Text(locale), .. }, Expr::Const { value: Datum::Bool(true), .. }] = &args[..] else {
         return None;
     };
     (*function == FunctionRef(&SORT_KEY) && is_supported(text.ty())).then_some((text, locale))
@@ -37,6 +49,7 @@ pub(super) fn prefix_bounds(table: &TableDescriptor, column: u32, prefix: &str) 
     for index in &table.indexes {
         locales.extend((0..index.keys.len()).filter(|at| index.keys[*at].column == column).filter_map(|at| index.locale_of_key(at)));
     }
+    locales.retain(|locale| !locale.starts_with(FOLDED));
     locales.sort_unstable();
     locales.dedup();
     let bound = |key: &[u8]| Expr::Const { value: Datum::Bytea(key.into()), ty: DataType::BYTEA };

@@ -47,7 +47,7 @@ impl KeyLookup {
             return None;
         }
         let table = scan.table.table()?;
-        let scanned = table.all_indexes().find(|index| index.id == scan.index)?;
+        let scanned = table.all_indexes().find(|index| index.id == scan.index && !index.has_folded_key())?;
         let conditions = range_conditions(scan, scanned)?;
         let key_columns = keys.iter().map(|key| key_column(key, scan, table)).collect();
         let source = Source { scan, table, scanned, conditions, key_columns, keys };
@@ -56,7 +56,11 @@ impl KeyLookup {
             index.id == scan.index
                 || may_change_index && index.state == IndexState::Public && is_complete(index) && index.check_sort_key_version().is_ok()
         };
-        let lookups = table.ordered_indexes().filter(is_usable).filter_map(|index| source.lookup(index, catalog));
+        let lookups = table
+            .ordered_indexes()
+            .filter(is_usable)
+            .filter(|index| !index.has_folded_key())
+            .filter_map(|index| source.lookup(index, catalog));
         let lookups = lookups.filter(|lookup| !keep_order || lookup.joined.len() == keys.len());
         lookups.min_by(|a, b| a.cost(1, a.entries).total_cmp(&b.cost(1, b.entries)))
     }

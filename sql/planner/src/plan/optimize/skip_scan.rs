@@ -41,7 +41,13 @@ pub(super) fn under(
     let is_asked = |column: u32| sargs.iter().any(|s| s.column == column);
     let plain = !index.inverted && index.exclusion.is_none() && partitions.numbers.is_empty() && Buckets::of(index).is_none();
     // A join would do all of it for each row of its other side.
-    if !plain || request.whole_row || !request.terms || is_asked(first.column) || !is_asked(behind.first()?.column) {
+    if !plain
+        || index.has_folded_key()
+        || request.whole_row
+        || !request.terms
+        || is_asked(first.column)
+        || !is_asked(behind.first()?.column)
+    {
         return None;
     }
     // These bounds are worked out again for each value, and by nobody who could run a subquery.
@@ -100,7 +106,7 @@ fn firsts(request: &Request<'_>, groups: &[u32], then: Option<(u32, bool)>, valu
     }
     let mut best: Option<(Path, usize)> = None;
     let plain = |index: &&IndexDescriptor| index.state == IndexState::Public && !index.inverted && index.exclusion.is_none();
-    for index in table.kept_indexes().filter(plain) {
+    for index in table.kept_indexes().filter(plain).filter(|index| !index.has_folded_key()) {
         let Some(answered) = implied(request, table, index, &partitions) else { continue };
         let mut path = path(request, table, index, &sargs, &partitions, &answered);
         let range = path.range.clone().unwrap_or_default();

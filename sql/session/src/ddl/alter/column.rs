@@ -433,7 +433,10 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
         let is_key = frozen.indexes.iter().flat_map(|index| &index.keys).any(|key| key.column == column.id);
-        let changes_entries = column.collation != collation && (is_key || is_in_expression(&frozen, column.id));
+        let order = collation.as_deref().and_then(|name| crate::catalog::collation::order(self.catalog(), self.database, name));
+        let leaves_primary =
+            order.is_some_and(|order| !order.deterministic) && frozen.primary.keys.iter().any(|key| key.column == column.id);
+        let changes_entries = column.collation != collation && (is_key || leaves_primary || is_in_expression(&frozen, column.id));
         let user_cast = user_cast?;
         column.default = default?.or(column.default.take());
         let widened = using.is_none() && user_cast.is_none() && !changes_entries && stored_alike(column.ty, column.typmod, ty, typmod);

@@ -11,9 +11,12 @@ impl DdlRun<'_> {
     pub(in crate::ddl) async fn rewrite(
         &mut self,
         old: &RelationDescriptor,
-        new: RelationDescriptor,
+        mut new: RelationDescriptor,
         casts: &[(&str, String)],
     ) -> Result<()> {
+        if self.demote_folded_primary(&mut new) {
+            self.add_hidden_key(&mut new).await?;
+        }
         let columns = new.table().map(|t| &t.columns[..]).unwrap_or_default();
         let visible: Vec<&ColumnDescriptor> = columns.iter().filter(|c| c.has_name() && c.generated.is_none()).collect();
         let targets: Vec<String> = visible.iter().map(|c| quote(&c.name)).collect();
