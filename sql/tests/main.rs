@@ -19,6 +19,7 @@ mod reported_settings;
 mod rights;
 mod routine_races;
 mod row_races;
+mod row_ttl;
 mod schema_changes;
 mod spread;
 mod table_locks;

@@ -44,7 +44,8 @@ SELECT pid, usename AS role, datname AS database, application_name AS applicatio
        extract(epoch FROM now() - state_change)::float8 AS state_seconds,
        CASE WHEN wait_event_type = 'Lock' AND place <= 5 THEN array_to_string(pg_blocking_pids(pid), ',') END AS blocked_by
 FROM (SELECT *, row_number() OVER (PARTITION BY wait_event_type ORDER BY query_start, pid) AS place FROM pg_stat_activity) AS activity
-WHERE pid <> pg_backend_pid() AND state IS DISTINCT FROM 'idle' ORDER BY xact_start NULLS LAST, pid";
+WHERE pid <> pg_backend_pid() AND (state IS DISTINCT FROM 'idle' OR application_name LIKE 'row TTL%')
+ORDER BY xact_start NULLS LAST, pid";
 
 const LOCKS: &str = "\
 SELECT l.pid, l.locktype, l.mode, l.virtualxid AS key, c.relname AS table_name

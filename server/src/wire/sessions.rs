@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicI32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use meridian_sql::session::CancelHandle;
+use meridian_sql::session::api::{BACKGROUND_PIDS, PID_BITS};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -28,8 +29,6 @@ const SECOND_LOOK: Duration = Duration::from_millis(10);
 /// How often a client that only listens is sent something.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Bits of a process id that count within a node; those above are the node's.
-const PID_BITS: u32 = 21;
 const NODE_MASK: i32 = 0x3ff;
 
 /// The node whose session has this process id, if the cluster has no more than 1,024 nodes.
@@ -106,7 +105,8 @@ impl Sessions {
         let entries = self.entries.lock();
         loop {
             let pid = self.node | (self.next.fetch_add(1, Ordering::Relaxed) & ((1 << PID_BITS) - 1));
-            if pid != 0 && !entries.contains_key(&pid) {
+            let is_reserved = pid & ((1 << PID_BITS) - 1) >= (1 << PID_BITS) - BACKGROUND_PIDS;
+            if pid != 0 && !is_reserved && !entries.contains_key(&pid) {
                 return pid;
             }
         }

@@ -76,6 +76,7 @@ pub mod partition;
 pub mod pinned;
 pub mod predefined;
 pub mod routine;
+pub mod row_ttl;
 pub mod snapshot;
 pub mod sort_keys;
 pub mod statement_views;

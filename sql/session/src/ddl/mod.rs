@@ -79,6 +79,7 @@ mod remove;
 mod rename;
 mod rights;
 mod routine;
+pub(crate) mod row_ttl;
 mod sequence;
 mod sort_keys;
 mod statistics;
@@ -313,6 +314,7 @@ impl DdlRun<'_> {
         let before = Box::new(self.catalog().clone());
         let tag = self.change(ddl).await?;
         self.drop_orphans().await?;
+        self.apply_row_ttl(&before).await?;
         self.templates_must_stay_empty(ddl, &before)?;
         self.pin_sort_keys(&before);
         self.collations_must_fit(&before)?;

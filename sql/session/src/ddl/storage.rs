@@ -4,6 +4,7 @@
 use super::{DdlRun, colocation};
 use crate::catalog::colocation::{COLUMN_OPTION, COUNT_MAX, COUNT_OPTION};
 use crate::catalog::descriptor::StorageOption;
+use crate::catalog::row_ttl;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::Parameter;
 use crate::statistics::OF_ANALYZE;
@@ -26,6 +27,14 @@ const FILL: Values = Whole(10, 100);
 const TABLE: &[(&str, Values)] = &[
     (COLUMN_OPTION, Text),
     (COUNT_OPTION, Whole(1, COUNT_MAX as i64)),
+    (row_ttl::ENABLED, Flag),
+    (row_ttl::EXPIRE_AFTER, Text),
+    (row_ttl::EXPRESSION, Text),
+    (row_ttl::SCHEDULE, Text),
+    (row_ttl::SELECT_BATCH, Whole(1, 100_000)),
+    (row_ttl::DELETE_BATCH, Whole(1, 10_000)),
+    (row_ttl::RATE_LIMIT, Whole(0, MOST)),
+    (row_ttl::PAUSE, Flag),
     ("fillfactor", FILL),
     ("toast_tuple_target", Whole(128, 8160)),
     ("parallel_workers", Whole(0, 1024)),
@@ -152,7 +161,13 @@ impl DdlRun<'_> {
         }
         let kept: Vec<StorageOption> = with.iter().filter(|(name, _)| name != "oids").cloned().collect();
         check_all(&kept, method)?;
-        for (name, _) in kept.iter().filter(|(name, _)| !OF_ANALYZE.contains(&name.as_str()) && !colocation::is_parameter(name)) {
+        let has_effect = |name: &str| {
+            OF_ANALYZE.contains(&name)
+                || matches!(name, "lists" | "m" | "ef_construction")
+                || colocation::is_parameter(name)
+                || row_ttl::is_parameter(name)
+        };
+        for (name, _) in kept.iter().filter(|(name, _)| !has_effect(name)) {
             self.no_effect(&format!("storage parameter \"{name}\""));
         }
         Ok(kept)

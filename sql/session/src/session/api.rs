@@ -130,3 +130,13 @@ pub struct SessionStart {
     /// What the server says of itself: values of settings that nobody can change.
     pub facts: Vec<(&'static str, String)>,
 }
+
+/// The bits of a process id that count within a node. Those above are the node's.
+pub const PID_BITS: u32 = 21;
+/// The last so many process ids of each node are those of its background jobs.
+pub const BACKGROUND_PIDS: i32 = 4;
+
+/// The process id of one of a node's background jobs.
+pub(crate) fn background_pid(node: u32, slot: i32) -> i32 {
+    (node.wrapping_sub(1) as i32 & 0x3ff) << PID_BITS | ((1 << PID_BITS) - 1 - slot)
+}

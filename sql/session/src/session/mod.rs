@@ -128,7 +128,7 @@ use meridian_clock::heavy;
 use meridian_txn::api::{DEADLOCK_TIMEOUT, SessionId};
 
 use crate::cancel::{CancelToken, Reason};
-use crate::catalog::descriptor::Oid;
+use crate::catalog::descriptor::{DatabaseDescriptor, Oid, RoleDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::temporary::Temporary;
 use crate::error::{Result, SqlError, SqlState};
@@ -232,15 +232,40 @@ impl Session {
         let snapshot = snapshot?;
         let (role, database) = admission::admitted(&snapshot, &start)?;
         db.check_limits(role, database).await?;
-        let mut settings = admission::settings_of(&snapshot, role, database, &start)?;
+        Session::open_admitted(db, &snapshot, (role, database), &start, pid)
+    }
+
+    /// A session that works for a role in a database, whether the role may log in there or not.
+    fn open_background(
+        db: Arc<Database>,
+        catalog: &CatalogSnapshot,
+        (role, database): (Oid, Oid),
+        settings: &[(&str, &str)],
+        pid: i32,
+    ) -> Result<Self> {
+        let found = catalog.role(role).zip(catalog.databases.get(&database));
+        let (role, database) = found.ok_or_else(|| SqlError::internal("a job's role or database vanished"))?;
+        let parameters = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let start = SessionStart { user: role.name.clone(), database: database.name.clone(), parameters, ..SessionStart::default() };
+        Session::open_admitted(db, catalog, (role, database), &start, pid)
+    }
+
+    fn open_admitted(
+        db: Arc<Database>,
+        catalog: &CatalogSnapshot,
+        (role, database): (&RoleDescriptor, &DatabaseDescriptor),
+        start: &SessionStart,
+        pid: i32,
+    ) -> Result<Self> {
+        let mut settings = admission::settings_of(catalog, role, database, start)?;
         settings.force("node_id", &db.kv.node().0.to_string());
         settings.force(LOCALITY_SETTING, &regions::own_locality(&*db.kv));
         let (collate, ctype) = database.locale_names();
         settings.force("lc_collate", collate);
         settings.force("lc_ctype", ctype);
         settings.force("server_encoding", database.encoding().name());
-        let session = Session::assemble(db, settings, &start, pid, (role.id, database.id));
-        session.list(&start);
+        let session = Session::assemble(db, settings, start, pid, (role.id, database.id));
+        session.list(start);
         session.cancel.attach();
         Ok(session)
     }

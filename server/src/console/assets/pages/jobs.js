@@ -1,4 +1,4 @@
-// What is running? Schema changes and other long statements, rebalancing, and the upgrade.
+// What is running? Schema changes, row TTL and other long statements, rebalancing, and the upgrade.
 
 import { query, request } from "../api.js";
 import { html } from "../dom.js";
@@ -13,6 +13,8 @@ import { table } from "../table.js";
 const PAUSE_MS = 2000;
 /** Any statement is listed once it has run this long. */
 const LONG_STATEMENT_SECONDS = 10;
+/** The application name of a row TTL job. */
+const ROW_TTL = /^row TTL(?:: (\d+) of (\d+))?$/;
 const MAINTENANCE = /^\s*(create|alter|drop|reindex|truncate|refresh|analyze|vacuum|cluster|copy)\b/i;
 
 /** @param {import("../panel.js").PageContext} context */
@@ -32,12 +34,21 @@ export function jobsPage({ root, viewer, signal }) {
 /** The active sessions that do long work, each with its row of a progress view. */
 async function runningWork() {
   const { rows } = await query("sessions");
-  const active = rows.filter((session) => session.state === "active");
-  if (active.length === 0) return [];
+  const expiring = rows.flatMap(rowTtlJob);
+  const active = rows.filter((session) => session.state === "active" && !ROW_TTL.test(session.application));
+  if (active.length === 0) return expiring;
   const progress = new Map((await query("progress")).rows.map((row) => [row.pid, row]));
   return active
     .filter((session) => progress.has(session.pid) || MAINTENANCE.test(session.query) || session.statement_seconds >= LONG_STATEMENT_SECONDS)
-    .map((session) => ({ ...session, ...progress.get(session.pid) }));
+    .map((session) => ({ ...session, ...progress.get(session.pid) }))
+    .concat(expiring);
+}
+
+/** @param {Row} session @returns {Row[]} The session with its progress, if it is a row TTL job. */
+function rowTtlJob(session) {
+  const [name, done, total] = ROW_TTL.exec(session.application) ?? [];
+  if (!name) return [];
+  return [{ ...session, ...(done ? { phase: "deleting expired rows", done: Number(done), total: Number(total) } : { phase: "finding expired rows" }) }];
 }
 
 /** @param {Row} row */

@@ -423,8 +423,9 @@ impl Binder<'_> {
             Ok(ConflictUpdate { assignments, predicate })
         });
         self.scopes.pop();
-        let ConflictUpdate { assignments, predicate } = result?;
+        let ConflictUpdate { mut assignments, predicate } = result?;
         self.asked.written(named.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
+        self.renew_expiration(table, &mut assignments)?;
         let around = self.asked.in_name_of(named.by);
         let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
         self.lock_targets

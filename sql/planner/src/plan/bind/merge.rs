@@ -281,8 +281,9 @@ impl Binder<'_> {
             }
             Action::Update(update) => {
                 let MergeUpdateKind::Set(list) = &update.kind else { return Err(SqlError::internal("UPDATE without SET")) };
-                let values = self.restricted("UPDATE", |b| b.assignments(written.named(), &written.as_updated(table), list, target))?;
+                let mut values = self.restricted("UPDATE", |b| b.assignments(written.named(), &written.as_updated(table), list, target))?;
                 self.asked.written(written.place, Privileges::UPDATE, values.iter().map(|value| value.0));
+                self.renew_expiration(table, &mut values)?;
                 MergeAction::Update(values)
             }
             Action::Insert(insert) => MergeAction::Insert(self.restricted("VALUES", |b| b.merge_insert(insert, written, table))?),

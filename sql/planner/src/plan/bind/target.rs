@@ -267,6 +267,15 @@ impl Binder<'_> {
         Ok(out.values)
     }
 
+    /// Adds the assignment that renews a row's expiration, unless the statement sets that itself. It needs no privilege.
+    pub(super) fn renew_expiration(&mut self, table: &TableDescriptor, assignments: &mut Vec<(u32, Expr)>) -> Result<()> {
+        let is_due = |column: &&ColumnDescriptor| column.default.is_some() && assignments.iter().all(|(id, _)| *id != column.id);
+        if let Some(column) = table.column_named(crate::catalog::row_ttl::COLUMN).filter(is_due) {
+            assignments.push((column.id, self.default_value(column)?));
+        }
+        Ok(())
+    }
+
     /// Refuses a value that INSERT gives a column whose values are always generated. `overriding`: the statement says so.
     pub(super) fn refuse_fixed(&self, column: &ColumnDescriptor, overriding: bool, span: Span) -> Result<()> {
         self.refuse_generated(column, "inserted", span)?;

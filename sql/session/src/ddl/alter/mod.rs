@@ -23,7 +23,7 @@ use super::remove::kind_word;
 use super::rename::{StoredName, sequence_text};
 use super::{DdlRun, Job, JobError};
 use crate::catalog::descriptor::*;
-use crate::catalog::partition;
+use crate::catalog::{partition, row_ttl};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, ColumnChange, RelationWord, Rule, TriggerFiring, TriggerSelection};
 
@@ -274,7 +274,8 @@ impl DdlRun<'_> {
             AlterAction::SetParameters(with) => self.set_parameters(id, with).await,
             AlterAction::ResetParameters(names) => {
                 let mut relation = self.current(id)?;
-                relation.options.retain(|(name, _)| !names.contains(name));
+                let ends_ttl = names.iter().any(|name| name == row_ttl::ENABLED);
+                relation.options.retain(|(name, _)| !(names.contains(name) || ends_ttl && row_ttl::is_parameter(name)));
                 Box::pin(self.store_parameters(relation)).await
             }
             AlterAction::SetLogged(logged) => {

@@ -3,6 +3,8 @@
 pub mod changes;
 mod padded_attributes;
 pub(super) mod pin;
+mod row_ttl;
+mod text_rows;
 mod upgrade;
 mod verify_indexes;
 
@@ -31,7 +33,9 @@ pub async fn run(database: Arc<Database>) {
     tokio::join!(
         garbage::run(&database.catalog),
         database.catalog.prefetch(),
-        follow_statistics(&database),
+        follow_statistics(&database, &statistics_followed),
+        Box::pin(vector_indexes::run(&database, &statistics_followed)),
+        Box::pin(row_ttl::run(&database, &statistics_followed)),
         changes::run(&database),
         upgrade::run(&database),
         Box::pin(upgrade::place_large_values(&database)),

@@ -1,0 +1,237 @@
+//! Deletes expired rows ([`crate::catalog::row_ttl`]) on each table's schedule.
+//!
+//! Every node follows the schedules, and a lock lets one of them run a job. A job is a session of the table's owner. It reads the keys of the expired rows
+//! into a cursor, and deletes them in small transactions. Each `DELETE` tests the expiry again, under the row's lock.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use meridian_storage::Key;
+use meridian_txn::api::{KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::present_catalog;
+use super::text_rows::TextRows;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::row_ttl::RowTtl;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::ddl::{quote, row_ttl};
+use crate::error::{Result, SqlError, SqlState};
+use crate::functions::quote_literal;
+use crate::session::api::{BACKGROUND_PIDS, background_pid};
+use crate::session::{Database, Session};
+
+/// A node keeps a job's lock for at least so long, until the other nodes have passed the scheduled time too.
+const CLAIM_AT_LEAST: Duration = Duration::from_secs(15);
+/// A job skips a row that stays locked for so long.
+const LOCK_TIMEOUT: &str = "1s";
+
+/// Runs for as long as the node lives, and looks at the schedules after each `tick`.
+pub(super) async fn run(database: &Arc<Database>, tick: &Notify) {
+    let (mut schedules, mut jobs) = (Schedules::default(), FuturesUnordered::new());
+    let mut running: BTreeMap<i32, Oid> = BTreeMap::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(slot) = jobs.next() => {
+                running.remove(&slot);
+            }
+            () = tick.notified() => {}
+        }
+        let now = (database.kv.wall().unix_nanos() / 1_000_000_000) as i64;
+        schedules.follow(&database.catalog.latest(), now);
+        for (table, (schedule, due)) in schedules.tables.iter_mut().filter(|(_, (_, due))| due.is_some_and(|due| due <= now)) {
+            let Some(slot) = (0..BACKGROUND_PIDS).find(|slot| !running.contains_key(slot)) else { break };
+            *due = next_time(schedule, now);
+            if !running.values().any(|other| other == table) {
+                running.insert(slot, *table);
+                jobs.push(Box::pin(run_job(database, *table, slot)));
+            }
+        }
+    }
+}
+
+/// The tables whose rows expire, each with its schedule and the next time of it, in seconds since 1970.
+#[derive(Default)]
+struct Schedules {
+    version: u64,
+    tables: BTreeMap<Oid, (String, Option<i64>)>,
+}
+
+impl Schedules {
+    fn follow(&mut self, catalog: &CatalogSnapshot, now: i64) {
+        if std::mem::replace(&mut self.version, catalog.version) == catalog.version {
+            return;
+        }
+        let mut known = std::mem::take(&mut self.tables);
+        for relation in catalog.relations.values() {
+            let Some(ttl) = RowTtl::of(relation).filter(|ttl| !ttl.is_paused) else { continue };
+            let kept = known.remove(&relation.id).filter(|(schedule, _)| *schedule == ttl.schedule);
+            self.tables.insert(relation.id, kept.unwrap_or_else(|| (ttl.schedule.clone(), next_time(&ttl.schedule, now))));
+        }
+    }
+}
+
+fn next_time(schedule: &str, after: i64) -> Option<i64> {
+    let after = chrono::DateTime::from_timestamp(after, 0)?;
+    Some(row_ttl::schedule(schedule).ok()?.find_next_occurrence(&after, false).ok()?.timestamp())
+}
+
+/// Runs a table's job unless another node does. Returns `slot`.
+async fn run_job(database: &Arc<Database>, table: Oid, slot: i32) -> i32 {
+    let (pid, started) = (background_pid(database.kv.node().0, slot), Instant::now());
+    let mut claim = database.kv.object_locks(SessionId::NONE);
+    let lock = ObjectLock { object: Key::from([&b"T"[..], &table.to_be_bytes()].concat()), mode: LockMode::Exclusive };
+    let outcome = match claim.acquire(&[lock], LockWait::NoWait, Queueing::Fair).await {
+        Ok(_) => expire_rows(database, table, pid).await,
+        Err(KvError::LockNotAvailable { .. }) => return slot,
+        Err(error) => Err(error.into()),
+    };
+    if let Err(error) = outcome {
+        tracing::warn!(table, code = %error.code, "a row TTL job has failed; the table's schedule starts the next one");
+    }
+    if database.kv.nodes().len() > 1 {
+        tokio::time::sleep_until(started + CLAIM_AT_LEAST).await;
+    }
+    slot
+}
+
+async fn expire_rows(database: &Arc<Database>, table: Oid, pid: i32) -> Result<()> {
+    let catalog = present_catalog(database).await?;
+    let Some((relation, target)) = catalog.relations.get(&table).and_then(|relation| Some((relation, Target::of(&catalog, relation)?)))
+    else {
+        return Ok(());
+    };
+    let path: Vec<String> = row_ttl::search_path(&catalog, relation).iter().map(|schema| quote(schema)).collect();
+    let settings = [
+        ("application_name", "row TTL"),
+        ("search_path", &path.join(", ")),
+        ("default_transaction_isolation", "read committed"),
+        ("default_transaction_read_only", "off"),
+        ("default_transaction_quality_of_service", "background"),
+        ("extra_float_digits", "1"),
+        ("DateStyle", "ISO"),
+        ("statement_timeout", "0"),
+        ("lock_timeout", LOCK_TIMEOUT),
+    ];
+    let session = Session::open_background(database.clone(), &catalog, (target.owner, relation.database), &settings, pid)?;
+    let mut job = Job { session, target, cutoff: String::new(), skipped: 0, last_refusal: None };
+    let outcome = job.run().await;
+    job.session.close().await;
+    if let Some(code) = job.last_refusal {
+        tracing::warn!(table = relation.name, rows = job.skipped, %code, "expired rows could not be deleted");
+    }
+    outcome
+}
+
+/// What a job needs of a table. The job ends when any of it changes.
+#[derive(PartialEq)]
+struct Target {
+    id: Oid,
+    owner: Oid,
+    name: String,
+    /// A table that others inherit from loses only its own rows.
+    only: &'static str,
+    key: Vec<String>,
+    ttl: RowTtl,
+}
+
+impl Target {
+    fn of(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Option<Target> {
+        let (table, ttl) = (relation.table()?, RowTtl::of(relation).filter(|ttl| !ttl.is_paused)?);
+        let key = table.primary_key()?.declared().iter().map(|key| table.column(key.column).map(|column| quote(&column.name)));
+        let name = format!("{}.{}", quote(&catalog.schemas.get(&relation.schema)?.name), quote(&relation.name));
+        let only = if relation.partitioned.is_some() { "" } else { "ONLY " };
+        Some(Target { id: relation.id, owner: relation.owner, name, only, key: key.collect::<Option<_>>()?, ttl })
+    }
+}
+
+struct Job {
+    session: Session,
+    target: Target,
+    /// The job's start, as SQL.
+    cutoff: String,
+    skipped: u64,
+    last_refusal: Option<SqlState>,
+}
+
+impl Job {
+    async fn run(&mut self) -> Result<()> {
+        let total = self.open_cursor().await?;
+        let (ttl, started, mut done) = (self.target.ttl.clone(), Instant::now(), 0u64);
+        loop {
+            let keys = self.query(&format!("FETCH {} FROM expired", ttl.select_batch)).await?.rows;
+            if keys.is_empty() {
+                return Ok(());
+            }
+            for batch in keys.chunks(ttl.delete_batch.max(1) as usize) {
+                if ttl.rate_limit > 0 {
+                    tokio::time::sleep_until(started + Duration::from_secs(done) / ttl.rate_limit).await;
+                }
+                let catalog = present_catalog(&self.session.db).await?;
+                if catalog.relations.get(&self.target.id).and_then(|now| Target::of(&catalog, now)).as_ref() != Some(&self.target) {
+                    return Ok(());
+                }
+                self.query(&format!("SET application_name = 'row TTL: {done} of {total}'")).await?;
+                self.delete(batch).await?;
+                done += batch.len() as u64;
+            }
+        }
+    }
+
+    /// Reads the keys of the expired rows, and returns their number. The cursor holds no transaction open.
+    async fn open_cursor(&mut self) -> Result<u64> {
+        let now = self.query("SELECT now()::text").await?.rows.concat().concat();
+        self.cutoff = format!("{}::timestamptz", quote_literal(&now));
+        let key: Vec<String> = self.target.key.iter().map(|column| format!("format('%s', {column})")).collect();
+        self.query(&format!("DECLARE expired SCROLL CURSOR WITH HOLD FOR SELECT {} {}", key.join(", "), self.expired_rows())).await?;
+        let total = self.query("MOVE FORWARD ALL IN expired").await?.count;
+        self.query("MOVE ABSOLUTE 0 IN expired").await?;
+        Ok(total)
+    }
+
+    /// `FROM … WHERE …`. Another table may have taken the name since the catalog was read.
+    fn expired_rows(&self) -> String {
+        let Target { id, name, only, ttl, .. } = &self.target;
+        let is_same_table = format!("{}::regclass::oid = {id}::oid", quote_literal(name));
+        format!("FROM {only}{name} WHERE ({}\n)::timestamptz <= {} AND {is_same_table}", ttl.expiration, self.cutoff)
+    }
+
+    /// Deletes rows in one transaction. If a lock, a constraint or a trigger refuses one of them, the others go one at a time.
+    async fn delete(&mut self, keys: &[Vec<String>]) -> Result<()> {
+        if self.try_delete(keys).await?.is_some() {
+            for key in keys.chunks(1) {
+                if let Some(code) = self.try_delete(key).await? {
+                    (self.skipped, self.last_refusal) = (self.skipped + 1, Some(code));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the code of an error that concerns only these rows.
+    async fn try_delete(&mut self, keys: &[Vec<String>]) -> Result<Option<SqlState>> {
+        let row = |key: &Vec<String>| format!("({})", key.iter().map(|value| quote_literal(value)).collect::<Vec<_>>().join(", "));
+        let rows: Vec<String> = keys.iter().map(row).collect();
+        let delete = format!("DELETE {} AND ({}) IN ({})", self.expired_rows(), self.target.key.join(", "), rows.join(", "));
+        match self.query(&delete).await {
+            Ok(_) => Ok(None),
+            Err(error) if concerns_rows(&error) => Ok(Some(error.code)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<TextRows> {
+        let mut rows = TextRows::default();
+        self.session.simple_query(sql, &mut rows).await.map(|()| rows)
+    }
+}
+
+/// Invalid data, constraints, conflicts, locks, and errors that triggers raise.
+fn concerns_rows(error: &SqlError) -> bool {
+    error.code == SqlState::LOCK_NOT_AVAILABLE || ["22", "23", "40", "P0"].iter().any(|class| error.code.as_str().starts_with(class))
+}

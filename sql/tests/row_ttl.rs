@@ -1,0 +1,156 @@
+//! Row TTL: which rows a job deletes, with whose rights, and what its parameters refuse.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::client::{Client, Gateways, simulated};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const EACH_MINUTE: &str = "ttl_job_cron = '* * * * *'";
+
+async fn cluster() -> (Gateways, Client) {
+    let gateways = Gateways::start(1).await;
+    (0..3).for_each(|gateway| gateways.start_upkeep(gateway));
+    let client = gateways.client(0).await;
+    (gateways, client)
+}
+
+async fn column(client: &mut Client, query: &str) -> Vec<String> {
+    client.run(query).await.expect(query).concat()
+}
+
+#[test]
+fn expired_rows_go_and_refused_ones_do_not_stop_the_job() {
+    simulated(async {
+        let (_gateways, mut client) = cluster().await;
+        let with =
+            format!("with (ttl_expiration_expression = 'until', ttl_delete_batch_size = 7, ttl_select_batch_size = 20, {EACH_MINUTE})");
+        client.all(&format!("create table token (name text, n int, until timestamptz, primary key (name, n)) {with}")).await;
+        client.all("create table pin (name text, n int, foreign key (name, n) references token)").await;
+        client.all("insert into token select 'it''s', g, now() - interval '1 s' from generate_series(1, 100) g").await;
+        client
+            .all("insert into token values ('later', 101, now() + '1 day'), ('never', 102, null); insert into pin values ('it''s', 50)")
+            .await;
+        sleep(2 * MINUTE).await;
+        assert_eq!(column(&mut client, "select n from token order by n").await, ["50", "101", "102"]);
+    });
+}
+
+#[test]
+fn a_row_that_is_renewed_during_the_job_stays() {
+    simulated(async {
+        let (gateways, mut client) = cluster().await;
+        let with =
+            format!("with (ttl_expiration_expression = 'until', ttl_delete_batch_size = 1, ttl_delete_rate_limit = 1, {EACH_MINUTE})");
+        client.all(&format!("create table lease (id int primary key, until timestamptz) {with}")).await;
+        client.all("insert into lease select g, now() from generate_series(1, 30) g").await;
+        let mut other = gateways.client(1).await;
+        let jobs = "select application_name from pg_stat_activity where application_name like 'row TTL: _ of 30'";
+        for _ in 0..1000 {
+            if !column(&mut other, jobs).await.is_empty() {
+                break;
+            }
+            sleep(MINUTE / 300).await;
+        }
+        assert_eq!(column(&mut other, jobs).await.len(), 1);
+        assert_eq!(column(&mut other, "update lease set until = now() + '1 day' where id = 25 returning id").await, ["25"]);
+        other.all("alter table lease set (ttl_pause = true)").await;
+        sleep(2 * MINUTE).await;
+        assert_eq!(column(&mut client, "select count(*) > 15 from lease").await, ["t"]);
+        client.all("alter table lease reset (ttl_pause)").await;
+        sleep(MINUTE + MINUTE / 6).await;
+        // The job that runs now has read this row as expired.
+        other.all("update lease set until = now() + '1 day' where id = 30").await;
+        sleep(2 * MINUTE).await;
+        assert!(column(&mut client, "select id from lease order by id").await.starts_with(&["25".to_owned()]));
+        assert_eq!(column(&mut client, "select count(*) from lease where until < now()").await, ["0"]);
+    });
+}
+
+#[test]
+fn a_delete_tests_the_expiry_again_under_the_lock() {
+    simulated(async {
+        let (gateways, mut client) = cluster().await;
+        client
+            .all(&format!(
+                "create table lease (id int primary key, until timestamptz) with (ttl_expiration_expression = 'until', {EACH_MINUTE})"
+            ))
+            .await;
+        client.all("insert into lease values (1, now()), (2, now()); begin; update lease set until = now() + '1 day' where id = 1").await;
+        let mut other = gateways.client(1).await;
+        let waiting = "select 1 from pg_stat_activity where application_name like 'row TTL%' and wait_event_type = 'Lock'";
+        let mut has_waited = false;
+        for _ in 0..600 {
+            has_waited = !column(&mut other, waiting).await.is_empty();
+            if has_waited {
+                break;
+            }
+            sleep(MINUTE / 300).await;
+        }
+        client.all("commit").await;
+        sleep(MINUTE / 6).await;
+        assert!(has_waited);
+        assert_eq!(column(&mut client, "select id from lease").await, ["1"]);
+    });
+}
+
+#[test]
+fn every_kind_of_update_renews_a_row() {
+    simulated(async {
+        let (_gateways, mut client) = cluster().await;
+        client.all("create table visit (id int primary key, n int); create view recent as select id, n from visit").await;
+        client.all("insert into visit select g, 0 from generate_series(1, 5) g").await;
+        client.all(&format!("alter table visit set (ttl_expire_after = '5 minutes', {EACH_MINUTE})")).await;
+        sleep(4 * MINUTE).await;
+        client.all("update visit set n = 1 where id = 1; update recent set n = 1 where id = 2").await;
+        client.all("insert into visit values (3, 1) on conflict (id) do update set n = 1").await;
+        client.all("merge into visit using (values (4)) s (id) on visit.id = s.id when matched then update set n = 1").await;
+        sleep(3 * MINUTE).await;
+        assert_eq!(column(&mut client, "select id from visit order by id").await, ["1", "2", "3", "4"]);
+        client.all("alter table visit reset (ttl)").await;
+        sleep(10 * MINUTE).await;
+        assert_eq!(client.run("select * from visit where id = 1").await.unwrap(), [["1", "1"]]);
+    });
+}
+
+#[test]
+fn a_job_has_the_rights_of_the_owner_and_no_more() {
+    simulated(async {
+        let (_gateways, mut client) = cluster().await;
+        client.all("create role keeper nologin; create table witness (who text); grant insert on witness to keeper").await;
+        client
+            .all(&format!("create table old (id int primary key) with (ttl_expiration_expression = 'to_timestamp(0)', {EACH_MINUTE})"))
+            .await;
+        let body = "begin reset role; insert into witness values (current_user); return null; end";
+        client.all(&format!("create function tell() returns trigger language plpgsql as $$ {body} $$")).await;
+        client.all("create trigger told after delete on old for each row execute function tell()").await;
+        client.all("alter table old owner to keeper; insert into old values (1)").await;
+        sleep(2 * MINUTE).await;
+        assert_eq!(column(&mut client, "select who from witness").await, ["keeper"]);
+    });
+}
+
+#[test]
+fn parameters_that_cannot_work_are_refused() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client.all("create table t (id int primary key, until timestamptz) with (ttl_expiration_expression = 'until')").await;
+        for (sql, code) in [
+            ("alter table t set (ttl_expiration_expression = 'id')", "42804"),
+            ("alter table t set (ttl_expiration_expression = 'until) or (true')", "42601"),
+            ("alter table t set (ttl_job_cron = 'sometimes')", "22023"),
+            ("alter table t set (ttl_expire_after = 'soon')", "22007"),
+            ("alter table t set (ttl_delete_batch_size = 0)", "22023"),
+            ("alter table t set (ttl = off)", "22023"),
+            ("alter table t drop column until", "42703"),
+            ("alter table t rename until to ends", "42703"),
+            ("alter table t drop constraint t_pkey", "0A000"),
+            ("create table u (id int primary key) with (ttl_pause = true)", "22023"),
+            ("create table u (id int) with (ttl_expire_after = '1 day')", "0A000"),
+        ] {
+            assert_eq!(client.run(sql).await.expect_err(sql).code.as_str(), code, "{sql}");
+        }
+    });
+}
