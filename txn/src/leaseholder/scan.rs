@@ -27,6 +27,17 @@ const WORTH_LOCKS: usize = 256;
 /// Rows locked under one hold of the range's mutex.
 const LOCKED_AT_ONCE: usize = 256;
 
+/// Up to so many first rows of a long span may come from one cached run.
+const FEW_ROWS: u64 = 32;
+
+/// What [`Leaseholders::scan_runs`] answers.
+type InMemory = Result<(Kept, Option<Span>), Option<Key>>;
+
+/// Whether a scan stops after a few rows, whatever they hold.
+fn wants_few_rows(scan: &RangeScan) -> bool {
+    (1..=FEW_ROWS).contains(&scan.limit_rows) && scan.program.is_none()
+}
+
 impl Leaseholders {
     /// A plain scan of one range's part.
     pub(crate) fn try_scan(&self, state: &Arc<RangeState>, header: &Header, scan: &RangeScan) -> Result<ScanReply, Blocked> {
@@ -39,13 +50,9 @@ impl Leaseholders {
             let mut inner = state.lock();
             state.admit_span(&inner, &scan.span)?;
             let missing = match self.scan_runs(&mut inner, header, scan)? {
-                Ok(kept) => {
+                Ok((kept, part)) => {
                     drop(inner);
-                    let program = self.program(scan.program.as_ref())?;
-                    let mut stretch =
-                        run(&Source::Runs(&kept), scan, &Skip::default(), at, Portion::PAGE, program, &mut |_, _| Verdict::Take)?;
-                    stretch.newest = stretch.newest.max(kept.newest);
-                    return Ok(scan_reply(stretch, at, Vec::new(), Timestamp::ZERO));
+                    return Ok(scan_reply(self.run_kept(scan, &kept, part, at)?, at, Vec::new(), Timestamp::ZERO));
                 }
                 Err(missing) => missing,
             };
@@ -109,7 +116,9 @@ impl Leaseholders {
             inner.tscache.raise_span(&covered, at, header.attempt);
         }
         drop(latch);
-        if let Some(from) = missing {
+        // A backward scan that has stopped at its limit will want these rows again, and not those at the span's start.
+        let stopped_early = scan.direction == Direction::Reverse && stretch.resume.is_some();
+        if let Some(from) = if stopped_early { wants_few_rows(scan).then_some(covered.start) } else { missing } {
             self.bring_along(state, &from);
         }
         Ok(scan_reply(stretch, at, Vec::new(), Timestamp::ZERO))
@@ -164,20 +173,36 @@ impl Leaseholders {
         Ok(stretch)
     }
 
-    /// The rows of a short scan, if all are in memory; its past is closed then (C2). `Err`: from where on they might be.
-    fn scan_runs(&self, inner: &mut Inner, header: &Header, scan: &RangeScan) -> Result<Result<Kept, Option<Key>>, Blocked> {
+    /// The rows of a short scan, if all are in memory; its past is closed then (C2). With them comes the part of the span that has them, if that is not
+    /// all of it. `Err`: from where on they might be.
+    fn scan_runs(&self, inner: &mut Inner, header: &Header, scan: &RangeScan) -> Result<InMemory, Blocked> {
         if let Some(writers) = writers_in(&mut inner.latches, std::iter::once(&scan.span).cloned()) {
             return Err(writers);
         }
-        Ok(match inner.cache.runs.scan(&scan.span, header.read_ts) {
+        let part =
+            wants_few_rows(scan).then(|| inner.cache.runs.first_rows(&scan.span, scan.direction, scan.limit_rows as usize)).flatten();
+        let span = part.as_ref().unwrap_or(&scan.span);
+        Ok(match inner.cache.runs.scan(span, header.read_ts) {
             // It will not stop early, so it reads all that is closed.
             Ok(kept) if scan.limit_rows == 0 || kept.len() as u64 <= scan.limit_rows => {
-                inner.tscache.raise_span(&scan.span, header.read_ts, header.attempt);
-                Ok(kept)
+                inner.tscache.raise_span(span, header.read_ts, header.attempt);
+                Ok((kept, part))
             }
             Ok(_) => Err(None),
             Err(missing) => Err(missing),
         })
+    }
+
+    /// One stretch of a plain scan, from the rows of its span or of a `part` of it.
+    fn run_kept(&self, scan: &RangeScan, kept: &Kept, part: Option<Span>, at: Timestamp) -> Result<Stretch, KvError> {
+        let (program, part) = (self.program(scan.program.as_ref())?, part.map(|span| RangeScan { span, ..scan.clone() }));
+        let read = part.as_ref().unwrap_or(scan);
+        let mut stretch = run(&Source::Runs(kept), read, &Skip::default(), at, Portion::PAGE, program, &mut |_, _| Verdict::Take)?;
+        stretch.newest = stretch.newest.max(kept.newest);
+        if let Some(part) = &part {
+            stretch.resume = after(&scan.span, scan.direction, &covered(&part.span, scan.direction, stretch.resume.as_ref()));
+        }
+        Ok(stretch)
     }
 
     /// A locking scan: locks every row that comes out and reads the newest state, kept still by a latch while it looks.

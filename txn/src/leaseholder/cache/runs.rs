@@ -356,6 +356,21 @@ impl Runs {
         Ok(kept)
     }
 
+    /// The part of `span` that has its first `count` rows in `direction`, if one run knows of so many. [`Runs::scan`] says whether they are current.
+    pub fn first_rows(&self, span: &Span, direction: Direction, count: usize) -> Option<Span> {
+        let (start, end) = (Start::from(&span.start), Start::from(&span.end));
+        let (_, run) = match direction {
+            Direction::Forward => self.runs.range(..=&start).next_back().filter(|(_, run)| run.end > start)?,
+            Direction::Reverse => self.runs.range(..&end).next_back().filter(|(_, run)| run.end >= end)?,
+        };
+        let rows = run.rows.position(&span.start)..run.rows.position((&run.end.key[..]).min(&span.end[..]));
+        let key = |row: usize| Key::copy_from_slice(run.rows.key(row));
+        (1..=rows.len()).contains(&count).then(|| match direction {
+            Direction::Forward => Span { start: span.start.clone(), end: Span::point(key(rows.start + count - 1)).end },
+            Direction::Reverse => Span { start: key(rows.end - count), end: span.end.clone() },
+        })
+    }
+
     /// A run from `start` on is wanted, of a range that ends at `end`: what to read for it, if it may be. [`Runs::finish`] must follow.
     pub fn begin(&mut self, start: &Key, end: &Key, latches: &Latches) -> Option<(u64, Span)> {
         if self.loads.len() >= LOADS_MAX || self.run_of(start).is_some() || !self.is_worth() {
@@ -549,6 +564,26 @@ mod tests {
         })
         .unwrap();
         rows
+    }
+
+    #[test]
+    fn the_first_rows_of_a_long_span_come_from_one_run() {
+        let (mut rows, mut bytes) = (Rows::default(), Vec::new());
+        (10..20).for_each(|n| rows.push(&mut bytes, &key(n), b"v", (Timestamp::ZERO, AttemptId(1))));
+        rows.finish(bytes);
+        let budget = Arc::new(Budget::default());
+        budget.set(1 << 20);
+        let mut runs = Runs::new(budget);
+        let (load, _) = runs.begin(&key(10), &key(KEYS), &Latches::default()).unwrap();
+        runs.finish(load, Some(Loaded { rows, end: key(20) }));
+        let span = |start, end| Span { start: key(start), end: key(end) };
+        assert_eq!(runs.first_rows(&span(0, 18), Direction::Reverse, 2), Some(span(16, 18)));
+        assert_eq!(runs.first_rows(&span(12, 99), Direction::Forward, 2), Some(Span { start: key(12), end: Span::point(key(13)).end }));
+        for (span, direction, count) in
+            [(span(0, 21), Direction::Reverse, 1), (span(9, 99), Direction::Forward, 1), (span(17, 19), Direction::Reverse, 3)]
+        {
+            assert_eq!(runs.first_rows(&span, direction, count), None);
+        }
     }
 
     proptest! {
