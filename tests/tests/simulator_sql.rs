@@ -110,6 +110,15 @@ fn forwarded_calls_and_colocated_tables_hold_under_faults() {
 }
 
 #[test]
+fn outboxes_and_vector_indexes_hold_under_faults() {
+    watch_panics();
+    for (scenario, seed) in ["outbox", "vectors"].into_iter().flat_map(|scenario| (1..=2).map(move |seed| (scenario, seed))) {
+        let report = run(Plan::with(seed, Overrides { scenarios: Some(vec![scenario.into()]), ..sql() }), false);
+        assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
+    }
+}
+
+#[test]
 fn keys_to_one_partition_and_event_triggers_hold_under_faults() {
     watch_panics();
     for seed in 1..=2 {

@@ -54,7 +54,7 @@ file_tests! {
     pg18, release_18::scripts(), release_18::answers_as_postgresql_18;
     catalog changed_results constraints_of_18 functions infinite_intervals maintain_privilege merge_returning number_syntax
     partition_constraints period_locks printed_json role_grant_options sql_json_constructors sql_json_queries sql_json_table
-    stricter_rules value_functions virtual_columns
+    stricter_rules value_functions vectors virtual_columns
 }
 
 /// A module with one test for each name, on a node that has one variable set. `VARIABLE=value scripts/test differential` runs every file so.

@@ -9,6 +9,7 @@
 //!   pinned         stored queries and expressions that refer to objects by id
 //!   operator_class access methods other than btree
 //!   terms          the keys of inverted indexes
+//!   vector_index   indexes for nearest-neighbor search
 //!   system         which relations the system has
 //!   objects        the maps of a snapshot: copies share what they have in common
 //!   uses           what was looked at in a snapshot, which plans and transactions depend on
@@ -92,6 +93,7 @@ pub mod trigger;
 pub mod types;
 pub mod user_objects;
 pub mod uses;
+pub mod vector_index;
 pub mod xmin;
 
 /// The former module of some descriptor types.

@@ -56,7 +56,22 @@ const fn of_extension(extension: &'static str, method: &'static str, name: &'sta
     Class { method, name, takes, default: true, extension: Some(extension) }
 }
 
+pub(super) const fn of_vectors(method: &'static str, name: &'static str, takes: &'static [&'static str]) -> Class {
+    Class { default: false, ..of_extension("vector", method, name, takes) }
+}
+
+const VECTOR_ORDERS: [Class; 3] = [
+    of_extension("vector", "btree", "vector_ops", &["vector"]),
+    of_extension("vector", "btree", "halfvec_ops", &["halfvec"]),
+    of_extension("vector", "btree", "sparsevec_ops", &["sparsevec"]),
+];
+
 /// The classes that exist only in a database that has created their extension.
+pub fn created_classes() -> impl Iterator<Item = &'static Class> {
+    EXTENSION_CLASSES.iter().chain(&VECTOR_ORDERS).chain(&super::vector_index::CLASSES)
+}
+
+/// Those of [`created_classes`] that cluster version 8 has.
 pub const EXTENSION_CLASSES: [Class; 8] = [
     of_extension("ltree", "btree", "ltree_ops", &["ltree"]),
     of_extension("ltree", "gist", "gist_ltree_ops", &["ltree"]),
@@ -147,14 +162,14 @@ pub fn extension_classes() -> Vec<ExtensionClass> {
         let of_enums = if method == "gin" { "enum_ops" } else { "gist_enum_ops" };
         out.push(ExtensionClass { extension, method, name: of_enums.to_owned(), ty: ANYENUM, default: true });
     }
-    out.extend(EXTENSION_CLASSES.iter().filter_map(listed));
+    out.extend(created_classes().filter_map(listed));
     out
 }
 
 /// Whether an index is kept by terms: all its keys, given by operator class and type, are searched by them.
 fn is_inverted<'k>(method: Option<&str>, mut keys: impl Iterator<Item = (Option<&'k str>, DataType)>) -> bool {
     match method {
-        Some("gin" | "bloom") => true,
+        Some("gin" | "bloom" | "hnsw" | "ivfflat") => true,
         Some(method @ ("gist" | "spgist")) => keys.all(|(class, ty)| match TermClass::of(class, ty) {
             TermClass::Lexemes | TermClass::Trigrams | TermClass::Pairs | TermClass::Ranges | TermClass::Paths => true,
             TermClass::Elements => ty.stored() == DataType::INT4_ARRAY,
@@ -176,6 +191,10 @@ pub fn has_terms(table: &TableDescriptor, index: &IndexDescriptor) -> bool {
 }
 
 impl Class {
+    pub(super) const fn by_default(self) -> Class {
+        Class { default: true, ..self }
+    }
+
     /// Whether it takes values of a type.
     pub fn takes(&self, ty: DataType) -> bool {
         self.takes.iter().any(|name| match *name {

@@ -116,7 +116,9 @@ fn method_oid(index: &IndexDescriptor) -> Oid {
 /// `{fillfactor=70,…}`
 pub(super) fn options(options: &[StorageOption]) -> Datum {
     // The row of the TOAST table has these.
-    let own = options.iter().filter(|option| !option.0.starts_with("toast.") && !colocation::is_hidden(option));
+    let own = options.iter().filter(|option| {
+        !option.0.starts_with("toast.") && !colocation::is_hidden(option) && !crate::catalog::vector_index::is_codebook(option)
+    });
     let shown: Vec<String> = own.map(|(name, value)| format!("{name}={value}")).collect();
     if shown.is_empty() { Datum::Null } else { array(DataType::TEXT, shown) }
 }

@@ -123,7 +123,8 @@ fn rest_of_index(table: &TableDescriptor, index: &IndexDescriptor) -> String {
     if index.nulls_not_distinct {
         text += " NULLS NOT DISTINCT";
     }
-    let shown = || index.options.iter().filter(|option| !colocation::is_hidden(option));
+    let shown =
+        || index.options.iter().filter(|option| !colocation::is_hidden(option) && !crate::catalog::vector_index::is_codebook(option));
     if shown().next().is_some() {
         let value = |value: &String| if quote_ident(value) == *value { value.clone() } else { quote_literal(value) };
         let options: Vec<String> = shown().map(|(name, set)| format!("{name}={}", value(set))).collect();

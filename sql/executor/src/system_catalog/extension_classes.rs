@@ -11,6 +11,8 @@ use crate::types::{DataType, Datum};
 
 /// Access method `bloom`. PostgreSQL gives the objects of extensions any OIDs; here they are the same everywhere.
 const BLOOM: Oid = 62_000;
+/// The access methods of extensions, with those.
+const METHODS: [(Oid, &str, &str); 3] = [(BLOOM, "bloom", "bloom"), (62_500, "hnsw", "vector"), (62_501, "ivfflat", "vector")];
 /// The first operator class.
 const FIRST_CLASS: Oid = 62_001;
 
@@ -22,8 +24,7 @@ pub(super) fn method_oid(name: &str) -> Oid {
         "gin" => 2742,
         "spgist" => 4000,
         "brin" => 3580,
-        "bloom" => BLOOM,
-        _ => BTREE,
+        _ => METHODS.iter().find(|method| method.1 == name).map_or(BTREE, |method| method.0),
     }
 }
 
@@ -83,14 +84,17 @@ pub(super) fn describe(view: &View, table: &str, oid: Oid) -> Option<String> {
 /// The access method, classes and families of an extension, each by its system table and OID.
 pub(super) fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
     let own = classes().iter().filter(move |class| class.extension == extension);
-    own.flat_map(|class| [("pg_opclass", class.oid), ("pg_opfamily", class.oid)]).chain((extension == "bloom").then_some(("pg_am", BLOOM)))
+    let methods = METHODS.iter().filter(move |method| method.2 == extension).map(|method| ("pg_am", method.0));
+    own.flat_map(|class| [("pg_opclass", class.oid), ("pg_opfamily", class.oid)]).chain(methods)
 }
 
 /// What the extensions of a database add to a table.
 pub(super) fn rows(table: &str, view: &View) -> Vec<Row> {
     let there = || classes().iter().filter_map(|class| Some((class, view.extension(class.extension)?.schema)));
     match table {
-        "pg_am" if view.extension("bloom").is_some() => vec![row![BLOOM, "bloom", 0_u32, 'i']],
+        "pg_am" => {
+            METHODS.iter().filter(|method| view.extension(method.2).is_some()).map(|method| row![method.0, method.1, 0_u32, 'i']).collect()
+        }
         // Each class is a family of its own.
         "pg_opclass" => {
             there().map(|(c, schema)| row![c.oid, c.method, &c.name, schema, ROOT_ROLE_OID, c.oid, c.ty, c.default, 0_u32]).collect()

@@ -1,6 +1,6 @@
 //! TOAST tables, as far as `toast.…` storage parameters need them.
 //!
-//! Meridian stores long values in their rows. But `pg_dump` and `psql` read a table's `toast.…` parameters from the `pg_class` row of its
+//! Meridian has no TOAST tables. But `pg_dump` and `psql` read a table's `toast.…` parameters from the `pg_class` row of its
 //! TOAST table. So a table with such parameters has that row, in the schema `pg_toast`. No statement can read it.
 
 use super::view::View;

@@ -149,6 +149,19 @@ const MAX_PLAN_DEPTH: usize = 1000;
 /// # Errors
 /// PostgreSQL's codes and words, with positions; `0A000` for what is not supported.
 pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Option<DataType>>) -> Result<Prepared> {
+    prepare_for(parsed, cx, param_types, None)
+}
+
+/// [`prepare`] for a cursor, of whose rows only this `fraction` is likely to be fetched.
+///
+/// # Errors
+/// As for [`prepare`].
+pub fn prepare_for(
+    parsed: &Parsed,
+    cx: &PlanContext<'_>,
+    param_types: &mut Vec<Option<DataType>>,
+    fraction: Option<f64>,
+) -> Result<Prepared> {
     crate::front::with_stack(parsed.depth, || {
         let ast = match &parsed.statement {
             Statement::Query { ast, .. } | Statement::Dml(ast) => ast,
@@ -185,7 +198,7 @@ pub fn prepare(parsed: &Parsed, cx: &PlanContext<'_>, param_types: &mut Vec<Opti
             collation::resolve(&mut bound.rel, &mut finished, cx)?;
         }
         padding::resolve(&mut bound.rel, &mut finished)?;
-        let plan = optimize::optimize(bound, finished, cx)?;
+        let plan = optimize::optimize_for(bound, finished, cx, fraction)?;
         if plan.depth() > MAX_PLAN_DEPTH {
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "the statement's plan is nested too deeply")
                 .hint("Simplify it, for instance by joining fewer subqueries at a time."));

@@ -278,10 +278,18 @@ pub struct FirstRows {
     pub in_order: bool,
 }
 
+impl Scan {
+    /// The vector index that it reads by distance, if it does.
+    pub fn vector_index(&self) -> Option<&crate::catalog::descriptor::IndexDescriptor> {
+        self.search.as_ref()?;
+        self.table.table()?.indexes.iter().find(|index| index.id == self.index && index.metric().is_some())
+    }
+}
+
 /// What an inverted index is asked.
 #[derive(Clone, Debug)]
 pub struct Search {
-    /// The question.
+    /// The question. A vector index is asked for the rows nearest to its one value, and `condition` is the distance.
     pub asked: Asked,
     /// The conditions that it comes from, over the output row: for EXPLAIN.
     pub condition: Option<Expr>,

@@ -34,7 +34,7 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::TOO_MANY_COLUMNS, format!("cannot use more than {MAX_INDEX_COLUMNS} columns in an index")));
         }
         let method = self.index_method(exclusion.method.as_deref(), false, &exclusion.include, &elements)?;
-        if let Some(method @ ("gin" | "brin" | "bloom")) = method.as_deref() {
+        if let Some(method @ ("gin" | "brin" | "bloom" | "hnsw" | "ivfflat")) = method.as_deref() {
             let message = format!("access method \"{method}\" does not support exclusion constraints");
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }

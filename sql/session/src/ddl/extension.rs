@@ -6,7 +6,7 @@ use super::DdlRun;
 use super::names::display;
 use super::remove::dependents;
 use crate::catalog::descriptor::*;
-use crate::catalog::extension::{available_since, all_extensions, must_be_created, required_by};
+use crate::catalog::extension::{all_extensions, available_since, must_be_created, required_by};
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateExtension, DropObjects, ExtensionAction};
@@ -68,8 +68,7 @@ impl DdlRun<'_> {
     fn check_prerequisites(&self, name: &str) -> Result<()> {
         let since = available_since(name);
         if !self.catalog().forms.allows(since) {
-            let error =
-                SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" needs cluster version {since}"));
+            let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" needs cluster version {since}"));
             return Err(error.hint("Finish the upgrade of the cluster first."));
         }
         let Some(missing) = required_by(name).filter(|required| !self.has_extension(required)) else { return Ok(()) };

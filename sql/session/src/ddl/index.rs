@@ -108,6 +108,7 @@ impl DdlRun<'_> {
             ..IndexDescriptor::default()
         };
         super::generated::refuse_virtual_in_index(table, &index)?;
+        super::vector_index::check_dimensions(table, &index)?;
         index.inverted = has_terms(table, &index);
         let noted = index.is_noted();
         if noted {
@@ -276,7 +277,7 @@ pub(super) fn operator_class(class: &str, ty: DataType) -> Result<Option<String>
 /// Whether this is the `btree` class that the type's extension brings, with or without a schema.
 fn is_extension_class(class: &str, ty: DataType) -> bool {
     let name = class.rsplit('.').next().unwrap_or(class);
-    crate::catalog::operator_class::EXTENSION_CLASSES.iter().any(|class| class.method == "btree" && class.name == name && class.takes(ty))
+    crate::catalog::operator_class::created_classes().any(|class| class.method == "btree" && class.name == name && class.takes(ty))
 }
 
 #[cfg(test)]

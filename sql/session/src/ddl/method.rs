@@ -8,7 +8,8 @@
 //! [`IndexDescriptor::is_noted`]: crate::catalog::descriptor::IndexDescriptor::is_noted
 
 use super::DdlRun;
-use crate::catalog::operator_class::{CLASSES, Class, EXTENSION_CLASSES, scalar_class};
+use crate::catalog::operator_class::{CLASSES, Class, created_classes, scalar_class};
+use crate::catalog::vector_index;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::IndexElement;
 use crate::types::{DataType, NO_TYPMOD, format_type};
@@ -28,6 +29,7 @@ impl DdlRun<'_> {
             // Its name in older dumps.
             Some("rtree") => "gist",
             Some("bloom") if self.has_extension("bloom") => "bloom",
+            Some(method) if vector_index::is_method(method) && self.has_extension("vector") => method,
             Some(method) => return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("access method \"{method}\" does not exist"))),
         };
         let cannot =
@@ -35,10 +37,10 @@ impl DdlRun<'_> {
         if unique {
             return cannot("unique indexes");
         }
-        if !include.is_empty() && matches!(method, "hash" | "gin" | "brin" | "bloom") {
+        if !include.is_empty() && matches!(method, "hash" | "gin" | "brin" | "bloom" | "hnsw" | "ivfflat") {
             return cannot("included columns");
         }
-        if keys.len() > 1 && matches!(method, "hash" | "spgist") {
+        if keys.len() > 1 && matches!(method, "hash" | "spgist" | "hnsw" | "ivfflat") {
             return cannot("multicolumn indexes");
         }
         if keys.iter().any(|key| key.descending) {
@@ -79,14 +81,17 @@ impl DdlRun<'_> {
         }
         let created = |class: &&Class| class.extension.is_none_or(|extension| self.has_extension(extension));
         let Some(name) = name else {
-            if CLASSES.iter().chain(EXTENSION_CLASSES.iter().filter(created)).any(|c| c.method == method && c.default && c.takes(ty)) {
+            if CLASSES.iter().chain(created_classes().filter(created)).any(|c| c.method == method && c.default && c.takes(ty)) {
                 return Ok(None);
             }
             let message = format!("data type {shown} has no default operator class for access method \"{method}\"");
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message)
                 .hint("You must specify an operator class for the index or define a default operator class for the data type."));
         };
-        let known = CLASSES.iter().chain(&EXTENSION_CLASSES).find(|c| c.method == method && c.name == name).filter(created);
+        if method == "hnsw" && (name.starts_with("sparsevec_") || name == "bit_jaccard_ops") {
+            return Err(SqlError::unsupported(format!("operator class \"{name}\"")).hint("Without an index, the search is exact."));
+        }
+        let known = CLASSES.iter().chain(created_classes()).find(|c| c.method == method && c.name == name).filter(created);
         let Some(known) = known else {
             let message = format!("operator class \"{name}\" does not exist for access method \"{method}\"");
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message));

@@ -92,8 +92,10 @@ mod typed;
 mod types;
 mod unlogged;
 mod user_objects;
+mod vector_index;
 mod view;
 
+pub(crate) use self::vector_index::CodebookChange;
 use sqlparser::ast;
 
 use crate::catalog::descriptor::*;

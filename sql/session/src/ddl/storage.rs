@@ -1,4 +1,4 @@
-//! `WITH (…)` of tables and indexes. But for those of ANALYZE and of co-location, the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
+//! `WITH (…)` of tables and indexes. But for those of ANALYZE, co-location, row TTL and vector indexes, the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
 //! take them.
 
 use super::{DdlRun, colocation};
@@ -74,6 +74,8 @@ const INDEX: &[(&str, &[(&str, Values)])] = &[
     ("spgist", &[("fillfactor", FILL)]),
     ("gin", &[("fastupdate", Flag), ("gin_pending_list_limit", Whole(64, MOST / 1024))]),
     ("brin", &[("pages_per_range", Whole(1, 131_072)), ("autosummarize", Flag)]),
+    ("hnsw", &[("m", Whole(2, 100)), ("ef_construction", Whole(4, 1000))]),
+    ("ivfflat", &[("lists", Whole(1, 32_768))]),
 ];
 
 fn invalid(message: String) -> SqlError {

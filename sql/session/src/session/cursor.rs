@@ -12,18 +12,21 @@ use super::Session;
 use super::api::{Executed, Field, Format, ResultSink};
 use super::current_row::{RowKey, with_row_key};
 use super::extended::{Portal, PortalState, plannable};
+use super::plan_cache::Planned;
 use super::run::Commit;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;
 use crate::exec::setting_order::depends_on_time;
 use crate::exec::spill::BatchLog;
-use crate::front::{Declare, Fetch, FetchDirection};
+use crate::front::{Declare, Fetch, FetchDirection, Parsed};
 use crate::plan::node::{Node, Plan, RowLock};
 use crate::system_catalog::extras::Cursor;
 use crate::types::{DataType, Datum};
 
 /// A FETCH of more rows hands them on in portions.
 const PORTION: i64 = 10_000;
+/// Rows of a sort from which a cursor looks for a plan without it.
+const SLOW_SORT_ROWS: f64 = 2000.0;
 
 /// Rows that a cursor can go back to.
 struct Seen {
@@ -132,6 +135,21 @@ impl Session {
         sink.complete("DECLARE CURSOR").await
     }
 
+    /// Plans the query of a cursor again for `cursor_tuple_fraction` of its rows, if `planned` sorts many rows before it yields the first.
+    async fn plan_for_first_rows(&mut self, query: &Parsed, planned: Arc<Planned>) -> Result<Arc<Planned>> {
+        let fraction =
+            self.env.settings.get("cursor_tuple_fraction").ok().and_then(|text| text.parse().ok()).filter(|part: &f64| *part < 1.0);
+        let plan = &planned.prepared.plan;
+        let starts_slowly =
+            crate::plan::walk::any_node(plan, &mut |part| matches!(part.node, Node::Sort { .. }) && part.rows >= SLOW_SORT_ROWS);
+        if fraction.is_none() || !starts_slowly || locks(plan).is_some() {
+            return Ok(planned);
+        }
+        let (catalog, types) = (self.catalog().await?, planned.parameters.iter().copied().map(Some).collect::<Vec<_>>());
+        self.cancel.enter().await;
+        self.plan_against(&catalog, query, &types, Some(self.env.role), (&[], fraction)).map(Arc::new)
+    }
+
     /// Opens a cursor. `types` and `values`: of its query's parameters; the latter are asked for when the query has a plan.
     pub(super) async fn open_cursor(
         &mut self,
@@ -153,7 +171,9 @@ impl Session {
             _ => None,
         };
         let planned = loop {
-            let planned = self.plan_and_lock(keyed.as_ref().unwrap_or(&declare.query), types).await?;
+            let query = keyed.as_ref().unwrap_or(&declare.query);
+            let planned = self.plan_and_lock(query, types).await?;
+            let planned = if declare.hold { planned } else { self.plan_for_first_rows(query, planned).await? };
             self.may_run(&planned.prepared)?;
             if self.begin_locked(&planned).await? {
                 break planned;

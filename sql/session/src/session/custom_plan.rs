@@ -1,7 +1,7 @@
 //! Custom plans: plans for particular values of parameters.
 //!
 //! A prepared statement has a generic plan, costed for average values. That is a poor plan where a column is skewed, or where a range may cover
-//! a minute or the whole table. Parameters in such places are watched. When their estimated row count is of another order of magnitude, the
+//! a minute or the whole table, or a page may be the first or the thousandth. Parameters in such places are watched. When their estimated row count is of another order of magnitude, the
 //! statement is planned for those values, and the custom plan is cached beside the generic one. Every plan is correct for all values: the values
 //! that it was made for decide its cost, never its result.
 
@@ -28,13 +28,15 @@ const CUSTOM_PLANS_MAX: usize = 8;
 const TABLE_ROWS_MIN: f64 = 10_000.0;
 /// A value that so many times as many rows have as an average one stands out.
 const SKEW_FACTOR_MIN: f64 = 10.0;
+/// The generic plan is for a page of about ten to this power rows.
+const PAGE_MAGNITUDE: i8 = 2;
 /// The class of an unknown range: a good part of the table.
 const UNKNOWN_RANGE_CLASS: i8 = 2;
 
 /// A statement's plans for values of other orders of magnitude.
 #[derive(Debug, Default)]
 pub struct CustomPlans {
-    watched: OnceLock<Box<[Watched]>>,
+    watched: OnceLock<(Box<[Watched]>, Box<[OfPage]>)>,
     others: Mutex<Vec<(Vec<i8>, Arc<Planned>)>>,
 }
 
@@ -93,6 +95,50 @@ impl Watched {
     }
 }
 
+/// A parameter that decides how far a plan with a LIMIT reads. The generic plan is for class 0.
+#[derive(Debug)]
+enum OfPage {
+    /// A LIMIT or an OFFSET.
+    Count(usize),
+    /// The pattern of a LIKE. A search form that was left empty sends one that most rows match.
+    Pattern(usize),
+}
+
+impl OfPage {
+    fn all(plan: &Plan) -> Box<[OfPage]> {
+        let (mut found, mut has_limit) = (Vec::new(), false);
+        let _ = walk::any_node(plan, &mut |node| {
+            match &node.node {
+                Node::Limit { limit, offset, .. } => {
+                    has_limit = true;
+                    found.extend(limit.iter().chain(offset).filter_map(parameter).map(OfPage::Count));
+                }
+                Node::Scan(scan) | Node::LookupJoin { lookup: scan, .. } => {
+                    found.extend(conditions(scan).iter().filter_map(OfPage::pattern))
+                }
+                _ => {}
+            }
+            false
+        });
+        if has_limit { found.into() } else { Box::default() }
+    }
+
+    fn pattern(condition: &Expr) -> Option<OfPage> {
+        let Expr::Call { function, args, .. } = condition else { return None };
+        parameter(args.get(1).filter(|_| function.0.name.ends_with("like"))?).map(OfPage::Pattern)
+    }
+
+    fn class(&self, values: &[Datum]) -> i8 {
+        let is_short = |pattern: &str| pattern.chars().filter(|c| !matches!(c, '%' | '_')).nth(1).is_none();
+        match self {
+            OfPage::Count(at) => {
+                values.get(*at).and_then(Datum::as_i64).map_or(0, |count| (magnitude(count as f64) - PAGE_MAGNITUDE).max(0))
+            }
+            OfPage::Pattern(at) => values.get(*at).and_then(Datum::as_str).map_or(0, |pattern| i8::from(is_short(pattern))),
+        }
+    }
+}
+
 /// Powers of ten.
 fn magnitude(rows: f64) -> i8 {
     rows.max(1.0).log10().round() as i8
@@ -119,6 +165,14 @@ fn watched(plan: &Plan, catalog: &CatalogSnapshot) -> Box<[Watched]> {
     found.into_iter().filter_map(|(table, column, test)| Watched::new(catalog, table, column, test)).collect()
 }
 
+fn conditions(scan: &Scan) -> &[Expr] {
+    match &scan.filter {
+        Some(Expr::And(all)) => all,
+        Some(one) => std::slice::from_ref(one),
+        None => &[],
+    }
+}
+
 fn tests(scan: &Scan, out: &mut Vec<(Oid, u32, Test)>) {
     let (table, Some(descriptor)) = (scan.table.id, scan.table.table()) else { return };
     let Some(index) = descriptor.all_indexes().find(|index| index.id == scan.index) else { return };
@@ -140,12 +194,7 @@ fn tests(scan: &Scan, out: &mut Vec<(Oid, u32, Test)>) {
             add(key.column, Test::Between(lower, upper));
         }
     }
-    let conditions: &[Expr] = match &scan.filter {
-        Some(Expr::And(all)) => all,
-        Some(one) => std::slice::from_ref(one),
-        None => &[],
-    };
-    for condition in conditions {
+    for condition in conditions(scan) {
         let Expr::Call { function, args, .. } = condition else { continue };
         let ([Expr::Column { ordinal, .. }, value], Some(kind)) = (&args[..], comparison(*function)) else { continue };
         let (Some(at), Some(column)) = (parameter(value), scan.columns.get(*ordinal)) else { continue };
@@ -171,13 +220,15 @@ impl Session {
             return Ok(None);
         }
         let known = planned.custom_plans.watched.get();
-        if known.is_some_and(|watched| watched.is_empty()) {
+        if known.is_some_and(|(watched, of_page)| watched.is_empty() && of_page.is_empty()) {
             return Ok(None);
         }
         let catalog = self.catalog().await?;
-        let watched = planned.custom_plans.watched.get_or_init(|| watched(&planned.prepared.plan, &catalog));
-        let classes: Vec<i8> = watched.iter().map(|one| one.class(&catalog, values)).collect();
-        if classes.iter().zip(watched.iter()).all(|(class, one)| *class == one.usual) {
+        let plan = &planned.prepared.plan;
+        let (watched, of_page) = planned.custom_plans.watched.get_or_init(|| (watched(plan, &catalog), OfPage::all(plan)));
+        let classes = watched.iter().map(|one| one.class(&catalog, values));
+        let classes: Vec<i8> = classes.chain(of_page.iter().map(|one| one.class(values))).collect();
+        if classes.iter().copied().eq(watched.iter().map(|one| one.usual).chain(of_page.iter().map(|_| 0))) {
             return Ok(None);
         }
         let find = |others: &[(Vec<i8>, Arc<Planned>)]| others.iter().find(|(of, _)| *of == classes).map(|(_, other)| other.clone());

@@ -8,8 +8,11 @@
 //! failure on the way removes the index. `ddl_command_end` triggers fire in the last of these transactions. After a `ddl_command_start` trigger, whose work
 //! must commit with the index, only CONCURRENTLY builds online.
 
+mod vector_index;
+
 use std::sync::Arc;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_storage::{Key, Span, Version};
 use meridian_txn::api::{CountState, Expect, LockMode, ObjectLocks, Queueing, SessionId};
@@ -33,7 +36,7 @@ use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::catalog::xmin::XminTracking;
 use crate::catalog::{keys, object_locks};
-use crate::ddl::{DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, may_stand_at, pass};
+use crate::ddl::{CodebookChange, DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, may_stand_at, pass};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
 use crate::front::statement::CreateIndex;
@@ -396,6 +399,7 @@ impl Session {
         match job {
             Job::Backfill { table, index } => {
                 let _progress = self.show_index_build(table, index);
+                let index = self.train_inside(table, index).boxed().await?;
                 self.fill_inside(table, index, manner).await?;
                 self.unique_over_regions(table, index).await?;
                 self.change_catalog(Change::Publish { table, index }).await?;
@@ -568,20 +572,27 @@ impl Session {
         watched: Option<Arc<WatchedCommand>>,
     ) -> Result<()> {
         let _progress = self.show_index_build(table, index);
-        let outcome = self.fill_in_chunks(table, index, watched).await;
-        if let Err(error) = outcome {
-            self.abandon().await;
-            // The removal may have to wait for a transaction that waits for these locks.
-            build_locks.release_to(0);
-            // Whatever stopped the statement does not stop this: half an index would stay, and be maintained for ever.
-            self.cancel.clean_up();
-            self.in_own_transaction(&Step::Remove { table, index }).await?;
-            return Err(error);
+        let (index, outcome) = match self.train_online(table, index).boxed().await {
+            Ok(index) => (index, self.fill_in_chunks(table, index, watched).await),
+            Err(error) => (index, Err(error)),
+        };
+        if outcome.is_err() {
+            self.remove_after_failure(table, index, build_locks).await?;
         }
-        Ok(())
+        outcome
     }
 
-    async fn fill_in_chunks(&mut self, table: Oid, index: u32, watched: Option<Arc<WatchedCommand>>) -> Result<()> {
+    async fn remove_after_failure(&mut self, table: Oid, index: u32, build_locks: &mut ObjectLocks) -> Result<()> {
+        self.abandon().await;
+        // The removal may have to wait for a transaction that waits for these locks.
+        build_locks.release_to(0);
+        // Whatever stopped the statement does not stop this: half an index would stay, and be maintained for ever.
+        self.cancel.clean_up();
+        self.in_own_transaction(&Step::Remove { table, index }).await.map(|_| ())
+    }
+
+    /// Writes the entries of the existing rows, beside the writers.
+    async fn fill_entries(&mut self, table: Oid, index: u32) -> Result<()> {
         if self.db.kv.version().allows(Version::NEGOTIATED) {
             for rows in self.fill_beside(table, index).await?.chunks(ROWS_ANEW) {
                 let chunk = Chunk::Rows(rows.to_vec());
@@ -594,6 +605,11 @@ impl Session {
                 rest = self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
             }
         }
+        Ok(())
+    }
+
+    async fn fill_in_chunks(&mut self, table: Oid, index: u32, watched: Option<Arc<WatchedCommand>>) -> Result<()> {
+        self.fill_entries(table, index).await?;
         if self.db.catalog.latest().relations.get(&table).is_some_and(|relation| relation.by_row().is_some()) {
             // Writers that come now look for their key in the index, which has all keys by now.
             self.in_own_transaction(&Step::Compare { table, index }).await?;
@@ -642,6 +658,11 @@ impl Session {
                 self.change_catalog(Change::Invalidate { table: *table, index: *index }).await.map(|_| None)
             }
             Step::MarkPadded { table } => Box::pin(self.rewrite_padded(*table)).await.map(|()| None),
+            Step::Codebook(table, change) => {
+                // Every later writer must compute entries with the new centroids.
+                self.transaction().ddl = DdlLocking { tables: Some(LockMode::Share), queueing: Queueing::Online, ..DdlLocking::default() };
+                self.change_catalog(Change::Codebook(*table, change.clone())).await.map(|_| None)
+            }
             Step::Pin(object) => self.change_catalog(Change::Pin(*object, self.env.view.clone())).await.map(|_| None),
         }
     }
@@ -680,7 +701,9 @@ impl Session {
         let mut tries = 0;
         loop {
             // Event triggers run at the session's isolation level.
-            if self.txn.is_none() && matches!(step, Step::Publish { watched: None, .. } | Step::Remove { .. } | Step::MarkPadded { .. }) {
+            if self.txn.is_none()
+                && matches!(step, Step::Publish { watched: None, .. } | Step::Remove { .. } | Step::MarkPadded { .. } | Step::Codebook(..))
+            {
                 let options = BeginOptions { level: Some("read committed"), read_only: Some(false), ..BeginOptions::default() };
                 self.txn = Some(self.new_transaction(false, &options));
             }
@@ -787,6 +810,7 @@ impl DdlRun<'_> {
             Change::Invalidate { table, index } => self.invalidate_index(table, index),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
             Change::MarkPadded { table } => Box::pin(self.conform_padded_columns(table)).await?,
+            Change::Codebook(table, change) => Box::pin(self.change_codebook(table, change)).await?,
             Change::DiscardTemporary => Box::pin(self.discard_temporary_schema()).await?,
             Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
         }
@@ -824,6 +848,8 @@ pub(super) enum Change<'a> {
     TrackXmin { table: Oid, initial: u32, writer: Option<u32> },
     /// The composite values of a table get the marks of their trailing blanks.
     MarkPadded { table: Oid },
+    /// A vector index of a table gets other centroids.
+    Codebook(Oid, CodebookChange),
     /// All temporary objects go, and what depends on them.
     DiscardTemporary,
     /// These go without a word, and what depends on them.
@@ -848,6 +874,8 @@ enum Step {
     Invalidate { table: Oid, index: u32 },
     /// Mark the trailing blanks in the composite values of a table.
     MarkPadded { table: Oid },
+    /// Change the centroids of a vector index of a table.
+    Codebook(Oid, CodebookChange),
     /// Pin the definitions of an object.
     Pin(pin::Object),
 }

@@ -147,7 +147,7 @@ impl Environment {
             }
         }
         self.plan_environment = Arc::from(format!(
-            "{}\0{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}",
+            "{}\0{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}",
             view.database,
             self.former.unwrap_or(self.connected),
             self.role,
@@ -159,6 +159,7 @@ impl Environment {
             view.extra_float_digits,
             view.bytea_escape,
             self.settings.get("row_security").unwrap_or_default(),
+            view.settings.get("enable_indexscan").map_or("on", String::as_str),
             view.release()
         ));
         self.types.set_release(view.release());

@@ -25,7 +25,8 @@ use crate::catalog::uses::{Use, Uses};
 use crate::exec::CompiledPlan;
 use crate::front::Parsed;
 use crate::grammar::template::{Literal, Template};
-use crate::plan::Prepared;
+use crate::plan::node::Node;
+use crate::plan::{Prepared, walk};
 use crate::types::DataType;
 
 /// Plans kept per gateway.

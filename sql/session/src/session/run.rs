@@ -145,21 +145,22 @@ impl Session {
         values: &[Datum],
     ) -> Result<Planned> {
         heavy::was_put_off();
-        let planned = self.plan_against(catalog, parsed, declared, role, values);
+        let planned = self.plan_against(catalog, parsed, declared, role, (values, None));
         if !heavy::was_put_off() {
             return planned;
         }
         self.cancel.enter().await;
-        self.plan_against(catalog, parsed, declared, role, values)
+        self.plan_against(catalog, parsed, declared, role, (values, None))
     }
 
-    fn plan_against(
+    /// `fraction`: of the rows of a cursor, which are likely to be fetched.
+    pub(super) fn plan_against(
         &self,
         catalog: &Arc<CatalogSnapshot>,
         parsed: &Parsed,
         declared: &[Option<DataType>],
         role: Option<Oid>,
-        values: &[Datum],
+        (values, fraction): (&[Datum], Option<f64>),
     ) -> Result<Planned> {
         let lookup = self.lookup(catalog);
         let cx = PlanContext {
@@ -173,7 +174,7 @@ impl Session {
             values,
         };
         let mut types = declared.to_vec();
-        let (prepared, uses) = uses::of(|| plan::prepare(parsed, &cx, &mut types));
+        let (prepared, uses) = uses::of(|| plan::prepare_for(parsed, &cx, &mut types, fraction));
         let mut prepared = prepared?;
         check_temporary_types(catalog, &prepared.relations)?;
         super::locking::add_sequences(&mut prepared, catalog, &uses);

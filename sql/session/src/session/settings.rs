@@ -169,6 +169,7 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Enum(&["debug5", "debug4", "debug3", "debug2", "debug1", "log", "info", "notice", "warning", "error"]),
         "Notices below this severity are withheld from the client.",
     ),
+    s("cursor_tuple_fraction", "0.1", Kind::Real(0.0, 1.0), "The share of its rows for which the query of a cursor is planned."),
     r("DateStyle", "ISO, MDY", Kind::Text, "Output style of dates, and the field order assumed for ambiguous input."),
     s(
         "deadlock_timeout",
@@ -219,6 +220,12 @@ pub const SETTINGS: &[Setting] = &[
         "Shows the localities of tables and the regions of rows to pg_dump. PostgreSQL cannot load such a dump.",
     ),
     // It warns of backslashes only where they escape, and in plain strings they never do.
+    s(
+        "enable_indexscan",
+        "on",
+        Kind::Bool,
+        "Off makes vector searches exact: they use no hnsw or ivfflat index. Other indexes are used anyway.",
+    ),
     s("escape_string_warning", "on", Kind::Bool, "Warns of backslashes in ordinary strings."),
     s("event_triggers", "on", Kind::Bool, "If off, which only superusers may set, no event trigger fires."),
     s(
@@ -229,6 +236,12 @@ pub const SETTINGS: &[Setting] = &[
     ),
     s(super::forward::SETTING, "on", Kind::Bool, "Runs a call that is a transaction by itself at the node that leads its first rows."),
     s("geqo", "off", Kind::Fixed, "Always off: the planner has no genetic search."),
+    s(
+        "hnsw.ef_search",
+        "40",
+        Kind::Int(1, 1000),
+        "A search of an hnsw index reads half as many lists. More take longer and miss fewer rows.",
+    ),
     s(
         "idle_in_transaction_session_timeout",
         "0",
@@ -245,6 +258,7 @@ pub const SETTINGS: &[Setting] = &[
         "Text form of interval results.",
     ),
     r("is_superuser", "on", Kind::ReadOnly, "On if the session's role has the SUPERUSER attribute."),
+    s("ivfflat.probes", "1", Kind::Int(1, 32_768), "Lists that a search of an ivfflat index reads."),
     s("jit", "off", Kind::Fixed, "Always off: expressions are not compiled to machine code."),
     s("lc_collate", "C", Kind::ReadOnly, "The database's locale that decides how text sorts."),
     s("lc_ctype", "C.UTF-8", Kind::ReadOnly, "The database's locale that decides what is a letter, and its upper and lower case."),

@@ -223,12 +223,16 @@ fn with_dimensions(ty: DataType, shown: &str, modifiers: &[ast::TypeModifier]) -
     let (kind, dimensions) = match (VectorKind::of(ty.element().unwrap_or(ty)), modifiers) {
         (_, []) => return Ok((ty, NO_TYPMOD)),
         (None, _) => return Err(SqlError::new(SqlState::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{shown}\""))),
-        (Some(kind), [dimensions]) => (kind, parse_text(DataType::INT4, NO_TYPMOD, dimensions.to_string().trim_matches('\''), neutral_session())?),
+        (Some(kind), [dimensions]) => {
+            (kind, parse_text(DataType::INT4, NO_TYPMOD, dimensions.to_string().trim_matches('\''), neutral_session())?)
+        }
         (Some(_), _) => return Err(invalid("invalid type modifier".into())),
     };
     match dimensions.as_i64().unwrap_or(0) {
         ..1 => Err(invalid(format!("dimensions for type {} must be at least 1", kind.name()))),
-        n if n as usize > kind.dimensions_max() => Err(invalid(format!("dimensions for type {} cannot exceed {}", kind.name(), kind.dimensions_max()))),
+        n if n as usize > kind.dimensions_max() => {
+            Err(invalid(format!("dimensions for type {} cannot exceed {}", kind.name(), kind.dimensions_max())))
+        }
         n => Ok((ty, n as i32)),
     }
 }

@@ -11,6 +11,7 @@
 //! [`fill_inside`] fills an index in the transaction that makes it. Nobody else maintains that index, so the rows must be the same when the transaction
 //! commits: they are locked, or validated.
 
+mod centroids;
 pub mod sorted;
 
 use std::borrow::Cow;
@@ -23,6 +24,7 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
 use rustc_hash::FxHashSet;
 
+pub use self::centroids::train_codebook;
 use self::sorted::{EntrySorter, SortedEntries};
 use super::context::{ExecContext, kv_error, table_of};
 use super::dml::describe::key_text;

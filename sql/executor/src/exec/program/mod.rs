@@ -129,6 +129,11 @@ impl ScanProgram {
         Ok(Some(ScanProgram { reader, filter, aggregate, environment, width: width as u32, packs }))
     }
 
+    /// The same program with one row in each piece of output, so that a limit of a scan counts rows.
+    pub(in crate::exec) fn in_single_rows(self) -> Self {
+        ScanProgram { packs: false, ..self }
+    }
+
     /// Datums of an output row.
     pub fn output_width(&self) -> usize {
         self.width as usize

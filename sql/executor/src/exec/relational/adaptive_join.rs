@@ -97,6 +97,11 @@ fn reads_all_first(plan: &Plan) -> bool {
 
 /// Whether reading a side earlier or further than the join would has no visible effect.
 fn may_read_ahead(side: &Side<'_>, wants_all: bool) -> bool {
+    !walk::any_suspends(side.keys.iter().copied()) && !is_affected_by_reading_ahead(side.plan, wants_all)
+}
+
+/// Whether reading a plan earlier or further than its consumer asks can have a visible effect.
+pub(super) fn is_affected_by_reading_ahead(plan: &Plan, wants_all: bool) -> bool {
     let mut is_affected = |plan: &Plan| {
         let mut calls_volatile = false;
         walk::for_each_expr(plan, &mut |expr| calls_volatile |= has_effects(expr));
@@ -110,7 +115,7 @@ fn may_read_ahead(side: &Side<'_>, wants_all: bool) -> bool {
                 _ => false,
             }
     };
-    !walk::any_suspends(side.keys.iter().copied()) && !walk::any_node(side.plan, &mut is_affected)
+    walk::any_node(plan, &mut is_affected)
 }
 
 impl AdaptiveJoin {

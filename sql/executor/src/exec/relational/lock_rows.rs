@@ -38,7 +38,11 @@ use crate::plan::logical::{TABLEOID_COLUMN, has_effects};
 use crate::plan::node::{LockTarget, Node, Plan, ScanLocks};
 use crate::types::Datum;
 
-/// How many rows the consumer will take, so that no more are locked. Only operators that lock rows use this.
+/// Rows that are read at first for a consumer that wants only a few, and by how much each further step is larger.
+const FIRST_STEP_ROWS: u64 = 16;
+const STEP_GROWTH: u64 = 8;
+
+/// How many rows the consumer will take, so that no more are locked and few more are read.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     /// Rows wanted of the next batch; `u64::MAX`: all there are.
@@ -53,6 +57,12 @@ impl Pace {
     /// Everything is wanted.
     pub fn all(isolation: Isolation) -> Self {
         Pace { wanted: u64::MAX, isolation, locked_above: false }
+    }
+
+    /// The rows to read next for a consumer that wants only a few, after a step of `last` rows (0: none). `None`: a whole batch.
+    pub(in crate::exec) fn next_step(self, last: u64) -> Option<u64> {
+        let step = self.wanted.saturating_add(self.wanted / 2).max(FIRST_STEP_ROWS).max(last.saturating_mul(STEP_GROWTH));
+        (step < BATCH_ROWS as u64).then_some(step)
     }
 }
 
@@ -72,15 +82,14 @@ pub enum Takes {
 }
 
 impl Paced {
-    /// The input as it is, if it is short and nothing in it locks rows.
+    /// The input as it is, if its rows are taken singly and nothing in it locks any.
     pub fn input(plan: &Plan, takes: Takes, input: Box<dyn Operator>) -> Box<dyn Operator> {
         let locks = |p: &Plan| match &p.node {
             Node::LockRows { .. } => true,
             Node::Scan(scan) => scan.lock.is_some(),
             _ => false,
         };
-        let is_long = takes == Takes::All && plan.rows >= BATCH_ROWS as f64;
-        if is_long || walk::any_node(plan, &mut |p| locks(p)) { Box::new(Paced { input, takes }) } else { input }
+        if takes == Takes::All || walk::any_node(plan, &mut |p| locks(p)) { Box::new(Paced { input, takes }) } else { input }
     }
 
     fn wanted(&self, asked: Pace) -> u64 {

@@ -33,6 +33,8 @@ pub struct LookupJoin {
     later: Option<RowBatch>,
     /// Look-ups so far: one for each left row, and one for each row that an entry of an index has led to.
     looked_up: u64,
+    /// Left rows of the last batch while the consumer wants only a few, and then `None`.
+    step: Option<u64>,
     whole: Option<WholeTable>,
     /// It has been thought about whether to read the whole table.
     decided: bool,
@@ -78,7 +80,17 @@ impl LookupJoin {
     /// Over a left side.
     pub fn new(left: Box<dyn Operator>, lookup: &Scan) -> Self {
         let filter_suspends = lookup.filter.as_ref().is_some_and(walk::suspends);
-        LookupJoin { left, filter_suspends, current: None, later: None, looked_up: 0, whole: None, decided: false, rest: Rest::default() }
+        LookupJoin {
+            left,
+            filter_suspends,
+            current: None,
+            later: None,
+            looked_up: 0,
+            step: Some(0),
+            whole: None,
+            decided: false,
+            rest: Rest::default(),
+        }
     }
 
     async fn look_up(&mut self, scan: &Scan, left: RowBatch, one: bool, cx: &mut ExecContext<'_>) -> Result<Current> {
@@ -317,8 +329,13 @@ impl Columnar for LookupJoin {
                     };
                     let Some(mut batch) = next else { return Ok(None) };
                     let found_a_row = (plan.rows / left.rows.max(1.0)).max(1.0);
-                    let coming = batch.len as f64 * if lookup.fetch_primary { 1.0 + found_a_row } else { 1.0 };
-                    if !self.decided && WholeTable::is_due(lookup, self.looked_up.saturating_add(coming as u64), cx) {
+                    self.step = self.step.and_then(|last| cx.pace.next_step(last));
+                    let step = self.step.map_or(usize::MAX, |step| step as usize);
+                    let coming = batch.len.min(step) as f64 * if lookup.fetch_primary { 1.0 + found_a_row } else { 1.0 };
+                    if !self.decided
+                        && WholeTable::is_due(lookup, self.looked_up.saturating_add(coming as u64), cx)
+                        && WholeTable::may_read_ahead(left, lookup, cx)
+                    {
                         self.decided = true;
                         self.whole = Box::pin(WholeTable::read(plan, cx)).await?;
                         if let Some(whole) = &mut self.whole {
@@ -326,7 +343,7 @@ impl Columnar for LookupJoin {
                             continue;
                         }
                     }
-                    let most = ((FOUND_MAX / found_a_row) as usize).max(1);
+                    let most = ((FOUND_MAX / found_a_row) as usize).clamp(1, step);
                     if batch.len > most {
                         let mut later = batch.clone();
                         later.skip(most);

@@ -178,7 +178,8 @@ impl NestedLoop {
         let pairs = matches!(kind, JoinKind::Inner | JoinKind::Left | JoinKind::Full);
         let mut out = RowBatch::new(plan.columns.len());
         let mut scratch = Vec::with_capacity(left_width + right_width);
-        while !out.is_full() && (out.is_empty() || !cx.state.setting_order.is_interleaved) {
+        let wanted = if cx.state.setting_order.is_interleaved { 1 } else { cx.pace.wanted.max(1) };
+        while !out.is_full() && (out.len as u64) < wanted {
             cx.cancel.go_on().await?;
             if self.left_done {
                 if *kind != JoinKind::Full || !self.rest(left_width, &mut out)? {

@@ -15,7 +15,7 @@ use crate::exec::columns::matches::Order;
 use crate::exec::columns::{Batch, ColumnBatch};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::scan::layout::{IndexLayout, index_of};
-use crate::exec::{Operator, open_node};
+use crate::exec::{Operator, open_node, setting_order, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, Extent, IndexRange, Node, OutputColumn, Plan, Scan};
 
@@ -105,7 +105,14 @@ impl WholeTable {
         let rows = cx.catalog.expected_rows(lookup.table.id).unwrap_or(0);
         let is_validated = cx.pace.isolation == Isolation::Serializable && !cx.autocommit && !cx.read_only;
         let enough = rows > 0 && looked_up >= (rows / if is_validated { ROWS_A_VALIDATED_LOOKUP } else { ROWS_A_LOOKUP }).max(FEW);
-        enough && cx.state.only_reads && cx.pace.wanted == u64::MAX
+        enough && cx.state.only_reads
+    }
+
+    /// Whether the table and the left side may be read further than the consumer asks, without a visible effect.
+    pub(super) fn may_read_ahead(left: &Plan, lookup: &Scan, cx: &ExecContext<'_>) -> bool {
+        let follows_settings = cx.state.setting_order.is_interleaved
+            || cx.state.setting_order.is_cursor && lookup.filter.iter().any(|filter| walk::any(filter, &mut setting_order::reads_setting));
+        cx.pace.wanted == u64::MAX || !follows_settings && !super::adaptive_join::is_affected_by_reading_ahead(left, false)
     }
 
     /// Reads the table of a look-up join; `None`: it has to go on as it is.

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use super::{PushedProgram, Started};
+use crate::catalog::vector_index::Metric;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, node_id};
 use crate::exec::program::ScanProgram;
@@ -23,8 +24,8 @@ use crate::types::{Array, DataType, Datum};
 /// What a scan is told.
 #[derive(Debug)]
 pub struct Bound {
-    column: usize,
-    ty: DataType,
+    /// A column of the scan, or its distance from a vector.
+    value: Expr,
     wanted: Wanted,
 }
 
@@ -60,15 +61,14 @@ pub fn tell_keys(left: &Plan, key: &Expr, joined: f64, keys: Vec<Datum>, cx: &mu
     let Some((scan, column)) = origin(left, ordinal) else { return };
     let is_far = cx.kv.nodes().len() > 1 || cfg!(test);
     if is_far && scan.rows >= ROWS_MIN && joined * FEWER <= scan.rows && ty.array_type().is_some() {
-        cx.state.bounds.insert(node_id(scan), Bound { column, ty, wanted: Wanted::Among(keys) });
+        cx.state.bounds.insert(node_id(scan), Bound { value: Expr::Column { ordinal: column, ty }, wanted: Wanted::Among(keys) });
     }
 }
 
 /// The scan that a sort's first key comes from.
 pub struct Bounded {
     scan: usize,
-    column: usize,
-    ty: DataType,
+    value: Expr,
     order: Order,
     told: Option<Datum>,
 }
@@ -76,11 +76,10 @@ pub struct Bounded {
 impl Bounded {
     /// Below the input of a sort, if rows may be left out there.
     pub fn new(input: &Plan, key: &SortKey, cx: &mut ExecContext<'_>) -> Option<Bounded> {
-        let Expr::Column { ordinal, ty } = key.expr else { return None };
-        let (scan, column) = origin(input, ordinal)?;
+        let (scan, value) = key_origin(input, &key.expr)?;
         // An earlier run of the same plan may have left one.
         cx.state.bounds.remove(&node_id(scan));
-        Some(Bounded { scan: node_id(scan), column, ty, order: Order::of(key), told: None })
+        Some(Bounded { scan: node_id(scan), value, order: Order::of(key), told: None })
     }
 
     /// Tells it the first key of the last row that is wanted so far.
@@ -90,7 +89,25 @@ impl Bounded {
         }
         self.told = Some(value.clone());
         let wanted = Wanted::UpTo(self.order, value.clone());
-        cx.state.bounds.insert(self.scan, Bound { column: self.column, ty: self.ty, wanted });
+        cx.state.bounds.insert(self.scan, Bound { value: self.value.clone(), wanted });
+    }
+}
+
+/// The scan that a sort key comes from, and the key over its rows. The key is a column, or the distance of one from a vector.
+fn key_origin<'p>(plan: &'p Plan, key: &Expr) -> Option<(&'p Plan, Expr)> {
+    match (key, &plan.node) {
+        (Expr::Column { ordinal, .. }, Node::Project { input, exprs }) if !walk::any_suspends(exprs) => {
+            key_origin(input, exprs.get(*ordinal)?)
+        }
+        (Expr::Column { ordinal, ty }, _) => origin(plan, *ordinal).map(|(scan, ordinal)| (scan, Expr::Column { ordinal, ty: *ty })),
+        (Expr::Call { function, args, ty }, _) if Metric::of_operator(function.0.name).is_some() => {
+            let is_fixed = |e: &Expr| matches!(e, Expr::Const { .. } | Expr::Param { .. });
+            let [a, b] = &args[..] else { return None };
+            let (column, vector) = [(a, b), (b, a)].into_iter().find(|(_, vector)| is_fixed(vector))?;
+            let (scan, column) = key_origin(plan, column)?;
+            Some((scan, Expr::Call { function: *function, args: vec![column, vector.clone()], ty: *ty }))
+        }
+        _ => None,
     }
 }
 
@@ -119,19 +136,19 @@ fn origin(plan: &Plan, column: usize) -> Option<(&Plan, usize)> {
 impl Bound {
     /// The condition of rows that may be wanted.
     fn condition(self) -> Option<Expr> {
-        let column = || Expr::Column { ordinal: self.column, ty: self.ty };
-        let operator = |symbol| Some(FunctionRef(resolve_operator(symbol, Some(self.ty), self.ty).ok()?.operator.function));
+        let (column, ty) = (|| self.value.clone(), self.value.ty());
+        let operator = |symbol| Some(FunctionRef(resolve_operator(symbol, Some(ty), ty).ok()?.operator.function));
         let (order, value) = match self.wanted {
             Wanted::UpTo(order, value) => (order, value),
             Wanted::Among(elements) => {
                 let dims = if elements.is_empty() { vec![] } else { vec![(elements.len() as i32, 1)] };
-                let value = Datum::Array(Arc::new(Array { element: self.ty, dims, elements }));
-                let array = Box::new(Expr::Const { value, ty: self.ty.array_of() });
+                let value = Datum::Array(Arc::new(Array { element: ty, dims, elements }));
+                let array = Box::new(Expr::Const { value, ty: ty.array_of() });
                 return Some(Expr::AnyAll { left: Box::new(column()), array, function: operator("=")?, all: false });
             }
         };
         let function = operator(if order.descending { ">=" } else { "<=" })?;
-        let value = Expr::Const { value, ty: self.ty };
+        let value = Expr::Const { value, ty };
         let compared = Expr::Call { function, args: vec![column(), value], ty: DataType::BOOL };
         Some(match order.nulls_first {
             true => Expr::Or(vec![Expr::IsNull { input: Box::new(column()), negated: false }, compared]),
@@ -151,7 +168,7 @@ impl Started {
         let filter = scan.filter.iter().cloned().chain([condition]).collect();
         let bounded = Scan { filter: Some(Expr::And(filter)), derived: Derived::default(), ..scan.clone() };
         if let Some(program) = ScanProgram::compile(&bounded, &self.access.layout, cx)? {
-            self.program = Some(PushedProgram { width: program.output_width(), bytes: program.encode()? });
+            self.program = Some(PushedProgram::new(&program)?);
         }
         Ok(())
     }
@@ -197,7 +214,7 @@ mod tests {
         ] {
             let scan = Plan { rows: 1e6, ..scan_plan(scan(&f.table("t"), 1, vec![], None)) };
             let order = Order { descending, nulls_first, blank_padded: false };
-            let bound = Bound { column: 1, ty: INT4, wanted: Wanted::UpTo(order, Datum::Int4(2)) };
+            let bound = Bound { value: col(1, INT4), wanted: Wanted::UpTo(order, Datum::Int4(2)) };
             let told = BoundedScan(open_node(&scan, false), Some(bound));
             let found = f.operate(scan, Box::new(told)).await.expect("it runs");
             assert_eq!(found.iter().map(|row| shown(&[vec![row[0].clone()]]).remove(0)).collect::<Vec<_>>(), left);
@@ -210,7 +227,7 @@ mod tests {
         let source = values((1..=9).map(|a| vec![int(a), int(a % 3), text(&a.to_string())]).collect(), &[INT4, INT4, TEXT]);
         f.run(plan(Node::Insert(Box::new(insert(&f.table("t"), source))), &[])).await.expect("inserts");
         let scan = Plan { rows: 1e6, ..scan_plan(scan(&f.table("t"), 1, vec![], None)) };
-        let bound = Bound { column: 1, ty: INT4, wanted: Wanted::Among(vec![Datum::Int4(2), Datum::Int4(7)]) };
+        let bound = Bound { value: col(1, INT4), wanted: Wanted::Among(vec![Datum::Int4(2), Datum::Int4(7)]) };
         let told = BoundedScan(open_node(&scan, false), Some(bound));
         let found = f.operate(scan, Box::new(told)).await.expect("it runs");
         assert_eq!(shown(&found), ["2 2 2", "5 2 5", "8 2 8"]);

@@ -23,6 +23,7 @@ use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
 use crate::catalog::sort_keys;
 use crate::catalog::terms::{TermKey, ordinal_of};
+use crate::catalog::vector_index::{Codebook, Metric};
 use crate::catalog::xmin::XMIN_COLUMN;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::columns::Builder;
@@ -108,6 +109,8 @@ pub struct IndexLayout {
     suffix_values: Vec<ValuePart>,
     /// For an inverted index: the keys that its terms are made of. `keys` then has only the number of the partition, if there is one.
     pub terms: Vec<TermKey>,
+    /// For a vector index: what its one term is computed with.
+    vectors: Option<(Metric, Option<Arc<Codebook>>)>,
 }
 
 #[derive(Clone, Debug)]
@@ -182,6 +185,7 @@ impl IndexLayout {
             values,
             suffix_values,
             terms,
+            vectors: index.metric().map(|metric| index.codebook().map(|codebook| (metric, codebook))).transpose()?,
         })
     }
 
@@ -231,7 +235,13 @@ impl IndexLayout {
         }
         let mut keys = Vec::new();
         for key in &self.terms {
-            for term in key.terms(&row[key.ordinal])? {
+            let terms = match &self.vectors {
+                Some((metric, codebook)) => {
+                    codebook.iter().filter_map(|codebook| codebook.term(&metric.point(&row[key.ordinal])?)).collect()
+                }
+                None => key.terms(&row[key.ordinal])?,
+            };
+            for term in terms {
                 let mut entry = Vec::with_capacity(before.len() + term.len() + behind.len() + 4);
                 entry.extend_from_slice(&before);
                 key.put(&term, &mut entry);

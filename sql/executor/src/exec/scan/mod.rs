@@ -10,12 +10,14 @@
 //!
 //! Where all rows are wanted and other nodes lead them, their ranges are read at the same time ([`spread`]).
 //!
-//! An inverted index gives the keys of rows ([`terms`]). These rows are then read, locked and checked as points of the primary index.
+//! An inverted index gives the keys of rows ([`terms`]). These rows are then read, locked and checked as points of the primary index. A vector
+//! index gives such keys a few at a time ([`nearest`]).
 
 pub mod bound;
 mod buckets;
 pub mod layout;
 pub(super) mod locked;
+mod nearest;
 mod other_regions;
 mod pieces;
 pub mod ranges;
@@ -34,6 +36,7 @@ use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Get, Got, LockWait, Locking};
 
 use self::layout::{EntryReader, IndexLayout, index_of};
+use self::nearest::Nearest;
 use self::pieces::Pieces;
 use self::ranges::Stretch;
 use super::batch::{BATCH_ROWS, RowBatch};
@@ -112,6 +115,8 @@ struct Started {
     fills_far_pages: bool,
     /// Doubles with each such page. 0: the default.
     page_bytes: u64,
+    /// Rows of the page under way while the consumer wants only a few, and then `None`.
+    small_page: Option<u64>,
     /// Rows that may be locked for the batch under way.
     lock_rows: u64,
     /// All stretches are read at the same time, and their rows come in no order.
@@ -135,6 +140,8 @@ struct Started {
     step: u64,
     /// The scan with values in place of its filter's subqueries.
     with_values: Option<Arc<Scan>>,
+    /// Where further points come from.
+    nearest: Option<Box<Nearest>>,
 }
 
 /// An [`Extent`] whose figures are known.
@@ -148,6 +155,12 @@ enum Part {
 struct PushedProgram {
     bytes: Bytes,
     width: usize,
+}
+
+impl PushedProgram {
+    fn new(program: &ScanProgram) -> Result<Self> {
+        Ok(PushedProgram { width: program.output_width(), bytes: program.encode()? })
+    }
 }
 
 impl Access {
@@ -188,6 +201,11 @@ impl ScanOperator {
         super::monitor::count_scan(scan, 1, 0, cx);
         let Some(search) = &scan.search else { return self.start_reading(scan, None, estimate, cx).await };
         let of_table = scan.derived.get(|| Ok(Scan { index: table_of(&scan.table)?.primary.id, search: None, ..scan.clone() }))?;
+        if let Some(nearest) = Box::pin(Nearest::start(scan, search, cx)).await? {
+            let mut started = self.start_reading(&of_table, Some(Vec::new()), estimate, cx).await?;
+            started.nearest = Some(nearest);
+            return Ok(started);
+        }
         let found = Box::pin(terms::find(scan, search, cx)).await?;
         let is_sure = scan.lock.is_none() && !self.filter_suspends && found.as_ref().is_some_and(|found| found.is_sure);
         let unanswered = if is_sure { terms::unanswered(scan.filter.as_ref(), search) } else { None };
@@ -229,13 +247,17 @@ impl ScanOperator {
         let without =
             in_points || filters_lazily(scan, cx) || !elsewhere.is_empty() || matches!(scan.extent, Extent::Firsts(_) | Extent::Under);
         let with_values = if self.filter_suspends { Box::pin(values::with_values(scan, cx)).await?.map(Arc::new) } else { None };
-        let mut program = match without {
-            true => None,
-            false => self.program(with_values.as_deref().unwrap_or(scan), &access, estimate / stretches.len() as f64, cx)?,
-        };
-        // A program without conditions is sent for its columns alone, and reads far ahead.
-        let is_ahead = cx.pace.wanted < u64::MAX && scan.filter.is_none() && scan.aggregate.is_none();
+        let filtered = with_values.as_deref().unwrap_or(scan);
+        let compiled = if without { None } else { self.program(filtered, &access, estimate / stretches.len() as f64, cx)? };
+        let is_plain = scan.lock.is_none() && scan.aggregate.is_none() && matches!(scan.extent, Extent::Whole);
+        let starts_small = is_plain && cx.pace.next_step(0).is_some() && !crosses_regions(scan);
+        let mut program = compiled.as_ref().map(PushedProgram::new).transpose()?;
+        // A program reads far ahead, unless it yields single rows. One without conditions is sent for its columns alone.
+        let is_ahead = cx.pace.wanted < u64::MAX && scan.aggregate.is_none() && (scan.filter.is_none() || starts_small && left.is_none());
         let later = if is_ahead { program.take().map(|program| (program, PAGES_AS_ROWS)) } else { None };
+        if let Some(compiled) = compiled.filter(|_| is_ahead && scan.filter.is_some()) {
+            program = Some(PushedProgram::new(&compiled.in_single_rows())?);
+        }
         let filter_here = scan.filter.is_some() && program.is_none();
         let part = match &scan.extent {
             Extent::Top(most) if !filter_here && elsewhere.is_empty() => count_of(most, cx).await?.map_or(Part::Whole, Part::Tops),
@@ -286,6 +308,7 @@ impl ScanOperator {
             page_rows,
             fills_far_pages,
             page_bytes: 0,
+            small_page: starts_small.then_some(0),
             lock_rows: u64::MAX,
             in_parts,
             elsewhere,
@@ -297,19 +320,19 @@ impl ScanOperator {
             part,
             step: 1,
             with_values,
+            nearest: None,
             pieces,
         }))
     }
 
     /// The program to send along, if it spares rows or bytes and everything in it can be evaluated at the leaseholder. `estimate`: rows of a stretch.
-    fn program(&self, scan: &Scan, access: &Access, estimate: f64, cx: &mut ExecContext<'_>) -> Result<Option<PushedProgram>> {
+    fn program(&self, scan: &Scan, access: &Access, estimate: f64, cx: &mut ExecContext<'_>) -> Result<Option<ScanProgram>> {
         let many = || scan.lock.is_none() && scan.limit.is_none() && !scan.reverse && estimate >= COLUMNS_FROM_ROWS;
         let suspends = self.filter_suspends && scan.filter.as_ref().is_some_and(walk::suspends);
         if access.primary.is_some() || suspends || (scan.filter.is_none() && scan.aggregate.is_none() && !many()) {
             return Ok(None);
         }
-        let Some(program) = ScanProgram::compile(scan, &access.layout, cx)? else { return Ok(None) };
-        Ok(Some(PushedProgram { width: program.output_width(), bytes: program.encode()? }))
+        ScanProgram::compile(scan, &access.layout, cx)
     }
 }
 
@@ -369,6 +392,9 @@ impl Started {
             Part::Firsts(columns) if !self.stretches.is_empty() => return self.firsts(columns, cx).await.map(Some),
             _ => {}
         }
+        if let Some(nearest) = self.nearest.as_mut().filter(|_| self.stretches.is_empty()) {
+            self.stretches = Box::pin(nearest.next(cx)).await?.into();
+        }
         if self.stretches.is_empty() && self.missing > 0 {
             self.stretches = std::mem::take(&mut self.elsewhere).into();
             self.in_other_regions = true;
@@ -425,9 +451,10 @@ impl Started {
 
     async fn page(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let Some(stretch) = self.stretches.pop_front() else { return Ok(Vec::new()) };
+        self.small_page = self.small_page.and_then(|last| cx.pace.next_step(last));
         match &mut self.later {
-            Some((_, pages @ 1..)) => *pages -= 1,
-            Some(_) => self.program = self.later.take().map(|(program, _)| program),
+            Some((_, pages @ 1..)) if self.program.is_none() || self.small_page.is_some() => *pages -= 1,
+            Some(_) => (self.program, self.small_page) = (self.later.take().map(|(program, _)| program), None),
             None => {}
         }
         // A statement that reads a single key and nothing else may as well have begun when it got the lock.
@@ -485,6 +512,7 @@ impl Started {
         // A limit counts rows that pass; where the filter runs here, pages are only kept small.
         let limit_rows = match self.left {
             Some(left) if !self.filter_here => left,
+            _ if let Some(rows @ 1..) = self.small_page => rows,
             _ if self.program.is_none() => self.page_rows,
             _ => 0,
         };
@@ -666,7 +694,7 @@ impl Columnar for ScanOperator {
                 let reads_setting = |filter: &Expr| walk::any(filter, &mut setting_order::reads_setting);
                 if state.program.is_some() && cx.state.setting_order.can_change() && scan.filter.as_ref().is_some_and(reads_setting) {
                     // A program carries the values that the settings had when it was compiled.
-                    state.program = self.program(scan, &state.access, 0.0, cx)?;
+                    state.program = self.program(scan, &state.access, 0.0, cx)?.as_ref().map(PushedProgram::new).transpose()?;
                     state.filter_here = state.program.is_none();
                 }
             } else if cx.pace.locked_above && cx.pace.wanted < u64::MAX {
@@ -715,7 +743,8 @@ impl Columnar for ScanOperator {
     }
 
     fn exhausted(&self) -> bool {
-        let nothing_left = |state: &Started| state.stretches.is_empty() && (state.missing == 0 || state.elsewhere.is_empty());
+        let nothing_left =
+            |state: &Started| state.stretches.is_empty() && state.nearest.is_none() && (state.missing == 0 || state.elsewhere.is_empty());
         let is_read = |state: &Started| match &state.pieces {
             Some(pieces) => pieces.is_over(),
             None => state.handed.is_empty() && (nothing_left(state) || state.left == Some(0)),

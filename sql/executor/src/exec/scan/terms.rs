@@ -105,23 +105,14 @@ pub async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Res
     let layout = IndexLayout::new(table, index_of(table, scan.index)?)?;
     let mut is_sure = true;
     let Some(wanted) = wanted(&search.asked, &layout.terms, &mut is_sure, cx)? else { return Ok(None) };
-    let mut parts = Vec::new();
-    if scan.ranges.is_empty() {
-        parts.push(ranges::whole(&layout));
-    }
-    for range in &scan.ranges {
-        // The number of a partition may come from a subquery.
-        let settled = super::settle_range(range, cx).await?;
-        ranges::stretches(&layout, &settled, &[], &mut cx.eval(), &mut parts)?;
-    }
+    let parts = partition_prefixes(scan, &layout, cx).await?;
     let counted = cx.catalog.expected_rows(scan.table.id).map(|rows| usize::try_from(rows).unwrap_or(usize::MAX) / FETCH_SHARE);
     let most = counted.unwrap_or(UNCOUNTED_ROWS).max(FETCHED_ROWS);
     let primary = IndexLayout::new(table, &table.primary)?;
     let mut found = Vec::new();
     for part in parts {
-        let Stretch::Span(span) = part else { continue };
         let most = most.saturating_sub(found.len());
-        let mut reader = Reader { is_sure, under: &span.start, most, memory: cx.memory.reservation() };
+        let mut reader = Reader { is_sure, under: &part, most, memory: cx.memory.reservation() };
         let Some(keys) = reader.keys(&wanted, cx).await? else { return Ok(None) };
         is_sure = reader.is_sure;
         for key in &keys {
@@ -129,6 +120,20 @@ pub async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Res
         }
     }
     Ok(Some(Found { points: found, is_sure }))
+}
+
+/// What the entries of each partition that a scan reads begin with.
+pub(super) async fn partition_prefixes(scan: &Scan, layout: &IndexLayout, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<u8>>> {
+    let mut parts = Vec::new();
+    if scan.ranges.is_empty() {
+        parts.push(ranges::whole(layout));
+    }
+    for range in &scan.ranges {
+        // The number of a partition may come from a subquery.
+        let settled = super::settle_range(range, cx).await?;
+        ranges::stretches(layout, &settled, &[], &mut cx.eval(), &mut parts)?;
+    }
+    Ok(parts.into_iter().filter_map(|part| if let Stretch::Span(span) = part { Some(span.start.to_vec()) } else { None }).collect())
 }
 
 /// The terms that a question is about. `None`: it is about none, every row may be the answer. `is_sure` stays if those terms decide it.

@@ -287,7 +287,7 @@ fn both(left: &Plan, right: &[String]) -> Vec<String> {
 /// The part of a scan that looks terms up in an inverted index, which PostgreSQL shows as a node of its own: its title and condition.
 fn terms_entry(plan: &Plan, p: &Printer<'_>) -> Option<(String, String)> {
     let Node::Scan(scan) = &plan.node else { return None };
-    let condition = scan.search.as_ref()?.condition.as_ref()?;
+    let condition = scan.search.as_ref().filter(|_| scan.vector_index().is_none())?.condition.as_ref()?;
     let table = scan.table.table()?;
     let index = table.all_indexes().find(|i| i.id == scan.index)?;
     Some((format!("Bitmap Index Scan on {}", index.name), p.top(condition, &column_names(table, &scan.columns))))
@@ -312,7 +312,9 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
     let back = if scan.reverse { " Backward" } else { "" };
     let numbered = index.is_some_and(|i| i.declared().len() < i.keys.len());
     let ranges = if numbered { within_each(&scan.ranges) } else { scan.ranges.clone() };
-    let title = if scan.search.is_some() {
+    let title = if scan.vector_index().is_some() {
+        format!("Index Scan using {name} on {relation}")
+    } else if scan.search.is_some() {
         format!("Bitmap Heap Scan on {relation}")
     } else if primary && ranges.is_empty() && !scan.reverse {
         format!("Seq Scan on {relation}")
@@ -324,7 +326,8 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
     let mut properties = Vec::new();
     let own = column_names(table, &scan.columns);
     if let Some(search) = &scan.search {
-        optional(&mut properties, "Recheck Cond", search.condition.as_ref(), p, &own);
+        let label = if scan.vector_index().is_some() { "Order By" } else { "Recheck Cond" };
+        optional(&mut properties, label, search.condition.as_ref(), p, &own);
         optional(&mut properties, "Filter", not_searched(scan).as_ref(), p, &own);
     } else if let Some(index) = index {
         let names: Vec<String> = index.stored_keys().iter().filter_map(|k| table.column(k.column)).map(|c| column_text(table, c)).collect();

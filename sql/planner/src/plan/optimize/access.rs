@@ -34,8 +34,6 @@ use crate::types::{Array, DataType, Datum};
 const OF_PARTIAL: f64 = 0.05;
 /// Rows of the first pages, where only some are locked.
 const AHEAD_ROWS: f64 = 64.0;
-/// Such a share of its rows a scan in the wanted order may read in vain, before the first that passes its filter.
-const UNEVEN: f64 = 0.04;
 
 /// A column in an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,6 +125,29 @@ pub(super) struct Path {
     pub under: bool,
 }
 
+impl Path {
+    /// A way through an inverted index that finds `scanned` rows. The table may be read instead, so it answers no condition for certain.
+    pub fn of_search(index: u32, partitions: &Partitions, search: Found, scanned: f64) -> Path {
+        Path {
+            index,
+            partitions: partitions.clone(),
+            range: None,
+            used: vec![],
+            unique: false,
+            scanned,
+            rows: scanned,
+            cost: 0.0,
+            covering: false,
+            reverse: false,
+            ordered: false,
+            order: vec![],
+            search: Some(search),
+            tops: false,
+            under: false,
+        }
+    }
+}
+
 /// What a table is read for.
 pub(super) struct Request<'a> {
     pub cx: &'a PlanContext<'a>,
@@ -157,7 +178,7 @@ pub(super) fn best(request: &Request<'_>) -> Option<Path> {
     let partitions = partitions(request, table, &sargs);
     let mut best: Option<Path> = None;
     for index in table.kept_indexes().filter(|index| index.state == IndexState::Public) {
-        if index.inverted && !request.terms {
+        if index.inverted && (!request.terms || index.metric().is_some()) {
             continue;
         }
         let Some(mut answered) = implied(request, table, index, &partitions) else { continue };
@@ -651,7 +672,7 @@ pub(super) fn path(
         let page = if request.whole_row { AHEAD_ROWS } else { BATCH_ROWS as f64 };
         let least = if filters_there { 0.0 } else { page };
         // Rows that pass need not be spread evenly: those of a queue are behind all that was taken from it.
-        let uneven = if ordered && !rest.is_empty() { scanned * UNEVEN } else { 0.0 };
+        let uneven = if ordered && !rest.is_empty() { scanned * cost::UNEVEN } else { 0.0 };
         read = read.min((limit / pass.max(1e-6) + uneven).max(least));
     }
     let passing = if tops { passing.min(read) } else { passing };

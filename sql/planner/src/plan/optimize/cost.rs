@@ -33,6 +33,22 @@ const BUILD: f64 = 0.003;
 const PROBE: f64 = 0.0015;
 /// Evaluating one condition.
 pub(super) const CONDITION: f64 = 0.0025;
+/// Such a share of its rows a scan in the wanted order may read in vain, before the first that passes its filter.
+pub(super) const UNEVEN: f64 = 0.04;
+/// Comparing a row with the last of the best ones so far.
+const TOP_ROW: f64 = 0.003;
+/// Reading one element of a vector and adding it to a distance.
+const ELEMENT: f64 = 0.00005;
+
+/// The distance of one stored vector.
+pub(super) fn distance(dimensions: usize) -> f64 {
+    dimensions as f64 * ELEMENT
+}
+
+/// Finding and sorting the first `taken` of `rows` rows.
+pub(super) fn first_of_sorted(rows: f64, taken: f64) -> f64 {
+    rows * TOP_ROW + sort(taken.min(rows))
+}
 
 /// One more look-up of this kind in a batch.
 pub(super) fn lookup(unique: bool) -> f64 {

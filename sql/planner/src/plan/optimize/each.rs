@@ -79,7 +79,7 @@ impl Lowerer<'_> {
         let below = |id: ColId| names.iter().find(|(new, _)| *new == id).map_or(id, |(_, old)| *old);
         let mut inner: ColSet = need.iter().map(|id| below(*id)).collect();
         inner.extend(want.iter().map(|w| w.col));
-        let Some(mut found) = self.lookup(left, &table, kind, &on, &inner, None, Some(&Best { want: &want, most }))? else {
+        let Some(mut found) = self.lookup(left, &table, kind, &on, &inner, Some(&Best { want: &want, most }))? else {
             return Ok(None);
         };
         for id in &mut found.layout[left.layout.len()..] {

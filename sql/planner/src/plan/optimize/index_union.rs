@@ -117,7 +117,7 @@ impl Lowerer<'_> {
         let need_keys: ColSet = cols.iter().copied().collect();
         let left = self.lower(&keys, &need_keys, &[], None)?;
         let Some(on) = key.iter().zip(&cols).map(|(a, b)| self.equal(*a, *b)).collect::<Option<Vec<Expr>>>() else { return Ok(None) };
-        self.join(left, &Rel::Table(Box::new(t.clone())), JoinKind::Inner, &on, need, None).map(Some)
+        self.join(left, &Rel::Table(Box::new(t.clone())), JoinKind::Inner, &on, need).map(Some)
     }
 
     /// The primary keys of rows that pass these conditions: a use of the table with columns of its own.

@@ -42,20 +42,18 @@ pub(super) struct Equality {
 }
 
 impl Lowerer<'_> {
-    pub(super) fn join_tree(&mut self, rel: &Rel, need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
-        let Rel::Join { left, right, kind, on } = rel else { return self.lower(rel, need, want, limit) };
+    /// A tree of joins, of which all rows are wanted.
+    pub(super) fn join_tree(&mut self, rel: &Rel, need: &ColSet, want: &[OrderCol]) -> Result<Phys> {
+        let Rel::Join { left, right, kind, on } = rel else { return self.lower(rel, need, want, None) };
         if !is_inner(*kind, right, on) {
-            let is_unused = *kind == JoinKind::Left && right.outputs().iter().all(|c| !need.contains(c));
-            if is_unused && one_partner(right, on) && !right.calls_volatile() {
-                return self.lower(left, need, want, limit);
+            if self.is_unused(right, *kind, on, need) {
+                return self.lower(left, need, want, None);
             }
-            let mut inner = need.clone();
-            on.iter().for_each(|p| columns_of(p, &self.subqueries, &mut inner));
-            inner.extend(right.free(&self.subqueries));
+            let inner = self.needed_below(right, on, need);
             let keep = matches!(kind, JoinKind::Left | JoinKind::Semi | JoinKind::Anti);
             let mut as_is = |this: &mut Self| {
                 let l = this.lower(left, &inner, if keep { want } else { &[] }, None)?;
-                this.join(l, right, *kind, on, need, None)
+                this.join(l, right, *kind, on, need)
             };
             return if *kind == JoinKind::Semi { self.semi((left, right, on), need, want, &mut as_is) } else { as_is(self) };
         }
@@ -64,33 +62,45 @@ impl Lowerer<'_> {
         classes::close(&mut preds);
         let mut group = self.group(&rels, preds);
         let order = self.order(&mut group);
-        self.build(&group, &order, need, want, limit)
+        self.build(&group, &order, need, want)
     }
 
-    fn build(&mut self, group: &Group<'_>, order: &[usize], need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
+    /// Whether a join yields its left rows and nothing else that is needed.
+    pub(super) fn is_unused(&self, right: &Rel, kind: JoinKind, on: &[Expr], need: &ColSet) -> bool {
+        kind == JoinKind::Left && right.outputs().iter().all(|c| !need.contains(c)) && one_partner(right, on) && !right.calls_volatile()
+    }
+
+    /// The columns that the left side of a join must yield.
+    pub(super) fn needed_below(&self, right: &Rel, on: &[Expr], need: &ColSet) -> ColSet {
+        let mut inner = need.clone();
+        on.iter().for_each(|p| columns_of(p, &self.subqueries, &mut inner));
+        inner.extend(right.free(&self.subqueries));
+        inner
+    }
+
+    /// The same for the members of a group.
+    pub(super) fn needed_in_group(&self, group: &Group<'_>, need: &ColSet) -> ColSet {
         let mut inner = need.clone();
         group.preds.iter().for_each(|p| columns_of(p, &self.subqueries, &mut inner));
         group.members.iter().for_each(|m| inner.extend(m.rel.free(&self.subqueries)));
-        let mut have = vec![false; group.members.len()];
-        let mut done = vec![false; group.preds.len()];
+        inner
+    }
+
+    fn build(&mut self, group: &Group<'_>, order: &[usize], need: &ColSet, want: &[OrderCol]) -> Result<Phys> {
+        let inner = self.needed_in_group(group, need);
+        let (steps, rest) = group.conditions_by_step(order);
         let mut current: Option<Phys> = None;
-        for i in order {
+        for (i, on) in order.iter().zip(steps) {
             let m = &group.members[*i];
-            let ready: Vec<usize> = group.ready(&have, *i).into_iter().filter(|n| !done[*n]).collect();
-            let on = ready.iter().map(|n| group.preds[*n].clone()).collect();
-            let on = classes::without_repetitions(on, &m.cols, &group.preds);
-            ready.iter().for_each(|n| done[*n] = true);
             current = Some(match current {
                 None => {
                     let first_want = if want.iter().all(|w| m.cols.contains(&w.col)) { want } else { &[] };
-                    let phys = self.lower(m.rel, &inner, first_want, limit)?;
+                    let phys = self.lower(m.rel, &inner, first_want, None)?;
                     if on.is_empty() { phys } else { self.filtered(phys, &on)? }
                 }
-                Some(left) => self.join(left, m.rel, JoinKind::Inner, &on, &inner, limit)?,
+                Some(left) => self.join(left, m.rel, JoinKind::Inner, &on, &inner)?,
             });
-            have[*i] = true;
         }
-        let rest: Vec<Expr> = group.preds.iter().zip(&done).filter(|(_, done)| !**done).map(|(p, _)| p.clone()).collect();
         match current {
             Some(phys) => self.filtered(phys, &rest),
             None => self.lower(&Rel::OneRow, need, &[], None),
@@ -98,7 +108,7 @@ impl Lowerer<'_> {
     }
 
     /// One join of a lowered left side with a logical right side.
-    pub(super) fn join(&mut self, left: Phys, right: &Rel, kind: JoinKind, on: &[Expr], need: &ColSet, limit: Option<f64>) -> Result<Phys> {
+    pub(super) fn join(&mut self, left: Phys, right: &Rel, kind: JoinKind, on: &[Expr], need: &ColSet) -> Result<Phys> {
         let lcols: ColSet = left.layout.iter().copied().collect();
         let right = plain(right);
         let rcols: ColSet = right.outputs().into_iter().collect();
@@ -111,7 +121,7 @@ impl Lowerer<'_> {
             return Ok(each.filter(|each| each.plan.cost < nested.plan.cost).unwrap_or(nested));
         }
         let (equal, residual) = self.equalities(on, &lcols, &rcols);
-        let lookup = self.lookup(&left, right, kind, on, need, limit, None)?;
+        let lookup = self.lookup(&left, right, kind, on, need, None)?;
         let whole = self.lower(right, &inner, &[], None)?;
         let hash_cost = left.plan.cost + whole.plan.cost + cost::hash(left.plan.rows, whole.plan.rows, kind == JoinKind::Inner);
         // What the left side costs, it costs either way.
@@ -124,19 +134,26 @@ impl Lowerer<'_> {
         if equal.is_empty() {
             return self.nested(left, whole, kind, on, false);
         }
-        // A few left rows and a right side of more than one table: the conditions may do more inside of it. What locks rows is run once. Of a system table hashing makes
-        // no more rows than have a partner, and makes them once.
-        let may_repeat = !matches!(right, Rel::Table(_) | Rel::System { .. }) && is_quiet(right, &self.subqueries);
-        if left.plan.rows <= FEW && kind != JoinKind::Full && may_repeat && self.lateral_trials < LATERAL_TRIALS_MAX {
-            self.lateral_trials += 1;
-            let filtered = Rel::Filter { input: Box::new(right.clone()), preds: on.to_vec() };
-            let pushed = Rewriter { cx: self.cx, cols: &mut self.cols, subqueries: &mut self.subqueries }.rewrite(filtered);
-            let lateral = self.lateral(left.clone(), &pushed, kind, &[], need)?;
-            if lateral.plan.cost < hash_cost {
-                return Ok(lateral);
-            }
+        // A few left rows and a right side of more than one table: the conditions may do more inside of it.
+        if left.plan.rows <= FEW
+            && let Some(lateral) = self.for_each_row(&left, right, kind, on, need)?.filter(|lateral| lateral.plan.cost < hash_cost)
+        {
+            return Ok(lateral);
         }
         self.hash(left, whole, kind, &equal, &residual)
+    }
+
+    /// A nested loop that runs its right side for each left row, with the conditions inside of it.
+    pub(super) fn for_each_row(&mut self, left: &Phys, right: &Rel, kind: JoinKind, on: &[Expr], need: &ColSet) -> Result<Option<Phys>> {
+        // What locks rows is run once. Of a system table hashing makes no more rows than have a partner, and makes them once.
+        let may_repeat = !matches!(right, Rel::Table(_) | Rel::System { .. }) && is_quiet(right, &self.subqueries);
+        if kind == JoinKind::Full || !may_repeat || self.lateral_trials >= LATERAL_TRIALS_MAX {
+            return Ok(None);
+        }
+        self.lateral_trials += 1;
+        let filtered = Rel::Filter { input: Box::new(right.clone()), preds: on.to_vec() };
+        let pushed = Rewriter { cx: self.cx, cols: &mut self.cols, subqueries: &mut self.subqueries }.rewrite(filtered);
+        self.lateral(left.clone(), &pushed, kind, &[], need).map(Some)
     }
 
     fn hash(&mut self, left: Phys, right: Phys, kind: JoinKind, equal: &[Equality], residual: &[Expr]) -> Result<Phys> {
@@ -220,7 +237,6 @@ impl Lowerer<'_> {
     }
 
     /// A lookup in an index of the right side for each left row. `best`: of what is found for one, only the first rows are wanted.
-    #[allow(clippy::too_many_arguments)]
     pub(super) fn lookup(
         &mut self,
         left: &Phys,
@@ -228,7 +244,6 @@ impl Lowerer<'_> {
         kind: JoinKind,
         on: &[Expr],
         need: &ColSet,
-        limit: Option<f64>,
         best: Option<&Best<'_>>,
     ) -> Result<Option<Phys>> {
         if kind == JoinKind::Full {
@@ -272,7 +287,6 @@ impl Lowerer<'_> {
         let residual = self.predicate(&residual, &both)?;
         let layout = joined(&left.layout, &right_layout, kind);
         let l = left.plan.rows;
-        let probes = limit.map_or(l, |n| n.min(l));
         let each = cost::lookup(path.unique) + path.scanned * (cost::ENTRY + if scan.fetch_primary { cost::FETCH } else { 0.0 });
         let per_left = most.map_or(path.rows, |most| path.rows.min(most));
         if let Some(best) = best {
@@ -299,7 +313,7 @@ impl Lowerer<'_> {
             _ => (l * per_left).max(1.0),
         };
         let each = each + path.rows * residual.as_ref().map_or(0.0, runs);
-        let cost = left.plan.cost + cost::ROUND * (1.0 + probes / 1000.0) + probes * each + rows * cost::ROW;
+        let cost = left.plan.cost + cost::ROUND * (1.0 + l / 1000.0) + l * each + rows * cost::ROW;
         let order = order::after_join(kind, &left.order);
         let node = Node::LookupJoin { left: Box::new(left.plan.clone()), kind, lookup: Box::new(scan), residual };
         Ok(Some(Phys { plan: self.plan(node, &layout, rows, cost), layout, order }))
@@ -433,7 +447,7 @@ pub(super) fn plain(rel: &Rel) -> &Rel {
 }
 
 /// The relations and conditions of inner joins that stand together.
-fn flatten<'r>(rel: &'r Rel, rels: &mut Vec<&'r Rel>, preds: &mut Vec<Expr>) {
+pub(super) fn flatten<'r>(rel: &'r Rel, rels: &mut Vec<&'r Rel>, preds: &mut Vec<Expr>) {
     match plain(rel) {
         Rel::Join { left, right, kind, on } if is_inner(*kind, right, on) => {
             flatten(left, rels, preds);

@@ -11,6 +11,7 @@ use super::access::{self, OrderCol, Path, Range, Request};
 use super::cost;
 use super::estimate::Estimates;
 use super::group::where_kept;
+use super::nearest::Nearest;
 use super::properties;
 use super::prune::Partitions;
 use super::pushdown::Rewriter;
@@ -69,6 +70,8 @@ pub(super) struct Lowerer<'a> {
     pub in_either: bool,
     /// What is lowered next is sorted by the wanted order, and no more than so many rows are taken of that. Whoever does not hand rows on one for one forgets it.
     top: Option<Expr>,
+    /// The read of a vector index that the tree which is being lowered begins with, until that table is reached.
+    pub nearest: Option<Nearest>,
 }
 
 impl<'a> Lowerer<'a> {
@@ -88,6 +91,7 @@ impl<'a> Lowerer<'a> {
             trials: 0,
             in_either: false,
             top: None,
+            nearest: None,
         }
     }
 
@@ -265,7 +269,7 @@ impl<'a> Lowerer<'a> {
             Rel::Filter { input, preds } => self.filter(input, preds, need, want, limit),
             Rel::Project { input, exprs } => self.project(input, exprs, need, want, limit),
             Rel::ProjectSet { input, sets } => self.project_set(input, sets, need),
-            Rel::Join { .. } => self.join_tree(rel, need, want, limit),
+            Rel::Join { .. } => self.joins_with_goal(rel, need, want, limit),
             Rel::Aggregate(a) => self.aggregate(a, need),
             Rel::Window { input, partition, order, calls } => self.window(input, partition, order, calls, need),
             Rel::Sort { input, keys } => self.sort(input, keys, need, limit, None),
@@ -349,6 +353,9 @@ impl<'a> Lowerer<'a> {
     pub fn table(&mut self, t: &TableRel, extra: &[Expr], need: &ColSet, want: &[OrderCol], limit: Option<f64>) -> Result<Phys> {
         let mut preds = t.filter.clone();
         preds.extend_from_slice(extra);
+        if let Some(nearest) = self.nearest.take_if(|nearest| t.cols.iter().any(|column| column.0 == nearest.column)) {
+            return self.nearest_scan(t, &preds, nearest, need, limit);
+        }
         let found = self.path(t, &preds, need, want, limit);
         let top = self.top.take();
         let Some((path, needed)) = found else { return Err(SqlError::internal("not a table")) };
@@ -662,7 +669,8 @@ impl<'a> Lowerer<'a> {
         let folded = |e: Option<&Expr>| e.map(|e| super::fold::fold(e.clone(), self.cx));
         let (limit, offset) = (folded(limit), folded(offset));
         let (limit, offset) = (limit.as_ref(), offset.as_ref());
-        let number = |e: Option<&Expr>| e.and_then(cost::constant_count);
+        let planned_for = |e: &Expr| Some(Expr::Const { value: self.estimates().value(e)?, ty: e.ty() });
+        let number = |e: Option<&Expr>| e.and_then(|e| cost::constant_count(e).or_else(|| cost::constant_count(&planned_for(e)?)));
         let take = match (limit, offset) {
             (None, _) => None,
             (Some(_), None) => Some(number(limit).unwrap_or(100.0)),
@@ -683,7 +691,13 @@ impl<'a> Lowerer<'a> {
         let mut phys = match input {
             Rel::Sort { input, keys } => {
                 let early = cap.as_ref().and_then(|cap| self.taken_early(input, keys, cap));
-                self.sort(early.as_ref().unwrap_or(input), keys, &inner, hint, cap.as_ref())?
+                let exact = self.sort(early.as_ref().unwrap_or(input), keys, &inner, hint, cap.as_ref())?;
+                match limit.zip(hint).filter(|(limit, _)| [Some(*limit), offset].into_iter().flatten().all(|e| !volatile(e))) {
+                    Some((limit, taken)) => {
+                        self.by_vector_index((input, keys), (limit, offset), taken, &inner, &exact.plan)?.unwrap_or(exact)
+                    }
+                    None => exact,
+                }
             }
             other => self.lower(other, &inner, &[], hint)?,
         };

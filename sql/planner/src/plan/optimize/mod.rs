@@ -15,7 +15,8 @@
 //!   terms       what an inverted index is asked
 //!   prune       which partitions of a table; regions: where rows are looked for that name their region
 //!   order       join order; classes: equalities that follow from others
-//!   join        join method
+//!   join        join method; row_goal: joins of which only the first rows are wanted
+//!   nearest     ORDER BY a distance through a vector index
 //!   key_lookup  index lookups that replace a scan below a join at run time
 //!   semi        semi joins that begin at their other side
 //!   collated    conditions and orders that an index with sort keys serves
@@ -49,12 +50,14 @@ mod key_lookup;
 pub(super) mod limits;
 mod lower;
 mod modify;
+pub mod nearest;
 mod order;
 mod properties;
 mod prune;
 mod pushdown;
 mod range_width;
 mod regions;
+mod row_goal;
 mod scalar;
 mod selectivity;
 mod semi;
@@ -80,12 +83,19 @@ const NODES_PER_LEVEL: usize = 8;
 /// # Errors
 /// What cannot be planned; what [`cancel::check`] says, for huge statements take their time.
 pub fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
-    let budget = limits::budget(&bound.rel, &finished.subqueries)?;
-    // Rewrites have no errors of their own, and change nothing but the tree that they were given: they may be left by unwinding.
-    crate::front::with_stack(budget.depth / NODES_PER_LEVEL, || cancel::catch(|| rewrite_and_lower(bound, finished, cx, budget.steps)))?
+    optimize_for(bound, finished, cx, None)
 }
 
-fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>, steps: usize) -> Result<Plan> {
+/// The same if only this `fraction` of its rows is likely to be fetched.
+pub(super) fn optimize_for(bound: Bound, finished: Finished, cx: &PlanContext<'_>, fraction: Option<f64>) -> Result<Plan> {
+    let budget = limits::budget(&bound.rel, &finished.subqueries)?;
+    // Rewrites have no errors of their own, and change nothing but the tree that they were given: they may be left by unwinding.
+    crate::front::with_stack(budget.depth / NODES_PER_LEVEL, || {
+        cancel::catch(|| rewrite_and_lower(bound, finished, cx, budget.steps, fraction))
+    })?
+}
+
+fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>, steps: usize, fraction: Option<f64>) -> Result<Plan> {
     let Finished { mut cols, mut subqueries, writes, .. } = finished;
     let rel = pushdown::Rewriter { cx, cols: &mut cols, subqueries: &mut subqueries }.rewrite(bound.rel);
     let ids: Vec<ColId> = bound.output.iter().map(|o| o.0).collect();
@@ -94,7 +104,8 @@ fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>, ste
     lowerer.is_reentrant = is_reentrant;
     lowerer.writes = writes;
     let need: ColSet = ids.iter().copied().collect();
-    let phys = lowerer.lower(&rel, &need, &[], None)?;
+    let goal = fraction.map(|fraction| (lowerer.estimates().rows(&rel) * fraction).max(1.0));
+    let phys = lowerer.lower(&rel, &need, &[], goal)?;
     let mut plan = if bound.returns_rows { lowerer.exactly(phys, &ids) } else { phys.plan };
     if bound.returns_rows {
         plan.columns = bound

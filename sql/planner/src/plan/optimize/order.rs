@@ -6,7 +6,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::classes::pair;
+use super::classes::{pair, without_repetitions};
 use super::cost;
 use super::lower::Lowerer;
 use super::pushdown::comparison;
@@ -27,13 +27,20 @@ pub(super) struct Member<'r> {
     pub cols: ColSet,
     /// Other members that it needs (LATERAL).
     after: Vec<usize>,
-    rows: f64,
+    pub rows: f64,
     /// What reading all of it costs.
     read: f64,
     /// Conditions that concern it.
     preds: Vec<usize>,
     /// Of those that compare one of its columns with one of another member: the first that does so with the same column. To an index they are all the same.
     alike: FxHashMap<usize, usize>,
+}
+
+impl Member<'_> {
+    /// Whether it needs no other member.
+    pub fn is_independent(&self) -> bool {
+        self.after.is_empty()
+    }
 }
 
 /// A group of relations and the conditions between them.
@@ -57,6 +64,18 @@ impl Group<'_> {
             ready.extend((0..self.preds.len()).filter(|n| self.concerns[*n].is_empty()));
         }
         ready
+    }
+
+    /// The conditions that are looked at with each member in this order, and those that are left.
+    pub fn conditions_by_step(&self, order: &[usize]) -> (Vec<Vec<Expr>>, Vec<Expr>) {
+        let (mut have, mut done) = (vec![false; self.members.len()], vec![false; self.preds.len()]);
+        let mut steps = Vec::with_capacity(order.len());
+        for member in order {
+            let ready = self.ready(&have, *member).into_iter().filter(|n| !std::mem::replace(&mut done[*n], true));
+            steps.push(without_repetitions(ready.map(|n| self.preds[n].clone()).collect(), &self.members[*member].cols, &self.preds));
+            have[*member] = true;
+        }
+        (steps, self.preds.iter().zip(done).filter(|(_, done)| !done).map(|(p, _)| p.clone()).collect())
     }
 
     fn may_follow(&self, have: &[bool], new: usize) -> bool {
@@ -110,7 +129,20 @@ impl Lowerer<'_> {
 
     /// The order in which to join.
     pub(super) fn order(&self, group: &mut Group<'_>) -> Vec<usize> {
-        if group.members.len() <= EXHAUSTIVE { self.exhaustive(group) } else { self.greedy(group) }
+        if group.members.len() <= EXHAUSTIVE { self.exhaustive(group) } else { self.greedy(group, Vec::new(), 0.0) }
+    }
+
+    /// The order in which to join the others to `rows` rows of `first`, and the rows of the join for each of those.
+    pub(super) fn order_from(&self, group: &mut Group<'_>, first: usize, rows: f64) -> (Vec<usize>, f64) {
+        let order = self.greedy(group, vec![first], rows.max(1.0));
+        // With all rows, since estimates are rounded up to one.
+        let (all, mut have) = (group.members[first].rows.max(1.0), vec![false; order.len()]);
+        let mut joined = all;
+        for pair in order.windows(2) {
+            have[pair[0]] = true;
+            joined = self.step(joined, 0.0, &have, pair[1], group).0;
+        }
+        (order, joined / all)
     }
 
     /// Estimated rows and cost of adding a member to `rows` rows.
@@ -213,10 +245,11 @@ impl Lowerer<'_> {
         order
     }
 
-    fn greedy(&self, group: &mut Group<'_>) -> Vec<usize> {
+    /// Completes an order whose members so far give `rows` rows.
+    fn greedy(&self, group: &mut Group<'_>, mut order: Vec<usize>, mut rows: f64) -> Vec<usize> {
         let n = group.members.len();
-        let (mut have, mut order) = (vec![false; n], Vec::with_capacity(n));
-        let (mut rows, mut total) = (0.0, 0.0);
+        let mut have: Vec<bool> = (0..n).map(|member| order.contains(&member)).collect();
+        let mut total = 0.0;
         while order.len() < n {
             let next: Vec<usize> = (0..n).filter(|i| group.may_follow(&have, *i)).collect();
             let joined = |i: &usize| !group.ready(&have, *i).is_empty();

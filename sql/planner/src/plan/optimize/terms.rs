@@ -54,22 +54,9 @@ pub(super) fn path(
     let fetched = cost::ROUND + found * (cost::FETCH + cost::CONDITION * request.preds.len() as f64);
     let sorted = if request.want.is_empty() { 0.0 } else { cost::sort(rows) };
     Some(Path {
-        index: index.id,
-        partitions: partitions.clone(),
-        range: None,
-        // The table may be read instead, so that all conditions are looked at.
-        used: vec![],
-        unique: false,
-        scanned: found,
         rows,
         cost: entries + fetched + sorted,
-        covering: false,
-        reverse: false,
-        ordered: false,
-        order: vec![],
-        search: Some(Found { asked: Asked::All(parts), preds }),
-        tops: false,
-        under: false,
+        ..Path::of_search(index.id, partitions, Found { asked: Asked::All(parts), preds }, found)
     })
 }
 

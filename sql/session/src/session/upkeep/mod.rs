@@ -6,9 +6,10 @@ pub(super) mod pin;
 mod row_ttl;
 mod text_rows;
 mod upgrade;
+mod vector_indexes;
 mod verify_indexes;
 
-pub(super) use upgrade::open_session;
+pub(super) use upgrade::{open_session, present_catalog};
 pub(super) use verify_indexes::Discard;
 
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use std::time::Duration;
 use meridian_storage::Span;
 use meridian_txn::api::{Kv, KvError};
 use meridian_txn::keep_border;
+use tokio::sync::Notify;
 
 use super::Database;
 use crate::catalog::{garbage, keys};
@@ -30,6 +32,7 @@ const RANGE_EVERY: Duration = Duration::from_secs(10);
 
 /// Goes on for as long as the node lives.
 pub async fn run(database: Arc<Database>) {
+    let statistics_followed = Notify::new();
     tokio::join!(
         garbage::run(&database.catalog),
         database.catalog.prefetch(),
@@ -53,12 +56,13 @@ async fn sweep(database: &Database) {
     }
 }
 
-async fn follow_statistics(database: &Database) {
+async fn follow_statistics(database: &Database, followed: &Notify) {
     loop {
         tokio::time::sleep(STATISTICS_EVERY).await;
         if let Err(error) = database.catalog.follow_statistics().await {
             tracing::debug!(%error, "statistics of other gateways could not be read");
         }
+        followed.notify_waiters();
     }
 }
 

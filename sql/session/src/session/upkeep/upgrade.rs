@@ -84,7 +84,7 @@ async fn wait_for_retry(database: &Database, pause: Duration) {
     }
 }
 
-pub(super) async fn present_catalog(database: &Database) -> Result<Arc<CatalogSnapshot>> {
+pub(in crate::session) async fn present_catalog(database: &Database) -> Result<Arc<CatalogSnapshot>> {
     let mut txn = database.kv().begin(TxnOptions { read_only: true, ..TxnOptions::default() });
     let catalog = database.catalog.snapshot(txn.as_mut()).await;
     txn.rollback().await;

@@ -191,7 +191,7 @@ impl Other {
             Other::Lquery(_) => DataType::LQUERY,
             Other::LtxtQuery(_) => DataType::LTXTQUERY,
             Other::Cube(_) => DataType::CUBE,
-Other::Vector(v) => v.kind().data_type(),
+            Other::Vector(v) => v.kind().data_type(),
             Other::IntQuery(_) => DataType::QUERY_INT,
         }
     }
@@ -218,7 +218,7 @@ Other::Vector(v) => v.kind().data_type(),
             Other::Lquery(v) => out.push_str(&v.to_string()),
             Other::LtxtQuery(v) => out.push_str(&v.to_string()),
             Other::Cube(v) => v.write(io.session.extra_float_digits, out),
-Other::Vector(v) => v.write(out),
+            Other::Vector(v) => v.write(out),
             Other::IntQuery(v) => out.push_str(&v.to_string()),
         }
     }
@@ -254,7 +254,7 @@ Other::Vector(v) => v.write(out),
             Other::Lquery(v) => write_versioned_text(&v.to_string(), out),
             Other::LtxtQuery(v) => write_versioned_text(&v.to_string(), out),
             Other::Cube(v) => v.write_binary(out),
-Other::Vector(v) => v.write_binary(out),
+            Other::Vector(v) => v.write_binary(out),
             Other::IntQuery(v) => write_versioned_text(&v.to_string(), out),
         }
     }
@@ -279,7 +279,7 @@ Other::Vector(v) => v.write_binary(out),
             }
             Other::Ltree(v) => v.sort_key(),
             Other::Cube(v) => v.sort_key(),
-Other::Vector(v) => v.sort_key(),
+            Other::Vector(v) => v.sort_key(),
             Other::Snapshot(_) | Other::JsonPath(_) | Other::Shape(_) => return None,
             Other::Lquery(_) | Other::LtxtQuery(_) | Other::IntQuery(_) => return None,
         })
@@ -307,7 +307,7 @@ Other::Vector(v) => v.sort_key(),
             (Other::Shape(_), Other::Shape(_)) | (Other::JsonPath(_), Other::JsonPath(_)) => self.stored().cmp(&other.stored()),
             (Other::Ltree(a), Other::Ltree(b)) => a.compare(b),
             (Other::Cube(a), Other::Cube(b)) => a.operator_order(b),
-(Other::Vector(a), Other::Vector(b)) => a.compare(b),
+            (Other::Vector(a), Other::Vector(b)) => a.compare(b),
             (Other::Lquery(_), Other::Lquery(_))
             | (Other::LtxtQuery(_), Other::LtxtQuery(_))
             | (Other::IntQuery(_), Other::IntQuery(_)) => self.stored().cmp(&other.stored()),
@@ -332,7 +332,7 @@ Other::Vector(v) => v.sort_key(),
             Other::Hstore(v) => v.hash(&mut state),
             Other::Ltree(v) => v.hash(&mut state),
             Other::Cube(v) => v.sort_key().hash(&mut state),
-Other::Vector(v) => v.sort_key().hash(&mut state),
+            Other::Vector(v) => v.sort_key().hash(&mut state),
             Other::JsonPath(_) | Other::Shape(_) | Other::Lquery(_) | Other::LtxtQuery(_) | Other::IntQuery(_) => {
                 self.stored().hash(&mut state)
             }
@@ -355,7 +355,7 @@ Other::Vector(v) => v.sort_key().hash(&mut state),
                 Other::Lquery(v) => v.size(),
                 Other::LtxtQuery(v) => v.size(),
                 Other::Cube(v) => v.size(),
-Other::Vector(v) => v.size(),
+                Other::Vector(v) => v.size(),
                 Other::IntQuery(v) => v.size(),
                 _ => 0,
             }
@@ -462,7 +462,9 @@ pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option
         DataType::LQUERY => Lquery::parse(text).map(Other::Lquery),
         DataType::LTXTQUERY => LtxtQuery::parse_words(text).map(Other::LtxtQuery),
         DataType::CUBE => Cube::parse(text).map(Other::Cube),
-_ if let Some(kind) = VectorKind::of(ty) => Vector::parse(kind, text).and_then(|v| v.check_modifier(typmod).map(|()| Other::Vector(v))),
+        _ if let Some(kind) = VectorKind::of(ty) => {
+            Vector::parse(kind, text).and_then(|v| v.check_modifier(typmod).map(|()| Other::Vector(v)))
+        }
         DataType::QUERY_INT => IntQuery::parse_numbers(text).map(Other::IntQuery),
         DataType::XML => Err(no_xml()),
         _ => Shape::parse(ty, text)?.map(Other::Shape),
@@ -496,7 +498,7 @@ fn read_binary(ty: DataType, c: &mut Cursor<'_>) -> Option<Result<Other>> {
         DataType::LTXTQUERY => versioned_text(ty, c).and_then(LtxtQuery::parse_words).map(Other::LtxtQuery),
         DataType::QUERY_INT => versioned_text(ty, c).and_then(IntQuery::parse_numbers).map(Other::IntQuery),
         DataType::CUBE => Cube::read_binary(c).map(Other::Cube),
-_ if let Some(kind) = VectorKind::of(ty) => Vector::read_binary(kind, c).map(Other::Vector),
+        _ if let Some(kind) = VectorKind::of(ty) => Vector::read_binary(kind, c).map(Other::Vector),
         DataType::CITEXT => all_text(c).map(|s| citext::from_text(s.into())),
         DataType::HSTORE => Hstore::read_binary(c).map(Other::Hstore),
         DataType::TSVECTOR => TsVector::read_binary(c).map(Other::TsVector),

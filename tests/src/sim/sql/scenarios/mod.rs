@@ -27,6 +27,7 @@ mod procedures;
 mod snapshots;
 mod stable_functions;
 mod triggers;
+mod vectors;
 mod writing_ctes;
 
 use std::sync::Arc;
@@ -90,12 +91,14 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 5] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 7] = [
     ("procedures", procedures::new),
     ("stable_functions", stable_functions::new),
     ("forwarded_calls", forwarded_calls::new),
     ("colocated", colocated::new),
     ("large_values", large_values::new),
+    ("outbox", outbox::new),
+    ("vectors", vectors::new),
 ];
 
 /// Every scenario that can be asked for by name.

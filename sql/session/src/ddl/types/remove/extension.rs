@@ -4,7 +4,7 @@
 
 use super::{Dependent, Part};
 use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
-use crate::catalog::operator_class::EXTENSION_CLASSES;
+use crate::catalog::operator_class::created_classes;
 use crate::ddl::DdlRun;
 use crate::error::Result;
 use crate::functions::{all_functions, all_operators, extension_of, operators_named};
@@ -56,7 +56,7 @@ fn has_class_of(extension: &str, table: &TableDescriptor, index: &IndexDescripto
     (0..).zip(index.declared()).any(|(place, key)| {
         let Some(ty) = table.column(key.column).map(|column| column.ty.stored()).filter(|ty| !ty.needs_extension()) else { return false };
         let named = index.classes.get(&place);
-        EXTENSION_CLASSES.iter().any(|class| {
+        created_classes().any(|class| {
             let is_chosen = named.map_or(class.default, |name| name == class.name);
             is_chosen && class.extension == Some(extension) && index.method.as_deref() == Some(class.method) && class.takes(ty)
         })

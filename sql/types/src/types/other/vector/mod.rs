@@ -305,9 +305,10 @@ impl Vector {
         let floats = |bytes: &[u8]| -> Vec<f32> { bytes.as_chunks::<4>().0.iter().map(|bytes| f32::from_be_bytes(*bytes)).collect() };
         match kind {
             VectorKind::Single => Vector::new(kind, floats(input.take(4 * count)?)),
-            VectorKind::Half => {
-                Vector::new(kind, input.take(2 * count)?.as_chunks::<2>().0.iter().map(|bytes| f16::from_be_bytes(*bytes).to_f32()).collect())
-            }
+            VectorKind::Half => Vector::new(
+                kind,
+                input.take(2 * count)?.as_chunks::<2>().0.iter().map(|bytes| f16::from_be_bytes(*bytes).to_f32()).collect(),
+            ),
             VectorKind::Sparse => {
                 let positions = input.take(4 * count)?.as_chunks::<4>().0.iter().map(|bytes| u32::from_be_bytes(*bytes));
                 let values = floats(input.take(4 * count)?);

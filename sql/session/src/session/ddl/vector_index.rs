@@ -1,0 +1,98 @@
+//! The work on rows that is particular to vector indexes: training their centroids before they are filled, and again when the table has grown.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use meridian_txn::api::{KvError, LockMode, LockWait, Queueing, SessionId};
+
+use super::{Change, Job, Step};
+use crate::catalog::descriptor::{IndexDescriptor, Oid};
+use crate::catalog::object_locks;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::vector_index::Codebook;
+use crate::ddl::CodebookChange;
+use crate::error::{Result, SqlError};
+use crate::exec::backfill::train_codebook;
+use crate::session::Session;
+use crate::session::run::Commit;
+use crate::session::transaction::BeginOptions;
+use crate::session::upkeep::present_catalog;
+
+fn find_index(catalog: &CatalogSnapshot, table: Oid, is_wanted: impl Fn(&IndexDescriptor) -> bool) -> Result<IndexDescriptor> {
+    let found = catalog.relations.get(&table).and_then(|relation| relation.table()?.indexes.iter().find(|index| is_wanted(index)));
+    found.cloned().ok_or_else(|| SqlError::internal("the index vanished"))
+}
+
+impl Session {
+    /// Trains an index that the open transaction is about to fill, if it is a vector index. Returns the number that it has then.
+    pub(super) async fn train_inside(&mut self, table: Oid, index: u32) -> Result<u32> {
+        let catalog = self.catalog().await?;
+        let Ok(index) = find_index(&catalog, table, |own| own.id == index && own.metric().is_some()) else { return Ok(index) };
+        let codebook = self.train(table, index.id).await?;
+        self.change_catalog(Change::Codebook(table, CodebookChange::Set(index.oid, codebook))).await?;
+        Ok(find_index(&*self.catalog().await?, table, |own| own.oid == index.oid)?.id)
+    }
+
+    /// The same for an index that writers maintain already. They wait only while its descriptor changes.
+    pub(super) async fn train_online(&mut self, table: Oid, index: u32) -> Result<u32> {
+        let catalog = self.db.catalog.latest();
+        if !catalog.databases.get(&self.database).is_some_and(|database| database.extensions.iter().any(|e| e.name == "vector")) {
+            return Ok(index);
+        }
+        let catalog = present_catalog(&self.db).await?;
+        let Ok(index) = find_index(&catalog, table, |own| own.id == index && own.metric().is_some()) else { return Ok(index) };
+        let Some(codebook) = self.train_beside(table, index.id).await? else { return Ok(index.id) };
+        self.in_own_transaction(&Step::Codebook(table, CodebookChange::Set(index.oid, Some(codebook)))).await?;
+        Ok(find_index(&*present_catalog(&self.db).await?, table, |own| own.oid == index.oid)?.id)
+    }
+
+    /// Rebuilds a vector index with new centroids beside readers and writers, if its table has outgrown the old ones and no other node does so.
+    pub(in crate::session) async fn retrain(&mut self, table: Oid, index: Oid) -> Result<()> {
+        let mut claim = self.db.kv.object_locks(SessionId(self.pid));
+        match claim.acquire(&[object_locks::on_relation(index, LockMode::Exclusive)], LockWait::NoWait, Queueing::Fair).await {
+            Err(KvError::LockNotAvailable { .. }) => return Ok(()),
+            other => other?,
+        };
+        let mut build_locks = self.lock_for_build(&[Job::Backfill { table, index: 0 }]).await?;
+        let catalog = present_catalog(&self.db).await?;
+        let Ok(original) = find_index(&catalog, table, |own| own.oid == index) else { return Ok(()) };
+        if catalog.relations.get(&table).and_then(|relation| catalog.outgrown_codebook(relation, &original)).is_none() {
+            return Ok(());
+        }
+        let Some(codebook) = self.train_beside(table, original.id).await? else { return Ok(()) };
+        self.in_own_transaction(&Step::Codebook(table, CodebookChange::AddCopy(index, codebook))).await?;
+        let copy = find_index(&*present_catalog(&self.db).await?, table, |own| own.replaces(&original))?.id;
+        let _progress = self.show_index_build(table, copy);
+        let swapped = async {
+            self.fill_entries(table, copy).await?;
+            self.in_own_transaction(&Step::Codebook(table, CodebookChange::Swap(index))).await
+        };
+        match swapped.await {
+            Ok(_) => Ok(()),
+            Err(error) => self.remove_after_failure(table, copy, &mut build_locks).await.and(Err(error)),
+        }
+    }
+
+    /// Trains on a snapshot of the present, in a transaction of its own.
+    async fn train_beside(&mut self, table: Oid, index: u32) -> Result<Option<Arc<Codebook>>> {
+        let options = BeginOptions { level: Some("serializable"), read_only: Some(false), ..BeginOptions::default() };
+        self.txn = Some(self.new_transaction(false, &options));
+        self.transaction().kv.only_reads();
+        let codebook = self.train(table, index).await?;
+        self.transaction().kv.rollback().await;
+        self.finish_transaction(true);
+        Ok(codebook)
+    }
+
+    async fn train(&mut self, table: Oid, index: u32) -> Result<Option<Arc<Codebook>>> {
+        let catalog = self.catalog().await?;
+        let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
+        self.transaction().kv.begin_statement();
+        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let mut lender = self.lender().await?;
+        let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
+        let checks = cx.expressions.row_checks(&relation)?;
+        let trained: BoxFuture<'_, Result<Option<Codebook>>> = Box::pin(train_codebook(&relation, index, &checks, &mut cx));
+        Ok(trained.await?.map(Arc::new))
+    }
+}

@@ -1,0 +1,103 @@
+//! Approximate nearest-neighbor indexes: what they find, when they get centroids, and what writers notice of them.
+
+use std::time::Duration;
+
+use crate::client::{Client, Gateways, simulated};
+
+const TABLE: &str = "create extension vector; create table item (id int primary key, kind int, v vector(8))";
+
+/// Rows `first..=last`, around 20 centers.
+fn fill(first: u32, last: u32) -> String {
+    let element = "(sin(g % 20 * i * i + i) + 0.2 * sin(g * i * 7.7 + g * g))::real";
+    format!(
+        "insert into item select g, g % 100, array(select {element} from generate_series(1, 8) i)::vector from generate_series({first}, {last}) g"
+    )
+}
+
+fn nearest(condition: &str, operator: &str, to: u32) -> String {
+    format!("select id from item where {condition} order by v {operator} (select v from item where id = {to}) limit 10")
+}
+
+async fn reads_index(client: &mut Client, query: &str) -> bool {
+    client.run(&format!("explain (costs off) {query}")).await.expect(query).concat().join("\n").contains("item_v_idx")
+}
+
+/// How many of the ten nearest rows the index finds.
+async fn found(client: &mut Client, query: &str) -> usize {
+    let approximate = client.run(query).await.expect(query);
+    client.all("set enable_indexscan = off").await;
+    assert!(!reads_index(client, query).await);
+    let exact = client.run(query).await.expect(query);
+    client.all("reset enable_indexscan").await;
+    assert_eq!((approximate.len(), exact.len()), (10, 10), "{query}");
+    approximate.iter().filter(|row| exact.contains(row)).count()
+}
+
+async fn assert_consistent(client: &mut Client) {
+    assert_eq!(client.run("select kind, detail from meridian_check('item')").await.unwrap(), Vec::<Vec<String>>::new());
+}
+
+#[test]
+fn each_metric_finds_the_nearest_rows() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client.all(&format!("{TABLE}; {}; analyze item", fill(1, 4000))).await;
+        for (class, operator) in [("l2", "<->"), ("ip", "<#>"), ("cosine", "<=>"), ("l1", "<+>")] {
+            client.all(&format!("create index on item using hnsw (v vector_{class}_ops)")).await;
+            let mut total = 0;
+            for to in [7, 1234, 3999] {
+                assert!(reads_index(&mut client, &nearest("true", operator, to)).await, "{class}");
+                total += found(&mut client, &nearest("true", operator, to)).await;
+            }
+            assert!(total >= 28, "{class}: {total} of 30");
+            client.all("drop index item_v_idx").await;
+        }
+    });
+}
+
+#[test]
+fn a_filter_does_not_shorten_the_result_and_changes_are_seen_at_once() {
+    simulated(async {
+        let gateways = Gateways::start(2).await;
+        let (mut client, mut other) = (gateways.client(0).await, gateways.client(1).await);
+        client.all(&format!("{TABLE}; {}; analyze item", fill(1, 4000))).await;
+        client.all("create index on item using ivfflat (v vector_l2_ops) with (lists = 40)").await;
+        // No row of these kinds lies around the center of row 7.
+        assert!(found(&mut client, &nearest("kind % 20 in (3, 4)", "<->", 7)).await > 0);
+        let query = "select id from item order by v <-> '[5,5,5,5,5,5,5,5]' limit 1";
+        assert!(reads_index(&mut client, query).await);
+        client.all("set ivfflat.probes = 3; begin; update item set v = '[5,5,5,5,5,5,5,4]' where id = 9").await;
+        // Writers of one list do not wait for each other.
+        other.all("insert into item values (5000, 0, '[5,5,5,5,5,5,5,3]')").await;
+        client.all("commit").await;
+        assert_eq!(client.run(query).await.unwrap(), [["9"]]);
+        client.all("begin; delete from item where id = 9").await;
+        assert_eq!(client.run(query).await.unwrap(), [["5000"]]);
+        client.all("rollback; reindex index item_v_idx").await;
+        assert_eq!(other.run(query).await.unwrap(), [["9"]]);
+        assert_consistent(&mut client).await;
+    });
+}
+
+#[test]
+fn an_index_of_an_empty_table_gets_centroids_when_the_table_has_grown() {
+    simulated(async {
+        let gateways = Gateways::start(3).await;
+        (0..3).for_each(|gateway| gateways.start_upkeep(gateway));
+        let mut client = gateways.client(0).await;
+        client.all(&format!("{TABLE}; create index on item using hnsw (v vector_l2_ops); {}", fill(1, 100))).await;
+        let query = nearest("true", "<->", 7);
+        assert_eq!(found(&mut client, &query).await, 10);
+        client.all(&fill(101, 4000)).await;
+        for second in 0..120 {
+            client.all(&fill(5000 + second, 5000 + second)).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        assert!(reads_index(&mut client, &query).await);
+        assert!(found(&mut client, &query).await >= 9);
+        let indexes = client.run("select relname, reloptions is null from pg_class where relname like 'item\\_v%'").await.unwrap();
+        assert_eq!(indexes, [["item_v_idx", "t"]]);
+        assert_consistent(&mut client).await;
+    });
+}
