@@ -532,3 +532,13 @@ alter table visit alter day set not null;
 insert into visit values (null, 'c');
 select count(*) from visit;
 drop table visit;
+-- Values of a list that are equal and look different.
+create table by_amount (k numeric) partition by list (k);
+create table by_amount_1 partition of by_amount for values in (1.0, null);
+create table by_amount_2 partition of by_amount for values in (2, 1.00);
+create table by_span (k interval) partition by list (k);
+create table by_span_1 partition of by_span for values in ('1 day');
+create table by_span_2 partition of by_span for values in ('24 hours');
+create table by_code (k bpchar) partition by list (k);
+create table by_code_1 partition of by_code for values in ('a');
+create table by_code_2 partition of by_code for values in ('a ');

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::compare_values;
 use crate::catalog::descriptor::*;
 use crate::error::Result;
-use crate::types::Datum;
+use crate::types::{Datum, compare_typed};
 use crate::value;
 
 /// The value of a bound.
@@ -95,18 +95,34 @@ pub fn in_order<'d>(table: &TableDescriptor, division: &'d Division) -> Vec<&'d 
     parts
 }
 
+/// The list partition that has the first of `values` that any has.
+fn with_any_of<'d>(key: &[&ColumnDescriptor], parts: &'d [Part], values: &[Option<String>]) -> Result<Option<&'d Part>> {
+    // Equal values of some types have several spellings, such as 1.0 and 1.00.
+    let inexact = key.first().filter(|column| !value::key_is_exact(column.ty.stored()));
+    let parsed = |text: &Option<String>| inexact.zip(text.as_ref()).map(|(column, text)| read(text, column)).transpose();
+    let mut taken = Vec::new();
+    for part in parts {
+        let PartitionBound::List(others) = &part.bound else { continue };
+        for other in others {
+            taken.push((part, other, parsed(other)?));
+        }
+    }
+    for text in values {
+        let own = parsed(text)?;
+        let is_equal = |other: &Option<Datum>| matches!((inexact, &own, other), (Some(column), Some(a), Some(b)) if compare_typed(column.ty.stored(), a, b).is_eq());
+        if let Some((part, ..)) = taken.iter().find(|(_, other, parsed)| *other == text || is_equal(parsed)) {
+            return Ok(Some(part));
+        }
+    }
+    Ok(None)
+}
+
 /// The partition that would have rows of a new one.
 pub fn conflict<'d>(key: &[&ColumnDescriptor], division: &'d Division, new: &PartitionBound) -> Result<Option<&'d Part>> {
     let parts = &division.parts;
     Ok(match new {
         PartitionBound::Default => division.default_part(),
-        PartitionBound::List(values) => {
-            let mut has = values.iter().map(|value| {
-                let with = |part: &&Part| matches!(&part.bound, PartitionBound::List(others) if others.contains(value));
-                parts.iter().find(with)
-            });
-            has.find_map(|part| part)
-        }
+        PartitionBound::List(values) => with_any_of(key, parts, values)?,
         PartitionBound::Hash { modulus, remainder } => {
             // The moduli of one table divide each other.
             let meets = |part: &&Part| match part.bound {
