@@ -117,3 +117,7 @@ select distinct date '2020-02-29' from (values (1), (2)) v order by 1;
 select distinct 5, x from (values (1), (2), (1)) v (x) order by 1 desc, 2 desc;
 select distinct x from (values (1), (2)) v (x) order by 'y'::text;
 select true, not true from (values (1)) v;
+-- An outer join that only keeps rows without a partner still has a nullable side.
+create table unmatched (id int primary key);
+select * from unmatched a left join unmatched b on a.id = b.id + 1 where b.id is null for update;
+select a.id from unmatched a left join unmatched b on a.id = b.id + 1 where b.id is null for update of a;

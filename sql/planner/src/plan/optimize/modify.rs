@@ -408,7 +408,7 @@ fn check_nullable(rel: &Rel, targets: &[LockRel]) -> Result<()> {
         return Ok(());
     };
     let padded: Vec<&Rel> = match kind {
-        JoinKind::Left => vec![&**right],
+        JoinKind::Left | JoinKind::Anti => vec![&**right],
         JoinKind::Full => vec![&**left, &**right],
         _ => Vec::new(),
     };
