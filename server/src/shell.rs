@@ -5,8 +5,10 @@ use std::io::{BufRead, BufReader, IsTerminal, Write};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, anyhow};
+use bytes::Bytes;
 use clap::{ArgMatches, Args, FromArgMatches};
-use meridian_sql::front::script::whole_statements;
+use futures::{SinkExt, StreamExt, TryFutureExt};
+use meridian_sql::front::script::{ClientCopy, client_copy, whole_statements};
 use meridian_workload::frame::gateway::Gateway;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
@@ -17,7 +19,7 @@ use crate::advice::unreached;
 #[group(skip)]
 pub(crate) struct PsqlFlags {
     /// The same as --execute.
-    #[arg(short, long, value_name = "SQL")]
+    #[arg(short, long, value_name = "SQL", allow_hyphen_values = true)]
     command: Vec<String>,
     /// A file whose statements run one at a time, or - for standard input; may be repeated.
     #[arg(short, long, value_name = "FILE")]
@@ -62,15 +64,15 @@ async fn run_inputs(url: Option<&str>, inputs: Vec<Input>, flags: &PsqlFlags) ->
     let gateway = url.map_or_else(Gateway::of_environment, str::parse).map_err(|error| anyhow!("{error}"))?;
     let (client, connection) = gateway.dial().await.map_err(|error| anyhow!("connecting to {gateway}: {}", unreached(&error)))?;
     let mut shell = Shell { client, flags, ok: true };
+    let mut stdin = BufReader::new(std::io::stdin());
     if inputs.is_empty() {
-        let stdin = std::io::stdin();
-        let reading = if stdin.is_terminal() { Reading::Terminal } else { Reading::Pipe };
-        shell.read(BufReader::new(stdin), reading).await?;
+        let reading = if stdin.get_ref().is_terminal() { Reading::Terminal } else { Reading::Pipe };
+        shell.read(&mut stdin, reading).await?;
     }
     for input in inputs {
         match input {
-            Input::Text(sql) => shell.statement(&sql).await?,
-            Input::File(path) if path.as_os_str() == "-" => shell.read(BufReader::new(std::io::stdin()), Reading::File).await?,
+            Input::Text(sql) => shell.statement(&sql, &mut stdin).await?,
+            Input::File(path) if path.as_os_str() == "-" => shell.read(&mut stdin, Reading::File).await?,
             Input::File(path) => {
                 let read = async { shell.read(BufReader::new(File::open(&path)?), Reading::File).await };
                 read.await.with_context(|| path.display().to_string())?;
@@ -90,6 +92,9 @@ enum Reading {
     /// Statements that share a line are sent one at a time too, as psql sends them.
     File,
 }
+
+/// What the server has made of a statement.
+type Outcome = Result<(), tokio_postgres::Error>;
 
 struct Shell<'f> {
     client: Client,
@@ -111,21 +116,31 @@ impl Shell<'_> {
             if lines.read_line(&mut line)? == 0 || pending.trim().is_empty() && matches!(line.trim(), "\\q" | "quit" | "exit") {
                 break;
             }
-            pending.push_str(&line);
+            // A dump begins and ends with these commands of psql, which restrict its other commands.
+            if !(line.starts_with("\\restrict ") || line.starts_with("\\unrestrict ")) || whole_statements(&format!("{pending};")).is_none()
+            {
+                pending.push_str(&line);
+            }
             let Some(statements) = line.contains(';').then(|| whole_statements(&pending)).flatten() else { continue };
             for sql in if reading == Reading::File { statements } else { vec![pending.as_str()] } {
-                self.statement(sql).await?;
+                self.statement(sql, &mut lines).await?;
             }
             pending.clear();
         }
-        if pending.trim().is_empty() { Ok(()) } else { self.statement(&pending).await }
+        if pending.trim().is_empty() { Ok(()) } else { self.statement(&pending, &mut lines).await }
     }
 
-    async fn statement(&mut self, sql: &str) -> Result<()> {
-        let error = match self.client.simple_query(sql).await {
-            Ok(messages) => return Ok(self.print(messages, &mut std::io::stdout().lock())?),
-            Err(error) => error,
+    /// `data`: the lines of a `COPY … FROM STDIN`.
+    async fn statement(&mut self, sql: &str, data: &mut impl BufRead) -> Result<()> {
+        let outcome = match client_copy(sql) {
+            Some(ClientCopy::FromClient) => self.copy_in(sql, data).await?,
+            Some(ClientCopy::ToClient) => self.copy_out(sql).await?,
+            _ => match self.client.simple_query(sql).await {
+                Ok(messages) => Ok(self.print(messages, &mut std::io::stdout().lock())?),
+                Err(error) => Err(error),
+            },
         };
+        let Err(error) = outcome else { return Ok(()) };
         let Some(db) = error.as_db_error() else { return Err(error.into()) };
         eprintln!("{}:  {} (SQLSTATE {})", db.severity(), db.message(), db.code().code());
         for (label, text) in [("DETAIL", db.detail()), ("HINT", db.hint())] {
@@ -135,6 +150,37 @@ impl Shell<'_> {
         }
         self.ok = false;
         Ok(())
+    }
+
+    /// Reads all of the data even if the server refuses it, so that none of it is taken for SQL.
+    async fn copy_in(&self, sql: &str, data: &mut impl BufRead) -> Result<Outcome> {
+        let mut sink = self.client.copy_in::<_, Bytes>(sql).await.map(Box::pin);
+        loop {
+            let mut line = Vec::new();
+            if data.read_until(b'\n', &mut line)? == 0 || line.trim_ascii_end() == b"\\." {
+                break;
+            }
+            if let Ok(open) = &mut sink
+                && let Err(error) = open.feed(line.into()).await
+            {
+                sink = Err(error);
+            }
+        }
+        Ok(match async { sink?.as_mut().finish().await }.await {
+            Ok(rows) => Ok(self.print(vec![SimpleQueryMessage::CommandComplete(rows)], &mut std::io::stdout().lock())?),
+            Err(error) => Err(error),
+        })
+    }
+
+    async fn copy_out(&self, sql: &str) -> Result<Outcome> {
+        let mut data = Box::pin(self.client.copy_out(sql).try_flatten_stream());
+        while let Some(bytes) = data.next().await {
+            match bytes {
+                Ok(bytes) => std::io::stdout().write_all(&bytes)?,
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        Ok(Ok(()))
     }
 
     fn print(&self, messages: Vec<SimpleQueryMessage>, out: &mut impl Write) -> std::io::Result<()> {

@@ -587,7 +587,7 @@ impl Numbers {
     }
 
     fn take_spelling(&mut self, number: &Number, (at, text): (u64, &str)) {
-        let is_plain = number.plain == text && !text.starts_with('-');
+        let is_plain = number.plain.len() == text.len() && !text.starts_with('-');
         if self.equal_spellings.is_some() || !is_plain || number.is_whole() || number.fraction > 3 {
             return;
         }

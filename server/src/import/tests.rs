@@ -216,5 +216,6 @@ fn values_that_are_equal_only_as_numbers_are_asked_about() {
     let read = |text: &str| plan(&scratch.write("file.csv", text), &Reading::default(), None);
     let error = read("id,section\n1,1.1\n2,1.2\n3,1.10\n").err().unwrap();
     assert!(error.downcast_ref::<Question>().is_some_and(|question| question.about.contains("\"1.10\"")), "{error:#}");
+    assert!(read("id;section\n1;1,1\n2;1,10\n").is_err_and(|error| error.to_string().contains("equal only as numbers")));
     assert!(read("id,price\n1,1.10\n2,1.5\n3,1.10\n4,2\n5,2.0\n").is_ok());
 }

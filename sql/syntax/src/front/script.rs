@@ -17,6 +17,27 @@ pub fn whole_statements(text: &str) -> Option<Vec<&str>> {
     is_whole.then(|| statements.iter().map(|tokens| &text[source.byte_range(tokens)]).collect())
 }
 
+/// The direction of a `COPY` whose data passes through the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientCopy {
+    /// `FROM STDIN`
+    FromClient,
+    /// `TO STDOUT`
+    ToClient,
+}
+
+/// Whether `text` is such a `COPY`.
+pub fn client_copy(text: &str) -> Option<ClientCopy> {
+    let is = |token: &Token, wanted: &str| matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value == wanted);
+    let tokens =
+        lexer::tokens(&Source::new(text), &mut vec![]).ok().filter(|all| all.first().is_some_and(|first| is(&first.token, "copy")))?;
+    tokens.windows(2).rev().find_map(|pair| {
+        let has = |first, second| is(&pair[0].token, first) && is(&pair[1].token, second);
+        has("from", "stdin").then_some(ClientCopy::FromClient).or(has("to", "stdout").then_some(ClientCopy::ToClient))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
