@@ -9,9 +9,10 @@ use crate::client::{Client, Gateways, simulated};
 const MINUTE: Duration = Duration::from_secs(60);
 const EACH_MINUTE: &str = "ttl_job_cron = '* * * * *'";
 
-async fn cluster() -> (Gateways, Client) {
+/// Only so many gateways run jobs. Here `pg_stat_activity` shows only the sessions of the own gateway.
+async fn cluster(with_jobs: usize) -> (Gateways, Client) {
     let gateways = Gateways::start(1).await;
-    (0..3).for_each(|gateway| gateways.start_upkeep(gateway));
+    (0..with_jobs).for_each(|gateway| gateways.start_upkeep(gateway));
     let client = gateways.client(0).await;
     (gateways, client)
 }
@@ -23,7 +24,7 @@ async fn column(client: &mut Client, query: &str) -> Vec<String> {
 #[test]
 fn expired_rows_go_and_refused_ones_do_not_stop_the_job() {
     simulated(async {
-        let (_gateways, mut client) = cluster().await;
+        let (_gateways, mut client) = cluster(3).await;
         let with =
             format!("with (ttl_expiration_expression = 'until', ttl_delete_batch_size = 7, ttl_select_batch_size = 20, {EACH_MINUTE})");
         client.all(&format!("create table token (name text, n int, until timestamptz, primary key (name, n)) {with}")).await;
@@ -38,14 +39,14 @@ fn expired_rows_go_and_refused_ones_do_not_stop_the_job() {
 }
 
 #[test]
-fn a_row_that_is_renewed_during_the_job_stays() {
+fn a_job_shows_its_progress_and_can_be_paused() {
     simulated(async {
-        let (gateways, mut client) = cluster().await;
+        let (gateways, mut client) = cluster(1).await;
         let with =
             format!("with (ttl_expiration_expression = 'until', ttl_delete_batch_size = 1, ttl_delete_rate_limit = 1, {EACH_MINUTE})");
         client.all(&format!("create table lease (id int primary key, until timestamptz) {with}")).await;
         client.all("insert into lease select g, now() from generate_series(1, 30) g").await;
-        let mut other = gateways.client(1).await;
+        let mut other = gateways.client(0).await;
         let jobs = "select application_name from pg_stat_activity where application_name like 'row TTL: _ of 30'";
         for _ in 0..1000 {
             if !column(&mut other, jobs).await.is_empty() {
@@ -59,26 +60,22 @@ fn a_row_that_is_renewed_during_the_job_stays() {
         sleep(2 * MINUTE).await;
         assert_eq!(column(&mut client, "select count(*) > 15 from lease").await, ["t"]);
         client.all("alter table lease reset (ttl_pause)").await;
-        sleep(MINUTE + MINUTE / 6).await;
-        // The job that runs now has read this row as expired.
-        other.all("update lease set until = now() + '1 day' where id = 30").await;
-        sleep(2 * MINUTE).await;
-        assert!(column(&mut client, "select id from lease order by id").await.starts_with(&["25".to_owned()]));
-        assert_eq!(column(&mut client, "select count(*) from lease where until < now()").await, ["0"]);
+        sleep(3 * MINUTE).await;
+        assert_eq!(column(&mut client, "select id from lease").await, ["25"]);
     });
 }
 
 #[test]
 fn a_delete_tests_the_expiry_again_under_the_lock() {
     simulated(async {
-        let (gateways, mut client) = cluster().await;
+        let (gateways, mut client) = cluster(1).await;
         client
             .all(&format!(
                 "create table lease (id int primary key, until timestamptz) with (ttl_expiration_expression = 'until', {EACH_MINUTE})"
             ))
             .await;
         client.all("insert into lease values (1, now()), (2, now()); begin; update lease set until = now() + '1 day' where id = 1").await;
-        let mut other = gateways.client(1).await;
+        let mut other = gateways.client(0).await;
         let waiting = "select 1 from pg_stat_activity where application_name like 'row TTL%' and wait_event_type = 'Lock'";
         let mut has_waited = false;
         for _ in 0..600 {
@@ -98,16 +95,17 @@ fn a_delete_tests_the_expiry_again_under_the_lock() {
 #[test]
 fn every_kind_of_update_renews_a_row() {
     simulated(async {
-        let (_gateways, mut client) = cluster().await;
+        let (_gateways, mut client) = cluster(3).await;
         client.all("create table visit (id int primary key, n int); create view recent as select id, n from visit").await;
-        client.all("insert into visit select g, 0 from generate_series(1, 5) g").await;
+        client.all("insert into visit select g, 0 from generate_series(1, 6) g").await;
         client.all(&format!("alter table visit set (ttl_expire_after = '5 minutes', {EACH_MINUTE})")).await;
         sleep(4 * MINUTE).await;
         client.all("update visit set n = 1 where id = 1; update recent set n = 1 where id = 2").await;
         client.all("insert into visit values (3, 1) on conflict (id) do update set n = 1").await;
+        client.all("insert into recent values (5, 1) on conflict (id) do update set n = 1").await;
         client.all("merge into visit using (values (4)) s (id) on visit.id = s.id when matched then update set n = 1").await;
         sleep(3 * MINUTE).await;
-        assert_eq!(column(&mut client, "select id from visit order by id").await, ["1", "2", "3", "4"]);
+        assert_eq!(column(&mut client, "select id from visit order by id").await, ["1", "2", "3", "4", "5"]);
         client.all("alter table visit reset (ttl)").await;
         sleep(10 * MINUTE).await;
         assert_eq!(client.run("select * from visit where id = 1").await.unwrap(), [["1", "1"]]);
@@ -117,17 +115,31 @@ fn every_kind_of_update_renews_a_row() {
 #[test]
 fn a_job_has_the_rights_of_the_owner_and_no_more() {
     simulated(async {
-        let (_gateways, mut client) = cluster().await;
+        let (_gateways, mut client) = cluster(3).await;
         client.all("create role keeper nologin; create table witness (who text); grant insert on witness to keeper").await;
         client
             .all(&format!("create table old (id int primary key) with (ttl_expiration_expression = 'to_timestamp(0)', {EACH_MINUTE})"))
             .await;
         let body = "begin reset role; insert into witness values (current_user); return null; end";
-        client.all(&format!("create function tell() returns trigger language plpgsql as $$ {body} $$")).await;
+        client.run(&format!("create function tell() returns trigger language plpgsql as $$ {body} $$")).await.unwrap();
         client.all("create trigger told after delete on old for each row execute function tell()").await;
         client.all("alter table old owner to keeper; insert into old values (1)").await;
         sleep(2 * MINUTE).await;
         assert_eq!(column(&mut client, "select who from witness").await, ["keeper"]);
+    });
+}
+
+#[test]
+fn the_key_may_come_later_as_in_a_dump_and_be_of_any_type() {
+    simulated(async {
+        let (_gateways, mut client) = cluster(1).await;
+        client.all("create type pair as (a int, b text)").await;
+        let create =
+            format!("create table odd (p pair, c char(3), b bit(2)) with (ttl_expiration_expression = 'to_timestamp(0)', {EACH_MINUTE})");
+        assert!(client.notices(&create).await.concat().contains("until it has a primary key"));
+        client.all("insert into odd values ('(1,x)', 'ab', '10'); alter table odd add primary key (p, c, b)").await;
+        sleep(2 * MINUTE).await;
+        assert_eq!(column(&mut client, "select count(*) from odd").await, ["0"]);
     });
 }
 
@@ -146,9 +158,9 @@ fn parameters_that_cannot_work_are_refused() {
             ("alter table t set (ttl = off)", "22023"),
             ("alter table t drop column until", "42703"),
             ("alter table t rename until to ends", "42703"),
-            ("alter table t drop constraint t_pkey", "0A000"),
+            ("alter table t alter until type timestamp", "42804"),
             ("create table u (id int primary key) with (ttl_pause = true)", "22023"),
-            ("create table u (id int) with (ttl_expire_after = '1 day')", "0A000"),
+            ("create table u (id int primary key, at date) with (ttl_expiration_expression = 'at')", "42804"),
         ] {
             assert_eq!(client.run(sql).await.expect_err(sql).code.as_str(), code, "{sql}");
         }

@@ -40,7 +40,7 @@ impl DdlRun<'_> {
         for id in changed {
             let Some(relation) = self.catalog().relations.get(&id).cloned() else { continue };
             if has_parameters(&relation) {
-                self.check_ttl_table(&relation)?;
+                self.check_ttl_table(&relation, old(id))?;
             }
             let (was, is) = (old(id).and_then(|old| parameter(old, EXPIRE_AFTER)), parameter(&relation, EXPIRE_AFTER));
             if was != is {
@@ -51,7 +51,7 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    fn check_ttl_table(&self, relation: &RelationDescriptor) -> Result<()> {
+    fn check_ttl_table(&mut self, relation: &RelationDescriptor, old: Option<&RelationDescriptor>) -> Result<()> {
         if !self.catalog().forms.allows(SINCE) {
             return Err(SqlError::unsupported("row TTL before the upgrade of the cluster is complete"));
         }
@@ -62,8 +62,9 @@ impl DdlRun<'_> {
         let ttl = RowTtl::of(relation).filter(|_| parameter(relation, ENABLED).is_none_or(row_ttl::is_on)).ok_or_else(|| {
             invalid(format!("row TTL needs parameter \"{EXPRESSION}\" or \"{EXPIRE_AFTER}\"")).hint("RESET (ttl) removes row TTL.")
         })?;
-        if table.primary_key().is_none() {
-            return Err(SqlError::unsupported(format!("row TTL for table \"{}\" without a primary key", relation.name)));
+        // A dump adds the key after the rows.
+        if table.primary_key().is_none() && old.is_none_or(|old| !has_parameters(old)) {
+            self.notice(SqlState::WARNING, "no row of the table expires until it has a primary key".to_owned());
         }
         schedule(&ttl.schedule).map(drop)
     }
@@ -91,11 +92,19 @@ impl DdlRun<'_> {
         let of_interval = parameter(relation, EXPIRE_AFTER).map(|_| (EXPIRE_AFTER, COLUMN));
         for (name, text) in parameter(relation, EXPRESSION).map(|text| (EXPRESSION, text)).into_iter().chain(of_interval) {
             let analyzer = self.analyzer.within(&search_path(self.catalog(), relation));
-            let analyzed = parse_expression(text).and_then(|(_, expr)| {
-                analyzer.expression(self.catalog(), Some(relation), &expr, DataType::TIMESTAMPTZ, NO_TYPMOD, "check constraint")
+            let checked = parse_expression(text).and_then(|(_, expr)| {
+                analyzer.expression(self.catalog(), Some(relation), &expr, DataType::TIMESTAMPTZ, NO_TYPMOD, "check constraint")?;
+                let query = parse_one(&format!("SELECT ({text}\n) FROM {}", self.qualified(relation)))?;
+                let shape = query.map(|query| analyzer.query(self.catalog(), &query)).transpose()?;
+                // A conversion would depend on the time zone of the job.
+                match shape.iter().flat_map(|shape| &shape.columns).all(|(_, ty, _)| ty.base() == DataType::TIMESTAMPTZ) {
+                    true => Ok(()),
+                    false => {
+                        Err(SqlError::new(SqlState::DATATYPE_MISMATCH, "the expiration of a row must be of type timestamp with time zone"))
+                    }
+                }
             });
-            let detail = format!("Parameter \"{name}\" of table \"{}\" needs a timestamptz from: {text}", relation.name);
-            analyzed.map_err(|error| without_position(error).detail(detail))?;
+            checked.map_err(|error| without_position(error).detail(format!("Parameter \"{name}\" needs a timestamptz from: {text}")))?;
         }
         Ok(())
     }

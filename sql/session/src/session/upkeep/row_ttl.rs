@@ -183,11 +183,12 @@ impl Job {
         }
     }
 
-    /// Reads the keys of the expired rows, and returns their number. The cursor holds no transaction open.
+    /// Reads the keys of the expired rows as typed literals, and returns their number. The cursor holds no transaction open.
     async fn open_cursor(&mut self) -> Result<u64> {
         let now = self.query("SELECT now()::text").await?.rows.concat().concat();
         self.cutoff = format!("{}::timestamptz", quote_literal(&now));
-        let key: Vec<String> = self.target.key.iter().map(|column| format!("format('%s', {column})")).collect();
+        let key: Vec<String> =
+            self.target.key.iter().map(|column| format!("format('%L::%s', {column}, format_type(pg_typeof({column}), -1))")).collect();
         self.query(&format!("DECLARE expired SCROLL CURSOR WITH HOLD FOR SELECT {} {}", key.join(", "), self.expired_rows())).await?;
         let total = self.query("MOVE FORWARD ALL IN expired").await?.count;
         self.query("MOVE ABSOLUTE 0 IN expired").await?;
@@ -215,7 +216,7 @@ impl Job {
 
     /// Returns the code of an error that concerns only these rows.
     async fn try_delete(&mut self, keys: &[Vec<String>]) -> Result<Option<SqlState>> {
-        let row = |key: &Vec<String>| format!("({})", key.iter().map(|value| quote_literal(value)).collect::<Vec<_>>().join(", "));
+        let row = |key: &Vec<String>| format!("({})", key.join(", "));
         let rows: Vec<String> = keys.iter().map(row).collect();
         let delete = format!("DELETE {} AND ({}) IN ({})", self.expired_rows(), self.target.key.join(", "), rows.join(", "));
         match self.query(&delete).await {
