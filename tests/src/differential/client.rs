@@ -335,6 +335,6 @@ impl Body<'_> {
 /// extensions, which PostgreSQL numbers like a user's and Meridian has built in.
 fn comparable(oid: u32) -> u32 {
     const FIRST_USER_OID: u32 = 16_384;
-    const EXTENSION_TYPES: std::ops::RangeInclusive<u32> = 14_001..=14_014;
+    const EXTENSION_TYPES: std::ops::RangeInclusive<u32> = 14_001..=14_020;
     if EXTENSION_TYPES.contains(&oid) { FIRST_USER_OID } else { oid.min(FIRST_USER_OID) }
 }
