@@ -13,11 +13,12 @@ async fn shop(analyzed: u64, actual: u64) -> (Gateways, Client) {
         .all(&format!(
             "create table item (shop int, id int, price int, primary key (shop, id)); \
              insert into item select 1, g, g % 100 from generate_series(0, {ITEMS} - 1) g; \
-             create table line (id int primary key, item int); {}; analyze; delete from line; {}",
+             create table line (id int primary key, item int); {}; analyze",
             lines(analyzed),
-            lines(actual)
         ))
         .await;
+    // The gateway that writes the rows corrects its own estimate.
+    gateways.client(1).await.all(&format!("delete from line; {}", lines(actual))).await;
     (gateways, client)
 }
 
