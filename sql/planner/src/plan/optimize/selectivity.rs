@@ -161,7 +161,12 @@ impl Estimates<'_> {
         if whole {
             return known.equal(&Datum::text(prefix));
         }
-        let Some(distribution) = known.distribution.filter(|d| d.common.len() + d.bounds.len() >= SAMPLE) else { return GUESS };
+        // Without bounds, the common values are all values.
+        let Some(distribution) =
+            known.distribution.filter(|d| d.common.len() + d.bounds.len() >= SAMPLE || d.bounds.is_empty() && !d.common.is_empty())
+        else {
+            return GUESS;
+        };
         let Expr::Call { function, args, ty } = p else { return GUESS };
         let matches = |value: &Datum| {
             let value = Expr::Const { value: value.clone(), ty: args[0].ty() };
