@@ -34,9 +34,9 @@ fn a_transaction_that_ends_after_the_snapshot_is_open_in_it() {
     simulated(async {
         let gateways = Gateways::start(2).await;
         let (mut reader, mut writer) = (gateways.client(0).await, gateways.client(1).await);
-        reader.all("create table t (id int primary key); create table other (id int primary key)").await;
+        reader.all("create table t (id int primary key)").await;
         let id = value(&mut writer, "begin; insert into t values (1); select pg_current_xact_id()").await;
-        reader.all("begin isolation level repeatable read; select * from other").await;
+        reader.all("begin isolation level repeatable read; select * from t").await;
         writer.all("commit").await;
         let sees = format!("select count(*), pg_visible_in_snapshot('{id}', pg_current_snapshot()) from t");
         assert_eq!(value(&mut reader, &sees).await, "0 f");

@@ -110,6 +110,7 @@ fn statement_statistics_have_the_columns_of_the_release() -> Result<()> {
     assert_eq!(code("CREATE EXTENSION pg_stat_statements")?, "");
     assert_eq!([code(of_15)?, code(of_18)?, code(&format!("CREATE VIEW kept AS {of_18}"))?], ["42703", "", ""]);
     assert_eq!([code("SET postgresql_version = 15")?, code(of_15)?, code(of_18)?], ["", "", "42703"]);
+    assert_eq!(code("TABLE kept; SET postgresql_version = 18")?, "");
     assert_eq!(client.simple("SELECT bool_and(stats_since <= now()) FROM kept")?.rows, [[Some("t".to_owned())]]);
     Ok(())
 }
