@@ -57,6 +57,30 @@ fn each_metric_finds_the_nearest_rows() {
 }
 
 #[test]
+fn an_index_can_be_over_a_cast_and_keeps_the_type_of_its_column() {
+    simulated(async {
+        let gateways = Gateways::start(4).await;
+        let mut client = gateways.client(0).await;
+        client.all(&format!("{TABLE}; {}; analyze item", fill(1, 4000))).await;
+        for (key, class, distance) in [
+            ("v::halfvec(8)", "halfvec_l2_ops", "<-> '[1,0,1,0,1,0,1,0]'"),
+            ("binary_quantize(v)::bit(8)", "bit_hamming_ops", "<~> '10101010'"),
+        ] {
+            client.all(&format!("create index item_v_idx on item using hnsw (({key}) {class})")).await;
+            let query = format!("select {key} {distance} from item order by 1 limit 10");
+            assert!(reads_index(&mut client, &query).await && found(&mut client, &query).await >= 9, "{key}");
+            client.all(&fill(4001, 4010)).await;
+            assert_consistent(&mut client).await;
+            client.all("delete from item where id > 4000; drop index item_v_idx").await;
+        }
+        client.all("create index on item using hnsw (v vector_l2_ops)").await;
+        for (ty, code) in [("halfvec(8)", "42804"), ("vector", "22023")] {
+            assert_eq!(client.run(&format!("alter table item alter v type {ty}")).await.expect_err(ty).code.as_str(), code);
+        }
+    });
+}
+
+#[test]
 fn a_filter_does_not_shorten_the_result_and_changes_are_seen_at_once() {
     simulated(async {
         let gateways = Gateways::start(2).await;

@@ -35,6 +35,18 @@ fn vanished() -> SqlError {
 }
 
 impl DdlRun<'_> {
+    /// Refuses a change of types after which a vector index could not be created again.
+    pub(super) fn vector_indexes_must_fit(&self, relation: &RelationDescriptor) -> Result<()> {
+        let Some(table) = relation.table() else { return Ok(()) };
+        for index in table.indexes.iter().filter(|index| index.metric().is_some()) {
+            if let Some((method, column)) = index.method.as_deref().zip(index.declared().first().and_then(|key| table.column(key.column))) {
+                self.class_of_method(method, index.classes.get(&0).map(String::as_str), column.ty)?;
+            }
+            check_dimensions(table, index)?;
+        }
+        Ok(())
+    }
+
     pub(crate) async fn change_codebook(&mut self, table: Oid, change: CodebookChange) -> Result<()> {
         let mut relation = self.current(table)?;
         let (id, schema) = (relation.id, relation.schema);

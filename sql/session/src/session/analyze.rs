@@ -167,7 +167,12 @@ impl Analyzer for SessionAnalyzer {
         if let Some(table) = table.table() {
             self.collation_effect(catalog, table, &text)?;
         }
-        Ok(IndexExpression { text, ty: bound.ty(), typmod: -1, name: name.unwrap_or_else(|| "expr".into()) })
+        // A vector index needs the dimensions.
+        let typmod = match bound {
+            Expr::Cast { typmod, to: DataType::VECTOR | DataType::HALFVEC | DataType::BIT, .. } => typmod,
+            _ => -1,
+        };
+        Ok(IndexExpression { text, ty: bound.ty(), typmod, name: name.unwrap_or_else(|| "expr".into()) })
     }
 
     fn collation_effect(&self, catalog: &CatalogSnapshot, table: &TableDescriptor, text: &str) -> Result<CollationEffect> {

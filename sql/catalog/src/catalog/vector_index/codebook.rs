@@ -1,6 +1,6 @@
-//! The centroids of a vector index, the term of a vector, and distances estimated from terms.
+//! The centroids of a vector index, the terms of a vector, and distances estimated from terms.
 //!
-//! A writer finds the entry of a row by computing its term again. So the arithmetic of [`Codebook::term`] is part of the stored format: it
+//! A writer finds the entries of a row by computing its terms again. So the arithmetic of [`Codebook::terms`] is part of the stored format: it
 //! uses integers, or floats in a fixed order, and must never change.
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,13 @@ const CODE_LEVELS: f32 = 7.0;
 const CODE_OFFSET: i8 = 8;
 /// Bytes of each of the two numbers before a code.
 const NUMBER_BYTES: usize = 4;
+
+/// Bytes of the number of a list.
+const LIST_BYTES: usize = 2;
+/// A point's second list is one of so many nearest ones.
+const SECOND_LIST_CHOICES: usize = 16;
+/// How much it counts against a second list that its centroid misses the point in the same direction as the first one.
+const SAME_DIRECTION_PENALTY: f32 = 2.0;
 
 /// What a codebook was trained on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,9 +123,38 @@ impl Codebook {
     /// All lists, the most promising one for a query first.
     pub fn lists_by_distance(&self, query: &[f32], metric: Metric) -> Vec<u16> {
         let (point, scale) = comparable(query);
-        let mut ranked: Vec<(f64, u16)> = self.ranks(&point, scale, metric).zip(0..).collect();
-        ranked.sort_unstable_by(|a, b| a.0.total_cmp(&b.0));
-        ranked.into_iter().map(|(_, list)| list).collect()
+        let mut ranked = self.ranked(&point, scale, metric);
+        ranked.sort_unstable();
+        ranked.into_iter().map(|ranked| ranked as u16).collect()
+    }
+
+    /// Numbers that sort as the [`Codebook::ranks`] do, each with its list in the low 16 bits.
+    fn ranked(&self, point: &[i16], scale: f32, metric: Metric) -> Vec<u64> {
+        let ordered = |rank: f64| if rank.is_sign_negative() { !rank.to_bits() } else { rank.to_bits() | 1 << 63 };
+        self.ranks(point, scale, metric).zip(0..).map(|(rank, list)| ordered(rank) & !0xffff | list).collect()
+    }
+
+    /// The nearest list, and a second one. A query misses the first mostly if it lies in the direction of the point's residual, so the second one's
+    /// residual should be orthogonal to that (Sun et al., "SOAR: Improved Indexing for Approximate Nearest Neighbor Search", 2023).
+    fn lists_of(&self, point: &[f32]) -> Option<(u16, Option<u16>)> {
+        let (rounded, scale) = comparable(point);
+        let mut ranked = self.ranked(&rounded, scale, Metric::Euclidean);
+        if ranked.len() > SECOND_LIST_CHOICES {
+            ranked.select_nth_unstable(SECOND_LIST_CHOICES);
+            ranked.truncate(SECOND_LIST_CHOICES);
+        }
+        ranked.sort_unstable();
+        let mut lists = ranked.into_iter().map(|ranked| ranked as u16);
+        let first = lists.next()?;
+        let missed = self.residual(point, first.into());
+        let weight = SAME_DIRECTION_PENALTY / dot(&missed, &missed).max(f32::MIN_POSITIVE);
+        let loss = |list: u16| {
+            let residual = self.residual(point, list.into());
+            let along = dot(&residual, &missed);
+            // The sign of a NaN depends on the processor.
+            (dot(&residual, &residual) + weight * along * along).min(f32::MAX)
+        };
+        Some((first, lists.map(|list| (loss(list), list)).min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, list)| list)))
     }
 
     /// `point` less the centroid of a list.
@@ -128,34 +164,42 @@ impl Codebook {
     }
 
     /// The beginning of all terms of a list.
-    pub fn list_prefix(list: u16) -> [u8; 2] {
+    pub fn list_prefix(list: u16) -> [u8; LIST_BYTES] {
         [(list >> 7) as u8 | 0x80, list as u8 | 0x80]
     }
 
     /// Bytes of a term behind that.
     pub fn code_bytes(&self) -> usize {
-        2 * NUMBER_BYTES + self.dimensions().div_ceil(2)
+        LIST_BYTES + 2 * NUMBER_BYTES + self.dimensions().div_ceil(2)
     }
 
-    /// The term of a point. `None`: it has no entry.
-    pub fn term(&self, point: &[f32]) -> Option<Vec<u8>> {
-        if self.lists() == 0 || point.len() != self.dimensions() {
-            return None;
+    /// The list of the row's other entry, from the [`Codebook::code_bytes`] of a term. It is the term's own if the row has only one.
+    pub fn other_list(bytes: &[u8]) -> Option<u16> {
+        bytes.first_chunk::<LIST_BYTES>().map(|[high, low]| u16::from(high & 0x7f) << 7 | u16::from(low & 0x7f))
+    }
+
+    /// The terms of a point: two, unless there is one list or none.
+    pub fn terms(&self, point: &[f32]) -> Vec<Vec<u8>> {
+        match (point.len() == self.dimensions()).then(|| self.lists_of(point)).flatten() {
+            Some((first, Some(second))) => vec![self.term(point, first, second), self.term(point, second, first)],
+            Some((only, None)) => vec![self.term(point, only, only)],
+            None => Vec::new(),
         }
-        let (rounded, scale) = comparable(point);
-        let list = self.nearest(&rounded, scale);
-        let residual = self.residual(point, list);
+    }
+
+    fn term(&self, point: &[f32], list: u16, other: u16) -> Vec<u8> {
+        let residual = self.residual(point, list.into());
         let code: Vec<i8> = quantize(&residual, CODE_LEVELS).0.map(|element| element as i8).collect();
         let (square, along) = (dot(&residual, &residual), sum_pairs(&residual, &code, |value, element| value * f32::from(element)));
-        let mut term = Vec::with_capacity(2 + self.code_bytes());
-        term.extend(Self::list_prefix(list as u16));
+        let mut term = Vec::with_capacity(LIST_BYTES + self.code_bytes());
+        term.extend([list, other].into_iter().flat_map(Self::list_prefix));
         // With this scale the code has the residual's own length in its direction, so estimates have no bias.
         put_number(if along > 0.0 { square / along } else { 0.0 }, &mut term);
         put_number(square, &mut term);
         let (low, high) = code.split_at(code.len().div_ceil(2));
         let high = high.iter().chain([&0]);
         term.extend(low.iter().zip(high).map(|(low, high)| (low + CODE_OFFSET) as u8 | ((high + CODE_OFFSET) as u8) << 4));
-        Some(term)
+        term
     }
 
     /// Prepares a query for the terms of one list.
@@ -196,7 +240,7 @@ pub struct ListScorer {
 impl ListScorer {
     /// A number that ascends with the distance, from the [`Codebook::code_bytes`] of a term. `None`: they are too few.
     pub fn score(&self, bytes: &[u8]) -> Option<f32> {
-        let (scale, rest) = bytes.split_first_chunk::<NUMBER_BYTES>()?;
+        let (scale, rest) = bytes.get(LIST_BYTES..)?.split_first_chunk::<NUMBER_BYTES>()?;
         let (square, rest) = rest.split_first_chunk::<NUMBER_BYTES>()?;
         let (scale, code) = (number(scale), rest.get(..self.rounded.len() / 2)?);
         if self.metric == Metric::Taxicab {
@@ -233,15 +277,15 @@ mod tests {
     /// Stored entries have these bytes. If they change, writers no longer find the entries that they must delete.
     #[test]
     fn terms_keep_their_bytes() {
-        let hex: String = codebook(41).term(&wave(41, 9)).unwrap().iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, "GOLDEN");
+        let hex: String = codebook(41).terms(&wave(41, 9)).concat().iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, "80809fc9c082a1d282ec72c661b56aae5994e88dd772c67bb66aa55994e883");
     }
 
     #[test]
     fn scores_are_close_to_the_distances() {
         let (codebook, query) = (codebook(201), wave(201, 50));
         for point in (4..40).map(|seed| wave(201, seed)) {
-            let term = codebook.term(&point).unwrap();
+            let term = codebook.terms(&point).remove(0);
             assert_eq!(term.len(), 2 + codebook.code_bytes());
             let score = |metric| codebook.scorer(&query, (term[1] & 0x7f).into(), metric).score(&term[2..]).unwrap();
             let (square, taxicab) = (sum_pairs(&query, &point, |x, y| (x - y) * (x - y)), sum_pairs(&query, &point, |x, y| (x - y).abs()));
@@ -254,7 +298,7 @@ mod tests {
     #[test]
     fn no_byte_of_a_term_needs_an_escape() {
         for point in [vec![0.0; 5], vec![f32::MAX, f32::MIN, 0.0, 1e-44, 1.0], wave(5, 1)] {
-            assert!(codebook(5).term(&point).unwrap().iter().all(|byte| *byte >= 0x11), "{point:?}");
+            assert!(codebook(5).terms(&point).concat().iter().all(|byte| *byte >= 0x11), "{point:?}");
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Indexes for approximate nearest-neighbor search: `USING hnsw` and `USING ivfflat`.
 //!
-//! Both are inverted indexes in which a row has one term: the number of the nearest centroid, and the quantized difference from it.
+//! Both are inverted indexes in which a row has two terms, each with the number of a near centroid and the quantized difference from it.
 //!
 //! ```text
-//!   entry    prefix ‖ list ‖ scale ‖ squared length ‖ 4 bits a dimension ‖ primary key → nothing
+//!   entry    prefix ‖ list ‖ the other list ‖ scale ‖ squared length ‖ 4 bits a dimension ‖ primary key → nothing
 //! ```
 //! The centroids ([`Codebook`]) are part of the index's descriptor and never change, so an entry depends on its row alone. Writers therefore
 //! do not conflict, and backfill, backups and `meridian check` treat the index like any other. New centroids mean a new index number and new

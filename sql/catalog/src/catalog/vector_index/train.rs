@@ -12,13 +12,13 @@ use meridian_sql_types::cancel;
 const CODEBOOK_BYTES_MAX: usize = 2 << 20;
 const LISTS_MAX: usize = 4096;
 /// An `hnsw` index of n vectors has this many lists times √n.
-const LISTS_PER_ROOT: f64 = 3.0;
+const LISTS_PER_ROOT: f64 = 6.0;
 /// A list has at least this many vectors on average.
 const LIST_VECTORS_MIN: usize = 8;
 const SAMPLE_BYTES_MAX: usize = 48 << 20;
-const SAMPLE_PER_LIST: usize = 40;
+const SAMPLE_PER_LIST: usize = 20;
 /// Rounds of k-means at the default `ef_construction`.
-const ITERATIONS: f64 = 8.0;
+const ITERATIONS: f64 = 4.0;
 
 /// A reservoir sample of the vectors of an index, with 8 bits to an element.
 #[derive(Debug)]

@@ -237,7 +237,8 @@ impl IndexLayout {
         for key in &self.terms {
             let terms = match &self.vectors {
                 Some((metric, codebook)) => {
-                    codebook.iter().filter_map(|codebook| codebook.term(&metric.point(&row[key.ordinal])?)).collect()
+                    let point = metric.point(&row[key.ordinal]);
+                    codebook.iter().zip(point).flat_map(|(codebook, point)| codebook.terms(&point)).collect()
                 }
                 None => key.terms(&row[key.ordinal])?,
             };

@@ -79,6 +79,8 @@ pub(super) struct Nearest {
     /// All lists, the nearest first, and how many have been begun.
     lists: Vec<u16>,
     begun: usize,
+    /// The place of each list in `lists`.
+    places: Vec<u16>,
     unread: VecDeque<Unread>,
     /// Lists that the first batch is chosen from.
     probes: usize,
@@ -103,8 +105,12 @@ impl Nearest {
         let mut partitions = super::terms::partition_prefixes(scan, &layout, cx).await?;
         partitions.iter_mut().for_each(|prefix| layout.terms.iter().for_each(|key| key.put_prefix(&[], prefix)));
         let wanted = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX);
+        let lists = codebook.lists_by_distance(&query, metric);
+        let mut places = vec![0; lists.len()];
+        lists.iter().zip(0..).for_each(|(list, place)| places[usize::from(*list)] = place);
         Ok(Some(Box::new(Nearest {
-            lists: codebook.lists_by_distance(&query, metric),
+            lists,
+            places,
             probes: probes(index, &cx.session),
             first_batch: wanted.clamp(1, candidates_min(&cx.session)),
             primary: IndexLayout::new(table, &table.primary)?,
@@ -190,6 +196,11 @@ impl Nearest {
             // One byte ends the term.
             let (code, row) =
                 entry.get(unread.prefix..).and_then(|rest| rest.split_at_checked(self.codebook.code_bytes() + 1)).ok_or_else(corrupt)?;
+            // Of a row's two entries, that in the earlier list counts.
+            let other = Codebook::other_list(code).and_then(|other| self.places.get(usize::from(other))).ok_or_else(corrupt)?;
+            if *other < self.places[usize::from(unread.list)] {
+                continue;
+            }
             let start = self.keys.len() as u32;
             self.keys.extend_from_slice(row);
             self.waiting.push(Reverse(Candidate { score: scorer.score(code).ok_or_else(corrupt)?, key: (start, self.keys.len() as u32) }));

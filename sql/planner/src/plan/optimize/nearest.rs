@@ -32,7 +32,7 @@ fn setting(session: &SessionView, name: &str) -> Option<usize> {
 
 /// The fewest rows whose exact distance a search computes.
 pub fn candidates_min(session: &SessionView) -> usize {
-    setting(session, "hnsw.ef_search").unwrap_or(EF_SEARCH).clamp(1, EF_SEARCH)
+    setting(session, "hnsw.ef_search").unwrap_or(EF_SEARCH).clamp(1, EF_SEARCH).div_ceil(2)
 }
 
 /// The lists that a search without a filter reads.
@@ -158,7 +158,7 @@ impl Lowerer<'_> {
             let indexed = self.estimates().table_rows(t.table.id) * answered.iter().chain(&partitions.answered).map(share).product::<f64>();
             let asked = Asked::Key { place: 0, question: Question::Equals, value: query.clone() };
             let path = Path::of_search(index.id, &partitions, Found { asked, preds: Vec::new() }, indexed.max(1.0));
-            let lists = (probes(index, self.cx.session).min(codebook.lists()) as f64, indexed / codebook.lists() as f64);
+            let lists = (probes(index, self.cx.session).min(codebook.lists()) as f64, 2.0 * indexed / codebook.lists() as f64);
             Some(Nearest { column: t.cols.first()?.0, distance: distance.clone(), path, dimensions, lists })
         })
     }

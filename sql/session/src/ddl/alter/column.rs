@@ -310,6 +310,7 @@ impl DdlRun<'_> {
         }
         self.retype_expressions(&mut new)?;
         self.keys_must_compare(&new)?;
+        self.vector_indexes_must_fit(&new)?;
         if casts.is_empty() {
             self.changes.put_relation(new);
             return Ok(());
