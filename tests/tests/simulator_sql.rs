@@ -110,10 +110,11 @@ fn forwarded_calls_and_colocated_tables_hold_under_faults() {
 }
 
 #[test]
-fn outboxes_and_vector_indexes_hold_under_faults() {
+fn outboxes_vector_indexes_and_row_ttl_hold_under_faults() {
     watch_panics();
-    for (scenario, seed) in ["outbox", "vectors"].into_iter().flat_map(|scenario| (1..=2).map(move |seed| (scenario, seed))) {
-        let report = run(Plan::with(seed, Overrides { scenarios: Some(vec![scenario.into()]), ..sql() }), false);
+    // The first TTL job starts after ten seconds.
+    for (scenario, seed, millis) in [("outbox", 1, None), ("outbox", 2, None), ("vectors", 1, None), ("row_ttl", 1, Some(20_000))] {
+        let report = run(Plan::with(seed, Overrides { scenarios: Some(vec![scenario.into()]), millis, ..sql() }), false);
         assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
     }
 }

@@ -24,6 +24,7 @@ mod partition_references;
 mod periods;
 mod privileges;
 mod procedures;
+mod row_ttl;
 mod snapshots;
 mod stable_functions;
 mod triggers;
@@ -91,7 +92,7 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 7] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 8] = [
     ("procedures", procedures::new),
     ("stable_functions", stable_functions::new),
     ("forwarded_calls", forwarded_calls::new),
@@ -99,6 +100,7 @@ const MORE_ON_REQUEST: [(&str, Constructor); 7] = [
     ("large_values", large_values::new),
     ("outbox", outbox::new),
     ("vectors", vectors::new),
+    ("row_ttl", row_ttl::new),
 ];
 
 /// Every scenario that can be asked for by name.
