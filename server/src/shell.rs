@@ -9,7 +9,7 @@ use bytes::Bytes;
 use clap::{ArgMatches, Args, FromArgMatches};
 use futures::{SinkExt, StreamExt, TryFutureExt};
 use meridian_sql::front::script::{ClientCopy, client_copy, whole_statements};
-use meridian_workload::frame::gateway::Gateway;
+use meridian_workload::frame::gateway::{Gateway, explain};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::advice::unreached;
@@ -154,7 +154,9 @@ impl Shell<'_> {
 
     /// Reads all of the data even if the server refuses it, so that none of it is taken for SQL.
     async fn copy_in(&self, sql: &str, data: &mut impl BufRead) -> Result<Outcome> {
-        let mut sink = self.client.copy_in::<_, Bytes>(sql).await.map(Box::pin);
+        // The driver loses the connection if the server refuses the statement itself.
+        let begun = self.client.copy_in::<_, Bytes>(sql).await.map_err(|error| anyhow!("COPY has not begun: {}", explain(&error)))?;
+        let mut sink = Ok(Box::pin(begun));
         loop {
             let mut line = Vec::new();
             if data.read_until(b'\n', &mut line)? == 0 || line.trim_ascii_end() == b"\\." {

@@ -12,7 +12,7 @@ CREATE FUNCTION f() RETURNS text LANGUAGE plpgsql AS $$ BEGIN
   RETURN 'x;';
 END $$;
 INSERT INTO t VALUES (1, f()); INSERT INTO t VALUES (1, 'twice');
-COPY missing FROM stdin;
+COPY t FROM stdin;
 DELETE FROM t;
 \\.
 COPY t FROM stdin;
@@ -35,6 +35,7 @@ fn files_and_commands_run_in_their_order() -> Result<()> {
     assert_eq!(run(&["-c", "-- all\nCOPY (SELECT 1, 2) TO STDOUT (FORMAT csv)"])?, (true, "1,2\n".into()));
     assert_eq!(run(&["-A", "-c", "SELECT 1 AS one, 2 AS two"])?, (true, "one|two\n1|2\n(1 rows)\n".into()));
     assert_eq!(run(&["-t", "-e", "SELECT 1 AS one, 2 AS two"])?, (true, " 1   | 2\n".into()));
+    assert_eq!(run(&["-c", "COPY missing FROM stdin", "-c", "SELECT 1"])?, (false, String::new()));
     assert_eq!(run(&["-f", "missing.sql"])?, (false, String::new()));
     Ok(())
 }

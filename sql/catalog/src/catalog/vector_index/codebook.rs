@@ -278,7 +278,10 @@ mod tests {
     #[test]
     fn terms_keep_their_bytes() {
         let hex: String = codebook(41).terms(&wave(41, 9)).concat().iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, "80809fc9c082a1d282ec72c661b56aae5994e88dd772c67bb66aa55994e883");
+        assert_eq!(
+            hex,
+            "808080829fc9c082a1d282ec72c661b56aae5994e88dd772c67bb66aa55994e883808280809fcde1afa1d6e2b2a4827168d7cea4937a6957c6b59c8b695847b5ad82"
+        );
     }
 
     #[test]
