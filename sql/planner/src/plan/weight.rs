@@ -198,14 +198,14 @@ pub fn is_heavy(expr: &Expr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::functions_named;
+    use crate::functions::{all_functions, functions_named};
 
     #[test]
     fn the_lists_are_sorted_and_name_functions() {
         for list in [LINEAR, BILINEAR] {
             assert!(list.is_sorted());
             for name in list {
-                assert!(!functions_named(name).is_empty(), "{name}");
+                assert!(all_functions().any(|function| function.name == *name), "{name}");
             }
         }
     }
