@@ -100,6 +100,8 @@ fn a_filter_does_not_shorten_the_result_and_changes_are_seen_at_once() {
         assert_eq!(client.run(query).await.unwrap(), [["5000"]]);
         client.all("rollback; reindex index item_v_idx").await;
         assert_eq!(other.run(query).await.unwrap(), [["9"]]);
+        // The centroids are no parameter.
+        client.all("alter index item_v_idx reset (\"@codebook\")").await;
         assert_consistent(&mut client).await;
     });
 }

@@ -22,7 +22,9 @@ use super::names::display;
 use super::remove::kind_word;
 use super::rename::{StoredName, sequence_text};
 use super::{DdlRun, Job, JobError};
+use crate::catalog::colocation::is_hidden;
 use crate::catalog::descriptor::*;
+use crate::catalog::vector_index::is_codebook;
 use crate::catalog::{partition, row_ttl};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, ColumnChange, RelationWord, Rule, TriggerFiring, TriggerSelection};
@@ -145,7 +147,9 @@ impl DdlRun<'_> {
                     let options = self.storage_options(with, Some(method.as_deref().unwrap_or("btree")))?;
                     set_options(&mut index.options, options);
                 }
-                AlterAction::ResetParameters(names) => index.options.retain(|(name, _)| !names.contains(name)),
+                AlterAction::ResetParameters(names) => {
+                    index.options.retain(|option| !names.contains(&option.0) || is_codebook(option) || is_hidden(option));
+                }
                 AlterAction::AttachIndex(other) => {
                     let oid = index.oid;
                     self.attach_index(table, oid, name, other)?;
