@@ -798,7 +798,8 @@ fn point_options(space: Space, lower: &[u8], upper: &[u8]) -> Option<ReadOptions
 }
 
 fn database_options(options: &RocksOptions) -> Options {
-    let mut db = Options::default();
+    // A compaction waits for its last megabyte before it writes the next, so the log's fsync never queues behind more. The crate has no setter.
+    let mut db = Options::default().get_options_from_string("strict_bytes_per_sync=true").unwrap_or_default();
     db.set_atomic_flush(true);
     db.set_manual_wal_flush(true);
     // The look before the opening has cut off what was never synced, and refused the store if anything else is not whole. Every other mode goes on after some
