@@ -494,6 +494,11 @@ pub trait Kv: Send + Sync + fmt::Debug {
         let _ = export;
         Err(KvError::Internal("this store has no backups".into()))
     }
+    /// Waits until every clock of the cluster has passed `at` (T3).
+    async fn wait_past(&self, at: Timestamp) {
+        let _ = at;
+    }
+
     /// Writes values and tombstones that nobody reads yet, outside of transactions, and only under keys without a version (B2). They ascend by key.
     /// Only from [`BACKUPS`] on.
     async fn ingest(&self, entries: &[(Key, Option<Bytes>)]) -> Result<(), KvError> {

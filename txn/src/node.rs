@@ -258,6 +258,10 @@ impl Kv for Node {
         fill::fill(&self.gateway, since, entries).await
     }
 
+    async fn wait_past(&self, at: Timestamp) {
+        self.gateway.wait_past(at).await;
+    }
+
     async fn export(&self, export: &Export) -> Result<ExportPage, KvError> {
         self.check_backups()?;
         self.gateway.export(export).await

@@ -130,7 +130,7 @@ pub(crate) struct Gateway {
 
 impl Gateway {
     /// T3: waits until the clock has certainly passed `depends_on`.
-    async fn wait_past(&self, depends_on: Timestamp) {
+    pub(crate) async fn wait_past(&self, depends_on: Timestamp) {
         if controls::off(Control::ReplyRule) || self.clock.now().earliest > depends_on {
             return;
         }
