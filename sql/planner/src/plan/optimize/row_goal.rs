@@ -32,7 +32,7 @@ fn reads(rel: &Rel, column: ColId) -> bool {
 fn input_goal(goal: f64, input: f64, output: f64) -> f64 {
     // The rows that survive need not be spread evenly. The fewer they are, the more that matters.
     let dropped = (1.0 - output / input).max(0.0);
-    (input * (goal / output + cost::UNEVEN * dropped * dropped)).clamp(1.0, input.max(1.0))
+    (input * (goal / output + cost::UNEVEN * dropped.powi(4))).clamp(1.0, input.max(1.0))
 }
 
 impl Lowerer<'_> {
