@@ -70,16 +70,25 @@ impl Postgres {
             "--auth=trust",
             "--no-sync",
         ]))?;
-        let options = format!(
-            "-p {} -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off -c TimeZone=UTC -c log_timezone=UTC",
-            postgres.port
-        );
-        let log = postgres.directory.path().join("log");
-        run(program(programs, "pg_ctl").args(["-D", &data, "-w", "-o", &options, "-l", &log.to_string_lossy(), "start"]))?;
+        postgres.control(&["start"])?;
         let mut client = Client::connect(postgres.port, USER, "postgres")?;
         client.simple(&format!("CREATE DATABASE {DATABASE}"))?;
         wait_until_ready(postgres.port, "PostgreSQL", || Ok(()))?;
         Ok(postgres)
+    }
+
+    /// Stops it without a checkpoint, and starts it again.
+    pub fn crash_and_restart(&self) -> anyhow::Result<()> {
+        self.control(&["-m", "immediate", "restart"])
+    }
+
+    fn control(&self, command: &[&str]) -> anyhow::Result<()> {
+        let options = format!(
+            "-p {} -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off -c TimeZone=UTC -c log_timezone=UTC",
+            self.port
+        );
+        let log = self.directory.path().join("log");
+        run(program(&self.programs, "pg_ctl").args(["-D", &self.data(), "-w", "-o", &options, "-l", &log.to_string_lossy()]).args(command))
     }
 
     fn data(&self) -> String {
