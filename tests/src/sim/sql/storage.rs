@@ -26,6 +26,7 @@ const RECOUNT_AFTER: Duration = Duration::from_secs(5);
 
 /// An index that readers may use, as one gateway knows it.
 struct Index {
+    schema: String,
     table: String,
     name: String,
     storage: Oid,
@@ -45,6 +46,7 @@ fn indexes(process: &Process) -> Vec<Index> {
         // The rows of a partition are stored with those of its table.
         let Some(table) = relation.table().filter(|_| relation.partition.is_none()) else { continue };
         all.extend(table.all_indexes().filter(|index| index.state == IndexState::Public).map(|index| Index {
+            schema: catalog.schemas.get(&relation.schema).map(|schema| schema.name.clone()).unwrap_or_default(),
             table: relation.name.clone(),
             name: index.name.clone(),
             storage: table.storage_id,
@@ -120,9 +122,9 @@ pub async fn count_entries(process: &Process, connection: &mut Connection) -> Re
 }
 
 async fn difference(process: &Process, connection: &mut Connection, index: &Index) -> Result<Option<String>, String> {
-    let Index { table, name, covers: Some(covers), .. } = index else { return Ok(None) };
+    let Index { schema, table, name, covers: Some(covers), .. } = index else { return Ok(None) };
     let leaf = if covers.contains("CASE leaf") { ", tableoid::int8 AS leaf" } else { "" };
-    let query = format!("WITH whole AS MATERIALIZED (SELECT *{leaf} FROM {table}) SELECT * FROM whole WHERE {covers}");
+    let query = format!("WITH whole AS MATERIALIZED (SELECT *{leaf} FROM {schema}.{table}) SELECT * FROM whole WHERE {covers}");
     let rows = connection.run(&query).await.map_err(|error| format!("{query}: {error}"))?.rows.len();
     let mut txn = process.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
     let found = entries(txn.as_mut(), index).await;
