@@ -38,6 +38,11 @@ fn a_page_of_a_join_reads_few_rows() {
                 "select id from shipment s where exists (select from parcel where shipment = s.id and grams > 0) order by id limit 3",
                 ["1", "2", "3"],
             ),
+            (
+                "select id from shipment where id in (select shipment from parcel where grams <> 7 and shipment in \
+                 (select id from shipment where city like '%%')) order by id limit 3",
+                ["1", "2", "3"],
+            ),
         ] {
             let (rows, read) = read_by(&mut client, query).await;
             assert!(rows == expected && (1..500).contains(&read), "{query}: {rows:?} after {read} rows");
