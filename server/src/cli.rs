@@ -22,7 +22,7 @@ use crate::upgrade::UpgradeCommand;
 
 /// A globally distributed, strictly serializable SQL database that speaks PostgreSQL.
 #[derive(Parser)]
-#[command(name = "meridian", version = crate::VERSION, subcommands = backup_commands())]
+#[command(name = "meridian", version = crate::VERSION, subcommands = added_commands())]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
@@ -38,8 +38,19 @@ fn require_majority() -> Arg {
 }
 
 /// These are no variants of [`Command`], because new variants would break programs that match on it.
-fn backup_commands() -> Vec<clap::Command> {
-    BackupCommands::augment_subcommands(clap::Command::new("meridian")).get_subcommands().cloned().collect()
+fn added_commands() -> Vec<clap::Command> {
+    let all = ReplicationCommands::augment_subcommands(BackupCommands::augment_subcommands(clap::Command::new("meridian")));
+    all.get_subcommands().cloned().collect()
+}
+
+/// The commands that use logical replication.
+#[derive(Subcommand)]
+pub(crate) enum ReplicationCommands {
+    /// Prints committed changes as JSON lines, in the order of their commits, or posts them to a webhook.
+    Changes(crate::changes::ChangesOptions),
+    /// Moves a database from PostgreSQL while it is in use: reports what is unsupported, copies schema and rows, and follows the changes. If it is
+    /// interrupted, run it again.
+    Migrate(crate::migrate::MigrateOptions),
 }
 
 /// What the binary can do.

@@ -11,7 +11,7 @@ use futures::future::LocalBoxFuture;
 
 use crate::backup::cli::BackupCommands;
 use crate::backup::flags::BackupFlags;
-use crate::cli::{Cli, Command, REQUIRE_MAJORITY};
+use crate::cli::{Cli, Command, REQUIRE_MAJORITY, ReplicationCommands};
 use crate::cluster::trials::TrialCommand;
 use crate::init::WithoutMajority;
 use crate::serve::{AddedFlags, ServeOptions, partition};
@@ -44,6 +44,12 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
         return crate::backup::cli::run(BackupCommands::from_arg_matches(matches).unwrap_or_else(|error| error.exit()))
             .await
             .map(|()| true);
+    }
+    if matches.subcommand_name().is_some_and(ReplicationCommands::has_subcommand) {
+        return match ReplicationCommands::from_arg_matches(matches).unwrap_or_else(|error| error.exit()) {
+            ReplicationCommands::Changes(options) => crate::changes::run(options).await.map(|()| true),
+            ReplicationCommands::Migrate(options) => crate::migrate::run(&options).await,
+        };
     }
     if let Some(cluster) =
         matches.subcommand_matches("cluster").filter(|cluster| cluster.subcommand_name().is_some_and(TrialCommand::has_subcommand))

@@ -120,6 +120,20 @@ fn outboxes_vector_indexes_and_row_ttl_hold_under_faults() {
 }
 
 #[test]
+fn a_subscription_gets_every_change_once_and_in_order() {
+    watch_panics();
+    let overrides = Overrides { scenarios: Some(vec!["change_streams".into()]), ttl: Some(0), ..sql() };
+    for seed in 1..=2 {
+        let report = run(Plan::with(seed, overrides.clone()), false);
+        assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
+    }
+    // Without the rule, a write can commit at a timestamp that the stream has passed. Release builds have no switches.
+    let without = Overrides { controls: vec![Control::ExportedPast], slow: Some(0.3), faults: Some(Vec::new()), ..overrides };
+    let is_noticed = |seed| run(Plan::with(seed, without.clone()), false).kinds().iter().any(|kind| kind.contains("change_streams"));
+    assert!(!cfg!(debug_assertions) || (1..=6).any(is_noticed), "no seed notices that `ExportedPast` is off");
+}
+
+#[test]
 fn keys_to_one_partition_and_event_triggers_hold_under_faults() {
     watch_panics();
     for seed in 1..=2 {

@@ -31,6 +31,7 @@ mod import;
 mod isolation;
 mod literals;
 mod local_cluster;
+mod logical_replication;
 mod lost_region;
 #[path = "monitoring/main.rs"]
 mod monitoring;

@@ -268,7 +268,7 @@ impl Rule {
             "all" => Ok(true),
             "sameuser" => Ok(attempt.database == attempt.user),
             "samerole" | "samegroup" => Ok(attempt.roles.contains(attempt.database)),
-            // Is met by replication, which does not exist here.
+            // Only physical replication matches it, which does not exist here.
             "replication" => Ok(false),
             _ => value.matches(attempt.database),
         })

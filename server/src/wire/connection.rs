@@ -83,7 +83,7 @@ pub(crate) async fn serve_with(
         let answered = {
             let _answering = work.begin();
             // In its place from the start: it is large, and copying it for every message showed (docs/internals/performance.md).
-            let work = pin!(answer(io, session, tag, message, &mut skipping, backups));
+            let work = pin!(answer(io, session, tag, message, &mut skipping, backups, &phase));
             sending_before_waits(held, work).await
         };
         if let Err(error) = answered {
@@ -114,6 +114,7 @@ async fn answer(
     message: Result<Frontend>,
     skipping: &mut bool,
     backups: Option<&BackupService>,
+    phase: &watch::Receiver<Phase>,
 ) -> Result<()> {
     if *skipping && matches!(tag, b'Q' | b'F' | b'P' | b'B' | b'D' | b'E' | b'C' | b'H' | b'd' | b'c' | b'f') {
         return Ok(());
@@ -122,6 +123,7 @@ async fn answer(
         Ok(Frontend::Query(sql)) => {
             let outcome = match backups.zip(sql.strip_prefix(BACKUP_PREFIX)) {
                 Some((backups, request)) => backups.serve(request, io, session).boxed().await,
+                None if session.is_replication() => super::replication::query(&sql, io, session, phase.clone()).boxed().await,
                 None => pin!(session.simple_query(&sql, &mut WireSink::new(io, false))).await,
             };
             finish(io, session, outcome).await

@@ -23,10 +23,11 @@ pub mod frontend;
 pub mod io;
 pub mod listener;
 pub mod login_slots;
+pub mod replication;
 pub mod sessions;
 pub mod sink;
 pub mod socket;
-pub mod socket_watchdog;
+mod socket_watchdog;
 pub mod startup;
 mod tls_details;
 

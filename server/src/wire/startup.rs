@@ -118,7 +118,10 @@ fn parameters(io: &mut ClientIo, version: u32, packet: Bytes) -> Result<SessionS
             "database" => start.database = value,
             "options" => start.parameters.extend(command_line_options(&value)?),
             "replication" if matches!(value.as_str(), "false" | "off" | "no" | "0") => {}
-            "replication" => return Err(SqlError::unsupported("the replication protocol")),
+            "replication" if value == "database" => start.parameters.push((name, value)),
+            "replication" => {
+                return Err(SqlError::unsupported("physical replication").hint("Logical replication uses replication=database."));
+            }
             name if name.starts_with("_pq_.") => unknown_options.push(name.to_owned()),
             _ => start.parameters.push((name, value)),
         }

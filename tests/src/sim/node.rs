@@ -151,7 +151,10 @@ impl Process {
         let queue = ReplicateQueue::start(store.clone(), registry.clone(), identity.node, options, &entropy.fork("placement"), &tasks);
         Ok(Process {
             #[cfg(feature = "sql")]
-            sql: plan.has_sql().then(|| super::sql::Gateway::start(kv.clone(), &entropy, &tasks)),
+            sql: plan.has_sql().then(|| {
+                super::sql::Gateway::start(kv.clone(), &entropy, &tasks)
+                    .for_scenarios(plan.overrides.scenarios.as_deref().unwrap_or_default(), &tasks)
+            }),
             identity,
             store,
             kv,

@@ -36,7 +36,7 @@ file_tests! {
     intarray introspection inverted joins jsonpath large_writes layout_orders locale_ascii locale_indexes locale_language
     locale_partitions locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
     nondeterministic_keys notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
-    parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans
+    parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans publications
     point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
     record_types regression rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
     row_in savepoints schema search sequences settings_within_statements shapes small_conversions sort_operators sql_json_names stored

@@ -41,6 +41,16 @@ impl Gateway {
         self
     }
 
+    /// What the connection string says, apart from TLS.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// The ways to reach the server without the driver.
+    pub fn routes(&self) -> Vec<super::socket::Route> {
+        super::socket::Route::all(&self.config, &self.tls)
+    }
+
     /// A server in this process, reached without a socket: time can be virtual then.
     #[cfg(test)]
     pub fn of_mock(mock: crate::mock::Mock) -> Self {

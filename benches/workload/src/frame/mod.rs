@@ -11,6 +11,7 @@ pub mod page;
 pub mod pool;
 pub mod random;
 pub mod run;
+pub mod socket;
 pub mod stats;
 pub(crate) mod tables;
 mod tls;

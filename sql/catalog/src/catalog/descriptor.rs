@@ -273,7 +273,7 @@ pub struct RelationDescriptor {
     pub locality: Option<TableLocality>,
     /// `CONFIGURE ZONE`
     pub zone: Option<Box<Zone>>,
-    /// `REPLICA IDENTITY`: only shown.
+    /// `REPLICA IDENTITY`
     pub replica_identity: ReplicaIdentity,
     /// See [`RelationDescriptor::initial_xmin`].
     pub xmin_tracking: Option<super::xmin::XminTracking>,

@@ -76,6 +76,7 @@ pub mod options;
 pub mod partition;
 pub mod pinned;
 pub mod predefined;
+pub mod replication;
 pub mod routine;
 pub mod row_ttl;
 pub mod snapshot;

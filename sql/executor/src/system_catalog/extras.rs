@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::login_rules::LoginRuleSource;
 use super::report::{Report, Topic};
 use crate::catalog::descriptor::Oid;
+use crate::catalog::replication::state::{SlotStatus, SubscriptionStatus};
 use crate::error::Result;
 use crate::types::DataType;
 
@@ -212,6 +213,14 @@ pub trait SystemExtras: Send + Sync {
     /// When this gateway began to count, in microseconds since 2000-01-01 UTC.
     fn counting_since(&self) -> Option<i64> {
         None
+    }
+    /// The replication slots of the cluster.
+    async fn replication_slots(&self) -> Result<Vec<SlotStatus>> {
+        Ok(vec![])
+    }
+    /// How far a subscription has come.
+    async fn subscription_status(&self, _subscription: Oid) -> Result<SubscriptionStatus> {
+        Ok(SubscriptionStatus::default())
     }
     /// Where a sequence stands, `None` if it was never used.
     async fn sequence(&self, sequence: Oid) -> Result<Option<SequenceInfo>>;

@@ -19,6 +19,7 @@
 //!   acl policies        access control lists, and what the session's role may see; row security
 //!   triggers            pg_trigger, and the definitions of triggers
 //!   event_triggers identities object_changes   pg_event_trigger, and the objects that those triggers are told of
+//!   replication         publications, subscriptions and slots
 //!   gathered            what ANALYZE has found out about columns
 //!   report cumulative   counters of statements, databases and tables from all nodes; their views
 //!   create_table        SHOW CREATE TABLE
@@ -28,7 +29,7 @@
 //!   extras              what only the session layer knows
 //!   cells               rows written as plain values
 //! ```
-//! Column lists, types and OIDs are PostgreSQL 15's; `release_18` appends to the rows. A table without rows is one whose feature does not exist here (publications, …), or that would
+//! Column lists, types and OIDs are PostgreSQL 15's; `release_18` appends to the rows. A table without rows is one whose feature does not exist here (foreign tables, …), or that would
 //! show facts of a PostgreSQL server's files and processes.
 //! A table is made when it is read, of the relations that are asked about; the executor filters.
 
@@ -66,6 +67,7 @@ mod privileges;
 mod query;
 mod relations;
 mod release_18;
+mod replication;
 pub mod report;
 mod roles;
 mod routines;
@@ -98,6 +100,7 @@ pub use identities::{Address, CatalogObject, Feature};
 pub use lookup::Lookup;
 pub use object_changes::{NamedObject, Objects};
 pub use operator_classes::{btree_class_input, default_family, has_default_class, is_default_btree_class};
+pub use replication::lsn;
 
 use crate::cancel;
 use crate::catalog::descriptor::{
@@ -242,6 +245,9 @@ impl SystemCatalog {
             "pg_stat_activity" => return Ok(activity::sessions(&cx).await),
             "pg_sequence_state" => return classes::sequence_states(&cx).await,
             _ => {}
+        }
+        if let Some(rows) = replication::rows(&cx, table).await? {
+            return Ok(rows);
         }
         if let Some(rows) = cumulative::rows(&cx, table).await {
             return Ok(rows);

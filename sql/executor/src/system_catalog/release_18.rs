@@ -78,6 +78,16 @@ fn value(cx: &Cx<'_>, table: &str, column: &str, ty: DataType, old: &OldRow<'_>)
             types.map(|types| array(DataType::REGTYPE, types)).datum()
         }
         ("pg_stat_checkpointer", "stats_reset") => cx.extras.counting_since().map(Datum::TimestampTz).datum(),
+        ("pg_publication", "pubgencols") => 'n'.datum(),
+        ("pg_subscription", "substream") => 'f'.datum(),
+        ("pg_subscription", "suborigin") => "any".datum(),
+        ("pg_subscription", "subrunasowner") | ("pg_replication_slots", "failover") => Datum::Bool(true),
+        ("pg_subscription", _) | ("pg_replication_slots", "conflicting" | "synced") => Datum::Bool(false),
+        ("pg_replication_slots", "invalidation_reason") => {
+            (old.get("wal_status").as_str() == Some("lost")).then_some("rows_removed").datum()
+        }
+        ("pg_replication_slots", _) | ("pg_stat_subscription", "leader_pid") => Datum::Null,
+        ("pg_stat_subscription", "worker_type") => (!old.get("pid").is_null()).then_some("apply").datum(),
         // ANALYZE gathers no histograms of ranges.
         ("pg_stats", _) => Datum::Null,
         _ if table.starts_with("pg_stat_") => super::statistics::uncounted(ty),

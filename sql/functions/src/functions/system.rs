@@ -245,8 +245,6 @@ pub(super) const ENTRIES: &[Entry] = &[
     // The executor answers this call. Only the scan programs of gateways at cluster version 7, which have no triggers, come here.
     s("pg_trigger_depth", |_, _| Ok(Datum::Int4(0))),
     s("inet_server_port", |c, _| Ok(c.session.settings.get("port").and_then(|port| port.parse().ok()).map_or(Datum::Null, Datum::Int4))),
-    // No publications.
-    super::sets::set("pg_get_publication_tables", |_, _, _| Ok(())),
     // No function has a body of standard SQL.
 ];
 
@@ -411,6 +409,11 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("pg_sequence_last_value"),
     executor("pg_postmaster_start_time"),
     executor("pg_current_wal_lsn"),
+    executor("pg_current_wal_flush_lsn"),
+    executor("pg_current_wal_insert_lsn"),
+    executor("pg_create_logical_replication_slot"),
+    executor("pg_drop_replication_slot"),
+    executor("pg_replication_slot_advance"),
 ];
 
 /// Evaluated by the window operator under their SQL name.

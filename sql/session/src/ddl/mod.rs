@@ -45,6 +45,7 @@ pub use alter::{duplicates, pass};
 pub use event_trigger::NamedObjects;
 pub use names::{object_name, quote};
 pub use rename::sequence_text;
+pub(crate) use replication::{RemoteWork, boolean_option};
 pub use rights::{SCRAM_ITERATIONS, md5_answer, scram_verifier};
 pub(crate) use rights::{condition_of_policy, query_of_policy};
 pub use sequence::may_stand_at;
@@ -77,6 +78,7 @@ mod regions;
 mod reindex;
 mod remove;
 mod rename;
+mod replication;
 mod rights;
 mod routine;
 pub(crate) mod row_ttl;
@@ -377,7 +379,10 @@ impl DdlRun<'_> {
             Ddl::Trigger(statement) => Box::pin(self.change_trigger(statement)).await?,
             Ddl::EventTrigger(statement) => Box::pin(self.change_event_trigger(statement)).await?,
             Ddl::Collation(statement) => Box::pin(self.change_collation(statement)).await?,
-            Ddl::UserObjects(statement) => Box::pin(self.change_user_objects(statement)).await?,
+            Ddl::UserObjects(statement) => match crate::front::statement::ReplicationStatement::of(ddl)? {
+                Some(statement) => Box::pin(self.change_replication(&statement)).await?,
+                None => Box::pin(self.change_user_objects(statement)).await?,
+            },
             Ddl::Regions(statement) => Box::pin(self.change_regions(statement)).await?,
             Ddl::Rights(statement) => Box::pin(self.change_rights(statement)).await?,
             Ddl::SplitAt { .. } => return Err(SqlError::internal("SPLIT AT is not a catalog change")),

@@ -175,6 +175,10 @@ impl DdlRun<'_> {
         if database.id == self.database {
             return Err(SqlError::new(SqlState::OBJECT_IN_USE, "cannot drop the currently open database"));
         }
+        if !crate::catalog::replication::Definitions::of(&database)?.subscriptions.is_empty() {
+            let message = format!("database \"{name}\" is being used by logical replication subscription");
+            return Err(SqlError::new(SqlState::OBJECT_IN_USE, message));
+        }
         let relations: Vec<Oid> = self.catalog().relations.values().filter(|r| r.database == database.id).map(|r| r.id).collect();
         let schemas: Vec<Oid> = self.catalog().schemas.values().filter(|s| s.database == database.id).map(|s| s.id).collect();
         relations.into_iter().for_each(|r| self.changes.drop_relation(r));

@@ -107,7 +107,7 @@ fn functions(out: &mut String) {
     if !missing.is_empty() {
         _ = write!(
             out,
-            "\n**Not supported:** XML, large objects (`lo_…`), functions for PostgreSQL's own files, processes and replication, and {}.\n",
+            "\n**Not supported:** XML, large objects (`lo_…`), functions for PostgreSQL's own files, processes and physical replication, and {}.\n",
             missing.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
         );
     }

@@ -36,6 +36,7 @@ pub enum Format {
 }
 
 /// Where results go. The wire encodes rows into its output buffer and waits when the client is slow; nothing is held for longer than one batch.
+/// The default methods discard what they get.
 #[async_trait]
 pub trait ResultSink: Send {
     /// A result begins (simple protocol: RowDescription; extended: nothing is sent).
@@ -43,17 +44,31 @@ pub trait ResultSink: Send {
     /// Rows, flattened: `datums.len()` is a multiple of the number of fields.
     async fn rows(&mut self, datums: &[Datum], io: Io<'_>) -> Result<()>;
     /// `count` rows of no columns (`SELECT FROM t`).
-    async fn empty_rows(&mut self, count: usize) -> Result<()>;
+    async fn empty_rows(&mut self, count: usize) -> Result<()> {
+        let _ = count;
+        Ok(())
+    }
     /// CommandComplete with this tag.
     async fn complete(&mut self, tag: &str) -> Result<()>;
     /// EmptyQueryResponse.
-    async fn empty(&mut self) -> Result<()>;
+    async fn empty(&mut self) -> Result<()> {
+        Ok(())
+    }
     /// A notice or warning.
-    async fn notice(&mut self, severity: &'static str, notice: &SqlError) -> Result<()>;
+    async fn notice(&mut self, severity: &'static str, notice: &SqlError) -> Result<()> {
+        let _ = (severity, notice);
+        Ok(())
+    }
     /// COPY … TO STDOUT begins: (binary?, number of columns).
-    async fn copy_out(&mut self, binary: bool, columns: usize) -> Result<()>;
+    async fn copy_out(&mut self, binary: bool, columns: usize) -> Result<()> {
+        let _ = (binary, columns);
+        Ok(())
+    }
     /// CopyData.
-    async fn copy_data(&mut self, data: Bytes) -> Result<()>;
+    async fn copy_data(&mut self, data: Bytes) -> Result<()> {
+        let _ = data;
+        Ok(())
+    }
     /// Many CopyData messages at once: `data`, cut at these places, of which the last is its end.
     async fn copy_many(&mut self, data: &[u8], ends: &[usize]) -> Result<()> {
         let mut start = 0;
@@ -64,11 +79,18 @@ pub trait ResultSink: Send {
         Ok(())
     }
     /// CopyDone.
-    async fn copy_done(&mut self) -> Result<()>;
+    async fn copy_done(&mut self) -> Result<()> {
+        Ok(())
+    }
     /// COPY … FROM STDIN: sends CopyInResponse, then yields CopyData bodies until `None` at CopyDone. CopyFail is an error `57014`.
-    async fn copy_in(&mut self, binary: bool, columns: usize) -> Result<()>;
+    async fn copy_in(&mut self, binary: bool, columns: usize) -> Result<()> {
+        let _ = (binary, columns);
+        Ok(())
+    }
     /// The next CopyData body; `None` at CopyDone.
-    async fn copy_next(&mut self) -> Result<Option<Bytes>>;
+    async fn copy_next(&mut self) -> Result<Option<Bytes>> {
+        Ok(None)
+    }
     /// Remembers this point in the output: a statement begins.
     fn mark(&mut self);
     /// Takes back everything given since the mark, so that the statement can be run again inside the server. `false` if some of it has gone
@@ -134,7 +156,9 @@ pub struct SessionStart {
 /// The bits of a process id that count within a node. Those above are the node's.
 pub const PID_BITS: u32 = 21;
 /// The last so many process ids of each node are those of its background jobs.
-pub const BACKGROUND_PIDS: i32 = 4;
+pub const BACKGROUND_PIDS: i32 = ROW_TTL_PIDS + super::logical_replication::SUBSCRIPTIONS_MAX as i32;
+/// The first of them are for row TTL, and the others for subscriptions.
+pub(crate) const ROW_TTL_PIDS: i32 = 4;
 
 /// The process id of one of a node's background jobs.
 pub(crate) fn background_pid(node: u32, slot: i32) -> i32 {

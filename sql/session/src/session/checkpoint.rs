@@ -124,7 +124,7 @@ impl Session {
             // Derived from other state.
             with_temporary: _, deadlock_timeout: _, transaction_commands: _,
             // They hold for all tries of a statement.
-            db: _, pid: _, database: _, cancel: _, deadlines: _, limits: _, in_pipeline: _, is_monitoring: _, trace_parent: _, transactions: _,
+            db: _, pid: _, database: _, cancel: _, deadlines: _, limits: _, in_pipeline: _, is_monitoring: _, trace_parent: _, transactions: _, replication: _,
         } = self;
         #[rustfmt::skip]
         let Environment {

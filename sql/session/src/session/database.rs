@@ -191,6 +191,8 @@ pub struct Database {
     pub(super) started: i64,
     pub(super) pauses: super::forward::Pauses,
     pub(super) forwarded_calls: AtomicU64,
+    /// How subscriptions reach their publishers.
+    pub(super) connector: OnceLock<Arc<dyn super::logical_replication::Connector>>,
 }
 
 impl Database {
@@ -222,6 +224,7 @@ impl Database {
             migration_failures: AtomicUsize::new(0),
             pauses: Default::default(),
             forwarded_calls: AtomicU64::new(0),
+            connector: OnceLock::new(),
         })
     }
 

@@ -39,7 +39,7 @@ use crate::catalog::{keys, object_locks};
 use crate::ddl::{CodebookChange, DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, may_stand_at, pass};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
-use crate::front::statement::CreateIndex;
+use crate::front::statement::{CreateIndex, ReplicationStatement};
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
 use crate::functions::SessionView;
 use crate::rights::Rights;
@@ -105,7 +105,17 @@ impl Session {
         sink.mark();
         let mut tries = Tries::default();
         let mut notices = Vec::new();
-        let outcome = self.ddl_until_done(ddl, text, whole, &mut tries, &mut notices).await;
+        let outcome = match ReplicationStatement::of(ddl)? {
+            // What it does at the publisher cannot be repeated, so the caller commits it.
+            Some(ReplicationStatement::Subscription(name, change)) => {
+                let before = self.replication_definitions().await?;
+                match self.ddl_until_done(ddl, text, false, &mut tries, &mut notices).boxed().await {
+                    Ok(tag) => self.finish_subscription_change((&name, &change), &before, whole).boxed().await.map(|()| tag),
+                    failed => failed,
+                }
+            }
+            _ => self.ddl_until_done(ddl, text, whole, &mut tries, &mut notices).await,
+        };
         self.let_writers_in(tries).await;
         self.send_queued_notices(sink).await?;
         self.send_notices(notices, sink).await?;

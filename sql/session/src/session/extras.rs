@@ -14,6 +14,7 @@ use super::settings;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::keys::sequence_key;
 use crate::catalog::object_locks::{Lockable, mode_name};
+use crate::catalog::replication::state::{SlotStatus, SubscriptionStatus};
 use crate::catalog::{objects, table_locks};
 use crate::error::{Result, SqlError};
 use crate::system_catalog::extras::{
@@ -40,6 +41,14 @@ impl SystemExtras for Extras {
 
     async fn activity(&self, asking: i32) -> Vec<Activity> {
         self.roster.everywhere(asking).await
+    }
+
+    async fn replication_slots(&self) -> Result<Vec<SlotStatus>> {
+        super::logical_replication::slot_statuses(&*self.kv).await
+    }
+
+    async fn subscription_status(&self, subscription: Oid) -> Result<SubscriptionStatus> {
+        super::logical_replication::subscription_status(&*self.kv, subscription).await
     }
 
     async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {

@@ -287,9 +287,11 @@ impl ExecutorFunctions for SessionFunctions {
             }
             ("pg_notification_queue_usage", []) => Ok(Datum::Float8(self.notifications.queue_usage())),
             ("pg_postmaster_start_time", []) => Ok(Datum::TimestampTz(self.db.started)),
-            // Monitoring tools call it for each replication slot and standby. There are none, so the call fails only when it is made.
-            ("pg_current_wal_lsn", []) => {
-                Err(SqlError::unsupported("function pg_current_wal_lsn()").detail("Each range has a log of its own."))
+            ("pg_current_wal_lsn" | "pg_current_wal_flush_lsn" | "pg_current_wal_insert_lsn", []) => {
+                Ok(crate::system_catalog::lsn(self.db.kv.now().as_raw()))
+            }
+            (name, args) if name.contains("_replication_slot") => {
+                Box::pin(super::logical_replication::call_function(&self.db, (self.role, self.database, self.pid), name, args)).await
             }
             ("current_query", []) => {
                 Ok(self.db.sessions.lock().get(&self.pid).map_or(Datum::Null, |entry| Datum::Text(entry.query.clone())))

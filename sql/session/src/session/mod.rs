@@ -38,6 +38,7 @@
 //!   telemetry span_text sql_comment   latency histograms and trace spans
 //!   advisory       advisory locks
 //!   notifications  LISTEN, UNLISTEN and NOTIFY
+//!   logical_replication   change streams and subscriptions
 //!   upkeep         what every node does for the catalog and its tables while nobody asks it to
 //!   plan_cache     plans by text
 //!   auto_parameterize generic_plan   one plan for texts that differ only in their literals
@@ -88,6 +89,7 @@ mod hot_statements;
 mod lending;
 mod lock_table;
 mod locking;
+pub mod logical_replication;
 pub mod login;
 mod notifications;
 mod past;
@@ -191,6 +193,7 @@ pub struct Session {
     deadlock_timeout: Duration,
     /// Shared by this node's sessions in the same database.
     transactions: Arc<database::TransactionCounts>,
+    replication: Option<Box<logical_replication::ReplicationConnection>>,
 }
 
 /// Cancels what a session is doing, from another connection.
@@ -264,7 +267,9 @@ impl Session {
         settings.force("lc_collate", collate);
         settings.force("lc_ctype", ctype);
         settings.force("server_encoding", database.encoding().name());
-        let session = Session::assemble(db, settings, start, pid, (role.id, database.id));
+        let replication = logical_replication::ReplicationConnection::open(start, role)?;
+        let mut session = Session::assemble(db, settings, start, pid, (role.id, database.id));
+        session.replication = replication;
         session.list(start);
         session.cancel.attach();
         Ok(session)
@@ -297,6 +302,7 @@ impl Session {
             trace_parent: None,
             deadlock_timeout: DEADLOCK_TIMEOUT,
             transactions,
+            replication: None,
         }
     }
 

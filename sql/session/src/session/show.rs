@@ -23,6 +23,9 @@ use crate::rights::check::{denied, refused, word};
 use crate::rights::{Privileges, Rights, predefined};
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
+/// `SHOW SUBSCRIPTIONS` is parsed like that of a setting.
+const SUBSCRIPTIONS: &str = "subscriptions";
+
 /// A field of a result that no table stands behind.
 pub(super) fn field(name: &str, ty: DataType) -> Field {
     Field { name: name.to_owned(), table: 0, column: 0, ty, typmod: NO_TYPMOD, format: Format::Text }
@@ -36,6 +39,7 @@ pub(super) fn text(value: impl AsRef<str>) -> Datum {
 /// The result columns of a statement without a plan; `None` if it returns no rows.
 pub(super) fn fields(session: &Session, parsed: &Parsed) -> Option<Arc<[Field]>> {
     match &parsed.statement {
+        Statement::Session(front::Session::Show(name)) if name == SUBSCRIPTIONS => Some(super::logical_replication::subscription_fields()),
         Statement::Session(front::Session::Show(name)) => Some(Arc::from([field(show_name(name), DataType::TEXT)])),
         Statement::Session(front::Session::ShowAll) => Some(show_all_fields()),
         Statement::Explain(options, _) => Some(super::explain::fields(options)),
@@ -106,6 +110,7 @@ impl Session {
                 }
                 sink.complete("SET").await
             }
+            front::Session::Show(name) if name == SUBSCRIPTIONS => Box::pin(self.show_subscriptions(sink)).await,
             front::Session::Show(name) => {
                 let value = self.shown(name)?;
                 sink.begin(&Arc::from([field(show_name(name), DataType::TEXT)])).await?;

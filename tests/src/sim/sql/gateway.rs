@@ -11,11 +11,12 @@ use meridian_clock::{Entropy, TaskGroup};
 use meridian_replication::registry::FOUNDER;
 use meridian_sql::error::{Result as SqlResult, SqlError};
 use meridian_sql::session::api::{Field, ResultSink, SessionStart, TransactionStatus};
-use meridian_sql::session::{Database, Session, upkeep};
+use meridian_sql::session::{Database, Session, logical_replication, upkeep};
 use meridian_sql::types::{Datum, Io, to_text};
 use meridian_txn::api::Kv;
 
 use super::history::{Answer, Failure};
+use super::loopback::Loopback;
 use crate::sim::plan::Level;
 
 /// Pause between two attempts to write the first catalog.
@@ -26,7 +27,7 @@ const PIDS_PER_NODE: i32 = 1 << 20;
 /// SQL on one process.
 pub struct Gateway {
     pub(super) database: Arc<Database>,
-    next_pid: AtomicI32,
+    next_pid: Arc<AtomicI32>,
 }
 
 /// One session.
@@ -53,7 +54,16 @@ impl Gateway {
             });
         }
         tasks.spawn(upkeep::run(database.clone()));
-        Gateway { database, next_pid: AtomicI32::new(node.0 as i32 * PIDS_PER_NODE) }
+        Gateway { database, next_pid: Arc::new(AtomicI32::new(node.0 as i32 * PIDS_PER_NODE)) }
+    }
+
+    /// Also runs slots and subscriptions, if one of `scenarios` needs them. Their tasks would change the schedules of all recorded seeds.
+    pub(crate) fn for_scenarios(self, scenarios: &[String], tasks: &TaskGroup) -> Gateway {
+        if scenarios.iter().any(|name| name == "change_streams") {
+            let loopback = Loopback { database: Arc::downgrade(&self.database), tasks: tasks.clone(), next_pid: self.next_pid.clone() };
+            logical_replication::start(&self.database, Arc::new(loopback), tasks);
+        }
+        self
     }
 
     /// Logs in as the superuser, with `level` as the default of the session.

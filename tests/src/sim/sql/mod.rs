@@ -4,6 +4,7 @@
 //!   scenarios   a schema and a generator of scripts for each topic; new features add a module there
 //!   script      one transaction as data: its statements, and what each of them claims
 //!   gateway     SQL on one node, assembled as the server does; a connection to it
+//!   loopback    the publisher of subscriptions
 //!   client      runs scripts in a session of its node, and dies with that node
 //!   history     every statement with its answer, in real-time order
 //!   check       compares the history with the claims and with the errors that each level allows
@@ -18,6 +19,7 @@ mod check;
 mod client;
 mod gateway;
 mod history;
+mod loopback;
 mod scenarios;
 mod script;
 mod storage;

@@ -99,6 +99,8 @@ impl References<'_> {
             event_triggers, name: _, comment: _, connection_limit: _, zone: _, locale: _, has_simple_citext_folding: _,
             is_unmarked_template: _, is_sql_ascii: _,
         } = database;
+        // A copy of a database has no publications and no subscriptions.
+        settings.retain(|setting| !crate::catalog::replication::is_hidden(setting));
         self.oids(Class::Database, settings.iter_mut().flat_map(|setting| &mut setting.database).chain([id]));
         self.oids(Class::Role, [owner]);
         self.grants(grants);

@@ -50,7 +50,11 @@ pub struct EntrySorter {
 impl EntrySorter {
     /// For an index whose keys begin with `prefix` bytes that are the same.
     pub fn new(prefix: usize, cx: &ExecContext<'_>) -> Self {
-        let (reservation, area) = (cx.memory.reservation(), cx.spill.clone());
+        Self::with_memory(prefix, cx.memory.reservation(), cx.spill.clone())
+    }
+
+    /// The same outside of a statement.
+    pub fn with_memory(prefix: usize, reservation: Reservation, area: SpillArea) -> Self {
         EntrySorter { prefix, bytes: Vec::new(), places: Vec::new(), runs: Vec::new(), reservation, area }
     }
 

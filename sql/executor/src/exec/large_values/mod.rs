@@ -4,6 +4,7 @@
 //!   chunks   a value as chunks, and back         load    puts the values that a reader wants into the rows that it has read
 //!   store    writes and deletes chunks           pages   the same for scans, also for those with a program
 //!   unused   the columns that an UPDATE or DELETE need not load        dropped   removes the chunks of dropped columns
+//!   exported the same as `load`, for change streams
 //! ```
 //! Chunks are written in the transaction of their row, so every snapshot has the chunks that its rows refer to, and no others.
 //!
@@ -14,6 +15,7 @@
 
 pub(crate) mod chunks;
 mod dropped;
+mod exported;
 mod load;
 mod pages;
 mod store;
@@ -26,6 +28,7 @@ use meridian_storage::row::{ColumnValue, Reference};
 use rustc_hash::FxHashMap;
 
 pub use self::dropped::remove_chunks;
+pub use self::exported::load_exported;
 pub(crate) use self::load::with_values;
 pub(super) use self::pages::{is_incomplete, may_have_references};
 pub(super) use self::store::{split_new_row, store};

@@ -141,6 +141,9 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("pg_event_trigger_table_rewrite_oid", |cx, x| super::ask(cx, "pg_event_trigger_table_rewrite_oid", x)),
     s("pg_event_trigger_table_rewrite_reason", |cx, x| super::ask(cx, "pg_event_trigger_table_rewrite_reason", x)),
     s("pg_jit_available", |_, _| Ok(Datum::Bool(false))),
+    // No node is a standby.
+    nothing("pg_last_wal_receive_lsn"),
+    nothing("pg_last_wal_replay_lsn"),
     // Collations have no versions, tables no files.
     nothing("pg_collation_actual_version"),
     nothing("pg_database_collation_actual_version"),

@@ -57,6 +57,8 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("make_timestamptz", "year month mday hour min sec timezone"),
     ("meridian_check", "relation progress=false"),
     ("parse_ident", "str strict=true"),
+    ("pg_create_logical_replication_slot", "slot_name plugin temporary=false twophase=false"),
+    ("pg_replication_slot_advance", "slot_name upto_lsn"),
     ("pg_terminate_backend", "pid timeout=0"),
     ("random", "min max"),
     ("random_normal", "mean=0 stddev=1"),

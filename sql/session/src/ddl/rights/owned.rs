@@ -74,6 +74,13 @@ impl DdlRun<'_> {
             for trigger in d.event_triggers.iter().filter(|trigger| trigger.owner == role) {
                 tell(Some(d.id), trigger.id, format!("owner of event trigger {}", trigger.name));
             }
+            let replication = crate::catalog::replication::Definitions::of(d).unwrap_or_default();
+            for publication in replication.publications.iter().filter(|publication| publication.owner == role) {
+                tell(Some(d.id), publication.id, format!("owner of publication {}", publication.name));
+            }
+            for subscription in replication.subscriptions.iter().filter(|subscription| subscription.owner == role) {
+                tell(Some(d.id), subscription.id, format!("owner of subscription {}", subscription.name));
+            }
             for (function, items) in &d.functions {
                 if named_in(items).any(|named| named == role) {
                     let name = crate::functions::function_by_oid(*function).map_or("", |f| f.name);
@@ -152,6 +159,7 @@ impl DdlRun<'_> {
         for role in from {
             self.must_not_be_pinned(role, "reassign ownership of")?;
             self.reassign_event_triggers(role, to)?;
+            self.reassign_replication(role, to)?;
             for database in self.catalog().databases.values().filter(|d| d.owner == role).cloned().collect::<Vec<_>>() {
                 let mut database = database.as_ref().clone();
                 database.grants = database.grants.with_owner(role, to);
@@ -214,6 +222,7 @@ impl DdlRun<'_> {
             self.must_not_be_pinned(*role, "drop")?;
             self.revoke_all(*role)?;
             self.edit_event_triggers(|all| all.retain(|trigger| trigger.owner != *role))?;
+            self.drop_owned_publications(*role)?;
         }
         let here = self.database;
         let owned = |owner: Oid, database: Oid| roles.contains(&owner) && database == here;

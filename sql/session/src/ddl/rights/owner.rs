@@ -13,7 +13,7 @@ use crate::rights::check::{denied, not_owner, refused};
 
 impl DdlRun<'_> {
     /// `42501` unless the role may make `owner` the owner of something.
-    fn may_give_to(&self, owner: Oid) -> Result<()> {
+    pub(in crate::ddl) fn may_give_to(&self, owner: Oid) -> Result<()> {
         if self.rights().members.can_set_role(self.role, owner) {
             return Ok(());
         }

@@ -9,6 +9,7 @@ mod upgrade;
 mod vector_indexes;
 mod verify_indexes;
 
+pub(super) use text_rows::TextRows;
 pub(super) use upgrade::{open_session, present_catalog};
 pub(super) use verify_indexes::Discard;
 

@@ -22,7 +22,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::{quote, row_ttl};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
-use crate::session::api::{BACKGROUND_PIDS, background_pid};
+use crate::session::api::{ROW_TTL_PIDS, background_pid};
 use crate::session::{Database, Session};
 
 /// A node keeps a job's lock for at least so long, until the other nodes have passed the scheduled time too.
@@ -45,7 +45,7 @@ pub(super) async fn run(database: &Arc<Database>, tick: &Notify) {
         let now = (database.kv.wall().unix_nanos() / 1_000_000_000) as i64;
         schedules.follow(&database.catalog.latest(), now);
         for (table, (schedule, due)) in schedules.tables.iter_mut().filter(|(_, (_, due))| due.is_some_and(|due| due <= now)) {
-            let Some(slot) = (0..BACKGROUND_PIDS).find(|slot| !running.contains_key(slot)) else { break };
+            let Some(slot) = (0..ROW_TTL_PIDS).find(|slot| !running.contains_key(slot)) else { break };
             *due = next_time(schedule, now);
             if !running.values().any(|other| other == table) {
                 running.insert(slot, *table);

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 
-use crate::error::{Result, SqlError};
+use crate::error::Result;
 use crate::session::api::{Field, ResultSink};
 use crate::types::{Datum, Io};
 
 /// Keeps rows whose columns are of type `text`.
 #[derive(Default)]
-pub(super) struct TextRows {
+pub(in crate::session) struct TextRows {
     width: usize,
     pub rows: Vec<Vec<String>>,
     /// The number in the command tag.
@@ -29,33 +28,9 @@ impl ResultSink for TextRows {
         self.rows.extend(datums.chunks(self.width.max(1)).map(|row| row.iter().map(text).collect()));
         Ok(())
     }
-    async fn empty_rows(&mut self, _: usize) -> Result<()> {
-        Ok(())
-    }
     async fn complete(&mut self, tag: &str) -> Result<()> {
         self.count = tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0);
         Ok(())
-    }
-    async fn empty(&mut self) -> Result<()> {
-        Ok(())
-    }
-    async fn notice(&mut self, _: &'static str, _: &SqlError) -> Result<()> {
-        Ok(())
-    }
-    async fn copy_out(&mut self, _: bool, _: usize) -> Result<()> {
-        Ok(())
-    }
-    async fn copy_data(&mut self, _: Bytes) -> Result<()> {
-        Ok(())
-    }
-    async fn copy_done(&mut self) -> Result<()> {
-        Ok(())
-    }
-    async fn copy_in(&mut self, _: bool, _: usize) -> Result<()> {
-        Ok(())
-    }
-    async fn copy_next(&mut self) -> Result<Option<Bytes>> {
-        Ok(None)
     }
     fn mark(&mut self) {}
     fn rewind(&mut self) -> bool {

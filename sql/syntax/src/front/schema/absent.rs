@@ -55,8 +55,6 @@ const KINDS: &[AbsentKind] = &[
     kind("foreign table", "foreign table", AbsentForm::Plain),
     kind("server", "server", AbsentForm::Plain),
     kind("language", "language", AbsentForm::Plain),
-    kind("publication", "publication", AbsentForm::Plain),
-    kind("subscription", "subscription", AbsentForm::Plain),
 ];
 
 /// DROP of objects of such a kind.

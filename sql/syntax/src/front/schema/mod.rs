@@ -19,6 +19,7 @@
 //!   rights       privileges, default settings, policies
 //!   trigger      triggers
 //!   event_trigger  event triggers
+//!   replication  publications and subscriptions
 //!   region       regions, localities, zones
 //! ```
 //! Expressions, types and queries are left to the parser below [`Reader`]; everything around them is read here.
@@ -36,6 +37,7 @@ mod object;
 mod partition;
 mod parts;
 mod region;
+mod replication;
 mod rights;
 mod routine;
 mod sequence;
@@ -68,6 +70,9 @@ fn read(r: &mut Reader<'_>) -> Result<Ddl> {
         return Ok(ddl);
     }
     if let Some(ddl) = user_objects::statement(r)? {
+        return Ok(ddl);
+    }
+    if let Some(ddl) = replication::statement(r)? {
         return Ok(ddl);
     }
     if let Some(ddl) = event_trigger::statement(r)? {

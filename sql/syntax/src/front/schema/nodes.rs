@@ -10,6 +10,7 @@ pub use super::column::ForeignClauses;
 pub use super::constraint_nodes::{ConstraintDefinition, ExclusionDefinition, ForeignDefinition, KeyDefinition, Rule};
 pub use super::event_trigger::{EventTriggerAction, EventTriggerStatement};
 pub use super::region::{LocalityClause, RegionChange, RegionStatement, RegionsShown, ZoneChange, ZoneTarget};
+pub use super::replication::{ListChange, PublicationChange, PublicationMember, ReplicationStatement, SubscriptionChange};
 pub use super::rights::{
     GrantTarget, PolicyDefinition, PrivilegeChange, RightsStatement, RoleGrant, RoleGrantOptions, SettingOf, SettingValue,
 };

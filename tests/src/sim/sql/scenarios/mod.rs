@@ -5,6 +5,7 @@
 
 mod advisory;
 mod catalog;
+mod change_streams;
 mod colocated;
 mod constraints;
 mod deadlocks;
@@ -92,7 +93,7 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 8] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 9] = [
     ("procedures", procedures::new),
     ("stable_functions", stable_functions::new),
     ("forwarded_calls", forwarded_calls::new),
@@ -101,6 +102,7 @@ const MORE_ON_REQUEST: [(&str, Constructor); 8] = [
     ("outbox", outbox::new),
     ("vectors", vectors::new),
     ("row_ttl", row_ttl::new),
+    ("change_streams", change_streams::new),
 ];
 
 /// Every scenario that can be asked for by name.

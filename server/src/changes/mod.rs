@@ -1,0 +1,184 @@
+//! `meridian changes`: a consumer of the replication protocol that writes JSON lines. It reads the next batch only when the last is delivered.
+
+pub(crate) mod client;
+mod json;
+mod output;
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use futures::FutureExt;
+use meridian_sql::ddl::quote;
+use meridian_sql::error::{SqlError, SqlState};
+use meridian_sql::session::logical_replication::Publisher;
+use meridian_sql::session::logical_replication::pgoutput::{Frame, Lsn, Message};
+use meridian_workload::frame::gateway::Gateway;
+
+use self::client::ReplicationClient;
+use self::json::Formatter;
+use self::output::Output;
+
+/// A batch is delivered at this size, or when no more changes have arrived.
+const BATCH_BYTES: usize = 1 << 20;
+/// How often the server hears from a consumer that waits for its output.
+const FEEDBACK_EVERY: Duration = Duration::from_secs(5);
+/// The server speaks every ten seconds at least.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+const RECONNECT_AFTER: Duration = Duration::from_secs(1);
+const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = iso_8601; SET TimeZone = UTC; SET extra_float_digits = 1";
+
+/// Flags of `meridian changes`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ChangesOptions {
+    /// Where to connect, as for `meridian sql`; several hosts are tried in turn. The role must be a superuser or have REPLICATION.
+    #[arg(long)]
+    url: Option<String>,
+    /// Begin at this position, which a commit line has printed. Without it and without --slot, begin now.
+    #[arg(long, value_name = "POSITION")]
+    from: Option<Lsn>,
+    /// Keep the position in this replication slot, so that the next run goes on from there. It is created if it does not exist.
+    #[arg(long)]
+    slot: Option<String>,
+    /// End when all changes up to this position are delivered. `SELECT pg_current_wal_lsn()` gives the present one.
+    #[arg(long, value_name = "POSITION")]
+    until: Option<Lsn>,
+    /// Only the tables of this publication; may be repeated. Without it, all tables of the database.
+    #[arg(long)]
+    publication: Vec<String>,
+    /// Only this table, as name or schema.name without quotes; may be repeated.
+    #[arg(long)]
+    table: Vec<String>,
+    /// POST the lines to this URL instead of printing them.
+    #[arg(long, value_name = "URL")]
+    webhook: Option<String>,
+    /// A header of each request, as "Name: value"; may be repeated.
+    #[arg(long, requires = "webhook", env = "MERIDIAN_WEBHOOK_HEADER", hide_env_values = true)]
+    header: Vec<String>,
+}
+
+struct Consumer {
+    options: ChangesOptions,
+    output: Output,
+    /// All before this has been delivered.
+    delivered: Lsn,
+    has_started: bool,
+}
+
+/// An error of the server, with its detail and hint.
+pub(crate) fn explain(error: &SqlError) -> String {
+    let more = error.more.iter().flat_map(|more| [&more.detail, &more.hint]).flatten().map(String::as_str);
+    [error.message.as_str()].into_iter().chain(more).map(|part| part.trim_end_matches('.')).collect::<Vec<_>>().join(". ")
+}
+
+/// Whether another connection may succeed.
+fn may_pass(error: &SqlError) -> bool {
+    error.code == SqlState::OBJECT_IN_USE || ["08", "40", "53", "57", "58"].iter().any(|class| error.code.as_str().starts_with(class))
+}
+
+pub(crate) async fn run(options: ChangesOptions) -> Result<()> {
+    let gateway = options.url.as_deref().map_or_else(Gateway::of_environment, str::parse).map_err(|error| anyhow!("{error}"))?;
+    let (output, delivered) = (Output::new(options.webhook.as_deref(), &options.header)?, options.from.unwrap_or_default());
+    let mut consumer = Consumer { options, output, delivered, has_started: false };
+    loop {
+        let Err(error) = consumer.consume(&gateway).await else { return Ok(()) };
+        match error.downcast_ref::<SqlError>() {
+            Some(error) if consumer.has_started && may_pass(error) => eprintln!("meridian: {}; connecting again", explain(error)),
+            Some(error) => return Err(anyhow!("{gateway}: {}", explain(error))),
+            None if error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe) => {
+                return Ok(());
+            }
+            None => return Err(error),
+        }
+        tokio::time::sleep(RECONNECT_AFTER).await;
+    }
+}
+
+impl Consumer {
+    async fn start(&mut self, gateway: &Gateway) -> Result<ReplicationClient> {
+        let mut client = ReplicationClient::connect(gateway, "meridian changes").await?;
+        client.query(SETTINGS).await?;
+        let ChangesOptions { slot, publication, table, from, .. } = &self.options;
+        if !self.has_started {
+            check_tables(&mut client, table).await?;
+        }
+        // With --from, a new slot would begin later than asked.
+        if let Some(slot) = slot.as_ref().filter(|_| !self.has_started && from.is_none()) {
+            match client.query(&format!("CREATE_REPLICATION_SLOT {} LOGICAL pgoutput NOEXPORT_SNAPSHOT", quote(slot))).await {
+                Err(error) if error.code != SqlState::DUPLICATE_OBJECT => return Err(error.into()),
+                _ => {}
+            }
+        }
+        if slot.is_none() && self.delivered == Lsn(0) {
+            self.delivered = client.query("SELECT pg_current_wal_lsn()").await?.concat().pop().flatten().unwrap_or_default().parse()?;
+        }
+        let names = publication.iter().map(|name| quote(name)).collect::<Vec<_>>().join(",").replace('\'', "''");
+        let tables = if names.is_empty() { "all_tables 'true'".to_owned() } else { format!("publication_names '{names}'") };
+        let slot = slot.as_ref().map(|slot| format!("SLOT {} ", quote(slot))).unwrap_or_default();
+        client.start_copy(&format!("START_REPLICATION {slot}LOGICAL {} (proto_version '1', {tables})", self.delivered)).await?;
+        self.has_started = true;
+        Ok(client)
+    }
+
+    /// One connection. Returns `Ok` at `--until`.
+    async fn consume(&mut self, gateway: &Gateway) -> Result<()> {
+        let (mut client, mut formatter) = (self.start(gateway).await?, Formatter::new(&self.options.table));
+        let (mut batch, mut reached, until) = (Vec::new(), self.delivered, self.options.until.unwrap_or(Lsn(u64::MAX)));
+        while reached < until {
+            let received = match client.receive().now_or_never() {
+                Some(received) => received,
+                None => {
+                    self.deliver(&mut client, &mut batch, reached).await?;
+                    let silent = |_| SqlError::new(SqlState::CONNECTION_FAILURE, "the server does not answer");
+                    tokio::time::timeout(SILENCE_MAX, client.receive()).await.map_err(silent)?
+                }
+            };
+            match Frame::decode(received?.ok_or_else(|| SqlError::new(SqlState::CONNECTION_FAILURE, "the server has ended the stream"))?)? {
+                Frame::Data(_, Message::Begin(commit, ..)) if commit >= until => reached = until,
+                Frame::Data(_, message) => {
+                    reached = if let Message::Commit(_, end, _) = message { end } else { reached };
+                    formatter
+                        .lines(message)?
+                        .iter()
+                        .try_for_each(|line| serde_json::to_writer(&mut batch, line).map(|()| batch.push(b'\n')))?;
+                }
+                Frame::Keepalive(sent, _) => reached = reached.max(sent.min(until)),
+                _ => {}
+            }
+            if batch.len() >= BATCH_BYTES {
+                self.deliver(&mut client, &mut batch, reached).await?;
+            }
+        }
+        self.deliver(&mut client, &mut batch, reached).await?;
+        Ok(client.finish().await?)
+    }
+
+    /// Delivers the batch, which completes all before `reached`, and tells the server.
+    async fn deliver(&mut self, client: &mut ReplicationClient, batch: &mut Vec<u8>, reached: Lsn) -> Result<()> {
+        if !batch.is_empty() {
+            let mut delivery = std::pin::pin!(self.output.deliver(std::mem::take(batch).into()));
+            loop {
+                match tokio::time::timeout(FEEDBACK_EVERY, &mut delivery).await {
+                    Ok(outcome) => break outcome?,
+                    // A lost connection shows again after the delivery.
+                    Err(_) => _ = client.send(Frame::Feedback(self.delivered, false).encode(0)).await,
+                }
+            }
+        }
+        self.delivered = reached;
+        Ok(client.send(Frame::Feedback(reached, false).encode(0)).await?)
+    }
+}
+
+/// A misspelt table would print nothing for ever.
+async fn check_tables(client: &mut ReplicationClient, tables: &[String]) -> Result<()> {
+    for table in tables {
+        let name = meridian_sql::functions::quote_literal(table);
+        let query = format!(
+            "SELECT 1 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p') AND {name} IN (relname::text, nspname || '.' || relname)"
+        );
+        if client.query(&query).await?.is_empty() {
+            return Err(anyhow!("table \"{table}\" does not exist"));
+        }
+    }
+    Ok(())
+}

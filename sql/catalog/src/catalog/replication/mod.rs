@@ -1,0 +1,162 @@
+//! The definitions of publications and subscriptions. [`state`] has what changes while they run.
+//!
+//! A database's descriptor has them as a hidden setting, since a new field would break programs that construct it. No statement can reach a
+//! setting of a database whose [`StoredSetting::database`] is set.
+
+mod published;
+pub mod state;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use meridian_storage::Version;
+use serde::{Deserialize, Serialize};
+
+pub use self::published::{PublishedTable, is_publishable, published_tables};
+use super::descriptor::{DatabaseDescriptor, Oid};
+use super::snapshot::CatalogSnapshot;
+use super::store::{decode, encode};
+use crate::error::{Result, SqlError, SqlState};
+use crate::privileges::StoredSetting;
+
+/// The cluster version from which there is logical replication.
+pub const SINCE: Version = meridian_txn::api::BACKUPS;
+
+const SETTING: &str = "@replication";
+
+/// Whether a setting of a database holds its [`Definitions`].
+pub fn is_hidden(setting: &StoredSetting) -> bool {
+    setting.database.is_some() && setting.name == SETTING
+}
+
+/// The publications and subscriptions of one database.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Definitions {
+    /// `CREATE PUBLICATION`
+    pub publications: Vec<Publication>,
+    /// `CREATE SUBSCRIPTION`
+    pub subscriptions: Vec<Subscription>,
+}
+
+/// A publication. The OIDs of dropped tables, columns and schemas stay in it, and mean nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Publication {
+    /// OID.
+    pub id: Oid,
+    /// Name.
+    pub name: String,
+    /// Owning role.
+    pub owner: Oid,
+    /// `FOR ALL TABLES`
+    pub has_all_tables: bool,
+    /// `TABLES IN SCHEMA`
+    pub schemas: BTreeSet<Oid>,
+    /// `TABLE`, each with the ids of its column list.
+    pub tables: BTreeMap<Oid, Option<Vec<u32>>>,
+    /// `publish`
+    pub operations: Operations,
+    /// `publish_via_partition_root`
+    pub is_via_root: bool,
+}
+
+/// The kinds of changes that are published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Operations {
+    /// `INSERT`
+    pub insert: bool,
+    /// `UPDATE`
+    pub update: bool,
+    /// `DELETE`
+    pub delete: bool,
+    /// `TRUNCATE`
+    pub truncate: bool,
+}
+
+impl Default for Operations {
+    fn default() -> Self {
+        Operations { insert: true, update: true, delete: true, truncate: true }
+    }
+}
+
+/// A subscription.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Subscription {
+    /// OID.
+    pub id: Oid,
+    /// Name.
+    pub name: String,
+    /// Owning role, which applies the changes.
+    pub owner: Oid,
+    /// Raised by every ALTER.
+    pub revision: u64,
+    /// The connection string.
+    pub connection: String,
+    /// The same without its password.
+    pub shown_connection: String,
+    /// The publications at the publisher.
+    pub publications: Vec<String>,
+    /// The slot at the publisher.
+    pub slot: Option<String>,
+    /// `ENABLE`
+    pub is_enabled: bool,
+    /// `disable_on_error`
+    pub disables_on_error: bool,
+    /// `SKIP`: the commit LSN of a transaction to leave out.
+    pub skip: Option<u64>,
+}
+
+impl std::fmt::Debug for Subscription {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Subscription").field("name", &self.name).field("revision", &self.revision).finish_non_exhaustive()
+    }
+}
+
+impl Definitions {
+    /// Those in a descriptor.
+    pub fn of(database: &DatabaseDescriptor) -> Result<Self> {
+        let Some(setting) = database.settings.iter().find(|setting| is_hidden(setting)) else { return Ok(Self::default()) };
+        let damaged = |_| SqlError::new(SqlState::DATA_CORRUPTED, "stored publications and subscriptions do not decode");
+        decode("publications and subscriptions", &BASE64.decode(&setting.value).map_err(damaged)?)
+    }
+
+    /// Those of a database; none if it does not exist.
+    pub fn in_database(catalog: &CatalogSnapshot, database: Oid) -> Result<Self> {
+        catalog.databases.get(&database).map_or_else(|| Ok(Self::default()), |database| Self::of(database))
+    }
+
+    /// Replaces those in a descriptor.
+    pub fn store_in(&self, database: &mut DatabaseDescriptor) -> Result<()> {
+        database.settings.retain(|setting| !is_hidden(setting));
+        if *self != Self::default() {
+            let value = BASE64.encode(encode(self)?);
+            database.settings.push(StoredSetting { database: Some(database.id), name: SETTING.into(), value });
+        }
+        Ok(())
+    }
+
+    /// `42704` if there is none of this name.
+    pub fn publication(&self, name: &str) -> Result<&Publication> {
+        let missing = || SqlError::new(SqlState::UNDEFINED_OBJECT, format!("publication \"{name}\" does not exist"));
+        self.publications.iter().find(|publication| publication.name == name).ok_or_else(missing)
+    }
+
+    /// `42704` if there is none of this name.
+    pub fn subscription(&self, name: &str) -> Result<&Subscription> {
+        let missing = || SqlError::new(SqlState::UNDEFINED_OBJECT, format!("subscription \"{name}\" does not exist"));
+        self.subscriptions.iter().find(|subscription| subscription.name == name).ok_or_else(missing)
+    }
+}
+
+/// The subscriptions of the cluster, each with its database.
+pub fn all_subscriptions(catalog: &CatalogSnapshot) -> Result<Vec<(Oid, Subscription)>> {
+    let mut all = Vec::new();
+    for database in catalog.databases.values() {
+        all.extend(Definitions::of(database)?.subscriptions.into_iter().map(|subscription| (database.id, subscription)));
+    }
+    Ok(all)
+}

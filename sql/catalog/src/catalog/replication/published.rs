@@ -1,0 +1,92 @@
+//! The tables that publications stand for.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Operations, Publication};
+use crate::catalog::descriptor::{ColumnDescriptor, Oid, RelationDescriptor};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlError, SqlState};
+
+/// A table or a partition with rows of its own, as publications show it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct PublishedTable {
+    /// Its OID.
+    pub id: Oid,
+    /// The table that stores its rows: itself, or the root of its partition tree.
+    pub holder: Arc<RelationDescriptor>,
+    /// The number of a partition's rows in `holder`.
+    pub partition: Option<i32>,
+    /// The relation whose name its changes have: itself, or one above it.
+    pub shown_as: Arc<RelationDescriptor>,
+    /// The ids of a column list.
+    pub column_list: Option<Vec<u32>>,
+    /// What is published.
+    pub operations: Operations,
+}
+
+impl PublishedTable {
+    /// The published columns. As in PostgreSQL, generated ones are not.
+    pub fn columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
+        let is_listed = |column: &&ColumnDescriptor| self.column_list.as_ref().is_none_or(|list| list.contains(&column.id));
+        let all = self.holder.table().into_iter().flat_map(|table| &table.columns);
+        all.filter(|column| !column.hidden && column.generated.is_none()).filter(is_listed)
+    }
+}
+
+/// Whether a publication can have this relation.
+pub fn is_publishable(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> bool {
+    let is_table = relation.partition.is_some() || relation.table().is_some() && relation.materialized.is_none();
+    is_table && !relation.unlogged && catalog.temporary().schema().is_none_or(|own| own.id != relation.schema)
+}
+
+/// The tables and partitions with rows that any of `publications` has, by OID.
+pub fn published_tables(catalog: &CatalogSnapshot, database: Oid, publications: &[&Publication]) -> Result<Vec<PublishedTable>> {
+    let mut found = BTreeMap::new();
+    let holders = catalog.relations.values().filter(|relation| relation.database == database && relation.table().is_some());
+    for holder in holders {
+        let leaves: Vec<(Oid, Option<i32>)> = match &holder.partitioned {
+            Some(partitioned) => partitioned.leaves().into_iter().map(|(number, part)| (part.relation, Some(number))).collect(),
+            None => vec![(holder.id, None)],
+        };
+        for (id, partition) in leaves {
+            let Some(leaf) = catalog.relations.get(&id).filter(|leaf| is_publishable(catalog, leaf)) else { continue };
+            let upwards = std::iter::successors(Some(leaf), |below| catalog.relations.get(&below.partition.as_ref()?.parent));
+            if let Some((shown_as, column_list, operations)) = combine(&upwards.collect::<Vec<_>>(), publications)? {
+                found.insert(id, PublishedTable { id, holder: holder.clone(), partition, shown_as, column_list, operations });
+            }
+        }
+    }
+    Ok(found.into_values().collect())
+}
+
+/// How the first of `upwards` is published. The publications that show it as the highest relation decide.
+fn combine(
+    upwards: &[&Arc<RelationDescriptor>],
+    publications: &[&Publication],
+) -> Result<Option<(Arc<RelationDescriptor>, Option<Vec<u32>>, Operations)>> {
+    let level_in = |publication: &Publication| {
+        let has = |relation: &&Arc<RelationDescriptor>| {
+            publication.has_all_tables || publication.schemas.contains(&relation.schema) || publication.tables.contains_key(&relation.id)
+        };
+        upwards.iter().rposition(has).map(|highest| if publication.is_via_root { highest } else { 0 })
+    };
+    let Some(level) = publications.iter().filter_map(|publication| level_in(publication)).max() else { return Ok(None) };
+    let any = |has: fn(Operations) -> bool| publications.iter().any(|one| level_in(one).is_some() && has(one.operations));
+    let operations = Operations {
+        insert: any(|of| of.insert),
+        update: any(|of| of.update),
+        delete: any(|of| of.delete),
+        truncate: any(|of| of.truncate),
+    };
+    let shown_as = upwards[level];
+    let deciding = publications.iter().filter(|publication| level_in(publication) == Some(level));
+    let mut lists: Vec<Option<Vec<u32>>> = deciding.map(|publication| publication.tables.get(&shown_as.id).cloned().flatten()).collect();
+    lists.dedup();
+    if lists.len() > 1 {
+        let message = format!("cannot use different column lists for table \"{}\" in different publications", shown_as.name);
+        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+    }
+    Ok(Some((shown_as.clone(), lists.pop().flatten(), operations)))
+}

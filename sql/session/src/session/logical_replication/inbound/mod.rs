@@ -1,0 +1,31 @@
+//! Subscriptions.
+//!
+//! ```text
+//!   publisher      the seam to the network, and the queries that a publisher is asked
+//!   statements     what CREATE, ALTER and DROP SUBSCRIPTION do at the publisher; SHOW SUBSCRIPTIONS
+//!   worker         one task for each subscription, at the node that has its lock
+//!   initial_copy   new tables get their rows, each in one transaction
+//!   apply          the stream's transactions, many in one of ours
+//!   target         a change as a statement
+//! ```
+//! **(I1) Each change is applied once.** The transaction that applies changes also moves the subscription's position, under its lock, from the
+//! value at which it began. A copied table stores the LSN of its snapshot, and gets only the transactions from there on.
+
+mod apply;
+mod initial_copy;
+mod publisher;
+mod statements;
+mod target;
+mod worker;
+
+pub use self::publisher::{Connector, Publisher, TextRow};
+pub(in crate::session) use self::statements::{subscription_fields, subscription_status};
+pub(super) use self::worker::supervise;
+
+/// The subscriptions of a cluster: `max_logical_replication_workers`.
+pub const SUBSCRIPTIONS_MAX: usize = 32;
+
+/// The object that a subscription's worker locks.
+fn lock_name(subscription: u32) -> Vec<u8> {
+    [&b"S"[..], &subscription.to_be_bytes()].concat()
+}

@@ -1,0 +1,58 @@
+//! PostgreSQL's logical replication, in both directions.
+//!
+//! ```text
+//!   pgoutput   the messages
+//!   outbound   slots, the commands of replication connections, and the stream of changes
+//!   inbound    subscriptions: their statements, and the workers that copy tables and apply changes
+//! ```
+//! An LSN of this cluster is a commit timestamp. A position `p` means that all transactions below `p` have been consumed.
+
+mod connection_string;
+mod inbound;
+mod outbound;
+pub mod pgoutput;
+
+use std::sync::Arc;
+
+use meridian_clock::{TaskGroup, Timestamp};
+use meridian_txn::api::{Kv, KvError, KvTxn, LockMode, LockWait, ObjectLock, ObjectLocks, Queueing, SessionId, TxnOptions};
+
+pub use self::connection_string::without_password;
+pub use self::inbound::{Connector, Publisher, SUBSCRIPTIONS_MAX, TextRow};
+pub(super) use self::inbound::{subscription_fields, subscription_status};
+pub use self::outbound::ChangeStream;
+pub(crate) use self::outbound::check_slot_name;
+pub(super) use self::outbound::{ReplicationConnection, call_function, slot_statuses};
+use super::Database;
+use crate::error::Result;
+
+/// The startup parameter that asks for a replication connection.
+pub const REPLICATION_PARAMETER: &str = "replication";
+
+/// Starts this node's share of the work on slots and subscriptions. Subscriptions reach their publishers through `connector`.
+pub fn start(database: &Arc<Database>, connector: Arc<dyn Connector>, tasks: &TaskGroup) {
+    if database.connector.set(connector).is_ok() {
+        tasks.spawn(Box::pin(outbound::protect_slots(database.clone())));
+        tasks.spawn(Box::pin(inbound::supervise(database.clone(), tasks.clone())));
+    }
+}
+
+/// A read-only transaction; in the past if `at` is given. While it is open, the versions that it reads are kept.
+fn reader(kv: &dyn Kv, at: Option<Timestamp>) -> Box<dyn KvTxn> {
+    kv.begin(TxnOptions { read_only: true, as_of: at, ..TxnOptions::default() })
+}
+
+/// Locks a slot or a subscription until the value is dropped. `None`: another session has it.
+async fn claim(kv: &dyn Kv, object: Vec<u8>, pid: i32, wait: LockWait) -> Result<Option<ObjectLocks>> {
+    let mut locks = kv.object_locks(SessionId(pid));
+    match locks.acquire(&[ObjectLock { object: object.into(), mode: LockMode::Exclusive }], wait, Queueing::Fair).await {
+        Ok(_) => Ok(Some(locks)),
+        Err(KvError::LockNotAvailable { .. } | KvError::LockTimeout { .. }) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The claims in the cluster, each with its session.
+async fn claims(kv: &dyn Kv) -> std::collections::BTreeMap<Vec<u8>, i32> {
+    kv.list_object_locks().await.into_iter().filter(|info| info.granted).map(|info| (info.lock.object.to_vec(), info.session.0)).collect()
+}

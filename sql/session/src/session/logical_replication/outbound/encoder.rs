@@ -1,0 +1,193 @@
+//! Turns changes into the messages of `pgoutput`.
+//!
+//! A consumer confirms the LSNs of single messages, and some skip messages by LSN after a restart. So the messages of a transaction have LSNs
+//! that ascend, are the same in every stream, and lie below that of its commit.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use meridian_storage::row::{has_references, references};
+use tokio::sync::mpsc;
+
+use super::super::pgoutput::{FULL_IDENTITY, Frame, Lsn, Message, OldRow, Value};
+use super::super::reader;
+use super::slots::position_after;
+use super::source::Source;
+use super::window::Change;
+use crate::cancel::CancelToken;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlError, SqlState};
+use crate::exec::large_values::load_exported;
+use crate::functions::SessionView;
+use crate::session::Database;
+use crate::session::background::now_micros;
+use crate::system_catalog::Lookup;
+use crate::types::own::{self, Seen};
+use crate::types::{DataType, Io, limits, to_text};
+
+/// Frames are handed over in batches of about this size.
+const BATCH_BYTES: usize = 64 << 10;
+/// How far the first LSN of a transaction lies below its commit.
+const LSNS_OF_TRANSACTION: u64 = 1 << 32;
+/// 2000-01-01 in microseconds since 1970.
+const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
+
+/// A catalog as the output of values needs it.
+pub(super) struct Types {
+    catalog: Arc<CatalogSnapshot>,
+    lookup: Arc<Lookup>,
+    pub seen: Seen,
+}
+
+impl Types {
+    pub fn of(catalog: &Arc<CatalogSnapshot>, database: Oid, view: &SessionView) -> Self {
+        let lookup = Arc::new(Lookup::new(catalog.clone(), database).for_session(view));
+        Types { catalog: catalog.clone(), seen: Seen::of(lookup.clone()), lookup }
+    }
+}
+
+pub(super) struct Encoder {
+    database: Arc<Database>,
+    view: Arc<SessionView>,
+    cancel: CancelToken,
+    frames: mpsc::Sender<Vec<Bytes>>,
+    batch: Vec<Bytes>,
+    batch_bytes: usize,
+    /// The transaction that has begun, and the LSN of its next change.
+    open: Option<(Timestamp, u64)>,
+    /// The last description that the consumer has of each relation.
+    described: BTreeMap<Oid, Arc<Source>>,
+}
+
+fn micros(at: Timestamp) -> i64 {
+    (at.unix_nanos() / 1000) as i64 - POSTGRES_EPOCH_MICROS
+}
+
+impl Encoder {
+    pub fn new(database: Arc<Database>, view: Arc<SessionView>, cancel: CancelToken, frames: mpsc::Sender<Vec<Bytes>>) -> Self {
+        Encoder { database, view, cancel, frames, batch: Vec::new(), batch_bytes: 0, open: None, described: BTreeMap::new() }
+    }
+
+    pub async fn change(&mut self, change: Change, types: &Types) -> Result<()> {
+        let Change { commit, source, old, new, .. } = &change;
+        let id = source.relation.id;
+        let message = match (old, new) {
+            (Some(old), Some(new)) => self.update(&change, old, new, types).await?,
+            (None, Some(new)) => Message::Insert(id, self.values(&change, new, *commit, &source.columns, types).await?),
+            (Some(old), None) => Message::Delete(id, self.old_row(&change, old, types).await?),
+            (None, None) => return Ok(()),
+        };
+        self.put_change(*commit, std::slice::from_ref(source), message, types);
+        if self.batch_bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    pub fn truncate(&mut self, commit: Timestamp, sources: &[Arc<Source>], types: &Types) {
+        if !sources.is_empty() {
+            let message = Message::Truncate(sources.iter().map(|source| source.relation.id).collect(), false, false);
+            self.put_change(commit, sources, message, types);
+        }
+    }
+
+    async fn update(&self, change: &Change, old: &Bytes, new: &Bytes, types: &Types) -> Result<Message> {
+        let (source, before) = (&change.source, references(old)?);
+        let unchanged: Vec<u32> = references(new)?.into_iter().filter(|kept| before.contains(kept)).map(|(column, _)| column).collect();
+        let wanted: Vec<u32> = source.columns.iter().copied().filter(|column| !unchanged.contains(column)).collect();
+        let mut values = self.values(change, new, change.commit, &wanted, types).await?;
+        values.iter_mut().zip(&source.columns).filter(|(_, id)| unchanged.contains(id)).for_each(|(value, _)| *value = Value::Unchanged);
+        let old = self.old_row(change, old, types).await?;
+        let keys = source.relation.columns.iter().zip(old.values.iter().zip(&values)).filter(|(column, _)| column.is_key);
+        let is_needed = old.is_whole || keys.into_iter().any(|(_, (old, new))| old != new);
+        Ok(Message::Update(source.relation.id, is_needed.then_some(old), values))
+    }
+
+    async fn old_row(&self, change: &Change, old: &Bytes, types: &Types) -> Result<OldRow> {
+        let source = &change.source;
+        let key: Vec<u32> =
+            source.columns.iter().zip(&source.relation.columns).filter(|(_, column)| column.is_key).map(|(id, _)| *id).collect();
+        let values = self.values(change, old, change.commit.prev(), &key, types).await?;
+        Ok(OldRow { is_whole: source.relation.identity == FULL_IDENTITY, values })
+    }
+
+    /// The `wanted` columns of a row that is valid `at` a time. The others are NULL.
+    async fn values(&self, change: &Change, row: &Bytes, at: Timestamp, wanted: &[u32], types: &Types) -> Result<Vec<Value>> {
+        let (source, mut row) = (&change.source, row.clone());
+        if has_references(&row) {
+            row = load_exported(&change.key, &row, wanted, &mut *reader(&*self.database.kv, Some(at)), &self.cancel).await?;
+        }
+        own::within_now(&types.seen, || {
+            let mut datums = Vec::with_capacity(source.columns.len());
+            source.reader.read(&change.key, &row, &mut datums)?;
+            let io = Io { catalog: Some(&*types.lookup), ..Io::from(&*self.view) };
+            let columns = datums.iter().zip(&source.columns).zip(&source.relation.columns);
+            let value = columns.map(|((datum, id), column)| match datum.is_null() || !wanted.contains(id) {
+                true => Ok(Value::Null),
+                false => limits::reserve_text_form(datum).map(|_claim| Value::Text(to_text(datum, DataType(column.ty), io).into())),
+            });
+            value.collect()
+        })
+    }
+
+    fn put_change(&mut self, commit: Timestamp, sources: &[Arc<Source>], message: Message, types: &Types) {
+        let lsn = match self.open {
+            Some((open, next)) if open == commit => next,
+            _ => self.begin(commit),
+        };
+        sources.iter().for_each(|source| self.describe(source, types));
+        self.put(&Frame::Data(Lsn(lsn), message));
+        self.open = Some((commit, (lsn + 1).min(commit.as_raw() - 1)));
+    }
+
+    /// Returns the LSN of the first change.
+    fn begin(&mut self, commit: Timestamp) -> u64 {
+        self.commit();
+        let raw = commit.as_raw();
+        // IDs below 3 have special meanings.
+        let (first, xid) = (raw.saturating_sub(LSNS_OF_TRANSACTION), ((raw ^ raw >> 32) as u32).max(3));
+        self.put(&Frame::Data(Lsn(first), Message::Begin(Lsn(raw), micros(commit), xid)));
+        first
+    }
+
+    /// Ends the open transaction.
+    pub fn commit(&mut self) {
+        if let Some((commit, _)) = self.open.take() {
+            let end = Lsn(position_after(commit));
+            self.put(&Frame::Data(end, Message::Commit(Lsn(commit.as_raw()), end, micros(commit))));
+        }
+    }
+
+    fn describe(&mut self, source: &Arc<Source>, types: &Types) {
+        let known = self.described.insert(source.relation.id, source.clone());
+        if known.is_some_and(|known| Arc::ptr_eq(&known, source) || known.relation == source.relation) {
+            return;
+        }
+        for ty in source.relation.columns.iter().filter_map(|column| types.catalog.own_type(DataType(column.ty))) {
+            let schema = types.catalog.schemas.get(&ty.schema).map(|schema| schema.name.clone()).unwrap_or_default();
+            self.put(&Frame::Data(Lsn(0), Message::Type(ty.ty.0, schema, ty.name.clone())));
+        }
+        self.put(&Frame::Data(Lsn(0), Message::Relation(source.relation.clone())));
+    }
+
+    pub fn put(&mut self, frame: &Frame) {
+        let bytes = frame.encode(now_micros(&self.database));
+        self.batch_bytes += bytes.len();
+        self.batch.push(bytes);
+    }
+
+    /// Whether frames wait to be sent.
+    pub fn has_frames(&self) -> bool {
+        !self.batch.is_empty()
+    }
+
+    /// Waits while the consumer is behind.
+    pub async fn flush(&mut self) -> Result<()> {
+        self.batch_bytes = 0;
+        self.frames
+            .send(std::mem::take(&mut self.batch))
+            .await
+            .map_err(|_| SqlError::new(SqlState::CONNECTION_FAILURE, "the consumer has left"))?;
+        self.cancel.go_on().await
+    }
+}

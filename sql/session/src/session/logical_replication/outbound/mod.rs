@@ -1,0 +1,28 @@
+//! Changes for consumers.
+//!
+//! ```text
+//!   syntax commands   IDENTIFY_SYSTEM, CREATE_REPLICATION_SLOT, START_REPLICATION, …
+//!   slots             positions that outlive connections, and the SQL functions for them
+//!   stream            polls for changes, and follows the catalog
+//!   source            a published table at one time: where its rows are, and how to decode them
+//!   window            the changes between two timestamps, with the rows that they replace, in the order of their commits
+//!   unique_keys       updates that take a unique key from each other
+//!   encoder           changes as messages
+//! ```
+//! **(O1) A stream has every committed change once, in the order of commit timestamps.** Each poll exports what lies between the end of the last
+//! one and a timestamp that every clock has passed. By B1 nothing commits there afterwards.
+
+mod commands;
+mod encoder;
+mod slots;
+mod source;
+mod stream;
+mod syntax;
+mod unique_keys;
+mod window;
+
+pub(in crate::session) use self::commands::ReplicationConnection;
+pub(crate) use self::slots::check_slot_name;
+pub(super) use self::slots::protect_slots;
+pub(in crate::session) use self::slots::{call_function, slot_statuses};
+pub use self::stream::ChangeStream;

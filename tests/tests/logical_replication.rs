@@ -1,0 +1,324 @@
+//! Subscriptions, publications, `meridian changes` and `meridian migrate`, with a real PostgreSQL on the other side.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use meridian_tests::differential::client::Client;
+use meridian_tests::differential::servers::{DATABASE, Meridian, POSTGRES_BIN, Postgres, USER};
+use meridian_tests::process::{Scratch, Server, ServerOptions, binary, next_port, port, wait_until};
+use serde_json::{Value, json};
+
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// A server by its port. Each call connects anew, so the server may have been restarted.
+#[derive(Clone, Copy)]
+struct At(u16);
+
+impl At {
+    fn url(self) -> String {
+        format!("postgresql://{USER}@127.0.0.1:{}/{DATABASE}", self.0)
+    }
+
+    /// The rows, with `|` between values and a blank between rows; or the SQLSTATE.
+    fn ask(self, sql: &str) -> Result<String> {
+        ask(&mut Client::connect(self.0, USER, DATABASE)?, sql)
+    }
+
+    fn run(self, sql: &str) -> Result<()> {
+        let answer = Client::connect(self.0, USER, DATABASE)?.simple(sql)?;
+        ensure!(answer.error.is_none(), "{sql}: {:?}", answer.error);
+        Ok(())
+    }
+
+    fn wait_for(self, sql: &str, expected: &str) -> Result<()> {
+        let has = || self.ask(sql).is_ok_and(|answer| answer.contains(expected));
+        if wait_until(sql, PATIENCE, has).is_err() {
+            bail!("{sql}: {:?} instead of {expected}; {:?}", self.ask(sql), self.ask("SHOW SUBSCRIPTIONS"));
+        }
+        Ok(())
+    }
+
+    fn subscribe_to(self, publisher: At) -> Result<()> {
+        publisher.run("CREATE PUBLICATION p FOR ALL TABLES")?;
+        self.run(&format!("CREATE SUBSCRIPTION s CONNECTION '{}' PUBLICATION p", publisher.url()))
+    }
+
+    fn wait_until_equal(self, other: At, tables: &[&str]) -> Result<()> {
+        tables.iter().try_for_each(|table| {
+            let checksum = format!("SELECT count(*), md5(coalesce(string_agg(md5(t::text), '' ORDER BY md5(t::text)), '')) FROM {table} t");
+            self.wait_for(&checksum, &other.ask(&checksum)?)
+        })
+    }
+
+    fn meridian(self, arguments: &[&str]) -> Result<(bool, String)> {
+        let output = Command::new(binary()).args(arguments).args(["--url", &self.url()]).stdin(Stdio::null()).output()?;
+        Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
+    }
+
+    /// The lines of `meridian changes` up to now.
+    fn changes(self, flags: &[&str]) -> Result<Vec<Value>> {
+        let until = self.ask("SELECT pg_current_wal_lsn()")?;
+        let (is_done, output) = self.meridian(&[&["changes", "--until", &until], flags].concat())?;
+        ensure!(is_done, "{output}");
+        Ok(output.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
+    }
+}
+
+fn ask(client: &mut Client, sql: &str) -> Result<String> {
+    let answer = client.simple(sql)?;
+    let row = |row: &Vec<Option<String>>| row.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect::<Vec<_>>().join("|");
+    Ok(answer.error.map_or_else(|| answer.rows.iter().map(row).collect::<Vec<_>>().join(" "), |error| error.sqlstate))
+}
+
+fn logical_postgres() -> Result<Postgres> {
+    let postgres = Postgres::start()?;
+    for setting in ["wal_level = logical", "wal_retrieve_retry_interval = '200ms'"] {
+        At(postgres.port).run(&format!("ALTER SYSTEM SET {setting}"))?;
+    }
+    postgres.crash_and_restart().map(|()| postgres)
+}
+
+fn program(name: &str) -> Command {
+    Command::new(Path::new(POSTGRES_BIN).join(name))
+}
+
+const SCHEMA: &str = "CREATE TYPE mood AS ENUM ('low', 'high');
+    CREATE TABLE docs (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, place int UNIQUE, body text, m mood, tags text[], at timestamptz,
+        twice int GENERATED ALWAYS AS (place * 2) STORED);
+    CREATE TABLE notes (id text PRIMARY KEY, doc int REFERENCES docs, n numeric);
+    CREATE TABLE heap (a int, j json, f float8); ALTER TABLE heap REPLICA IDENTITY FULL;
+    CREATE TABLE parts (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
+    CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (10); CREATE TABLE high PARTITION OF parts DEFAULT";
+
+const BEFORE: &str =
+    "INSERT INTO docs (place, body, m, tags, at) SELECT g, (SELECT string_agg(md5(g || '/' || i), '') FROM generate_series(1, 9000) i),
+        'low', ARRAY['a b', NULL, E'\\t\\\\'], '2024-02-29 12:00:00.123456+05' FROM generate_series(1, 4) g;
+    INSERT INTO notes VALUES ('é', 1, 1.50); INSERT INTO heap VALUES (1, '{}', 0.1), (1, '{}', 0.1), (NULL, NULL, NULL);
+    INSERT INTO parts VALUES (1, 'a'), (2, 'b'), (11, 'c')";
+
+const CHANGES: [&str; 8] = [
+    "UPDATE docs SET m = 'high' WHERE id = 1; UPDATE docs SET body = body || 'x' WHERE id = 2",
+    "UPDATE docs SET place = -place; UPDATE docs SET place = 5 + place",
+    "UPDATE notes SET id = 'moved'; INSERT INTO notes VALUES ('é', 2, 'NaN'); DELETE FROM docs WHERE id = 4",
+    "UPDATE heap SET a = 2 WHERE ctid = (SELECT ctid FROM heap WHERE a = 1 LIMIT 1); DELETE FROM heap WHERE a IS NULL",
+    "UPDATE parts SET id = 12 WHERE id = 1",
+    "BEGIN; INSERT INTO parts VALUES (3, 'lost'); ROLLBACK",
+    "INSERT INTO parts VALUES (4, 'truncated'); TRUNCATE low; INSERT INTO parts VALUES (5, 'kept')",
+    "DELETE FROM parts WHERE id = 11; INSERT INTO parts VALUES (11, 'again'), (13, 'last')",
+];
+
+#[test]
+fn every_kind_of_change_passes_from_postgresql_through_meridian_to_postgresql() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?, logical_postgres()?);
+    let (first, middle, last, tables) = (At(servers.0.port), At(servers.1.port), At(servers.2.port), ["docs", "notes", "heap", "parts"]);
+    // PostgreSQL finds no row by a column without an equality.
+    [first, middle].iter().try_for_each(|side| side.run(SCHEMA))?;
+    last.run(&SCHEMA.replace("j json", "j jsonb").replace("ALWAYS AS IDENTITY", "BY DEFAULT AS IDENTITY"))?;
+    first.run(BEFORE)?;
+    middle.subscribe_to(first)?;
+    middle.wait_until_equal(first, &tables)?;
+    last.subscribe_to(middle)?;
+    last.wait_for("SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel", "t")?;
+    CHANGES.iter().try_for_each(|change| first.run(change))?;
+    [middle, last].iter().try_for_each(|side| side.wait_until_equal(first, &tables))?;
+
+    // A rewrite of a table that another refers to, with a write in the same transaction.
+    last.run("ALTER TABLE docs ALTER at TYPE date")?;
+    middle.run("BEGIN; UPDATE docs SET m = 'high'; ALTER TABLE docs ALTER at TYPE date; COMMIT")?;
+    last.wait_until_equal(middle, &tables)?;
+    last.run("DROP SUBSCRIPTION s")?;
+    middle.run("DROP SUBSCRIPTION s")?;
+    assert_eq!([first, middle].map(|side| side.ask("SELECT count(*) FROM pg_replication_slots").unwrap()), ["0", "0"]);
+    Ok(())
+}
+
+#[test]
+fn a_chain_under_pgbench_survives_kills_of_all_three() -> Result<()> {
+    let (scratch, ends) = (Scratch::new("chain")?, [logical_postgres()?, logical_postgres()?]);
+    let mut node = Server::start_ready(ServerOptions::single(scratch.path(), port(804)))?;
+    let (first, middle, last) = (At(ends[0].port), At(port(804)), At(ends[1].port));
+    for side in [first, middle, last] {
+        ensure!(program("pgbench").args(["-q", "-i", "-I", "dtp", &side.url()]).stderr(Stdio::null()).status()?.success());
+    }
+    first.run(
+        "INSERT INTO pgbench_accounts SELECT g, 1, 0, '' FROM generate_series(1, 100000, 20) g; INSERT INTO pgbench_branches VALUES (1, 0)",
+    )?;
+    first.run("INSERT INTO pgbench_tellers SELECT g, 1, 0 FROM generate_series(1, 10) g")?;
+    let load = || program("pgbench").args(["-n", "-c2", "-R100", "-T3", &first.url()]).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    for round in 0..5 {
+        let mut pgbench = load()?;
+        std::thread::sleep(Duration::from_secs(1));
+        match round {
+            0 => middle.subscribe_to(first).and_then(|()| last.subscribe_to(middle))?,
+            1 | 4 => node.kill().and_then(|()| node.restart()).and_then(|()| node.wait_ready(PATIENCE)).map(|_| ())?,
+            _ => ends[round - 2].crash_and_restart()?,
+        }
+        pgbench.wait()?;
+    }
+    let tables = ["pgbench_history", "pgbench_accounts", "pgbench_tellers", "pgbench_branches"];
+    ensure!(first.ask("SELECT count(*) > 500 FROM pgbench_history")? == "t");
+    [middle, last].iter().try_for_each(|side| side.wait_until_equal(first, &tables))
+}
+
+#[test]
+fn a_conflict_stops_a_subscription_and_names_its_row() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?);
+    let (publisher, subscriber) = (At(servers.0.port), At(servers.1.port));
+    [publisher, subscriber].iter().try_for_each(|side| side.run("CREATE TABLE t (id int PRIMARY KEY, v text)"))?;
+    publisher.run("CREATE PUBLICATION p FOR TABLE t WHERE (id < 100); INSERT INTO t VALUES (1, 'a'), (100, 'filtered')")?;
+    let create = format!("CREATE SUBSCRIPTION s CONNECTION '{}?password=hunter2' PUBLICATION p WITH (disable_on_error)", publisher.url());
+    assert_eq!(subscriber.ask(&format!("CREATE ROLE plain; SET ROLE plain; {create}"))?, "42501");
+    assert_eq!(subscriber.ask(&create.replace("PUBLICATION p", "PUBLICATION missing"))?, "42704");
+    subscriber.run(&create)?;
+    assert_eq!(subscriber.ask("SELECT subconninfo FROM pg_subscription")?, publisher.url());
+    assert_eq!(subscriber.ask("SELECT count(*) FROM pg_db_role_setting")?, "0");
+    subscriber.wait_for("TABLE t", "1|a")?;
+    subscriber.run("INSERT INTO t VALUES (7, 'local')")?;
+    ["(2, 'b')", "(7, 'remote'), (8, 'skipped')", "(9, 'c')"]
+        .iter()
+        .try_for_each(|rows| publisher.run(&format!("INSERT INTO t VALUES {rows}")))?;
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "s|disabled")?;
+    let status = subscriber.ask("SHOW SUBSCRIPTIONS")?;
+    ensure!(status.contains("23505") && status.contains("(id)=(7)"), "{status}");
+    assert_eq!(subscriber.ask("TABLE t ORDER BY id")?, "1|a 2|b 7|local");
+    subscriber.run(&format!("ALTER SUBSCRIPTION s SKIP (lsn = '{}')", status.rsplit(' ').next().unwrap()))?;
+    subscriber.run("ALTER SUBSCRIPTION s ENABLE")?;
+    subscriber.wait_for("TABLE t ORDER BY id", "1|a 2|b 7|local 9|c")?;
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "s|streaming")?;
+    subscriber.run("DELETE FROM t WHERE id = 9")?;
+    publisher.run("UPDATE t SET v = 'd' WHERE id = 9")?;
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "was not found. Row (\"id\")=(9)")
+}
+
+#[test]
+fn changes_are_json_lines_from_a_position_or_a_slot() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run("CREATE TABLE t (id int PRIMARY KEY, n numeric, doc text); CREATE TABLE other (a int)")?;
+    let from = at.ask("SELECT lsn FROM pg_create_logical_replication_slot('events', 'pgoutput')")?;
+    at.run("INSERT INTO t VALUES (1, 1.10, repeat('x', 50000)), (2, 'NaN', NULL); INSERT INTO other VALUES (1)")?;
+    at.run("UPDATE t SET n = 2 WHERE id = 1; DELETE FROM t WHERE id = 2")?;
+    at.run("ALTER TABLE t RENAME n TO amount; UPDATE t SET id = 3, doc = NULL")?;
+    let lines = at.changes(&["--from", &from, "--table", "t"])?;
+    let operations = |lines: &[Value]| lines.iter().map(|line| line["op"].as_str().unwrap()).collect::<Vec<_>>().join(" ");
+    assert_eq!(operations(&lines), "insert insert commit delete update commit delete insert commit");
+    assert_eq!((lines[0]["row"]["n"].to_string(), &lines[1]["row"]), ("1.10".into(), &json!({"id": 2, "n": "NaN", "doc": null})));
+    assert_eq!((&lines[4]["row"], &lines[4]["unchanged"]), (&json!({"id": 1, "n": 2}), &json!(["doc"])));
+    assert_eq!((&lines[6]["key"], &lines[7]["row"]), (&json!({"id": 1}), &json!({"id": 3, "amount": 2, "doc": null})));
+    assert_eq!(at.changes(&["--from", lines[2]["position"].as_str().unwrap(), "--table", "t"])?, lines[3..]);
+
+    assert_eq!(at.changes(&["--slot", "events", "--table", "t"])?, lines);
+    at.run("TRUNCATE t")?;
+    assert_eq!(operations(&at.changes(&["--slot", "events"])?), "truncate commit");
+    let (is_done, output) = at.meridian(&["changes", "--from", "1/0"])?;
+    ensure!(!is_done && output.contains("can no longer get changes"), "{output}");
+    at.run("CREATE ROLE plain LOGIN")?;
+    let refused = Command::new(binary()).args(["changes", "--url", &at.url().replace(USER, "plain")]).output()?;
+    ensure!(String::from_utf8(refused.stderr)?.contains("must be superuser or replication role"));
+    Ok(())
+}
+
+#[test]
+fn a_webhook_gets_a_batch_again_until_it_accepts_it() -> Result<()> {
+    let (node, listener) = (Meridian::start()?, std::net::TcpListener::bind(("127.0.0.1", next_port()?))?);
+    let (at, url) = (At(node.port), format!("http://{}/", listener.local_addr()?));
+    let from = at.ask("SELECT pg_current_wal_lsn()")?;
+    at.run("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")?;
+    let webhook = std::thread::spawn(move || {
+        ["503 Busy", "200 OK"].map(|status| {
+            let mut request = BufReader::new(listener.accept().unwrap().0);
+            let head: Vec<String> = (&mut request).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+            assert!(head.iter().any(|line| line.eq_ignore_ascii_case("x-token: a")), "{head:?}");
+            let length = head.iter().find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
+            let mut body = vec![0; length.unwrap()];
+            request.read_exact(&mut body).unwrap();
+            write!(request.get_mut(), "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
+            String::from_utf8(body).unwrap()
+        })
+    });
+    let until = at.ask("SELECT pg_current_wal_lsn()")?;
+    let (is_done, output) = at.meridian(&["changes", "--from", &from, "--until", &until, "--webhook", &url, "--header", "X-Token: a"])?;
+    ensure!(is_done, "{output}");
+    let [refused, accepted] = webhook.join().unwrap();
+    ensure!(refused == accepted && accepted.contains(r#""row":{"id":1}"#), "{refused} {accepted}");
+    Ok(())
+}
+
+#[test]
+fn a_consumer_goes_on_at_another_node_without_a_gap() -> Result<()> {
+    let (scratch, ports) = (Scratch::new("consumer")?, [port(808), port(812), port(816)]);
+    let directory = scratch.path().join("cluster");
+    let cluster =
+        meridian_tests::process::LocalCluster::up(&directory, ports[0], &["--regions", "here", "--nodes-per-region", "3", "--no-latency"])?;
+    let (first, second) = (At(ports[0]), At(ports[1]));
+    first.run("CREATE TABLE t (id int PRIMARY KEY); CREATE PUBLICATION p FOR TABLE t")?;
+    ensure!(program("pg_recvlogical").args(["-d", &first.url(), "-S", "s", "-P", "pgoutput", "--create-slot"]).status()?.success());
+    let insert = |ids: std::ops::Range<u32>| ids.into_iter().try_for_each(|id| second.run(&format!("INSERT INTO t VALUES ({id})")));
+    insert(0..3)?;
+    let (until, file) = (first.ask("SELECT pg_current_wal_lsn()")?, scratch.path().join("received"));
+    let flags = ["-d", &first.url(), "-S", "s", "--start", "-n", "-E", &until, "-o", "proto_version=1", "-o", "publication_names=p", "-f"];
+    ensure!(program("pg_recvlogical").args(flags).arg(&file).status()?.success());
+    assert_eq!(std::fs::read(&file)?.windows(4).filter(|bytes| bytes == b"N\0\x01t").count(), 3);
+    insert(3..5)?;
+    cluster.act("kill", 1)?;
+    insert(5..7)?;
+    let ids: Vec<u64> =
+        second.changes(&["--slot", "s", "--publication", "p"])?.iter().filter_map(|line| line["row"]["id"].as_u64()).collect();
+    assert_eq!(ids, [3, 4, 5, 6]);
+    Ok(())
+}
+
+#[test]
+fn a_migration_reports_copies_follows_and_cuts_over() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?);
+    let (source, target) = (At(servers.0.port), At(servers.1.port));
+    let (from, pg_dump) = (source.url(), format!("{POSTGRES_BIN}/pg_dump"));
+    let migrate = |flags: &[&str], succeeds: bool, expected: &str| {
+        let (is_done, output) = target.meridian(&[&["migrate", "--from", &from, "--pg-dump", &pg_dump], flags].concat())?;
+        ensure!(is_done == succeeds && output.contains(expected), "{flags:?}: {output}");
+        Ok(())
+    };
+    source.run(&format!("{SCHEMA}; {BEFORE}; CREATE ROLE app LOGIN; GRANT SELECT ON docs TO app; CREATE TABLE bare (a int)"))?;
+    source
+        .run("CREATE MATERIALIZED VIEW totals AS SELECT count(*) FROM docs; CREATE RULE quiet AS ON DELETE TO bare DO INSTEAD NOTHING")?;
+    migrate(&[], false, "blocker: public.bare has no primary key")?;
+    source.run("ALTER TABLE bare REPLICA IDENTITY FULL")?;
+    migrate(&[], false, "unsupported: CREATE RULE quiet")?;
+    assert_eq!(
+        target.ask("SELECT to_regclass('docs'), to_regrole('app'), (SELECT count(*) FROM pg_database WHERE datname ~ 'migrate')")?,
+        "NULL|NULL|0"
+    );
+    migrate(&["--skip-unsupported"], true, "has caught up")?;
+    CHANGES.iter().try_for_each(|change| source.run(change))?;
+    migrate(&[], true, "has caught up")?;
+    target.run("INSERT INTO bare VALUES (1)")?;
+    migrate(&["--cut-over"], false, "differs: public.bare has 0 rows in PostgreSQL, and 1 in Meridian")?;
+    target.run("DELETE FROM bare")?;
+    migrate(&["--cut-over"], true, "The migration is complete")?;
+    assert_eq!(
+        target.ask("INSERT INTO docs DEFAULT VALUES RETURNING id, (TABLE totals), has_table_privilege('app', 'docs', 'SELECT')")?,
+        "5|3|t"
+    );
+    assert_eq!(source.ask("SELECT (SELECT count(*) FROM pg_replication_slots), (SELECT count(*) FROM pg_publication)")?, "0|0");
+    Ok(())
+}
+
+#[test]
+fn a_slot_keeps_old_versions_up_to_the_limit_and_then_fails() -> Result<()> {
+    let scratch = Scratch::new("slot")?;
+    let options = ServerOptions::single(scratch.path(), port(820)).flag("--gc-ttl", "16s").flag("--snapshot-age-max", "35s");
+    let (_node, at) = (Server::start_ready(options)?, At(port(820)));
+    at.run("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)")?;
+    at.run("SELECT pg_create_logical_replication_slot(name, 'pgoutput') FROM unnest('{read,left}'::name[]) name")?;
+    (0..3).try_for_each(|_| at.run("UPDATE t SET n = n + 1"))?;
+    std::thread::sleep(Duration::from_secs(22));
+    let values: Vec<u64> = at.changes(&["--slot", "read"])?.iter().filter_map(|line| line["row"]["n"].as_u64()).collect();
+    assert_eq!(values, [1, 2, 3]);
+    at.wait_for("SELECT wal_status FROM pg_replication_slots WHERE slot_name = 'left'", "lost")?;
+    let (is_done, output) = at.meridian(&["changes", "--slot", "left"])?;
+    ensure!(!is_done && output.contains("can no longer get changes"), "{output}");
+    Ok(())
+}
