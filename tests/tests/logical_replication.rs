@@ -138,8 +138,8 @@ fn every_kind_of_change_passes_from_postgresql_through_meridian_to_postgresql() 
 #[test]
 fn a_chain_under_pgbench_survives_kills_of_all_three() -> Result<()> {
     let (scratch, ends) = (Scratch::new("chain")?, [logical_postgres()?, logical_postgres()?]);
-    let mut node = Server::start_ready(ServerOptions::single(scratch.path(), port(804)))?;
-    let (first, middle, last) = (At(ends[0].port), At(port(804)), At(ends[1].port));
+    let mut node = Server::start_ready(ServerOptions::single(scratch.path(), port(828)))?;
+    let (first, middle, last) = (At(ends[0].port), At(port(828)), At(ends[1].port));
     for side in [first, middle, last] {
         ensure!(program("pgbench").args(["-q", "-i", "-I", "dtp", &side.url()]).stderr(Stdio::null()).status()?.success());
     }
@@ -194,6 +194,60 @@ fn a_conflict_stops_a_subscription_and_names_its_row() -> Result<()> {
 }
 
 #[test]
+fn identity_columns_are_updated_and_statement_triggers_do_not_fire() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?);
+    let (publisher, subscriber) = (At(servers.0.port), At(servers.1.port));
+    let schema = "CREATE TABLE a (k text PRIMARY KEY, id int GENERATED ALWAYS AS IDENTITY);
+        CREATE TABLE b (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v text);
+        CREATE TABLE c (k int PRIMARY KEY, id int GENERATED ALWAYS AS IDENTITY, v text UNIQUE)";
+    [publisher, subscriber].iter().try_for_each(|side| side.run(schema))?;
+    subscriber.run(
+        "ALTER TABLE b ADD own serial; CREATE TABLE fired (operation text);
+        CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.fired VALUES (TG_OP); RETURN NULL; END';
+        CREATE TRIGGER note AFTER UPDATE OR DELETE ON c EXECUTE FUNCTION note(); ALTER TABLE c ENABLE ALWAYS TRIGGER note",
+    )?;
+    subscriber.subscribe_to(publisher)?;
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "s|streaming")?;
+    publisher.run("INSERT INTO a VALUES ('k'); INSERT INTO b (v) VALUES ('v'); INSERT INTO c (k, v) VALUES (1, 'v')")?;
+    publisher.run("UPDATE a SET id = DEFAULT; UPDATE b SET id = DEFAULT; UPDATE c SET id = DEFAULT; UPDATE c SET v = 'w'")?;
+    subscriber.wait_for("SELECT *, (SELECT count(*) FROM fired) FROM a, b, c", "k|2|2|v|1|1|2|w|0")
+}
+
+#[test]
+fn rows_that_a_schema_change_moves_are_not_published_twice() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run(
+        "CREATE TABLE heap (a int); CREATE TABLE keyed (id int PRIMARY KEY, a int); CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id);
+        CREATE TABLE one PARTITION OF parts DEFAULT; CREATE PUBLICATION no_truncate FOR TABLE heap, keyed WITH (publish = 'insert, update, delete');
+        CREATE PUBLICATION roots FOR TABLE parts WITH (publish_via_partition_root)",
+    )?;
+    let from = at.ask("SELECT pg_current_wal_lsn()")?;
+    let statements = [
+        "INSERT INTO heap VALUES (1); INSERT INTO keyed VALUES (1, 1); INSERT INTO parts VALUES (1)",
+        "ALTER TABLE heap ALTER a TYPE text",
+        "ALTER TABLE keyed ALTER a TYPE text; UPDATE keyed SET a = 'x'; INSERT INTO keyed VALUES (2, '2')",
+        "TRUNCATE keyed; INSERT INTO keyed VALUES (1, '3')",
+        "ALTER TABLE parts DETACH PARTITION one",
+        "ALTER TABLE parts ATTACH PARTITION one DEFAULT; INSERT INTO parts VALUES (2)",
+    ];
+    statements.iter().try_for_each(|statement| at.run(statement))?;
+    let rows = |flags: &[&str]| -> Result<String> {
+        let lines = at.changes(&[&["--from", &from], flags].concat())?;
+        let row = |line: &Value| format!("{} {} {}", line["op"], line["table"], line["row"]).replace('"', "");
+        Ok(lines.iter().filter(|line| line["op"] != "commit").map(row).collect::<Vec<_>>().join(", "))
+    };
+    assert_eq!(rows(&["--publication", "no_truncate", "--table", "heap"])?, "insert heap {a:1}");
+    let keyed = at.changes(&["--from", &from, "--publication", "no_truncate", "--table", "keyed"])?;
+    let keyed: Vec<Value> = keyed.iter().filter(|line| line["op"] != "commit").map(|line| json!([line["op"], line["row"]["a"]])).collect();
+    assert_eq!(json!(keyed), json!([["insert", 1], ["update", "x"], ["insert", "2"], ["insert", "3"]]));
+    assert_eq!(rows(&["--publication", "roots"])?, "insert parts {id:1}, insert parts {id:2}");
+    assert_eq!(rows(&["--table", "parts"])?, "insert parts {id:1}, insert parts {id:2}");
+    ensure!(rows(&["--publication", "roots", "--table", "one"]).is_err_and(|error| error.to_string().contains("does not list")));
+    Ok(())
+}
+
+#[test]
 fn changes_are_json_lines_from_a_position_or_a_slot() -> Result<()> {
     let node = Meridian::start()?;
     let at = At(node.port);
@@ -213,6 +267,7 @@ fn changes_are_json_lines_from_a_position_or_a_slot() -> Result<()> {
     assert_eq!(at.changes(&["--slot", "events", "--table", "t"])?, lines);
     at.run("TRUNCATE t")?;
     assert_eq!(operations(&at.changes(&["--slot", "events"])?), "truncate commit");
+    ensure!(at.changes(&["--slot", "events", "--from", &from]).is_err_and(|error| error.to_string().contains("past --from")));
     let (is_done, output) = at.meridian(&["changes", "--from", "1/0"])?;
     ensure!(!is_done && output.contains("can no longer get changes"), "{output}");
     at.run("CREATE ROLE plain LOGIN")?;
@@ -249,7 +304,7 @@ fn a_webhook_gets_a_batch_again_until_it_accepts_it() -> Result<()> {
 
 #[test]
 fn a_consumer_goes_on_at_another_node_without_a_gap() -> Result<()> {
-    let (scratch, ports) = (Scratch::new("consumer")?, [port(808), port(812), port(816)]);
+    let (scratch, ports) = (Scratch::new("consumer")?, [port(804), port(814), port(824)]);
     let directory = scratch.path().join("cluster");
     let cluster =
         meridian_tests::process::LocalCluster::up(&directory, ports[0], &["--regions", "here", "--nodes-per-region", "3", "--no-latency"])?;
@@ -284,6 +339,13 @@ fn a_migration_reports_copies_follows_and_cuts_over() -> Result<()> {
     source.run(&format!("{SCHEMA}; {BEFORE}; CREATE ROLE app LOGIN; GRANT SELECT ON docs TO app; CREATE TABLE bare (a int)"))?;
     source
         .run("CREATE MATERIALIZED VIEW totals AS SELECT count(*) FROM docs; CREATE RULE quiet AS ON DELETE TO bare DO INSTEAD NOTHING")?;
+    source.run(&format!(
+        "CREATE TABLE old (v int PRIMARY KEY); CREATE TABLE audit (v int PRIMARY KEY); ALTER DATABASE {DATABASE} OWNER TO app;
+        CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (NEW.v); RETURN NULL; END';
+        CREATE TRIGGER audit AFTER INSERT ON old FOR EACH ROW EXECUTE FUNCTION audit(); ALTER TABLE old ENABLE ALWAYS TRIGGER audit;
+        INSERT INTO old VALUES (-1); ALTER TABLE old ADD CONSTRAINT positive CHECK (v > 0) NOT VALID;
+        COMMENT ON CONSTRAINT positive ON old IS 'new rows'"
+    ))?;
     migrate(&[], false, "blocker: public.bare has no primary key")?;
     source.run("ALTER TABLE bare REPLICA IDENTITY FULL")?;
     migrate(&[], false, "unsupported: CREATE RULE quiet")?;
@@ -297,7 +359,13 @@ fn a_migration_reports_copies_follows_and_cuts_over() -> Result<()> {
     target.run("INSERT INTO bare VALUES (1)")?;
     migrate(&["--cut-over"], false, "differs: public.bare has 0 rows in PostgreSQL, and 1 in Meridian")?;
     target.run("DELETE FROM bare")?;
+    source.run("CREATE UNIQUE INDEX late ON bare (a)")?;
+    migrate(&["--cut-over"], false, "Definitions in PostgreSQL have changed")?;
+    source.run("DROP INDEX late")?;
     migrate(&["--cut-over"], true, "The migration is complete")?;
+    assert_eq!(target.ask("INSERT INTO old VALUES (-2)")?, "23514");
+    let owner = "(SELECT datdba::regrole FROM pg_database WHERE datname = current_database())";
+    assert_eq!(target.ask(&format!("SELECT tgenabled, {owner} FROM pg_trigger WHERE tgname = 'audit'"))?, "A|app");
     assert_eq!(
         target.ask("INSERT INTO docs DEFAULT VALUES RETURNING id, (TABLE totals), has_table_privilege('app', 'docs', 'SELECT')")?,
         "5|3|t"
@@ -309,8 +377,8 @@ fn a_migration_reports_copies_follows_and_cuts_over() -> Result<()> {
 #[test]
 fn a_slot_keeps_old_versions_up_to_the_limit_and_then_fails() -> Result<()> {
     let scratch = Scratch::new("slot")?;
-    let options = ServerOptions::single(scratch.path(), port(820)).flag("--gc-ttl", "16s").flag("--snapshot-age-max", "35s");
-    let (_node, at) = (Server::start_ready(options)?, At(port(820)));
+    let options = ServerOptions::single(scratch.path(), port(832)).flag("--gc-ttl", "16s").flag("--snapshot-age-max", "35s");
+    let (_node, at) = (Server::start_ready(options)?, At(port(832)));
     at.run("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)")?;
     at.run("SELECT pg_create_logical_replication_slot(name, 'pgoutput') FROM unnest('{read,left}'::name[]) name")?;
     (0..3).try_for_each(|_| at.run("UPDATE t SET n = n + 1"))?;

@@ -6,10 +6,11 @@ mod output;
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
 use futures::FutureExt;
 use meridian_sql::ddl::quote;
 use meridian_sql::error::{SqlError, SqlState};
+use meridian_sql::functions::quote_literal;
 use meridian_sql::session::logical_replication::Publisher;
 use meridian_sql::session::logical_replication::pgoutput::{Frame, Lsn, Message};
 use meridian_workload::frame::gateway::Gateway;
@@ -62,6 +63,8 @@ struct Consumer {
     /// All before this has been delivered.
     delivered: Lsn,
     has_started: bool,
+    /// `--table` names a partitioned table.
+    wants_roots: bool,
 }
 
 /// An error of the server, with its detail and hint.
@@ -77,8 +80,9 @@ fn may_pass(error: &SqlError) -> bool {
 
 pub(crate) async fn run(options: ChangesOptions) -> Result<()> {
     let gateway = options.url.as_deref().map_or_else(Gateway::of_environment, str::parse).map_err(|error| anyhow!("{error}"))?;
+    ensure!(options.from != Some(Lsn(0)), "--from 0/0 is no position: changes are kept only for --gc-ttl");
     let (output, delivered) = (Output::new(options.webhook.as_deref(), &options.header)?, options.from.unwrap_or_default());
-    let mut consumer = Consumer { options, output, delivered, has_started: false };
+    let mut consumer = Consumer { options, output, delivered, has_started: false, wants_roots: false };
     loop {
         let Err(error) = consumer.consume(&gateway).await else { return Ok(()) };
         match error.downcast_ref::<SqlError>() {
@@ -99,7 +103,8 @@ impl Consumer {
         client.query(SETTINGS).await?;
         let ChangesOptions { slot, publication, table, from, .. } = &self.options;
         if !self.has_started {
-            check_tables(&mut client, table).await?;
+            self.wants_roots = check_tables(&mut client, table, publication).await?;
+            check_position(&mut client, slot.as_deref(), *from).await?;
         }
         // With --from, a new slot would begin later than asked.
         if let Some(slot) = slot.as_ref().filter(|_| !self.has_started && from.is_none()) {
@@ -112,7 +117,8 @@ impl Consumer {
             self.delivered = client.query("SELECT pg_current_wal_lsn()").await?.concat().pop().flatten().unwrap_or_default().parse()?;
         }
         let names = publication.iter().map(|name| quote(name)).collect::<Vec<_>>().join(",").replace('\'', "''");
-        let tables = if names.is_empty() { "all_tables 'true'".to_owned() } else { format!("publication_names '{names}'") };
+        let all = if self.wants_roots { "roots" } else { "true" };
+        let tables = if names.is_empty() { format!("all_tables '{all}'") } else { format!("publication_names '{names}'") };
         let slot = slot.as_ref().map(|slot| format!("SLOT {} ", quote(slot))).unwrap_or_default();
         client.start_copy(&format!("START_REPLICATION {slot}LOGICAL {} (proto_version '1', {tables})", self.delivered)).await?;
         self.has_started = true;
@@ -169,16 +175,38 @@ impl Consumer {
     }
 }
 
-/// A misspelt table would print nothing for ever.
-async fn check_tables(client: &mut ReplicationClient, tables: &[String]) -> Result<()> {
+/// Refuses a table under whose name no change would ever come. Returns whether one of them is partitioned.
+async fn check_tables(client: &mut ReplicationClient, tables: &[String], publications: &[String]) -> Result<bool> {
+    let (mut partitioned, mut partition) = (None, None);
     for table in tables {
-        let name = meridian_sql::functions::quote_literal(table);
-        let query = format!(
-            "SELECT 1 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p') AND {name} IN (relname::text, nspname || '.' || relname)"
-        );
-        if client.query(&query).await?.is_empty() {
-            return Err(anyhow!("table \"{table}\" does not exist"));
+        let is_named = |schema: &str, name: &str| format!("{} IN ({name}::text, {schema} || '.' || {name})", quote_literal(table));
+        let relations = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p')";
+        let found =
+            client.query(&format!("SELECT relkind = 'p', relispartition FROM {relations} AND {}", is_named("nspname", "relname"))).await?;
+        ensure!(!found.is_empty(), "table \"{table}\" does not exist");
+        let any = |column: usize| found.iter().any(|row| row.get(column).is_some_and(|value| value.as_deref() == Some("t")));
+        (partitioned, partition) = (partitioned.or(any(0).then_some(table)), partition.or(any(1).then_some(table)));
+        if !publications.is_empty() {
+            let names = publications.iter().map(|name| quote_literal(name)).collect::<Vec<_>>().join(", ");
+            let query =
+                format!("SELECT 1 FROM pg_publication_tables WHERE pubname IN ({names}) AND {}", is_named("schemaname", "tablename"));
+            ensure!(!client.query(&query).await?.is_empty(), "pg_publication_tables does not list \"{table}\" for these publications");
         }
     }
-    Ok(())
+    match partitioned.zip(partition).filter(|_| publications.is_empty()) {
+        Some((_, partition)) => {
+            Err(anyhow!("\"{partition}\" is a partition: name either whole partitioned tables, or partitions that have rows"))
+        }
+        None => Ok(partitioned.is_some()),
+    }
+}
+
+/// The server would begin at the slot's position, and leave out what lies between.
+async fn check_position(client: &mut ReplicationClient, slot: Option<&str>, from: Option<Lsn>) -> Result<()> {
+    let Some((slot, from)) = slot.zip(from) else { return Ok(()) };
+    let later = format!("slot_name = {} AND confirmed_flush_lsn > '{from}'", quote_literal(slot));
+    match client.query(&format!("SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE {later}")).await?.concat().pop().flatten() {
+        Some(position) => Err(anyhow!("slot \"{slot}\" is at {position}, which is past --from: leave out one of the two flags")),
+        None => Ok(()),
+    }
 }

@@ -3,7 +3,8 @@
 use anyhow::{Result, bail};
 use meridian_sql::functions::quote_literal;
 
-use super::Migration;
+use super::schema::Schema;
+use super::{MigrateOptions, Migration};
 
 /// Each published table with its columns. Tables that were created after the migration began are among them.
 const TABLES: &str = "SELECT c.oid::regclass, coalesce(string_agg(quote_ident(attname), ', ' ORDER BY attnum), '') FROM pg_class c \
@@ -23,7 +24,15 @@ fn checksum(table: &str, columns: &str) -> String {
 
 impl Migration {
     /// Returns whether the sides were equal. If not, nothing has changed, and the subscription goes on.
-    pub(super) async fn cut_over(&self) -> Result<bool> {
+    pub(super) async fn cut_over(&self, options: &MigrateOptions) -> Result<bool> {
+        let schema = Schema::read(&self.source, &self.target, options).await?;
+        let noted = format!("SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = '{}'", self.name);
+        if !options.accept_schema_changes && self.source.column(&noted).await?.concat() != schema.checksum {
+            println!(
+                "Definitions in PostgreSQL have changed since the migration began. Make the same changes in Meridian, and add --accept-schema-changes."
+            );
+            return Ok(false);
+        }
         let before = self.applied_position().await?;
         let differences = self.compare().await?;
         self.catch_up().await?;
@@ -35,6 +44,7 @@ impl Migration {
             println!("{differences} tables differ, so the migration is not finished.");
             return Ok(false);
         }
+        schema.finish(&self.target, options.skip_unsupported).await?;
         self.set_sequences().await?;
         self.refresh_views().await?;
         self.target.rows("ANALYZE").await?;

@@ -25,7 +25,7 @@ use crate::advice::unreached;
 /// Both sides print values alike, names come with their schemas, and no timeout ends a long step.
 const SETTINGS: &str = "SET search_path = pg_catalog; SET DateStyle = ISO; SET IntervalStyle = postgres; SET TimeZone = UTC; \
     SET extra_float_digits = 1; SET bytea_output = hex; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; \
-    SET row_security = off; SET standard_conforming_strings = on";
+    SET row_security = off; SET standard_conforming_strings = on; SET client_min_messages = warning";
 
 /// Flags of `meridian migrate`.
 #[derive(Debug, clap::Args)]
@@ -45,6 +45,9 @@ pub(crate) struct MigrateOptions {
     /// After the application has stopped writing: wait for the last changes, compare all tables, set the sequences, and stop following.
     #[arg(long, conflicts_with = "cancel")]
     cut_over: bool,
+    /// Cut over although definitions in PostgreSQL have changed since the migration began. Make the same changes in Meridian first.
+    #[arg(long, requires = "cut_over")]
+    accept_schema_changes: bool,
     /// Stop following, and remove the slot and the publication from PostgreSQL. What was copied stays.
     #[arg(long)]
     cancel: bool,
@@ -113,7 +116,7 @@ pub(crate) async fn run(options: &MigrateOptions) -> Result<bool> {
     migration.subscribe().await?;
     migration.catch_up().await?;
     if options.cut_over {
-        return migration.cut_over().await;
+        return migration.cut_over(options).await;
     }
     println!("Meridian has caught up and goes on following. Stop the application's writes, then run this command again with --cut-over.");
     Ok(true)
@@ -138,9 +141,13 @@ impl Migration {
         }
         if !options.check {
             let (name, from) = (&self.name, quote_literal(&options.from));
-            schema
-                .create(&self.target, &format!("CREATE SUBSCRIPTION {name} CONNECTION {from} PUBLICATION {name} WITH (connect = false)"))
-                .await?;
+            // The cut-over compares the comment with the definitions at that time.
+            let publication = format!("CREATE PUBLICATION {name} FOR ALL TABLES; COMMENT ON PUBLICATION {name} IS '{}'", schema.checksum);
+            self.source.rows(&format!("DROP PUBLICATION IF EXISTS {name}; {publication}")).await?;
+            let owner = self.source.column("SELECT datdba::regrole FROM pg_database WHERE datname = current_database()").await?.concat();
+            let database = self.target.column("SELECT quote_ident(current_database())").await?.concat();
+            let subscription = format!("CREATE SUBSCRIPTION {name} CONNECTION {from} PUBLICATION {name} WITH (connect = false)");
+            schema.create(&self.target, &[format!("ALTER DATABASE {database} OWNER TO {owner}"), subscription]).await?;
         }
         Ok(true)
     }
@@ -150,9 +157,6 @@ impl Migration {
         let (name, progress) = (&self.name, self.progress().await?);
         if progress.tables > 0 || progress.state != "disabled" {
             return self.target.rows(&format!("ALTER SUBSCRIPTION {name} ENABLE")).await.map(|_| ());
-        }
-        if !self.source.has_rows(&format!("SELECT 1 FROM pg_publication WHERE pubname = '{name}'")).await? {
-            self.source.rows(&format!("CREATE PUBLICATION {name} FOR ALL TABLES")).await?;
         }
         if !self.has_slot().await? {
             eprintln!("creating the replication slot, which waits for the transactions that are open in PostgreSQL");

@@ -6,6 +6,8 @@ use std::os::unix::ffi::OsStrExt;
 use anyhow::{Context, Result, bail};
 use meridian_sql::front::script::whole_statements;
 use meridian_workload::frame::gateway::explain;
+use sha2::{Digest, Sha256};
+use tokio_postgres::error::SqlState;
 
 use super::{MigrateOptions, SETTINGS, Side};
 
@@ -29,6 +31,8 @@ pub(super) struct Schema {
     pub role_names: Vec<String>,
     pub roles: Vec<String>,
     pub statements: Vec<String>,
+    /// Of all statements of the dump.
+    pub checksum: String,
 }
 
 impl Schema {
@@ -46,21 +50,53 @@ impl Schema {
         let is_sql = |line: &&str| !line.starts_with("\\restrict ") && !line.starts_with("\\unrestrict ");
         let script: String = script.split_inclusive('\n').filter(is_sql).collect();
         let statements = whole_statements(&script).context("the output of pg_dump is cut off")?;
-        Ok(Schema { role_names, roles, statements: statements.into_iter().map(str::to_owned).collect() })
+        let checksum = statements.iter().fold(Sha256::new(), |hash, statement| hash.chain_update(without_comments(statement))).finalize();
+        let checksum = checksum.iter().map(|byte| format!("{byte:02x}")).collect();
+        Ok(Schema { role_names, roles, statements: statements.into_iter().map(str::to_owned).collect(), checksum })
     }
 
-    /// Runs all statements and `last` in one transaction.
-    pub async fn create(&self, target: &Side, last: &str) -> Result<()> {
+    /// Runs `last` and all statements that need not wait for the rows, in one transaction.
+    pub async fn create(&self, target: &Side, last: &[String]) -> Result<()> {
         eprintln!("creating the schema: {} statements", self.roles.len() + self.statements.len());
         target.rows("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
-        for statement in self.roles.iter().chain(&self.statements) {
+        for statement in self.roles.iter().chain(self.statements.iter().filter(|statement| !waits_for_rows(statement))).chain(last) {
             if let Err(error) = target.client.batch_execute(statement).await {
                 bail!("{}: {}", summary(statement), explain(&error));
             }
         }
-        target.rows(last).await?;
         target.rows(&format!("COMMIT; RESET ALL; {SETTINGS}")).await.map(|_| ())
     }
+
+    /// Runs the statements that have waited for the rows. A cut-over that was interrupted has run some of them already.
+    pub async fn finish(&self, target: &Side, skips_unsupported: bool) -> Result<()> {
+        for statement in self.statements.iter().filter(|statement| waits_for_rows(statement)) {
+            match target.client.batch_execute(statement).await {
+                Err(error) if error.code() == Some(&SqlState::DUPLICATE_OBJECT) => {}
+                Err(error) if skips_unsupported && error.as_db_error().is_some() => {
+                    println!("unsupported: {}: {}", summary(statement), explain(&error))
+                }
+                Err(error) => bail!("{}: {}. --skip-unsupported goes on without it", summary(statement), explain(&error)),
+                Ok(()) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A statement without the comment lines that `pg_dump` writes before it.
+fn without_comments(mut statement: &str) -> &str {
+    while let Some(comment) = statement.trim_start().strip_prefix("--") {
+        statement = comment.split_once('\n').map_or("", |(_, rest)| rest);
+    }
+    statement.trim().trim_end_matches(';')
+}
+
+/// Old rows may violate a constraint that is NOT VALID, and the effects of a trigger that fires on replicas are replicated themselves.
+fn waits_for_rows(statement: &str) -> bool {
+    let statement = without_comments(statement);
+    let fires_on_replicas = [" ENABLE ALWAYS TRIGGER ", " ENABLE REPLICA TRIGGER "].iter().any(|words| statement.contains(words));
+    statement.starts_with("ALTER ") && (statement.ends_with(" NOT VALID") || fires_on_replicas)
+        || statement.starts_with("COMMENT ON CONSTRAINT ")
 }
 
 /// The beginning of a statement in one line, without passwords.

@@ -30,7 +30,9 @@ impl DdlRun<'_> {
             }
         }
         self.changes.put_relation(relation);
-        self.no_effect(&advice.words);
+        if !matches!(advice.kept, Kept::ReplicaIdentity(_)) {
+            self.no_effect(&advice.words);
+        }
         Ok(())
     }
 

@@ -123,6 +123,14 @@ pub(crate) fn is_replica(cx: &mut ExecContext<'_>) -> bool {
     !cx.state.triggers.is_internal && *cx.state.triggers.is_replica.get_or_insert_with(role)
 }
 
+/// A subscription turns this setting on. It counts only beside `session_replication_role = replica`, which needs a superuser.
+pub const APPLYING_SETTING: &str = "meridian.applying_changes";
+
+/// Whether the statement stands for one replicated row. As in PostgreSQL, that fires no statement trigger.
+fn applies_row_change(cx: &mut ExecContext<'_>) -> bool {
+    is_replica(cx) && cx.deferred.triggers.depth == 0 && cx.session.settings.get(APPLYING_SETTING).is_some_and(|value| value == "on")
+}
+
 /// Fires the TRUNCATE triggers of these relations, in this order.
 pub async fn fire_truncate(relations: &[Oid], timing: TriggerTiming, cx: &mut ExecContext<'_>) -> Result<()> {
     for relation in relations {
@@ -150,6 +158,9 @@ impl Firing<'_> {
     /// Whether the trigger is enabled and its `WHEN` condition holds.
     async fn is_due(&self, cx: &mut ExecContext<'_>) -> Result<bool> {
         if cx.state.triggers.is_internal || !self.trigger.is_enabled(is_replica(cx)) {
+            return Ok(false);
+        }
+        if !self.trigger.for_each_row && self.event != TriggerEvent::Truncate && applies_row_change(cx) {
             return Ok(false);
         }
         if self.trigger.condition.is_none() {

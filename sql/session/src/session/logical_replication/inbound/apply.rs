@@ -14,6 +14,7 @@ use super::worker::Worker;
 use crate::catalog::replication::state::{self, Position, Tables};
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::trigger::APPLYING_SETTING;
 use crate::session::Session;
 use crate::session::background::now_micros;
 use crate::session::upkeep::{TextRows, present_catalog};
@@ -86,6 +87,7 @@ impl<'w> Applier<'w> {
     }
 
     async fn follow(&mut self) -> Result<()> {
+        self.run_sql(&format!("SET {APPLYING_SETTING} = 'on'")).await?;
         self.start().await?;
         let (mut heard, mut next_feedback) = (Instant::now(), Instant::now());
         loop {
@@ -194,10 +196,17 @@ impl<'w> Applier<'w> {
             (Some(old), None) => target.delete(old).map(Some),
             (None, new) => target.insert(new.unwrap_or_default()).map(Some),
         };
-        let outcome = match statement {
+        let may_replace = target.has_fixed_columns();
+        let mut outcome = match statement {
             Ok(Some(statement)) => self.execute(statement).await,
-            other => other.map(|_| 1),
+            other => other.map(|_| u64::from(!may_replace)),
         };
+        if let (Ok(0), Some(old), Some(new), true) = (&outcome, old, new, may_replace)
+            && let Some(target) = self.target(relation, commit).await?
+        {
+            let statement = target.replace(old, new)?;
+            outcome = self.execute(statement).await;
+        }
         let mut error = match outcome {
             // A row that is gone already is what a delete wants.
             Ok(0) if old.is_some() && new.is_some() => SqlError::new(SqlState::of("P0002"), "the row to be updated was not found"),

@@ -61,6 +61,8 @@ pub(super) struct Target {
     pub only: &'static str,
     /// In the publisher's order.
     columns: Vec<TargetColumn>,
+    /// The quoted names of the stored columns that the publisher does not send.
+    own_columns: Vec<String>,
     /// Several rows may have the same key.
     has_duplicates: bool,
 }
@@ -84,7 +86,9 @@ impl Target {
             let (is_generated, is_fixed) = (found.generated.is_some(), found.identity == Some(Identity::Always));
             Ok(TargetColumn { quoted: quote(&found.name), ty: found.ty, is_key, is_generated, is_fixed })
         };
+        let own = columns(local).iter().filter(|column| column.has_name() && !column.hidden && column.generated.is_none());
         Ok(Target {
+            own_columns: own.map(|column| &column.name).filter(|name| !is_sent(name)).map(|name| quote(name)).collect(),
             name: format!("{}.{}", quote(&remote.schema), quote(&remote.name)),
             only: if root.partitioned.is_some() { "" } else { "ONLY " },
             columns: remote.columns.iter().map(column).collect::<Result<_>>()?,
@@ -123,13 +127,13 @@ impl Target {
         Ok(statement)
     }
 
-    /// `old` has the key. `None`: there is no column to set.
+    /// `old` has the key. `None`: there is no column that an UPDATE may set, or it would have to set a fixed key.
     pub fn update(&self, old: &[Value], new: &[Value]) -> Result<Option<Statement>> {
         let mut statement = Statement { sql: format!("UPDATE {}{} SET ", self.only, self.name), ..Statement::default() };
         let is_kept = |column: &TargetColumn, old: &Value, new: &Value| *new == Value::Unchanged || column.is_key && old == new;
         let changed = self.zip(new)?.zip(old).filter(|((column, new), old)| !column.is_generated && !is_kept(column, old, new));
-        let (fixed, set): (Vec<_>, Vec<_>) = changed.map(|(changed, _)| changed).partition(|(column, _)| column.is_fixed && !column.is_key);
-        if set.is_empty() {
+        let (fixed, set): (Vec<_>, Vec<_>) = changed.map(|(changed, _)| changed).partition(|(column, _)| column.is_fixed);
+        if set.is_empty() || fixed.iter().any(|(column, _)| column.is_key) {
             return Ok(None);
         }
         for (at, (column, value)) in set.into_iter().enumerate() {
@@ -137,12 +141,33 @@ impl Target {
             statement.parameter(column, value);
         }
         self.put_condition(&mut statement, old)?;
-        // If one of these has changed, the row is not found, which stops the subscription.
+        // If one of these has changed, the row is not found, and the caller replaces it.
         for (column, value) in fixed {
             statement.sql.extend([" AND ", &column.quoted, " = "]);
             statement.parameter(column, value);
         }
         Ok(Some(statement))
+    }
+
+    pub fn has_fixed_columns(&self) -> bool {
+        self.columns.iter().any(|column| column.is_fixed)
+    }
+
+    /// Updates a row by deleting and inserting it, since only an INSERT can give a fixed column a value.
+    pub fn replace(&self, old: &[Value], new: &[Value]) -> Result<Statement> {
+        let mut statement = self.delete(old)?;
+        let (kept, sent): (Vec<_>, Vec<_>) =
+            self.zip(new)?.filter(|(column, _)| !column.is_generated).partition(|(_, value)| **value == Value::Unchanged);
+        let kept: Vec<&str> = kept.iter().map(|(column, _)| &column.quoted).chain(&self.own_columns).map(String::as_str).collect();
+        let names: Vec<&str> = kept.iter().copied().chain(sent.iter().map(|(column, _)| column.quoted.as_str())).collect();
+        let insert = format!("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE SELECT {}", self.name, names.join(", "), kept.join(", "));
+        statement.sql = format!("WITH deleted AS ({} RETURNING *) {insert}", statement.sql);
+        for (at, (column, value)) in sent.into_iter().enumerate() {
+            statement.sql.push_str(if at == 0 && kept.is_empty() { "" } else { ", " });
+            statement.parameter(column, value);
+        }
+        statement.sql.push_str(" FROM deleted");
+        Ok(statement)
     }
 
     pub fn delete(&self, old: &[Value]) -> Result<Statement> {

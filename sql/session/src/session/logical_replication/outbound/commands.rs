@@ -73,6 +73,7 @@ fn selection(options: &Options) -> Result<Selection> {
             ("binary" | "origin" | "proto_version", _) => return Err(SqlError::unsupported(format!("pgoutput with {name} '{value}'"))),
             ("publication_names", _) => selection = Some(Selection::Publications(syntax::names(value)?)),
             ("all_tables", "true") => selection = Some(Selection::AllTables),
+            ("all_tables", "roots") => selection = Some(Selection::AllRoots),
             _ => return invalid(format!("unrecognized pgoutput option: {name}")),
         }
     }

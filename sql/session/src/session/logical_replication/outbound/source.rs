@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_storage::Span;
+use meridian_storage::{Key, Span};
 
 use super::super::pgoutput::{Column, FULL_IDENTITY, Relation};
 use super::unique_keys::UniqueKey;
@@ -21,6 +21,8 @@ use crate::exec::scan::layout::{EntryReader, IndexLayout};
 pub(super) enum Selection {
     Publications(Vec<String>),
     AllTables,
+    /// All tables, with the changes of partitions under the name of their root.
+    AllRoots,
 }
 
 /// A table or partition with rows.
@@ -73,6 +75,27 @@ impl Source {
         Ok(Source { table, prefix, spans, relation, columns, reader, unique_keys })
     }
 
+    /// Whether it differs from `old` in more than its storage, which is all that a TRUNCATE changes.
+    pub fn is_rewrite_of(&self, old: &Source) -> bool {
+        let Some((new, old)) = self.table.holder.table().zip(old.table.holder.table()) else { return true };
+        new.columns != old.columns || new.primary != old.primary
+    }
+
+    /// Whether both identify rows by the same primary key.
+    pub fn has_key_of(&self, other: &Source) -> bool {
+        let key = |of: &Source| {
+            of.relation.columns.iter().filter(|column| column.is_key).map(|column| (column.name.clone(), column.ty)).collect::<Vec<_>>()
+        };
+        self.relation.identity == b'd' && other.relation.identity == b'd' && key(self) == key(other)
+    }
+
+    /// The key that a row of this source has in `other`, if both have the same primary key.
+    pub fn key_in(&self, other: &Source, key: &[u8]) -> Key {
+        let ordinary = ordinary_key(key);
+        let bucket = if other.spans.len() > 1 { &key[..key.len() - ordinary.len()] } else { &[] };
+        [bucket, &other.prefix, ordinary.get(self.prefix.len()..).unwrap_or_default()].concat().into()
+    }
+
     fn is_valid_for(&self, catalog: &CatalogSnapshot, table: &PublishedTable) -> bool {
         let versions =
             |of: &PublishedTable| (of.holder.id, of.holder.version, of.shown_as.id, of.shown_as.version, of.partition, of.operations);
@@ -94,10 +117,10 @@ impl Sources {
     /// Shares what has not changed with `before`. A publication that does not exist yet has no tables.
     pub fn of(catalog: Arc<CatalogSnapshot>, database: Oid, selection: &Selection, before: Option<&Sources>) -> Result<Self> {
         let (definitions, mut everything) = (Definitions::in_database(&catalog, database)?, Publication::default());
-        everything.has_all_tables = true;
+        (everything.has_all_tables, everything.is_via_root) = (true, matches!(selection, Selection::AllRoots));
         let publications: Vec<&Publication> = match selection {
             Selection::Publications(names) => names.iter().filter_map(|name| definitions.publication(name).ok()).collect(),
-            Selection::AllTables => vec![&everything],
+            Selection::AllTables | Selection::AllRoots => vec![&everything],
         };
         let source = |table: PublishedTable| match before.and_then(|before| before.find(table.id)) {
             Some(known) if known.is_valid_for(&catalog, &table) => Ok(known.clone()),

@@ -214,19 +214,38 @@ impl ChangeReader {
         Ok(())
     }
 
-    /// TRUNCATE and rewrites move a table to new storage. Its old rows are removed, and those in the new storage are inserted.
+    /// The sources whose rows have moved to other storage, each with where they were. A table that has just become a partition was perhaps not published.
+    fn moves(&self, next: &Sources) -> Result<Vec<(Arc<Source>, Arc<Source>)>> {
+        let has_new_partition = next.all.iter().any(|new| new.table.partition.is_some() && self.sources.find(new.table.id).is_none());
+        let all_tables =
+            || own::within_now(&self.types.seen, || Sources::of(self.sources.catalog.clone(), self.of, &Selection::AllTables, None));
+        let unpublished = has_new_partition.then(all_tables).transpose()?;
+        let before = |id: Oid| self.sources.find(id).or_else(|| unpublished.as_ref()?.find(id));
+        let pairs = next.all.iter().filter_map(|new| Some((before(new.table.id)?.clone(), new.clone())));
+        Ok(pairs.filter(|(old, new)| old.spans != new.spans).collect())
+    }
+
+    /// TRUNCATE and rewrites move a table to new storage. Its old rows are removed, and those in the new storage are inserted. Where the consumer
+    /// cannot be told to remove them, it keeps them.
     async fn send_schema_change(&mut self, commit: Timestamp, next: &Sources, types: &Types, encoder: &mut Encoder) -> Result<()> {
-        let has_moved = |source: &Source| self.sources.find(source.table.id).is_some_and(|old| old.spans != source.spans);
-        let moved: Vec<&Arc<Source>> = next.all.iter().filter(|source| has_moved(source)).collect();
-        let emptied: Vec<&Arc<Source>> = moved.iter().filter_map(|source| self.sources.find(source.table.id)).collect();
+        let moves = self.moves(next)?;
+        let has_moved = |source: &Source| moves.iter().any(|(_, new)| new.table.id == source.table.id);
+        let (kept, replaced): (Vec<_>, Vec<_>) = moves.iter().partition(|(old, new)| {
+            let has_same_name = self.sources.find(old.table.id).is_some_and(|old| old.relation.id == new.relation.id);
+            !has_same_name || !old.table.operations.truncate && new.is_rewrite_of(old)
+        });
+        let emptied: Vec<&Arc<Source>> = replaced.iter().map(|(old, _)| old).filter(|old| old.table.operations.truncate).collect();
         let truncated = self.as_truncate(&emptied, next);
         let mut window = Window::new(&self.database, &self.cancel, next);
         window.add_changes(next, (commit.prev(), commit), &|source| !has_moved(source)).await?;
         for old in emptied.iter().filter(|_| truncated.is_none()) {
             window.add_rows(old, commit, false).await?;
         }
-        for new in moved {
+        for (_, new) in replaced {
             window.add_rows(new, commit, true).await?;
+        }
+        for (old, new) in kept {
+            window.add_moved_rows(old, new, commit).await?;
         }
         let mut changes = window.finish()?;
         encoder.truncate(commit, &truncated.unwrap_or_default(), &self.types);
@@ -247,6 +266,6 @@ impl ChangeReader {
             |catalog: &CatalogSnapshot, id: &Oid| catalog.relations.get(id).and_then(|of| of.table()).map(|table| table.storage_id);
         let mut children = emptied.iter().filter_map(|source| source.table.holder.table()).flat_map(|table| &table.referenced_by);
         let is_closed = children.all(|child| storage(&self.sources.catalog, child) != storage(&next.catalog, child));
-        (is_whole && is_closed).then(|| shown.into_values().filter(|source| source.table.operations.truncate).cloned().collect())
+        (is_whole && is_closed).then(|| shown.into_values().cloned().collect())
     }
 }

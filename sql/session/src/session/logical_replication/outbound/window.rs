@@ -145,6 +145,61 @@ impl<'s> Window<'s> {
         Ok(())
     }
 
+    /// For a table that has moved from `old` to `new` while the consumer keeps its rows: adds what the transaction has changed beside the move.
+    /// Fails if that cannot be told, which is when rows were deleted, or when their number has changed and they have no common key.
+    pub async fn add_moved_rows(&mut self, old: &Source, new: &Arc<Source>, commit: Timestamp) -> Result<()> {
+        let before = self.count_rows(old, commit.prev()).await?;
+        let kept = match new.has_key_of(old) {
+            _ if before == 0 => self.add_rows(new, commit, true).await.map(|()| 0)?,
+            true => self.add_rows_by_key(old, new, commit).await?,
+            false => self.count_rows(new, commit).await?,
+        };
+        if kept == before {
+            return Ok(());
+        }
+        let message = format!("cannot publish a transaction that both rewrites table \"{}\" and changes its rows", old.relation.name);
+        Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Create a new slot, and copy the tables again."))
+    }
+
+    async fn count_rows(&self, source: &Source, at: Timestamp) -> Result<usize> {
+        let mut count = 0;
+        for span in &source.spans {
+            let mut rest = Some(Export::new(span.clone(), at, Selection::Rows));
+            while let Some(export) = rest {
+                self.cancel.go_on().await?;
+                let page = self.database.kv.export(&export).await?;
+                (count, rest) = (count + versions(page.versions)?.len(), page.rest);
+            }
+        }
+        Ok(count)
+    }
+
+    /// Adds an insert of each row of `new` whose key `old` did not have. The others become updates, unless they have only changed tables.
+    /// Returns the number of those.
+    async fn add_rows_by_key(&mut self, old: &Source, new: &Arc<Source>, commit: Timestamp) -> Result<usize> {
+        let (place, mut past, mut kept) = (self.sources.len(), reader(&*self.database.kv, Some(commit.prev())), 0);
+        self.sources.push(new.clone());
+        for span in &new.spans {
+            let mut rest = Some(Export::new(span.clone(), commit, Selection::Rows));
+            while let Some(export) = rest {
+                let page = self.database.kv.export(&export).await?;
+                for chunk in versions(page.versions)?.chunks(OLD_ROWS_AT_ONCE) {
+                    self.cancel.go_on().await?;
+                    let gets = chunk.iter().map(|row| Get { key: new.key_in(old, &row.key), columns: Columns::All, lock: None });
+                    for (row, got) in chunk.iter().zip(past.get(gets.collect()).await?) {
+                        let (was_there, value) = (!matches!(got, Got::Value(None)), row.value.as_deref());
+                        kept += usize::from(was_there);
+                        if !was_there || old.table.holder.id == new.table.holder.id {
+                            self.add(place, commit, &row.key, value.filter(|_| was_there), value)?;
+                        }
+                    }
+                }
+                rest = page.rest;
+            }
+        }
+        Ok(kept)
+    }
+
     fn add(&mut self, place: usize, commit: Timestamp, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) -> Result<()> {
         let (source, operations) = (&self.sources[place], self.sources[place].table.operations);
         let phases: &[u8] = match (old, new) {
