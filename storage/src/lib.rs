@@ -7,6 +7,7 @@
 //!   engine           the disk seam: four ordered spaces, batches, cursors, two ways to be durable
 //!     ├ rocks        RocksDB: one column family a space
 //!     └ memory       the simulator's disk: a crash loses everything unsynced and may tear the last write
+//!   encryption       keys, and the cipher of files
 //!   version          which forms of bytes may be written while a cluster is being upgraded
 //!   grown            values that later releases add fields to
 //!   log_writer       group commit: one sync for everything pending on the store
@@ -14,6 +15,7 @@
 //! This crate knows nothing of Raft's meaning, only of its bytes, and names no SQL type.
 
 pub mod encoding;
+pub mod encryption;
 pub mod engine;
 pub mod grown;
 pub mod key;

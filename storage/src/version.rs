@@ -42,6 +42,10 @@ impl Version {
     pub const GATEWAY_LEASES: Version = Version(8);
     /// The first in which running transactions spill their writes and locks as intents.
     pub const SPILLED_WRITES: Version = Version(9);
+    /// The first in which a store that has data can become encrypted.
+    pub(crate) const ENCRYPTED_STORES: Version = Version(9);
+    /// The first in which stores keep the closed timestamps of quiet ranges.
+    pub const STORED_CLOSED_TIMESTAMPS: Version = Version(9);
     /// The newest that this release reads and writes.
     pub const NEWEST: Version = Version::SPILLED_WRITES;
 

@@ -8,11 +8,28 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use meridian_clock::{Entropy, Rng};
+use meridian_storage::encryption::Keyring;
 use meridian_storage::rocks::{self, Trouble};
 use meridian_storage::{Batch, Engine, Reader, RocksEngine, RocksOptions, Space, StorageError};
 use rand::Rng as _;
 
 const PAGE: usize = 4096;
+
+macro_rules! plain_and_encrypted {
+    ($($name:ident),* $(,)?) => {
+        mod plain { $(#[test] fn $name() { super::$name(&super::Keyring::default()); })* }
+        mod encrypted { $(#[test] fn $name() { super::$name(&super::Keyring::new(&[[7; 32]])); })* }
+    };
+}
+
+plain_and_encrypted!(
+    whatever_is_damaged_is_named_or_made_no_difference,
+    a_torn_last_group_is_no_damage,
+    damage_that_is_read_ends_the_store,
+    a_damaged_log_opens_when_the_loss_is_accepted,
+    a_store_is_put_aside_and_taken_back,
+    a_store_of_more_than_a_thousand_files_works,
+);
 
 fn small() -> RocksOptions {
     RocksOptions { block_cache_bytes: 1 << 20, memtable_bytes: 1 << 20, min_free_bytes: 1 << 20, ..RocksOptions::default() }
@@ -72,8 +89,8 @@ fn copy_dir(from: &Path, to: &Path) {
 }
 
 /// A store with several logs and data files, and what is in it.
-fn store(dir: &Path, rng: &mut Rng) -> (RocksEngine, Contents) {
-    let engine = RocksEngine::open(dir, &small()).unwrap();
+fn store(dir: &Path, keys: &Keyring, rng: &mut Rng) -> (RocksEngine, Contents) {
+    let engine = RocksEngine::open_with(dir, &small(), keys).unwrap();
     for round in 0..3 {
         append(&engine, round * 100..round * 100 + 40, rng);
         engine.sync().unwrap();
@@ -129,11 +146,11 @@ fn faults(bytes: usize, rng: &mut Rng) -> Vec<(String, Box<dyn Fn(&Path)>)> {
 }
 
 /// Opens the store and reads everything. What is refused must name the file.
-fn open_and_read(dir: &Path) -> Result<Contents, StorageError> {
-    contents(&RocksEngine::open(dir, &small())?)
+fn open_and_read(dir: &Path, keys: &Keyring) -> Result<Contents, StorageError> {
+    contents(&RocksEngine::open_with(dir, &small(), keys)?)
 }
 
-fn table(dir: &Path, there: &Contents, rng: &mut Rng) -> BTreeMap<String, (usize, usize)> {
+fn table(dir: &Path, keys: &Keyring, there: &Contents, rng: &mut Rng) -> BTreeMap<String, (usize, usize)> {
     let mut outcomes: BTreeMap<String, (usize, usize)> = BTreeMap::new();
     for file in files(dir) {
         let name = file.file_name().unwrap().to_str().unwrap().to_owned();
@@ -148,7 +165,7 @@ fn table(dir: &Path, there: &Contents, rng: &mut Rng) -> BTreeMap<String, (usize
             copy_dir(dir, copy.path());
             damage(&copy.path().join(&file));
             let outcome = outcomes.entry(kind.clone()).or_default();
-            match open_and_read(copy.path()) {
+            match open_and_read(copy.path(), keys) {
                 Ok(found) => {
                     assert!(found == *there, "{name}, {fault}: {} of {} keys are there, and nobody says so", found.len(), there.len());
                     outcome.0 += 1;
@@ -165,27 +182,25 @@ fn table(dir: &Path, there: &Contents, rng: &mut Rng) -> BTreeMap<String, (usize
     outcomes
 }
 
-#[test]
-fn whatever_is_damaged_is_named_or_made_no_difference() {
+fn whatever_is_damaged_is_named_or_made_no_difference(keys: &Keyring) {
     let mut rng = Entropy::seeded(17).rng();
     let dir = tempfile::tempdir().unwrap();
-    let (engine, there) = store(dir.path(), &mut rng);
+    let (engine, there) = store(dir.path(), keys, &mut rng);
     let killed = tempfile::tempdir().unwrap();
     copy_dir(dir.path(), killed.path());
     drop(engine);
     for (ended, dir) in [("by kill -9", killed.path()), ("cleanly", dir.path())] {
-        for (kind, (whole, refused)) in table(dir, &there, &mut rng) {
+        for (kind, (whole, refused)) in table(dir, keys, &there, &mut rng) {
             println!("ended {ended:<10} {kind:<16} all there {whole:>3}, refused {refused:>3}");
         }
     }
 }
 
 /// Of the last group that was not synced anything may be missing after a power cut; what was synced is there, and nothing stands behind a hole.
-#[test]
-fn a_torn_last_group_is_no_damage() {
+fn a_torn_last_group_is_no_damage(keys: &Keyring) {
     let mut rng = Entropy::seeded(5).rng();
     let dir = tempfile::tempdir().unwrap();
-    let (engine, synced) = store(dir.path(), &mut rng);
+    let (engine, synced) = store(dir.path(), keys, &mut rng);
     let witness = fs::read(dir.path().join("WITNESS")).unwrap();
     let log = |dir: &Path| files(dir).into_iter().rfind(|file| file.extension().is_some_and(|e| e == "log")).unwrap();
     let before = fs::metadata(dir.path().join(log(dir.path()))).unwrap().len() as usize;
@@ -211,7 +226,7 @@ fn a_torn_last_group_is_no_damage() {
             torn.truncate(rng.random_range(before..whole.len()));
         }
         fs::write(copy.path().join(log(copy.path())), torn).unwrap();
-        let found = open_and_read(copy.path()).unwrap();
+        let found = open_and_read(copy.path(), keys).unwrap();
         let numbers: Vec<u32> = found
             .keys()
             .filter(|(space, key)| *space == Space::Log && key.as_slice() >= b"key 02000".as_slice())
@@ -223,43 +238,42 @@ fn a_torn_last_group_is_no_damage() {
             "round {round}: something stands behind a hole: {numbers:?}"
         );
         // And it is opened again, and written to, as if nothing had been.
-        let engine = RocksEngine::open(copy.path(), &small()).unwrap();
+        let engine = RocksEngine::open_with(copy.path(), &small(), keys).unwrap();
         append(&engine, 3000..3003, &mut rng);
         engine.sync().unwrap();
         drop(engine);
-        assert_eq!(open_and_read(copy.path()).unwrap().len(), found.len() + 3);
+        assert_eq!(open_and_read(copy.path(), keys).unwrap().len(), found.len() + 3);
     }
 }
 
 /// A flipped bit in a data file is found by whoever reads it, and by the slow check; the store is not opened again until somebody has looked.
-#[test]
-fn damage_that_is_read_ends_the_store() {
+fn damage_that_is_read_ends_the_store(keys: &Keyring) {
     let mut rng = Entropy::seeded(3).rng();
     let dir = tempfile::tempdir().unwrap();
-    let (engine, there) = store(dir.path(), &mut rng);
+    let (engine, there) = store(dir.path(), keys, &mut rng);
     drop(engine);
     let data = files(dir.path()).into_iter().find(|file| file.extension().is_some_and(|e| e == "sst")).unwrap();
     let path = dir.path().join(&data);
     let whole = fs::read(&path).unwrap();
     let mut flipped = whole.clone();
-    flipped[100] ^= 4;
+    flipped[100 + keys.current().map_or(0, |_| PAGE)] ^= 4;
     fs::write(&path, &flipped).unwrap();
-    let engine = RocksEngine::open(dir.path(), &small()).unwrap();
+    let engine = RocksEngine::open_with(dir.path(), &small(), keys).unwrap();
     // As often as there are spaces, and once more.
     (0..5).for_each(|_| engine.tend(std::time::Duration::from_secs(60)));
     let name = data.file_name().unwrap().to_str().unwrap();
     assert!(matches!(engine.trouble(), Some(Trouble::Damaged(what)) if what.contains(name)), "{:?}", engine.trouble());
     drop(engine);
-    let refused = RocksEngine::open(dir.path(), &small()).map(drop);
+    let refused = RocksEngine::open_with(dir.path(), &small(), keys).map(drop);
     assert!(matches!(&refused, Err(StorageError::Corruption(what)) if what.contains(name)), "{refused:?}");
-    let damaged = rocks::read_all(dir.path(), &small()).unwrap();
+    let damaged = rocks::read_all_with(dir.path(), &small(), keys).unwrap();
     assert_eq!(damaged.iter().map(|file| file.name.as_str()).collect::<Vec<_>>(), [data.to_str().unwrap()]);
 
     // What is left of it opens, without that file.
-    let seen = rocks::examine(dir.path()).unwrap();
-    let kept = rocks::accept_loss(dir.path(), &seen.damage.unwrap(), &damaged).unwrap();
+    let seen = rocks::examine_with(dir.path(), keys).unwrap();
+    let kept = rocks::accept_loss_with(dir.path(), &seen.damage.unwrap(), &damaged, keys).unwrap();
     assert_eq!(fs::read(kept.join(name)).unwrap(), flipped);
-    let found = open_and_read(dir.path()).unwrap();
+    let found = open_and_read(dir.path(), keys).unwrap();
     assert!(
         found.len() < there.len() && found.iter().all(|(key, value)| there.get(key) == Some(value)),
         "{} of {}",
@@ -270,11 +284,10 @@ fn damage_that_is_read_ends_the_store() {
 }
 
 /// A bit in the middle of the synced log: refused, with what is lost; then what comes before it is there, and everything in the other spaces.
-#[test]
-fn a_damaged_log_opens_when_the_loss_is_accepted() {
+fn a_damaged_log_opens_when_the_loss_is_accepted(keys: &Keyring) {
     let mut rng = Entropy::seeded(9).rng();
     let dir = tempfile::tempdir().unwrap();
-    let (engine, there) = store(dir.path(), &mut rng);
+    let (engine, there) = store(dir.path(), keys, &mut rng);
     let killed = tempfile::tempdir().unwrap();
     copy_dir(dir.path(), killed.path());
     drop(engine);
@@ -284,42 +297,40 @@ fn a_damaged_log_opens_when_the_loss_is_accepted() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&path, bytes).unwrap();
-    let damage = rocks::examine(killed.path()).unwrap().damage.unwrap();
+    let damage = rocks::examine_with(killed.path(), keys).unwrap().damage.unwrap();
     let loss = damage.log.as_ref().unwrap();
     assert!(loss.records > 32 && loss.since.is_some() && loss.prefixes.contains(b"key 0010"), "{damage:?}");
     assert!(damage.files[0].name.ends_with(log.to_str().unwrap()), "{damage}");
-    rocks::accept_loss(killed.path(), &damage, &[]).unwrap();
-    let found = open_and_read(killed.path()).unwrap();
+    rocks::accept_loss_with(killed.path(), &damage, &[], keys).unwrap();
+    let found = open_and_read(killed.path(), keys).unwrap();
     let (log, state): (Vec<_>, Vec<_>) = found.keys().partition(|(space, _)| *space == Space::Log);
     assert_eq!(state.len(), there.keys().filter(|(space, _)| *space != Space::Log).count());
     assert!((1..40).contains(&log.len()) && log.iter().enumerate().all(|(n, (_, at))| *at == key(n as u32)), "{log:?}");
 }
 
 /// A store that is put aside leaves room for a new one, and can be taken back.
-#[test]
-fn a_store_is_put_aside_and_taken_back() {
+fn a_store_is_put_aside_and_taken_back(keys: &Keyring) {
     let dir = tempfile::tempdir().unwrap();
-    let (engine, there) = store(dir.path(), &mut Entropy::seeded(1).rng());
+    let (engine, there) = store(dir.path(), keys, &mut Entropy::seeded(1).rng());
     let id = engine.store_id();
     assert!(rocks::set_aside(dir.path()).is_err(), "it is in use");
     drop(engine);
     assert_eq!(rocks::aside(dir.path()).unwrap(), None);
     let aside = rocks::set_aside(dir.path()).unwrap();
     assert_eq!(rocks::aside(dir.path()).unwrap().as_ref(), Some(&aside));
-    let new = RocksEngine::open(dir.path(), &small()).unwrap();
+    let new = RocksEngine::open_with(dir.path(), &small(), keys).unwrap();
     assert_ne!(new.store_id(), id);
     assert!(contents(&new).unwrap().is_empty());
     drop(new);
     rocks::take_back(dir.path(), &aside).unwrap();
-    assert_eq!(open_and_read(dir.path()).unwrap(), there);
+    assert_eq!(open_and_read(dir.path(), keys).unwrap(), there);
 }
 
 /// More data files than may be open at a time.
-#[test]
-fn a_store_of_more_than_a_thousand_files_works() {
+fn a_store_of_more_than_a_thousand_files_works(keys: &Keyring) {
     let dir = tempfile::tempdir().unwrap();
     let options = RocksOptions { open_files_max: 64, file_bytes: 4 << 10, ..small() };
-    let engine = RocksEngine::open(dir.path(), &options).unwrap();
+    let engine = RocksEngine::open_with(dir.path(), &options, keys).unwrap();
     let mut rng = Entropy::seeded(2).rng();
     for lot in 0..30 {
         let mut batch = Batch::new();

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::{Entropy, Rng, Timestamp};
+use meridian_storage::encryption::Keyring;
 use meridian_storage::mvcc::{self, AttemptId, Direction};
 use meridian_storage::{Batch, Engine, MemoryEngine, Reader, RocksEngine, RocksOptions, Space, Span, StorageError};
 use proptest::prelude::*;
@@ -38,6 +39,7 @@ impl Disk for Memory {
 struct Rocks {
     engine: RocksEngine,
     dir: tempfile::TempDir,
+    keys: Keyring,
 }
 
 fn small() -> RocksOptions {
@@ -46,8 +48,15 @@ fn small() -> RocksOptions {
 
 impl Rocks {
     fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        Rocks { engine: RocksEngine::open(dir.path(), &small()).unwrap(), dir }
+        Rocks::open(tempfile::tempdir().unwrap(), Keyring::default())
+    }
+
+    fn encrypted() -> Self {
+        Rocks::open(tempfile::tempdir().unwrap(), Keyring::new(&[[7; 32]]))
+    }
+
+    fn open(dir: tempfile::TempDir, keys: Keyring) -> Self {
+        Rocks { engine: RocksEngine::open_with(dir.path(), &small(), &keys).unwrap(), dir, keys }
     }
 }
 
@@ -58,7 +67,7 @@ impl Disk for Rocks {
     fn crash(&mut self, _: &mut Rng) {
         let copy = tempfile::tempdir().unwrap();
         copy_store(self.dir.path(), copy.path());
-        *self = Rocks { engine: RocksEngine::open(copy.path(), &small()).unwrap(), dir: copy };
+        *self = Rocks::open(copy, self.keys.clone());
     }
     fn fill(&self, full: bool) {
         self.engine.set_min_free_bytes(if full { u64::MAX / 2 } else { 1 << 20 });
@@ -106,6 +115,7 @@ macro_rules! on_both {
     ($($name:ident),* $(,)?) => {
         mod memory { $(#[test] fn $name() { super::$name(&mut super::Memory(meridian_storage::MemoryEngine::new())); })* }
         mod rocks { $(#[test] fn $name() { super::$name(&mut super::Rocks::new()); })* }
+        mod encrypted { $(#[test] fn $name() { super::$name(&mut super::Rocks::encrypted()); })* }
     };
 }
 
@@ -433,7 +443,7 @@ fn a_store_is_opened_once_and_damage_is_refused() {
     let mut batch = Batch::new();
     (0..100).for_each(|n| batch.put(Space::Meta, key(n), "applied state survives a clean close"));
     rocks.engine.apply(&batch).unwrap();
-    let Rocks { engine, dir } = rocks;
+    let Rocks { engine, dir, .. } = rocks;
     drop(engine);
     let engine = RocksEngine::open(dir.path(), &small()).unwrap();
     assert_eq!(engine.store_id(), id);

@@ -1,4 +1,5 @@
 //! The integration tests of the storage engine: one executable, with a module for each file.
 
 mod damage;
+mod encryption;
 mod engine_conformance;

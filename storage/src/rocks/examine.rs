@@ -27,7 +27,8 @@ use super::log_format::{Piece, pieces};
 use super::manifest::{self, Bad, Manifest};
 use super::numbers::LogRecord;
 use super::witness::{Testimony, logs};
-use super::{family_space, identity};
+use super::{family_space, identity, rekey};
+use crate::encryption::Keyring;
 use crate::engine::{Result, Space, StorageError};
 
 /// What is wrong with a store.
@@ -86,12 +87,19 @@ pub struct Examination {
     ends: Vec<(PathBuf, u64)>,
     /// The number of the last record.
     pub(super) last_number: u64,
+    keys: Keyring,
 }
 
 /// Looks at the store in `dir`, which nobody may have open. Changes nothing.
 pub fn examine(dir: &Path) -> Result<Examination> {
+    examine_with(dir, &Keyring::default())
+}
+
+/// Like [`examine()`], for a store that may be encrypted. A missing key is an error, and never damage.
+pub fn examine_with(dir: &Path, keys: &Keyring) -> Result<Examination> {
+    rekey::require_keys(dir, keys)?;
     let database = dir.join(identity::DATABASE_DIR);
-    let mut found = Examination::default();
+    let mut found = Examination { keys: keys.clone(), ..Examination::default() };
     let mut damage = Damage::default();
     if let Some(known) = noted_damage(dir)? {
         damage.files.push(DamagedFile { name: DAMAGED_FILE.into(), at: None, what: known.trim().replace('\n', "; "), keys: None });
@@ -99,7 +107,7 @@ pub fn examine(dir: &Path) -> Result<Examination> {
     let testimony = Testimony::read(dir);
     match manifest(&database, &testimony, &mut found, &mut damage) {
         Some(manifest) => {
-            data_files(&database, &manifest, &mut damage);
+            data_files(&database, &manifest, keys, &mut damage);
             log(&database, &manifest, &testimony, &mut found, &mut damage).map_err(|error| failed(&database, &error))?;
         }
         None => found.last_number = testimony.synced,
@@ -114,9 +122,10 @@ impl Examination {
         for (path, end) in &self.ends {
             let cut = || -> io::Result<bool> {
                 let file = File::options().write(true).open(path)?;
-                let shorter = file.metadata()?.len() > *end;
+                let end = self.keys.header_bytes(path)? + end;
+                let shorter = file.metadata()?.len() > end;
                 if shorter {
-                    file.set_len(*end)?;
+                    file.set_len(end)?;
                     file.sync_all()?;
                 }
                 Ok(shorter)
@@ -183,7 +192,7 @@ fn manifest(database: &Path, testimony: &Testimony, found: &mut Examination, dam
     }
     let name = manifest::file_name(number);
     let path = database.join(&name);
-    let bytes = match std::fs::read(&path) {
+    let bytes = match found.keys.read(&path) {
         Ok(bytes) => bytes,
         Err(error) => {
             wrong(&name, None, format!("{error}, and CURRENT names it"));
@@ -213,12 +222,12 @@ fn manifest(database: &Path, testimony: &Testimony, found: &mut Examination, dam
 }
 
 /// Whether the data files are there, with all their bytes.
-fn data_files(database: &Path, manifest: &Manifest, damage: &mut Damage) {
+fn data_files(database: &Path, manifest: &Manifest, keys: &Keyring, damage: &mut Damage) {
     for (number, file) in &manifest.files {
         let name = format!("{number:06}.sst");
-        let what = match std::fs::metadata(database.join(&name)) {
-            Ok(there) if there.len() == file.bytes => continue,
-            Ok(there) => format!("has {} of {} bytes", there.len(), file.bytes),
+        let what = match keys.text_bytes(&database.join(&name)) {
+            Ok(there) if there == file.bytes => continue,
+            Ok(there) => format!("has {} of {} bytes", there, file.bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => "is missing".into(),
             Err(error) => error.to_string(),
         };
@@ -318,7 +327,7 @@ fn log(database: &Path, manifest: &Manifest, testimony: &Testimony, found: &mut 
         if let Some(gone) = missing.first() {
             story.hole.get_or_insert_with(|| (*gone, 0, "the log is missing".into()));
         }
-        let bytes = std::fs::read(log_path(database, *log))?;
+        let bytes = found.keys.read(&log_path(database, *log))?;
         story.read(*log, &bytes);
         lengths.push((*log, bytes.len()));
         if let Some(closed) = expected.remove(log).filter(|closed| *closed > bytes.len() as u64) {

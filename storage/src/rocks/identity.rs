@@ -26,8 +26,10 @@ use rand::Rng;
 use crate::engine::{Result, StorageError};
 use crate::version::Version;
 
-/// The newest format that this binary reads, written from [`Version::NEGOTIATED`] on.
+/// The format of stores that are not encrypted, written from [`Version::NEGOTIATED`] on.
 pub const STORE_FORMAT: u32 = 3;
+/// The format of encrypted stores. The file has the lines of format 3.
+const ENCRYPTED_FORMAT: u32 = 4;
 /// The format of binaries that know no versions.
 const UNVERSIONED_FORMAT: u32 = 2;
 
@@ -90,7 +92,7 @@ pub(super) fn open_or_create(dir: &Path) -> Result<(StoreId, State)> {
                 )));
             }
             let id = StoreId(Entropy::from_os().rng().random());
-            write(dir, &Identity { id, state: State::Creating, version: Version::OLDEST })?;
+            write(dir, &Identity { id, state: State::Creating, version: Version::OLDEST, is_encrypted: false })?;
             Ok((id, State::Creating))
         }
         Err(error) => Err(io("reading", &path, &error)),
@@ -116,6 +118,16 @@ pub(crate) fn raise(dir: &Path, version: Version) -> Result<()> {
     if known.version >= version { Ok(()) } else { write(dir, &Identity { version, ..known }) }
 }
 
+/// Whether the store may have encrypted files.
+pub(super) fn is_encrypted(dir: &Path) -> bool {
+    read(dir).is_ok_and(|identity| identity.is_encrypted)
+}
+
+/// Notes that it may have from here on.
+pub(super) fn mark_encrypted(dir: &Path) -> Result<()> {
+    write(dir, &Identity { is_encrypted: true, ..read(dir)? })
+}
+
 fn read(dir: &Path) -> Result<Identity> {
     let path = dir.join(IDENTITY_FILE);
     let bytes = fs::read(&path).map_err(|e| io("reading", &path, &e))?;
@@ -128,6 +140,7 @@ struct Identity {
     id: StoreId,
     state: State,
     version: Version,
+    is_encrypted: bool,
 }
 
 fn render(identity: &Identity) -> String {
@@ -136,6 +149,7 @@ fn render(identity: &Identity) -> String {
         State::Ready => "ready",
     };
     let (format, version) = match identity.version {
+        version if identity.is_encrypted => (ENCRYPTED_FORMAT, format!("version {version}\n")),
         Version::OLDEST => (UNVERSIONED_FORMAT, String::new()),
         version => (STORE_FORMAT, format!("version {version}\n")),
     };
@@ -178,8 +192,8 @@ fn parse(bytes: &[u8]) -> Result<Identity, Refusal> {
     }
     // The format is read before the checksum: a newer version may compute that in another way.
     let format = field(lines.next(), "format").and_then(|v| v.parse::<u32>().ok()).ok_or(Refusal::Damaged("no format line"))?;
-    if format > STORE_FORMAT {
-        let what = format!("the store has format {format}, this version reads up to {STORE_FORMAT}: run a newer version");
+    if format > ENCRYPTED_FORMAT {
+        let what = format!("the store has format {format}, this version reads up to {ENCRYPTED_FORMAT}: run a newer version");
         return Err(Refusal::Format(what));
     }
     let id = field(lines.next(), "id").and_then(|v| u128::from_str_radix(v, 16).ok()).ok_or(Refusal::Damaged("no id line"))?;
@@ -204,7 +218,7 @@ fn parse(bytes: &[u8]) -> Result<Identity, Refusal> {
             "its cluster is at version {version}, this binary speaks up to {newest}: run a newer version"
         )));
     }
-    Ok(Identity { id: StoreId(id), state, version })
+    Ok(Identity { id: StoreId(id), state, version, is_encrypted: format == ENCRYPTED_FORMAT })
 }
 
 fn field<'a>(line: Option<&'a str>, name: &str) -> Option<&'a str> {
@@ -234,7 +248,7 @@ mod tests {
 
         let file = dir.path().join(IDENTITY_FILE);
         let good = fs::read_to_string(&file).unwrap();
-        fs::write(&file, good.replace("format 2", "format 4")).unwrap();
+        fs::write(&file, good.replace("format 2", "format 5")).unwrap();
         assert!(matches!(open_or_create(dir.path()), Err(StorageError::Format(m)) if m.contains("newer version")));
         // One of the first format is read, and is one of this format once it is opened.
         let body = format!("{MAGIC}\nformat 1\nid {id}\nstate ready\n");
@@ -250,7 +264,7 @@ mod tests {
         assert_eq!((version(dir.path()).unwrap(), open_or_create(dir.path()).unwrap()), (Version::NEWEST, (id, State::Ready)));
         let raised = fs::read_to_string(&file).unwrap();
         assert!(raised.contains("\nformat 3\n") && raised.contains(&format!("\nversion {}\n", Version::NEWEST)), "{raised}");
-        let newer = Identity { id, state: State::Ready, version: Version(Version::NEWEST.0 + 1) };
+        let newer = Identity { id, state: State::Ready, version: Version(Version::NEWEST.0 + 1), is_encrypted: false };
         fs::write(&file, render(&newer)).unwrap();
         assert!(matches!(open_or_create(dir.path()), Err(StorageError::Format(m)) if m.contains("newer version")));
         every_damage_is_refused(dir.path(), &raised);

@@ -44,6 +44,7 @@
 //! `Data` has a bloom filter over the key without its version, for blocks and for the memtable. So a point read asks one iterator for one prefix, and
 //! files without the key are not touched. The other spaces are read by whole key. `Lock` is in memory, but for spans that hold much (`lock_space`).
 
+mod encrypted_env;
 mod examine;
 mod guard;
 pub(crate) mod identity;
@@ -53,7 +54,9 @@ mod log_format;
 mod manifest;
 mod numbers;
 mod reclaim;
+mod rekey;
 mod rescue;
+mod scratch;
 mod scrub;
 mod trouble;
 mod unknown_spans;
@@ -74,8 +77,9 @@ use rocksdb::{
     SliceTransform, SnapshotWithThreadMode, WriteBatch, WriteBufferManager, WriteOptions,
 };
 
+use crate::encryption::{KeyId, Keyring};
 use crate::engine::{Batch, BatchOp, Bounds, Cursor, Engine, Reader, Result, Space, StorageError};
-pub use examine::{Damage, DamagedFile, Examination, LogLoss, examine, forget_damage};
+pub use examine::{Damage, DamagedFile, Examination, LogLoss, examine, examine_with, forget_damage};
 use guard::{Admission, SpaceGuard};
 pub use identity::{STORE_FORMAT, StoreId};
 pub use latency::SYNC_DURATION;
@@ -83,7 +87,9 @@ use lock_space::{Entries, LOOK_MAX, LockSpace};
 use numbers::Numbers;
 use parking_lot::Mutex;
 use reclaim::Reclaim;
-pub use rescue::{accept_loss, aside, read_all, set_aside, take_back};
+pub use rekey::keys_in_use;
+pub use rescue::{accept_loss, accept_loss_with, aside, read_all, read_all_with, set_aside, take_back};
+pub use scratch::ScratchCopy;
 use scrub::Scrub;
 use trouble::Troubles;
 pub use trouble::{Handler as TroubleHandler, Trouble};
@@ -165,6 +171,9 @@ pub struct RocksEngine {
     witness: Option<Witness>,
     _hold: File,
     dir: PathBuf,
+    keys: Keyring,
+    /// The key that all files were last found to be under.
+    rekeyed_under: Mutex<Option<KeyId>>,
     numbers: Numbers,
     scrub: Scrub,
     reclaim: Reclaim,
@@ -246,26 +255,35 @@ impl RocksEngine {
     /// Refuses with [`StorageError::Format`] what is not a store, or one of a newer version, and with [`StorageError::Corruption`] one that lacks anything that was
     /// synced.
     pub fn open(dir: impl AsRef<Path>, options: &RocksOptions) -> Result<Self> {
-        let dir = dir.as_ref();
+        Self::open_with(dir.as_ref(), options, &Keyring::default())
+    }
+
+    /// Like [`RocksEngine::open`], and encrypts the store if there is a key. A missing key is a [`StorageError::Format`].
+    pub fn open_with(dir: &Path, options: &RocksOptions, keys: &Keyring) -> Result<Self> {
         let (id, state) = identity::open_or_create(dir)?;
         let (hold, database) = (hold(dir)?, dir.join(identity::DATABASE_DIR));
         let mut last_number = 0;
         if state == identity::State::Ready {
-            let seen = examine(dir)?;
+            let seen = examine_with(dir, keys)?;
             if let Some(damage) = &seen.damage {
                 return Err(StorageError::Corruption(format!("{}: {damage}", dir.display())));
             }
             seen.mend()?;
             last_number = seen.last_number;
+        } else {
+            rekey::require_keys(dir, keys)?;
+        }
+        if keys.current().is_some() {
+            rekey::begin_encryption(dir, state)?;
         }
         let mut db_options = database_options(options);
         // If the store existed before, a missing database is damage, and never a reason to begin anew.
         db_options.create_if_missing(state == identity::State::Creating);
         db_options.create_missing_column_families(state == identity::State::Creating);
-        let mut engine = Self::assemble(dir, id, hold, db_options, options, |db_options, families| {
+        let mut engine = Self::assemble(dir, id, hold, db_options, options, keys, |db_options, families| {
             Db::open_cf_descriptors(db_options, &database, families)
         })?;
-        let witness = Witness::begin(dir, &database, last_number);
+        let witness = Witness::begin(dir, &database, keys, last_number);
         engine.witness = Some(witness.map_err(|e| StorageError::Io(format!("{}: the witness: {e}", dir.display())))?);
         engine.numbers = Numbers::after(last_number);
         identity::seal(dir, id)?;
@@ -274,18 +292,23 @@ impl RocksEngine {
 
     /// Opens what is legible of a store that may be damaged, to look at it. Nothing can be written.
     pub fn open_to_look(dir: impl AsRef<Path>, options: &RocksOptions) -> Result<Self> {
-        let dir = dir.as_ref();
+        Self::open_to_look_with(dir.as_ref(), options, &Keyring::default())
+    }
+
+    /// Like [`RocksEngine::open_to_look`], for a store that may be encrypted.
+    pub fn open_to_look_with(dir: &Path, options: &RocksOptions, keys: &Keyring) -> Result<Self> {
         if !dir.join(identity::IDENTITY_FILE).exists() {
             return Err(StorageError::Format(format!("{} holds no store", dir.display())));
         }
         let (id, _) = identity::open_or_create(dir)?;
+        rekey::require_keys(dir, keys)?;
         let (hold, database) = (hold(dir)?, dir.join(identity::DATABASE_DIR));
         let mut db_options = database_options(options);
         db_options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         // Where the manifest tracks logs, a read-only open that does not verify them dereferences a null pointer in RocksDB 11.8.
         db_options.set_track_and_verify_wals_in_manifest(true);
         db_options.set_paranoid_checks(false);
-        Self::assemble(dir, id, hold, db_options, options, |db_options, families| {
+        Self::assemble(dir, id, hold, db_options, options, keys, |db_options, families| {
             Db::open_cf_descriptors_read_only(db_options, &database, families, false)
         })
     }
@@ -294,10 +317,12 @@ impl RocksEngine {
         dir: &Path,
         id: StoreId,
         hold: File,
-        db_options: Options,
+        mut db_options: Options,
         options: &RocksOptions,
+        keys: &Keyring,
         open: impl FnOnce(&Options, Vec<ColumnFamilyDescriptor>) -> Result<Db, rocksdb::Error>,
     ) -> Result<Self> {
+        encrypted_env::encrypt(&mut db_options, keys);
         let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes, 0);
         let families = Space::ALL.map(|space| ColumnFamilyDescriptor::new(family_name(space), family_options(space, options, &cache)));
         let db = open(&db_options, families.into()).map_err(|e| opening(dir, &e))?;
@@ -309,6 +334,8 @@ impl RocksEngine {
             witness: None,
             _hold: hold,
             dir: dir.to_owned(),
+            keys: keys.clone(),
+            rekeyed_under: Mutex::default(),
             numbers: Numbers::after(0),
             scrub: Scrub::default(),
             reclaim: Reclaim::default(),
@@ -637,6 +664,9 @@ impl Engine for RocksEngine {
     fn tend(&self, since_last: Duration) {
         if let Err(error) = self.reclaim_space(since_last) {
             tracing::warn!(%error, "disk space could not be reclaimed; the store tries again");
+        }
+        if let Err(error) = self.rekey() {
+            tracing::warn!(%error, "the store's files could not be brought under the current key; the store tries again");
         }
         self.look_at_files();
         let budget = self.scrub_bytes_per_second.saturating_mul(since_last.as_millis() as u64) / 1000;

@@ -16,7 +16,8 @@ use rocksdb::{ColumnFamilyDescriptor, DBRecoveryMode, Options};
 use super::examine::{Damage, DamagedFile, failed, forget_damage};
 use super::manifest::{self, Manifest};
 use super::witness::WITNESS_FILE;
-use super::{Db, RocksEngine, RocksOptions, database_options, examine, hold, identity, scrub};
+use super::{Db, RocksEngine, RocksOptions, database_options, encrypted_env, examine, examine_with, hold, identity, scrub};
+use crate::encryption::Keyring;
 use crate::engine::{Result, Space};
 
 /// Everything that makes a store. The identity goes last: without it the directory is empty to whoever opens it.
@@ -79,7 +80,12 @@ pub fn take_back(dir: &Path, aside: &Path) -> Result<()> {
 
 /// Reads every block of every data file of the store in `dir`, and names those that are damaged.
 pub fn read_all(dir: &Path, options: &RocksOptions) -> Result<Vec<DamagedFile>> {
-    let engine = RocksEngine::open_to_look(dir, options)?;
+    read_all_with(dir, options, &Keyring::default())
+}
+
+/// Like [`read_all`], for a store that may be encrypted.
+pub fn read_all_with(dir: &Path, options: &RocksOptions, keys: &Keyring) -> Result<Vec<DamagedFile>> {
+    let engine = RocksEngine::open_to_look_with(dir, options, keys)?;
     let files = engine.db.live_files().map_err(super::translate)?;
     let mut damaged: Vec<DamagedFile> = Vec::new();
     for space in Space::ALL {
@@ -106,7 +112,13 @@ pub fn read_all(dir: &Path, options: &RocksOptions) -> Result<Vec<DamagedFile>> 
 
 /// Makes a store that opens of what is left in `dir`. `damaged`: data files that are to be left out, with all that is in them.
 pub fn accept_loss(dir: &Path, damage: &Damage, damaged: &[DamagedFile]) -> Result<PathBuf> {
+    accept_loss_with(dir, damage, damaged, &Keyring::default())
+}
+
+/// Like [`accept_loss`], for a store that may be encrypted.
+pub fn accept_loss_with(dir: &Path, damage: &Damage, damaged: &[DamagedFile], keys: &Keyring) -> Result<PathBuf> {
     let _hold = hold(dir)?;
+    let (keys, examination) = (&super::rekey::keys_in_use(dir, keys), examine_with(dir, keys)?);
     let database = dir.join(identity::DATABASE_DIR);
     let keep = || -> io::Result<PathBuf> {
         let to = dir.join(format!("lost-{}", newest(dir, "lost-")? + 1));
@@ -122,7 +134,7 @@ pub fn accept_loss(dir: &Path, damage: &Damage, damaged: &[DamagedFile]) -> Resu
         Ok(to)
     };
     let kept = keep().map_err(|error| failed(dir, &error))?;
-    examine(dir)?.mend()?;
+    examination.mend()?;
     let left_out: Vec<&DamagedFile> = damage.files.iter().chain(damaged).filter(|file| file.keys.is_some()).collect();
     let leave_out = || -> io::Result<()> {
         for file in &left_out {
@@ -136,10 +148,11 @@ pub fn accept_loss(dir: &Path, damage: &Damage, damaged: &[DamagedFile]) -> Resu
     leave_out().map_err(|error| failed(dir, &error))?;
     let manifest_is_gone = damage.files.iter().any(|file| file.name.contains("MANIFEST") || file.name.contains("CURRENT"));
     if !left_out.is_empty() || !damaged.is_empty() || manifest_is_gone {
-        rebuild_manifest(&database, !manifest_is_gone)?;
+        rebuild_manifest(&database, !manifest_is_gone, keys)?;
     }
     // RocksDB remembers which logs there were until it is opened once without looking.
     let mut options = database_options(&RocksOptions::default());
+    encrypted_env::encrypt(&mut options, keys);
     options.set_track_and_verify_wals_in_manifest(false);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     let families = Db::list_cf(&options, &database).map_err(super::translate)?;
@@ -157,10 +170,10 @@ pub fn accept_loss(dir: &Path, damage: &Damage, damaged: &[DamagedFile]) -> Resu
 }
 
 /// Has RocksDB make a manifest of the data files that are there. `known`: the present one is whole, but for files that are gone.
-fn rebuild_manifest(database: &Path, known: bool) -> Result<()> {
+fn rebuild_manifest(database: &Path, known: bool, keys: &Keyring) -> Result<()> {
     // Files that a merge has replaced and nobody has deleted yet would bring deleted rows back.
     let number = manifest::current(database).ok().filter(|_| known);
-    let known = number.and_then(|number| fs::read(database.join(manifest::file_name(number))).ok());
+    let known = number.and_then(|number| keys.read(&database.join(manifest::file_name(number))).ok());
     let live = known.map(|bytes| Manifest::read(&bytes).manifest.files).filter(|files| !files.is_empty());
     if let Some(live) = live {
         let remove = || -> io::Result<()> {
@@ -175,5 +188,7 @@ fn rebuild_manifest(database: &Path, known: bool) -> Result<()> {
         };
         remove().map_err(|error| failed(database, &error))?;
     }
-    Db::repair(&super::plain_family_options(Space::Meta), database).map_err(super::translate)
+    let mut options = super::plain_family_options(Space::Meta);
+    encrypted_env::encrypt(&mut options, keys);
+    Db::repair(&options, database).map_err(super::translate)
 }

@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use super::manifest::{self, Manifest};
+use crate::encryption::Keyring;
 
 /// Its name in the store's directory.
 pub(super) const WITNESS_FILE: &str = "WITNESS";
@@ -93,6 +94,7 @@ fn unsealed(word: u64) -> u64 {
 #[derive(Debug)]
 pub(super) struct Witness {
     database: PathBuf,
+    keys: Keyring,
     page: Page,
     last: Mutex<Look>,
 }
@@ -107,7 +109,7 @@ struct Look {
 
 impl Witness {
     /// Begins to note what becomes of the store `dir`, whose database has just been opened: records up to `number` are there.
-    pub fn begin(dir: &Path, database: &Path, number: u64) -> io::Result<Witness> {
+    pub fn begin(dir: &Path, database: &Path, keys: &Keyring, number: u64) -> io::Result<Witness> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(WITNESS_FILE))?;
         let mut bytes = [0; FILE_BYTES];
         bytes[..MAGIC.len()].copy_from_slice(MAGIC);
@@ -116,7 +118,7 @@ impl Witness {
         file.set_len(FILE_BYTES as u64)?;
         file.write_all_at(&bytes, 0)?;
         file.sync_all()?;
-        let witness = Witness { database: database.to_owned(), page: Page::map(&file)?, last: Mutex::default() };
+        let witness = Witness { database: database.to_owned(), keys: keys.clone(), page: Page::map(&file)?, last: Mutex::default() };
         witness.look(|| number)?;
         Ok(witness)
     }
@@ -143,7 +145,7 @@ impl Witness {
             return Ok(());
         }
         // Only whole groups of edits: the last may be on its way.
-        let manifest_bytes = Manifest::read(&std::fs::read(&path)?).good_until as u64;
+        let manifest_bytes = Manifest::read(&self.keys.read(&path)?).good_until as u64;
         // RocksDB syncs both itself; but this look may have come in between.
         File::open(&path)?.sync_data()?;
         File::open(&self.database)?.sync_all()?;

@@ -6,11 +6,12 @@
 //! ```
 //! Files have no name (they vanish with the process), are written once in order, and read back in order.
 
-use std::fs::File;
-use std::io::{BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::io::{BufRead, BufReader, BufWriter, Read, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use meridian_storage::encryption::TemporaryFile;
 
 use super::batch::{BATCH_BYTES, BATCH_ROWS, RowBatch};
 use super::{cancel, value};
@@ -102,8 +103,12 @@ impl SpillArea {
     pub fn create(&self, width: usize) -> Result<SpillWriter> {
         let counted = Counted::new()?;
         self.used.files.fetch_add(1, Ordering::Relaxed);
-        let file = BufWriter::new(tempfile::tempfile_in(&*self.directory).map_err(io_error)?);
+        let file = BufWriter::new(self.new_file()?);
         Ok(SpillWriter { area: self.clone(), file, counted, width, frame: Vec::new(), frame_rows: 0, rows: 0, bytes: 0 })
+    }
+
+    fn new_file(&self) -> Result<TemporaryFile> {
+        tempfile::tempfile_in(&*self.directory).and_then(TemporaryFile::new).map_err(io_error)
     }
 
     fn charge(&self, bytes: u64) -> Result<()> {
@@ -127,7 +132,7 @@ fn io_error(error: std::io::Error) -> SqlError {
 #[derive(Debug)]
 pub struct SpillWriter {
     area: SpillArea,
-    file: BufWriter<File>,
+    file: BufWriter<TemporaryFile>,
     counted: Counted,
     width: usize,
     frame: Vec<u8>,
@@ -173,8 +178,7 @@ impl SpillWriter {
     /// Ends writing and reads from the start.
     pub fn finish(mut self) -> Result<SpillReader> {
         self.flush_frame()?;
-        let mut file = self.file.into_inner().map_err(|e| io_error(e.into_error()))?;
-        file.seek(SeekFrom::Start(0)).map_err(io_error)?;
+        let file = self.file.into_inner().map_err(|e| io_error(e.into_error()))?;
         Ok(SpillReader {
             area: self.area,
             file: BufReader::new(file),
@@ -191,7 +195,7 @@ impl SpillWriter {
 #[derive(Debug)]
 pub struct SpillReader {
     area: SpillArea,
-    file: BufReader<File>,
+    file: BufReader<TemporaryFile>,
     _counted: Counted,
     width: usize,
     left: u64,
@@ -224,7 +228,8 @@ impl SpillReader {
     }
     /// Starts over.
     pub fn rewind(&mut self) -> Result<()> {
-        self.file.seek(SeekFrom::Start(0)).map_err(io_error)?;
+        self.file.consume(self.file.buffer().len());
+        self.file.get_mut().rewind();
         self.left = self.bytes;
         Ok(())
     }
@@ -339,7 +344,7 @@ impl RowStore {
 pub struct BatchLog {
     width: usize,
     slots: Vec<LogSlot>,
-    file: Option<(File, u64)>,
+    file: Option<TemporaryFile>,
     counted: Option<Counted>,
     area: SpillArea,
     reservation: super::memory::Reservation,
@@ -366,7 +371,6 @@ impl BatchLog {
     }
     /// Appends a batch.
     pub fn push(&mut self, batch: RowBatch) -> Result<()> {
-        use std::os::unix::fs::FileExt;
         if self.file.is_none() {
             if self.reservation.grow(value::row_size(&batch.datums) + 64) {
                 self.slots.push(LogSlot::Memory(Arc::new(batch)));
@@ -374,25 +378,24 @@ impl BatchLog {
             }
             self.counted = Some(Counted::new()?);
             self.area.used.files.fetch_add(1, Ordering::Relaxed);
-            self.file = Some((tempfile::tempfile_in(&*self.area.directory).map_err(io_error)?, 0));
+            self.file = Some(self.area.new_file()?);
         }
-        let Some((file, end)) = &mut self.file else { return Ok(()) };
+        let Some(file) = &mut self.file else { return Ok(()) };
         let mut bytes = Vec::new();
         for row in batch.rows() {
             value::encode_spill(row, &mut bytes);
         }
         self.area.charge(bytes.len() as u64)?;
-        file.write_all_at(&bytes, *end).map_err(io_error)?;
-        self.slots.push(LogSlot::Disk { offset: *end, bytes: bytes.len(), rows: batch.len });
-        *end += bytes.len() as u64;
+        let offset = file.length();
+        file.write_all(&bytes).map_err(io_error)?;
+        self.slots.push(LogSlot::Disk { offset, bytes: bytes.len(), rows: batch.len });
         Ok(())
     }
     /// A batch by number.
     pub fn get(&self, index: usize) -> Result<Option<Arc<RowBatch>>> {
-        use std::os::unix::fs::FileExt;
         match (self.slots.get(index), &self.file) {
             (Some(LogSlot::Memory(batch)), _) => Ok(Some(batch.clone())),
-            (Some(LogSlot::Disk { offset, bytes, rows }), Some((file, _))) => {
+            (Some(LogSlot::Disk { offset, bytes, rows }), Some(file)) => {
                 let mut buffer = vec![0; *bytes];
                 file.read_exact_at(&mut buffer, *offset).map_err(io_error)?;
                 let mut batch = RowBatch::with_capacity(self.width, *rows);
@@ -410,8 +413,8 @@ impl BatchLog {
 
 impl Drop for BatchLog {
     fn drop(&mut self) {
-        if let Some((_, end)) = &self.file {
-            self.area.used.held.fetch_sub(*end, Ordering::Relaxed);
+        if let Some(file) = &self.file {
+            self.area.used.held.fetch_sub(file.length(), Ordering::Relaxed);
         }
     }
 }
