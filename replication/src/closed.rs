@@ -213,6 +213,12 @@ impl Feed {
         Some(delta)
     }
 
+    /// Up to where `range` is published as closed; zero if it is not in.
+    pub(crate) fn closed(&self, range: RangeId) -> Timestamp {
+        let state = self.state.lock();
+        state.members.get(&range).and_then(|member| state.groups.get(&member.group)).map_or(Timestamp::ZERO, |group| group.closed)
+    }
+
     /// How many ranges are in.
     pub(crate) fn ranges(&self) -> usize {
         self.state.lock().members.len()

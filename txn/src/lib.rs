@@ -35,6 +35,7 @@ mod forms;
 mod layering;
 mod leaseholder;
 mod node;
+pub mod offline;
 mod protect;
 mod record;
 mod request;

@@ -3,6 +3,7 @@
 //! ```text
 //!   Log    0 u64 ‖ 0 u64 ‖ 0x00                      counter of range ids given out by this node (there is no range 0)
 //!          0 u64 ‖ 1 u64 ‖ 0x00                      how far promises of this node may reach, if ever beyond the ordinary, in microseconds
+//!          0 u64 ‖ 3 u64 ‖ 0x00                      closed timestamps of all replicas (`closed_record`)
 //!          range u64 ‖ replica u64 ‖ 0x00            hard state (Raft's encoding)
 //!          range u64 ‖ replica u64 ‖ 0x01            truncated: index u64, term u64
 //!          range u64 ‖ replica u64 ‖ 0x02 ‖ index    entry (Raft's encoding), committed u64

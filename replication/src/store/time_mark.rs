@@ -103,7 +103,12 @@ pub(super) fn renew(ctx: &Arc<Context>) {
         }
         clock.remembered(mark, outcome.is_ok());
     });
-    if ctx.log_writer.submit(&batch(&mark), done).is_err() {
+    // The closed timestamps share the mark's sync.
+    let mut batch = batch(&mark);
+    if let Err(error) = super::closed_record::renew(ctx, &mut batch) {
+        tracing::warn!(%error, "the store cannot keep its closed timestamps");
+    }
+    if ctx.log_writer.submit(&batch, done).is_err() {
         ctx.clock.remembered(mark, false);
     }
 }
