@@ -13,6 +13,7 @@ use crate::cert::CertCommand;
 use crate::check::CheckOptions;
 use crate::cluster::ClusterCommand;
 use crate::cluster::trials::TrialCommand;
+use crate::encryption::EncryptionFlags;
 use crate::import::ImportOptions;
 use crate::node_command::NodeCommand;
 use crate::reference::ReferenceCommand;
@@ -57,10 +58,10 @@ pub(crate) enum ReplicationCommands {
 #[derive(Subcommand)]
 pub enum Command {
     /// Runs a cluster of one node.
-    #[command(args = BackupFlags::arguments())]
+    #[command(args = BackupFlags::arguments(), args = EncryptionFlags::arguments())]
     StartSingleNode(NodeFlags),
     /// Runs one node of a cluster.
-    #[command(args = BackupFlags::arguments(), arg = crate::serve::partition::flag())]
+    #[command(args = BackupFlags::arguments(), args = EncryptionFlags::arguments(), arg = crate::serve::partition::flag())]
     Start {
         #[command(flatten)]
         node: NodeFlags,
@@ -108,8 +109,9 @@ pub enum Command {
     /// Runs a standard workload against any PostgreSQL server.
     #[command(subcommand)]
     Workload(meridian_workload::command::WorkloadCommand),
-    /// Looks at the store of a node that does not run, and has it go on after damage.
-    #[command(subcommand)]
+    /// Looks at the store of a node that does not run, has it go on after damage, and recovers from a lost majority.
+    #[command(subcommand, subcommands = crate::store_command::added_commands())]
+    #[command(args = EncryptionFlags::arguments().into_iter().map(|flag| flag.global(true)))]
     Store(StoreCommand),
     /// Makes TLS material.
     #[command(subcommand)]

@@ -13,6 +13,7 @@ use crate::backup::cli::BackupCommands;
 use crate::backup::flags::BackupFlags;
 use crate::cli::{Cli, Command, REQUIRE_MAJORITY, ReplicationCommands};
 use crate::cluster::trials::TrialCommand;
+use crate::encryption::EncryptionFlags;
 use crate::init::WithoutMajority;
 use crate::serve::{AddedFlags, ServeOptions, partition};
 
@@ -56,12 +57,16 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
     {
         return TrialCommand::from_arg_matches(cluster).unwrap_or_else(|error| error.exit()).run().await.map(|()| true);
     }
+    if let Some(store) = matches.subcommand_matches("store") {
+        return crate::store_command::run_matches(store).await;
+    }
     let Cli { command } = Cli::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
     let require_majority = matches.subcommand_matches("init").is_some_and(|init| init.get_flag(REQUIRE_MAJORITY));
     let node_flags = matches.subcommand().filter(|_| invocation.is_node());
     let backups = node_flags.map(|(_, flags)| BackupFlags::from_arg_matches(flags)).transpose()?.unwrap_or_default();
     let partition_file = matches.subcommand_matches("start").and_then(|start| start.get_one::<PathBuf>(partition::FLAG)).cloned();
-    let added = AddedFlags { backups, partition_file };
+    let encryption = node_flags.map(|(_, flags)| EncryptionFlags::from_arg_matches(flags)).transpose()?.unwrap_or_default();
+    let added = AddedFlags { backups, encryption, partition_file };
     match command {
         Command::StartSingleNode(node) => crate::serve::run_with(ServeOptions { node, member: None }, added).await.map(|()| true),
         Command::Start { node, member } => crate::serve::run_with(ServeOptions { node, member: Some(member) }, added).await.map(|()| true),

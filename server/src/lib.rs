@@ -44,6 +44,7 @@ pub mod cli;
 pub mod cluster;
 mod console;
 pub mod dispatch;
+mod encryption;
 #[cfg(debug_assertions)]
 pub mod faults;
 pub mod http;

@@ -5,12 +5,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use clap::{ArgMatches, FromArgMatches, Subcommand};
 use meridian_clock::Timestamp;
 use meridian_replication::api::RangeId;
 use meridian_replication::store::{Store, loss};
 use meridian_sql::catalog::store as catalog;
+use meridian_storage::encryption::Keyring;
 use meridian_storage::rocks::{self, Damage, DamagedFile, RocksEngine, RocksOptions};
-use meridian_storage::{Reader, Space, mvcc};
+use meridian_storage::{Reader, Space, Span, mvcc};
+
+use crate::backup::recover::{self, RecoverOptions};
+use crate::encryption::{self, EncryptionFlags};
 
 /// What can be done with a store.
 #[derive(clap::Subcommand, Debug)]
@@ -29,16 +34,50 @@ pub struct StoreDir {
     pub data_dir: PathBuf,
 }
 
+/// These are no variants of [`StoreCommand`], because new variants would break programs that match on it.
+#[derive(Subcommand)]
+enum AddedCommand {
+    /// Shows how much of a store is encrypted under which key. It needs no key, and the node may be running.
+    Encryption {
+        /// The --data-dir of the node.
+        #[arg(long)]
+        data_dir: PathBuf,
+    },
+    /// After a majority of the nodes is lost for good: reports what the survivors have, and writes that as a backup for a new cluster.
+    Recover(RecoverOptions),
+}
+
+pub(crate) fn added_commands() -> Vec<clap::Command> {
+    AddedCommand::augment_subcommands(clap::Command::new("store")).get_subcommands().cloned().collect()
+}
+
+/// Carries out the subcommand in the arguments of `meridian store`.
+pub(crate) async fn run_matches(store: &ArgMatches) -> Result<bool> {
+    crate::permissions::create_files_for_owner_only();
+    let keys = EncryptionFlags::from_arg_matches(store)?.load().await?;
+    if !store.subcommand_name().is_some_and(AddedCommand::has_subcommand) {
+        return run_with(&StoreCommand::from_arg_matches(store)?, &keys);
+    }
+    match AddedCommand::from_arg_matches(store)? {
+        AddedCommand::Encryption { data_dir } => encryption::print_status(&data_dir).map(|()| true),
+        AddedCommand::Recover(options) => recover::run(options, &keys).await.map(|()| true),
+    }
+}
+
 /// Carries out a command. `false`: the store is damaged.
 pub fn run(command: &StoreCommand) -> Result<bool> {
+    run_with(command, &Keyring::default())
+}
+
+fn run_with(command: &StoreCommand, keys: &Keyring) -> Result<bool> {
     crate::permissions::create_files_for_owner_only();
     match command {
         StoreCommand::Check(StoreDir { data_dir }) => {
-            let aside = rocks::aside(data_dir)?.filter(|aside| is_unused(data_dir) && aside.exists());
+            let aside = rocks::aside(data_dir)?.filter(|aside| is_unused(data_dir, keys) && aside.exists());
             if let Some(aside) = &aside {
                 println!("The store of this node was damaged and put aside. This is {}:", aside.display());
             }
-            let found = look(aside.as_deref().unwrap_or(data_dir))?;
+            let found = look(aside.as_deref().unwrap_or(data_dir), keys)?;
             if found.is_whole() {
                 // What a process noted may have been a fault of its memory: everything has been read now.
                 rocks::forget_damage(aside.as_deref().unwrap_or(data_dir))?;
@@ -46,13 +85,15 @@ pub fn run(command: &StoreCommand) -> Result<bool> {
             }
             Ok(found.is_whole() && aside.is_none())
         }
-        StoreCommand::AcceptLoss(StoreDir { data_dir }) => accept_loss(data_dir).map(|()| true),
+        StoreCommand::AcceptLoss(StoreDir { data_dir }) => accept_loss(data_dir, keys).map(|()| true),
     }
 }
 
-fn accept_loss(dir: &Path) -> Result<()> {
+fn accept_loss(dir: &Path, keys: &Keyring) -> Result<()> {
     if let Some(aside) = rocks::aside(dir)? {
-        if !is_unused(dir) {
+        // A missing key ends the command before it changes anything.
+        rocks::examine_with(&aside, keys)?;
+        if !is_unused(dir, keys) {
             bail!(
                 "this node has joined the cluster as a new one since its store was put aside in {}: the others have given it everything. To get at the old store, copy it \
                  to another directory",
@@ -62,14 +103,14 @@ fn accept_loss(dir: &Path) -> Result<()> {
         rocks::take_back(dir, &aside)?;
         println!("The store that was put aside is back in its place.");
     }
-    let found = look(dir)?;
+    let found = look(dir, keys)?;
     if found.is_whole() {
         rocks::forget_damage(dir)?;
         println!("Everything that was synced is there and legible: nothing had to be given up.");
         return Ok(());
     }
-    let kept = rocks::accept_loss(dir, &found.damage, &found.blocks)?;
-    let engine = RocksEngine::open(dir, &RocksOptions::default()).context("opening what is left")?;
+    let kept = rocks::accept_loss_with(dir, &found.damage, &found.blocks, keys)?;
+    let engine = RocksEngine::open_with(dir, &RocksOptions::default(), &rocks::keys_in_use(dir, keys)).context("opening what is left")?;
     loss::go_on(&engine)?;
     drop(engine);
     println!("The store opens again, without that. The files as they were are in {}.", kept.display());
@@ -81,8 +122,8 @@ fn accept_loss(dir: &Path) -> Result<()> {
 }
 
 /// Whether the directory has no store yet, or one that belongs to no cluster.
-fn is_unused(dir: &Path) -> bool {
-    match RocksEngine::open_to_look(dir, &RocksOptions::default()) {
+fn is_unused(dir: &Path, keys: &Keyring) -> bool {
+    match RocksEngine::open_to_look_with(dir, &RocksOptions::default(), keys) {
         Ok(engine) => matches!(Store::ident(&engine), Ok(None)),
         Err(_) => !dir.join("STORE").exists(),
     }
@@ -102,17 +143,17 @@ impl Found {
 }
 
 /// Looks at everything and says what is wrong.
-fn look(dir: &Path) -> Result<Found> {
-    let damage = rocks::examine(dir)?.damage.unwrap_or_default();
+fn look(dir: &Path, keys: &Keyring) -> Result<Found> {
+    let damage = rocks::examine_with(dir, keys)?.damage.unwrap_or_default();
     let missing = damage.files.iter().any(|file| file.name != "DAMAGED" && !file.name.ends_with(".log"));
     // RocksDB does not open what lacks files: then the blocks of the others are read once the loss is accepted.
-    let blocks = if missing { Ok(Vec::new()) } else { rocks::read_all(dir, &RocksOptions::default()) };
+    let blocks = if missing { Ok(Vec::new()) } else { rocks::read_all_with(dir, &RocksOptions::default(), keys) };
     let blocks = match blocks {
         // The same goes for a log that is missing or was cut.
         Err(_) if damage.log.is_some() || !damage.files.is_empty() => Vec::new(),
         read => read?,
     };
-    let names = RocksEngine::open_to_look(dir, &RocksOptions::default()).map(|engine| Names::read(&engine)).unwrap_or_default();
+    let names = RocksEngine::open_to_look_with(dir, &RocksOptions::default(), keys).map(|engine| Names::read(&engine)).unwrap_or_default();
     for file in damage.files.iter().chain(&blocks) {
         let at = file.at.map_or(String::new(), |at| format!(", byte {at}"));
         println!("{}{at}: {}", file.name, file.what);
@@ -145,13 +186,13 @@ fn written_at(millis: u64) -> String {
 
 /// What the ranges and tables of a store are called, as far as that is legible, and where their keys are.
 #[derive(Default)]
-struct Names {
+pub(crate) struct Names {
     ranges: BTreeMap<RangeId, (Bytes, Bytes)>,
     tables: Vec<(String, (Bytes, Bytes))>,
 }
 
 impl Names {
-    fn read(store: &dyn Reader) -> Names {
+    pub(crate) fn read(store: &dyn Reader) -> Names {
         let mut names = Names::default();
         let replicas = loss::replicas_in(store).unwrap_or_default();
         names.ranges.extend(replicas.into_iter().map(|(_, range)| (range.id, mvcc::engine_span(&range.span))));
@@ -172,7 +213,21 @@ impl Names {
 
     /// The tables with keys from `from` to `to`.
     fn between(&self, from: &[u8], to: &[u8]) -> String {
-        let inside = self.tables.iter().filter(|(_, (start, end))| start.as_ref() <= to && from < end.as_ref());
+        self.describe(|start, end| start <= to && from < end)
+    }
+
+    /// The tables with keys in `span`.
+    pub(crate) fn in_span(&self, span: &Span) -> String {
+        let (from, to) = mvcc::engine_span(span);
+        self.describe(|start, end| start < &to[..] && &from[..] < end)
+    }
+
+    pub(crate) fn table_count(&self) -> usize {
+        self.tables.len()
+    }
+
+    fn describe(&self, is_inside: impl Fn(&[u8], &[u8]) -> bool) -> String {
+        let inside = self.tables.iter().filter(|(_, (start, end))| is_inside(start, end));
         let mut names: Vec<&str> = inside.map(|(name, _)| name.as_str()).collect();
         names.dedup();
         match names.len() {

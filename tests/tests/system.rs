@@ -20,6 +20,7 @@ mod differential;
 mod disk_full;
 mod domicile;
 mod drivers;
+mod encryption_at_rest;
 mod everyday;
 mod failover;
 mod follow_load;
@@ -32,6 +33,7 @@ mod isolation;
 mod literals;
 mod local_cluster;
 mod logical_replication;
+mod lost_majority;
 mod lost_region;
 #[path = "monitoring/main.rs"]
 mod monitoring;

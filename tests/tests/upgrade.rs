@@ -49,7 +49,7 @@ fn unpack(release: &str, name: &str, scratch: &Scratch, sql_port: u16) -> Result
 }
 
 /// Runs `QUESTIONS.sql`, which must answer what the release answered: `QUESTIONS.out`.
-fn answers_as_released(sql_port: u16, questions: &str, store: &str) -> Result<()> {
+pub(crate) fn answers_as_released(sql_port: u16, questions: &str, store: &str) -> Result<()> {
     let expected = std::fs::read_to_string(stores().join(format!("{questions}.out")))?;
     let questions = stores().join(format!("{questions}.sql"));
     let answers = psql(sql_port, &["-f", questions.to_str().context("a path in UTF-8")?])?;

@@ -1,6 +1,7 @@
-//! The keys that encrypt backups, and where a node gets them.
+//! The keys that encrypt backups, and where a node gets them and those of its store.
 
 use std::fmt;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Names a key without revealing it: the beginning of the SHA-256 of its text in lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct KeyId(pub [u8; 8]);
+pub(crate) struct KeyId(pub [u8; 8]);
 
 impl fmt::Display for KeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -28,7 +29,7 @@ impl fmt::Display for KeyId {
 }
 
 #[derive(Clone)]
-pub(super) struct Key([u8; SECRET_BYTES]);
+pub(crate) struct Key([u8; SECRET_BYTES]);
 
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -46,6 +47,10 @@ impl Key {
         let digits: Vec<u8> = text.chars().map(|digit| digit.to_digit(16).map(|value| value as u8)).collect::<Option<_>>()?;
         let (pairs, []) = digits.as_chunks::<2>() else { return None };
         pairs.iter().map(|[high, low]| (high << 4) | low).collect::<Vec<u8>>().try_into().ok().map(Key)
+    }
+
+    pub fn secret(&self) -> [u8; SECRET_BYTES] {
+        self.0
     }
 
     pub fn to_text(&self) -> String {
@@ -73,10 +78,15 @@ pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N]> {
 
 /// The keys of this node; the first one encrypts. Empty if it has no flag for them.
 pub(super) async fn load(flags: &BackupFlags) -> Result<Vec<Key>> {
-    let (flag, text) = match (&flags.backup_key_file, &flags.backup_key_command) {
-        (Some(file), _) => ("--backup-key-file", within_timeout(async { read_text(tokio::fs::File::open(file).await?).await }).await),
-        (None, Some(command)) => ("--backup-key-command", within_timeout(run(command)).await),
-        (None, None) => return Ok(Vec::new()),
+    load_from(("--backup-key-file", flags.backup_key_file.as_deref()), ("--backup-key-command", flags.backup_key_command.as_deref())).await
+}
+
+/// The keys in a file or in the output of a command. Each comes with the name of its flag, for errors.
+pub(crate) async fn load_from(file: (&str, Option<&Path>), command: (&str, Option<&str>)) -> Result<Vec<Key>> {
+    let (flag, text) = match (file, command) {
+        ((flag, Some(file)), _) => (flag, within_timeout(async { read_text(tokio::fs::File::open(file).await?).await }).await),
+        (_, (flag, Some(command))) => (flag, within_timeout(run(command)).await),
+        _ => return Ok(Vec::new()),
     };
     let keys = text.map_err(|error| error.to_string()).and_then(|text| parse_all(&text));
     keys.map_err(|why| SqlError::new(SqlState::CONFIG_FILE_ERROR, format!("{flag}: {why}")))

@@ -8,6 +8,7 @@
 //!   create      reads the versions of one layer: a full backup or an increment
 //!   chunks      writes them in chunks
 //!   restore     restores a cluster or a database
+//!   recover     writes a full backup from the stores that a lost majority has left
 //!   load        writes the rows of a restore
 //!   source      reads the catalog of a chain; verifies a target
 //!   residency   rows that must stay in a region
@@ -29,11 +30,12 @@ pub(crate) mod cli;
 mod create;
 mod file;
 pub(crate) mod flags;
-mod keys;
+pub(crate) mod keys;
 mod layer;
 mod load;
 mod progress;
 pub(crate) mod protocol;
+pub(crate) mod recover;
 mod residency;
 mod restore;
 pub(crate) mod service;

@@ -27,7 +27,7 @@ mod memory;
 mod metrics;
 mod pages;
 pub(crate) mod partition;
-mod retention;
+pub(crate) mod retention;
 mod security;
 mod status;
 mod store;
@@ -121,6 +121,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
 #[derive(Debug, Default)]
 pub(crate) struct AddedFlags {
     pub backups: BackupFlags,
+    pub encryption: crate::encryption::EncryptionFlags,
     pub partition_file: Option<std::path::PathBuf>,
 }
 
@@ -144,7 +145,13 @@ pub(crate) async fn run_with(options: ServeOptions, added: AddedFlags) -> Result
     let files = FileBudget::raise(flags.clients.max_connections, !single)?;
     let has_peers = options.member.as_ref().is_some_and(|member| !member.cluster.others().is_empty());
     let memory = MemoryPlan::apply(&flags.store)?;
-    let engine = store::open(&flags.store, &memory, files.store, has_peers)?;
+    let keys_hangup = signal(SignalKind::hangup())?;
+    let keys = added.encryption.load().await?;
+    let engine = store::open(&flags.store, &memory, &keys, files.store, has_peers)?;
+    if keys.current().is_some() {
+        meridian_storage::encryption::encrypt_temporary_files();
+        tasks.spawn(added.encryption.follow(keys, keys_hangup));
+    }
     let clock = time::start(source, single, &*engine)?;
     let transport = cluster::open_transport(&options, &clock, &entropy, &tasks).await?;
     if let Some(file) = added.partition_file {

@@ -12,17 +12,27 @@ use meridian_storage::engine::{Batch, Engine, Space};
 /// Where, in `Space::Meta`, a store keeps the TTL in milliseconds and that timestamp: eight bytes each.
 const RETENTION_META_KEY: &[u8] = &[0x12];
 
-/// Notes that the node runs with `ttl` from `now` on. Returns the timestamp below which versions may be gone, whatever that TTL says.
-pub(super) fn collected_below(engine: &dyn Engine, ttl: Duration, now: Timestamp) -> Result<Timestamp> {
+/// The TTL that the store was last used with, and the timestamp below which an earlier TTL may have removed versions.
+fn stored(engine: &dyn Engine) -> Result<Option<(Duration, Timestamp)>> {
     let number = |bytes: &[u8]| bytes.try_into().ok().map(u64::from_be_bytes);
-    let stored = engine.get(Space::Meta, RETENTION_META_KEY)?;
     let read = |bytes: &[u8]| {
         let (millis, below) = bytes.split_at_checked(8)?;
         Some((Duration::from_millis(number(millis)?), Timestamp::from_raw(number(below)?)))
     };
-    let stored = stored.map(|bytes| read(&bytes).context("the store's note of its --gc-ttl is illegible")).transpose()?;
+    let stored = engine.get(Space::Meta, RETENTION_META_KEY)?;
+    stored.map(|bytes| read(&bytes).context("the store's note of its --gc-ttl is illegible")).transpose()
+}
+
+/// The oldest timestamp at which a store that was last written at `last_write` can be read.
+pub(crate) fn oldest_readable(engine: &dyn Engine, last_write: Timestamp) -> Result<Timestamp> {
+    let (ttl, below) = stored(engine)?.context("the store has no note of its --gc-ttl")?;
+    Ok(below.max(last_write.minus(ttl)))
+}
+
+/// Notes that the node runs with `ttl` from `now` on. Returns the timestamp below which versions may be gone, whatever that TTL says.
+pub(super) fn collected_below(engine: &dyn Engine, ttl: Duration, now: Timestamp) -> Result<Timestamp> {
     let millis = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-    let below = match stored {
+    let below = match stored(engine)? {
         Some((former, below)) if former == Duration::from_millis(millis) => return Ok(below),
         Some((former, below)) => below.max(now.minus(former)),
         None => Timestamp::ZERO,

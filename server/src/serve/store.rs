@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use meridian_replication::registry::SET_ASIDE_META_KEY;
+use meridian_storage::encryption::Keyring;
 use meridian_storage::rocks::{self, RocksEngine, RocksOptions, Trouble};
 use meridian_storage::{Batch, Engine, Reader, Space, StorageError};
 use meridian_txn::Config as TxnConfig;
@@ -84,7 +85,7 @@ fn note_set_aside(engine: &RocksEngine, lies_there: bool) -> Result<()> {
 
 /// Opens the store, or creates it. A damaged one of a node that `has_peers` is put aside, and the node joins anew: the others have everything. Alone, a node with a
 /// damaged store serves nothing. At most `open_files` data files are kept open.
-pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, open_files: u64, has_peers: bool) -> Result<Arc<dyn Engine>> {
+pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, keys: &Keyring, open_files: u64, has_peers: bool) -> Result<Arc<dyn Engine>> {
     let dir = &flags.data_dir;
     std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     crate::permissions::restrict_store(dir);
@@ -101,7 +102,7 @@ pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, open_files: u64, has
     };
     let (reopens, begun) = (std::env::var_os(REOPENS).is_some(), std::time::Instant::now());
     let engine = loop {
-        match RocksEngine::open(dir, &rocks) {
+        match RocksEngine::open_with(dir, &rocks, keys) {
             Ok(engine) => break engine,
             // The node's former process is gone only with its last thread, which has to wait for a processor like everybody.
             Err(StorageError::Io(what)) if what.contains("in use by another process") && begun.elapsed() < IN_USE_PATIENCE => {

@@ -1,0 +1,98 @@
+//! Chooses the instant that a recovery goes back to, and the source of each part of the key space.
+
+use anyhow::{Result, bail};
+use meridian_clock::Timestamp;
+use meridian_replication::store::CLOSED_LAG;
+use meridian_sql::catalog::backup::{counter_spans, metadata_spans, table_span};
+use meridian_storage::{Engine, Key, Span};
+use meridian_txn::offline::resolve_intents;
+
+use super::survivor::Survivor;
+use crate::backup::time::Millis;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// By its position in the list.
+    Survivor(usize),
+    Archive,
+    Lost,
+}
+
+pub(super) struct Plan {
+    pub at: Millis,
+    /// They cover what a backup holds, and none crosses the border of a surviving range.
+    pub parts: Vec<(Span, Origin)>,
+}
+
+impl Plan {
+    /// Also turns committed intents into versions. `archive_end` is the newest instant in the archive.
+    pub fn make(survivors: &[Survivor], archive_end: Option<Timestamp>) -> Result<Plan> {
+        let candidates: Vec<(Span, Option<(usize, Timestamp)>)> =
+            cut(survivors).map(|span| (span.clone(), newest(survivors, &span))).collect();
+        let reach = |best: &Option<(usize, Timestamp)>| best.map(|(_, complete)| complete).max(archive_end);
+        let Some(limit) = candidates.iter().filter_map(|(_, best)| reach(best)).min() else { bail!("these stores hold no replica") };
+
+        let store_of =
+            |key: &[u8]| newest(survivors, &Span::point(Key::copy_from_slice(key))).map(|(at, _)| &survivors[at].engine as &dyn Engine);
+        let usable = |best: Option<(usize, Timestamp)>| best.filter(|(_, complete)| *complete >= limit).map(|(survivor, _)| survivor);
+        let mut complete = limit;
+        for (span, best) in &candidates {
+            let Some(survivor) = usable(*best) else { continue };
+            complete = complete.min(resolve_intents(&survivors[survivor].engine, span, limit, &store_of)?);
+        }
+
+        let (at, mut parts) = (Millis::before(complete), Vec::new());
+        for (span, best) in candidates {
+            let origin = match usable(best) {
+                Some(survivor) if survivors[survivor].collected_below <= at.timestamp() => Origin::Survivor(survivor),
+                _ if archive_end.is_some() => Origin::Archive,
+                Some(survivor) => bail!(
+                    "the newest instant that all surviving ranges have complete is {at}, and {} has collected versions that are older than {}: name \
+                     backups with --archive",
+                    survivors[survivor].dir.display(),
+                    Millis::before(survivors[survivor].collected_below)
+                ),
+                None if span.start < table_span().start => bail!("no replica of the catalog has survived: name backups with --archive"),
+                None => Origin::Lost,
+            };
+            parts.push((span, origin));
+        }
+        Ok(Plan { at, parts })
+    }
+
+    /// The parts from `origin`, with neighbours joined.
+    pub fn spans_from(&self, origin: Origin) -> Vec<Span> {
+        let mut spans: Vec<Span> = Vec::new();
+        for (span, _) in self.parts.iter().filter(|(_, from)| *from == origin) {
+            match spans.last_mut().filter(|last| last.end == span.start) {
+                Some(last) => last.end = span.end.clone(),
+                None => spans.push(span.clone()),
+            }
+        }
+        spans
+    }
+}
+
+/// The keys of a backup, cut at every border of a surviving range.
+fn cut(survivors: &[Survivor]) -> impl Iterator<Item = Span> {
+    let ranges = survivors.iter().flat_map(|survivor| &survivor.ranges);
+    let mut borders: Vec<Key> = ranges.flat_map(|range| [range.span.start.clone(), range.span.end.clone()]).collect();
+    borders.sort_unstable();
+    borders.dedup();
+    let mut spans = [metadata_spans(), vec![table_span()]].concat();
+    spans.sort_by(|a, b| a.start.cmp(&b.start));
+    spans.into_iter().flat_map(move |span| {
+        let inside = borders.iter().filter(|border| span.start < **border && **border < span.end).cloned();
+        let ends: Vec<Key> = [span.start.clone()].into_iter().chain(inside).chain([span.end.clone()]).collect();
+        ends.windows(2).map(|pair| Span::new(pair[0].clone(), pair[1].clone())).collect::<Vec<_>>()
+    })
+}
+
+/// The survivor that has most of `span`, and the instant up to which its copy serves.
+fn newest(survivors: &[Survivor], span: &Span) -> Option<(usize, Timestamp)> {
+    let copies = survivors.iter().enumerate().filter_map(|(number, survivor)| Some((number, survivor.closed_at(&span.start)?)));
+    let (survivor, closed) = copies.max_by_key(|(_, closed)| *closed)?;
+    // A transaction can commit below the version of the counter that covers its numbers, by the lag of closed timestamps at most.
+    let has_counters = counter_spans().iter().any(|counters| counters.overlaps(span));
+    Some((survivor, if has_counters { closed.minus(CLOSED_LAG) } else { closed }))
+}
