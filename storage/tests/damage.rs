@@ -27,6 +27,7 @@ plain_and_encrypted!(
     a_torn_last_group_is_no_damage,
     damage_that_is_read_ends_the_store,
     a_damaged_log_opens_when_the_loss_is_accepted,
+    a_store_opens_after_a_space_has_lost_its_only_file,
     a_store_is_put_aside_and_taken_back,
     a_store_of_more_than_a_thousand_files_works,
 );
@@ -306,6 +307,19 @@ fn a_damaged_log_opens_when_the_loss_is_accepted(keys: &Keyring) {
     let (log, state): (Vec<_>, Vec<_>) = found.keys().partition(|(space, _)| *space == Space::Log);
     assert_eq!(state.len(), there.keys().filter(|(space, _)| *space != Space::Log).count());
     assert!((1..40).contains(&log.len()) && log.iter().enumerate().all(|(n, (_, at))| *at == key(n as u32)), "{log:?}");
+}
+
+fn a_store_opens_after_a_space_has_lost_its_only_file(keys: &Keyring) {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = RocksEngine::open_with(dir.path(), &small(), keys).unwrap();
+    apply(&engine, 0..10);
+    engine.flush().unwrap();
+    drop(engine);
+    let data = files(dir.path()).into_iter().find(|file| file.extension().is_some_and(|e| e == "sst")).unwrap();
+    fs::remove_file(dir.path().join(data)).unwrap();
+    let damage = rocks::examine_with(dir.path(), keys).unwrap().damage.unwrap();
+    rocks::accept_loss_with(dir.path(), &damage, &[], keys).unwrap();
+    assert_eq!(open_and_read(dir.path(), keys).unwrap().len(), 20);
 }
 
 /// A store that is put aside leaves room for a new one, and can be taken back.

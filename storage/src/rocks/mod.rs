@@ -273,6 +273,7 @@ impl RocksEngine {
         } else {
             rekey::require_keys(dir, keys)?;
         }
+        scratch::remove_leftover(dir).map_err(|error| examine::failed(dir, &error))?;
         if keys.current().is_some() {
             rekey::begin_encryption(dir, state)?;
         }

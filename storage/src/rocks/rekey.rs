@@ -59,6 +59,7 @@ impl RocksEngine {
     pub fn rekey(&self) -> Result<bool> {
         let mut finished_under = self.rekeyed_under.lock();
         let Some(current) = self.keys.current().filter(|current| *finished_under != Some(*current)) else { return Ok(true) };
+        *finished_under = None;
         let (deadline, database) = (Instant::now() + ROUND_TIME, self.dir.join(identity::DATABASE_DIR));
         let mut plain = Vec::new();
         for file in store_files(&self.dir).map_err(|error| failed(&self.dir, &error))? {

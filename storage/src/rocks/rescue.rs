@@ -7,6 +7,7 @@
 //! ```
 //! Nothing is deleted. Operators remove `damaged-n` and `lost-n` once they have copied what they need.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -155,7 +156,10 @@ pub fn accept_loss_with(dir: &Path, damage: &Damage, damaged: &[DamagedFile], ke
     encrypted_env::encrypt(&mut options, keys);
     options.set_track_and_verify_wals_in_manifest(false);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    let families = Db::list_cf(&options, &database).map_err(super::translate)?;
+    // Rebuilding the manifest drops a column family that has no data file left.
+    options.create_missing_column_families(true);
+    let mut families: BTreeSet<String> = Db::list_cf(&options, &database).map_err(super::translate)?.into_iter().collect();
+    families.extend(Space::ALL.map(|space| super::family_name(space).to_owned()));
     let families = families.into_iter().map(|name| {
         let options = super::family_space(&name).map_or_else(Options::default, super::plain_family_options);
         ColumnFamilyDescriptor::new(name, options)

@@ -12,6 +12,14 @@ use crate::engine::{Result, StorageError};
 
 const SCRATCH_DIR: &str = "scratch-copy";
 
+/// Deletes the copy of a process that was interrupted. The caller holds the store.
+pub(super) fn remove_leftover(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir.join(SCRATCH_DIR)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
 /// A copy inside the store's directory. Nobody can open the original while it exists, and dropping it deletes it.
 #[derive(Debug)]
 pub struct ScratchCopy {
@@ -41,9 +49,7 @@ impl ScratchCopy {
     }
 
     fn fill(&self, dir: &Path) -> io::Result<()> {
-        if self.path.exists() {
-            fs::remove_dir_all(&self.path)?;
-        }
+        remove_leftover(dir)?;
         let database = self.path.join(identity::DATABASE_DIR);
         fs::create_dir_all(&database)?;
         for name in [identity::IDENTITY_FILE, WITNESS_FILE, DAMAGED_FILE].into_iter().filter(|name| dir.join(name).exists()) {
