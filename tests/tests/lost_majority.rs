@@ -28,6 +28,12 @@ fn sql(server: &Server, statement: &str) -> Result<String> {
     output_of(Command::new("psql").args(["-XqAt", "-v", "ON_ERROR_STOP=1", &server.url(), "-c", statement]))
 }
 
+fn wait_for_one_replica(server: &Server, table: &str) -> Result<Duration> {
+    let is_alone = |range: &str| range.split('|').nth(4).is_some_and(|replicas| !replicas.contains(','));
+    let ranges = || sql(server, &format!("SHOW RANGES FROM TABLE {table}"));
+    wait_until("the table has one replica", LIMIT, || ranges().is_ok_and(|ranges| ranges.lines().all(is_alone)))
+}
+
 struct Disaster {
     scratch: Scratch,
     first_port: u16,
@@ -73,7 +79,7 @@ impl Disaster {
     }
 
     /// Returns the report, and the new cluster.
-    fn recover(&self, flags: &str) -> Result<(String, Server)> {
+    fn recover(&self, flags: &str, locality: &str) -> Result<(String, Server)> {
         let before = checksums(&self.data_dir(2))?;
         let report = self.step(0, flags, "")?;
         println!("{report}");
@@ -81,7 +87,7 @@ impl Disaster {
         self.step(1, flags, "")?;
         ensure!(checksums(&self.data_dir(2))? == before, "the survivor's store has changed");
         let options = ServerOptions::single(self.scratch.path(), port(self.first_port)).flag("--backup-dir", &self.backup_dir());
-        let server = Server::start_ready(options.flag("--locality", "region=r0"))?;
+        let server = Server::start_ready(options.flag("--locality", locality))?;
         self.step(2, "", &server.url())?;
         Ok((report, server))
     }
@@ -106,6 +112,11 @@ async fn one_lagging_node_of_three_gives_a_consistent_and_recent_cluster() -> Re
     let mut disaster = Disaster::start_cluster(1086)?;
     let first = &disaster.nodes[0];
     sql(first, "CREATE TABLE quiet AS SELECT g FROM generate_series(1, 100) g")?;
+    sql(
+        first,
+        "CREATE TABLE alone (id int PRIMARY KEY); ALTER TABLE alone CONFIGURE ZONE USING num_replicas = 1, constraints = '[+region=r2]'",
+    )?;
+    wait_for_one_replica(first, "alone")?;
     sql(first, "CREATE TABLE parent (id serial PRIMARY KEY); CREATE TABLE child (id int PRIMARY KEY REFERENCES parent)")?;
     let writer = tokio::spawn(write_pairs(first.url()));
     sql(first, "ALTER TABLE child SPLIT AT VALUES (1), (20)")?;
@@ -114,7 +125,7 @@ async fn one_lagging_node_of_three_gives_a_consistent_and_recent_cluster() -> Re
     disaster.lose_two_nodes()?;
     let commits = writer.await?;
 
-    let (report, server) = disaster.recover("")?;
+    let (report, server) = disaster.recover("", "region=r2")?;
     ensure!(report.contains("Every range has a surviving replica"), "{report}");
     let recovered: usize = sql(&server, "SELECT count(*) FROM parent")?.parse()?;
     let settled = commits.iter().filter(|commit| **commit + SETTLING < paused).count();
@@ -130,10 +141,7 @@ fn a_range_without_a_survivor_is_named_and_comes_from_the_archive() -> Result<()
     let first = &disaster.nodes[0];
     sql(first, "CREATE TABLE kept (id int PRIMARY KEY); CREATE TABLE gone (id int PRIMARY KEY)")?;
     sql(first, "ALTER TABLE gone CONFIGURE ZONE USING num_replicas = 1, constraints = '[+region=r0]'")?;
-    let is_alone = |range: &str| range.split('|').nth(4).is_some_and(|replicas| !replicas.contains(','));
-    wait_until("the table has one replica", LIMIT, || {
-        sql(first, "SHOW RANGES FROM TABLE gone").is_ok_and(|ranges| ranges.lines().all(is_alone))
-    })?;
+    wait_for_one_replica(first, "gone")?;
     sql(first, "INSERT INTO kept VALUES (1); INSERT INTO gone VALUES (1), (2)")?;
     meridian(&["backup", "create", "--to", "archive", "--url", &first.url()])?;
     sql(first, "INSERT INTO kept VALUES (2); DELETE FROM gone WHERE id = 1; INSERT INTO gone VALUES (3)")?;
@@ -144,7 +152,7 @@ fn a_range_without_a_survivor_is_named_and_comes_from_the_archive() -> Result<()
 
     let report = disaster.step(0, "", "")?;
     ensure!(report.contains("No replica has survived: gone."), "{report}");
-    let (report, server) = disaster.recover("--archive archive")?;
+    let (report, server) = disaster.recover("--archive archive", "region=r0")?;
     ensure!(report.contains("From the archive: gone."), "{report}");
     assert_eq!(
         sql(&server, "SELECT (SELECT array_agg(id ORDER BY id) FROM kept), (SELECT array_agg(id ORDER BY id) FROM gone)")?,
@@ -154,7 +162,7 @@ fn a_range_without_a_survivor_is_named_and_comes_from_the_archive() -> Result<()
 }
 
 #[test]
-#[ignore = "needs an optimized binary in MERIDIAN_BINARY"]
+#[ignore = "needs an optimized binary in MERIDIAN_BIN"]
 fn tpcc_is_consistent_after_the_recovery() -> Result<()> {
     let mut disaster = Disaster::start_cluster(966)?;
     let url = disaster.nodes[0].url();
@@ -167,7 +175,7 @@ fn tpcc_is_consistent_after_the_recovery() -> Result<()> {
     workload.wait()?;
     lost?;
 
-    let (_, server) = disaster.recover("")?;
+    let (_, server) = disaster.recover("", "region=r2")?;
     println!("{}", meridian(&["workload", "tpcc", "check", "--url", &server.url()])?);
     ensure!(sql(&server, "SELECT count(*) > 60100 FROM orders")? == "t", "no order of the run has survived");
     Ok(())

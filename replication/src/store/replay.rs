@@ -15,7 +15,7 @@ use super::layout::{self, Applied};
 use super::merge::Stage;
 use super::raft_log::parse_record;
 use super::requests::RequestWindow;
-use super::{loss, snapshot};
+use super::{CLOSED_LAG, loss, snapshot};
 use crate::api::{INITIAL_TERM, RangeDescriptor, RangeId, ReplicaId, RequestId};
 
 type Result<T> = std::result::Result<T, StorageError>;
@@ -28,6 +28,8 @@ pub struct ReplayedRange {
     pub span: Span,
     /// The store has every write at or below this timestamp, as a version or as an intent.
     pub closed: Timestamp,
+    /// About when the replica last learned of a commit, or that there was none.
+    pub last_contact: Timestamp,
 }
 
 /// Replays all logs. Returns the ranges by key.
@@ -40,8 +42,14 @@ pub fn replay(engine: &dyn Engine) -> Result<Vec<ReplayedRange>> {
     for (replica, descriptor) in replicas {
         replay.run(Range::load(engine, replica, descriptor)?)?;
     }
-    let finished = replay.finished.into_values();
-    let mut ranges: Vec<_> = finished.map(|range| ReplayedRange { span: range.descriptor.span, closed: range.applied.closed }).collect();
+    // A range's only voter has every write that the range will ever have. Its timestamp is therefore one above the store's last commit and counter.
+    let after_all = replay.finished.values().map(|range| range.applied.closed).max().unwrap_or_default().plus(3 * CLOSED_LAG);
+    let replayed = |range: Range| ReplayedRange {
+        closed: if range.is_only_voter() && !range.has_stopped_early { after_all } else { range.applied.closed },
+        last_contact: range.applied.closed.plus(CLOSED_LAG),
+        span: range.descriptor.span,
+    };
+    let mut ranges: Vec<_> = replay.finished.into_values().map(replayed).collect();
     ranges.sort_by(|a, b| a.span.start.cmp(&b.span.start));
     Ok(ranges)
 }
@@ -52,13 +60,19 @@ struct Range {
     applied: Applied,
     requests: RequestWindow,
     stage: Option<Stage>,
+    has_stopped_early: bool,
 }
 
 impl Range {
     fn load(engine: &dyn Engine, replica: ReplicaId, descriptor: RangeDescriptor) -> Result<Range> {
         let applied = layout::read_applied(engine, descriptor.id)?;
         let (requests, stage) = (RequestWindow::load(engine, descriptor.id, &applied)?, layout::read_stage(engine, descriptor.id)?);
-        Ok(Range { replica, descriptor, applied, requests, stage })
+        Ok(Range { replica, descriptor, applied, requests, stage, has_stopped_early: false })
+    }
+
+    fn is_only_voter(&self) -> bool {
+        let members = codec::conf_state(&self.descriptor);
+        members.voters == [self.replica.0] && members.voters_outgoing.is_empty()
     }
 
     fn is_fresh(&mut self, request: RequestId) -> bool {
@@ -85,8 +99,10 @@ impl Replay<'_> {
                 range.applied.closed = range.applied.closed.max(stored.closed);
             }
             let next = range.applied.index + 1;
-            let Some(entry) = self.entry(&range, next)?.filter(|_| next <= committed) else { break };
-            if !self.apply(&mut range, entry)? {
+            let Some(entry) = self.entry(&range, next)? else { break };
+            // What an only voter has stored is committed.
+            if !committed.is_some_and(|committed| next <= committed || range.is_only_voter()) || !self.apply(&mut range, entry)? {
+                range.has_stopped_early = true;
                 break;
             }
             range.applied.index = next;
@@ -100,11 +116,11 @@ impl Replay<'_> {
         stored.map(|bytes| parse_record(&bytes).map(|(entry, _)| entry)).transpose()
     }
 
-    /// How far the log is known to be committed.
-    fn committed_index(&self, range: &Range, stored: Option<ClosedAt>) -> Result<u64> {
+    /// How far the log is known to be committed. `None`: it does not continue the applied state.
+    fn committed_index(&self, range: &Range, stored: Option<ClosedAt>) -> Result<Option<u64>> {
         // The log below a snapshot may be another leader's.
         if self.entry(range, range.applied.index)?.is_some_and(|entry| entry.term != range.applied.term) {
-            return Ok(0);
+            return Ok(None);
         }
         let hard_state = self.engine.get(Space::Log, &layout::hard_state_key(range.descriptor.id, range.replica))?;
         let hard_state = hard_state.map(|bytes| HardState::parse(&bytes, "hard state")).transpose()?.unwrap_or_default();
@@ -113,7 +129,7 @@ impl Replay<'_> {
         cursor.seek_to_last();
         let by_last_entry = cursor.entry().map(|(_, record)| parse_record(record)).transpose()?.map_or(0, |(_, committed)| committed);
         cursor.status()?;
-        Ok(hard_state.commit.max(by_last_entry).max(stored.map_or(0, |stored| stored.index)))
+        Ok(Some(hard_state.commit.max(by_last_entry).max(stored.map_or(0, |stored| stored.index))))
     }
 
     /// Returns false if the replay of this range must end before the entry.

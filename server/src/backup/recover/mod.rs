@@ -11,14 +11,13 @@ mod archived;
 mod plan;
 mod survivor;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use meridian_replication::store::CLOSED_LAG;
 use meridian_sql::catalog::backup::{counter_spans, table_span};
 use meridian_storage::encryption::Keyring;
 use meridian_storage::mvcc::{Export, Selection};
@@ -31,7 +30,7 @@ use super::chunks::{ChunkWriter, Pending};
 use super::flags::BackupFlags;
 use super::layer::{self, LayerId, Manifest};
 use super::progress::{Progress, format_bytes};
-use super::target::Target;
+use super::target::{Target, if_present};
 use super::time::Millis;
 use crate::store_command::Names;
 
@@ -60,6 +59,10 @@ pub(crate) async fn run(options: RecoverOptions, keys: &Keyring) -> Result<()> {
     let flags = Arc::new(options.backups.checked()?);
     ensure!(flags.backup_dir.is_some() || options.to.starts_with("s3://"), "--to names a directory, so it needs --backup-dir");
     let mut target = Target::open(&flags, &options.to).await?;
+    ensure!(
+        if_present(LayerId::list(&target).await)?.is_none_or(|layers| layers.is_empty()),
+        "the target of --to holds a backup already: name a new one"
+    );
     let open = |dir: &PathBuf| Survivor::open(dir, keys).with_context(|| format!("reading the store in {}", dir.display()));
     let survivors: Vec<Survivor> = options.data_dirs.iter().map(open).collect::<Result<_>>()?;
     let cluster = cluster_of(&survivors)?;
@@ -81,7 +84,6 @@ pub(crate) async fn run(options: RecoverOptions, keys: &Keyring) -> Result<()> {
     }
 
     target.create(&cluster, &BTreeMap::new()).await?;
-    ensure!(LayerId::list(&target).await?.is_empty(), "the target of --to holds a backup already: name a new one");
     if let Some(archive) = archive {
         archive.copy(&archived, plan.at.timestamp(), &survivors[ARCHIVE_HOST].engine).await?;
     }
@@ -104,20 +106,20 @@ fn cluster_of(survivors: &[Survivor]) -> Result<String> {
 }
 
 fn report(survivors: &[Survivor], plan: &Plan) {
-    for Survivor { dir, ident, ranges, .. } in survivors {
-        let last_contact = ranges.iter().map(|range| range.closed.plus(CLOSED_LAG)).max();
-        let last_contact =
-            last_contact.map_or(String::new(), |at| format!(", last in contact with a majority at about {}", Millis::before(at)));
-        println!("{}: node {}, {} ranges{last_contact}", dir.display(), ident.node.0, ranges.len());
+    for Survivor { dir, ident, ranges, last_contact, .. } in survivors {
+        let (node, last_contact) = (ident.node.0, Millis::before(*last_contact));
+        println!("{}: node {node}, {} ranges, last in contact with a majority at about {last_contact}", dir.display(), ranges.len());
     }
     println!("The cluster goes back to {}. Every transaction that committed later is lost.", plan.at);
     let names = survivors.iter().map(|survivor| Names::read(&survivor.engine)).max_by_key(Names::table_count).unwrap_or_default();
     let (archived, lost) = (plan.spans_from(Origin::Archive), plan.spans_from(Origin::Lost));
-    for span in &archived {
-        println!("From the archive: {}.", names.in_span(span));
+    println!("The limit comes from {}: {}.", names.in_span(&plan.limit.0), plan.limit.1);
+    for tables in archived.iter().map(|span| names.in_span(span)).collect::<BTreeSet<String>>() {
+        println!("From the archive: {tables}.");
     }
+    let hex = |key: &[u8]| key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     for span in &lost {
-        println!("No replica has survived: {}.", names.in_span(span));
+        println!("No replica has survived: {}. Keys {} to {}.", names.in_span(span), hex(&span.start), hex(&span.end));
     }
     match (archived.is_empty(), lost.is_empty()) {
         (true, true) => println!("Every range has a surviving replica."),

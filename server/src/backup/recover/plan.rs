@@ -1,10 +1,11 @@
 //! Chooses the instant that a recovery goes back to, and the source of each part of the key space.
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use meridian_clock::Timestamp;
 use meridian_replication::store::CLOSED_LAG;
 use meridian_sql::catalog::backup::{counter_spans, metadata_spans, table_span};
-use meridian_storage::{Engine, Key, Span};
+use meridian_sql::catalog::replication::state::catalog_version_key;
+use meridian_storage::{Engine, Key, Span, mvcc};
 use meridian_txn::offline::resolve_intents;
 
 use super::survivor::Survivor;
@@ -20,6 +21,8 @@ pub(super) enum Origin {
 
 pub(super) struct Plan {
     pub at: Millis,
+    /// The part that allows no later instant, and why.
+    pub limit: (Span, &'static str),
     /// They cover what a backup holds, and none crosses the border of a surviving range.
     pub parts: Vec<(Span, Origin)>,
 }
@@ -30,7 +33,10 @@ impl Plan {
         let candidates: Vec<(Span, Option<(usize, Timestamp)>)> =
             cut(survivors).map(|span| (span.clone(), newest(survivors, &span))).collect();
         let reach = |best: &Option<(usize, Timestamp)>| best.map(|(_, complete)| complete).max(archive_end);
-        let Some(limit) = candidates.iter().filter_map(|(_, best)| reach(best)).min() else { bail!("these stores hold no replica") };
+        let lowest = candidates.iter().filter_map(|(span, best)| Some((reach(best)?, span))).min_by_key(|(complete, _)| *complete);
+        let Some((limit, span)) = lowest else { bail!("these stores hold no replica") };
+        let mut cause =
+            (span.clone(), if Some(limit) == archive_end { "the archive ends there" } else { "no replica is complete beyond it" });
 
         let store_of =
             |key: &[u8]| newest(survivors, &Span::point(Key::copy_from_slice(key))).map(|(at, _)| &survivors[at].engine as &dyn Engine);
@@ -38,7 +44,10 @@ impl Plan {
         let mut complete = limit;
         for (span, best) in &candidates {
             let Some(survivor) = usable(*best) else { continue };
-            complete = complete.min(resolve_intents(&survivors[survivor].engine, span, limit, &store_of)?);
+            let decided = resolve_intents(&survivors[survivor].engine, span, limit, &store_of)?;
+            if decided < complete {
+                (complete, cause) = (decided, (span.clone(), "no survivor knows the outcome of a transaction"));
+            }
         }
 
         let (at, mut parts) = (Millis::before(complete), Vec::new());
@@ -55,9 +64,16 @@ impl Plan {
                 None if span.start < table_span().start => bail!("no replica of the catalog has survived: name backups with --archive"),
                 None => Origin::Lost,
             };
+            if let (Origin::Survivor(survivor), true) = (origin, span.contains(&catalog_version_key())) {
+                let version = mvcc::get(&survivors[survivor].engine, &catalog_version_key(), at.timestamp())?;
+                ensure!(
+                    version.is_some(),
+                    "the newest instant that all surviving ranges have complete is {at}, before the cluster had a catalog"
+                );
+            }
             parts.push((span, origin));
         }
-        Ok(Plan { at, parts })
+        Ok(Plan { at, limit: cause, parts })
     }
 
     /// The parts from `origin`, with neighbours joined.

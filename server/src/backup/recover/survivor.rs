@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use meridian_clock::Timestamp;
+use meridian_replication::store::StoreIdent;
 use meridian_replication::store::replay::{ReplayedRange, replay};
-use meridian_replication::store::{CLOSED_LAG, StoreIdent};
 use meridian_storage::encryption::Keyring;
-use meridian_storage::rocks::ScratchCopy;
+use meridian_storage::rocks::{ScratchCopy, examine_with};
 use meridian_storage::{ActiveVersion, RocksEngine, Version};
 
 use crate::serve::retention;
@@ -18,6 +18,7 @@ pub(super) struct Survivor {
     pub version: Version,
     /// By key.
     pub ranges: Vec<ReplayedRange>,
+    pub last_contact: Timestamp,
     /// Garbage collection may have removed versions that a read below this timestamp needs.
     pub collected_below: Timestamp,
     /// It is dropped before the copy that it has open.
@@ -28,12 +29,14 @@ pub(super) struct Survivor {
 impl Survivor {
     pub fn open(dir: &Path, keys: &Keyring) -> Result<Survivor> {
         let copy = ScratchCopy::of(dir)?;
+        // An error about a missing key then names a file of the original.
+        examine_with(dir, keys)?;
         let engine = copy.open(keys)?;
         let ident = StoreIdent::read(&engine)?.context("this node never belonged to a cluster")?;
         let (version, ranges) = (ActiveVersion::of_store(copy.path())?.get(), replay(&engine)?);
-        let newest = ranges.iter().map(|range| range.closed).max().unwrap_or_default();
-        let collected_below = retention::oldest_readable(&engine, newest.plus(CLOSED_LAG))?;
-        Ok(Survivor { dir: dir.to_owned(), ident, version, ranges, collected_below, engine, _copy: copy })
+        let last_contact = ranges.iter().map(|range| range.last_contact).max().context("this node has no replica")?;
+        let collected_below = retention::oldest_readable(&engine, last_contact)?;
+        Ok(Survivor { dir: dir.to_owned(), ident, version, ranges, last_contact, collected_below, engine, _copy: copy })
     }
 
     /// How far the range with this key is complete here; `None` without a replica.
