@@ -26,9 +26,9 @@ fn a_store_of_a_newer_format_is_refused_and_left_alone() -> Result<()> {
     ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
     let file = options.data_dir.join("STORE");
     let old = std::fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;
-    std::fs::write(&file, old.replace("format 3\n", "format 4\n"))?;
+    std::fs::write(&file, old.replace("format 3\n", "format 5\n"))?;
     let said = refusal(options.clone())?;
-    ensure!(said.contains("format 4") && said.contains("newer version"), "{said}");
+    ensure!(said.contains("format 5") && said.contains("newer version"), "{said}");
     // With the right mark it opens again: nothing was touched.
     std::fs::write(&file, old)?;
     Server::start_ready(options)?;
