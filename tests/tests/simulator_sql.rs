@@ -123,7 +123,8 @@ fn outboxes_vector_indexes_and_row_ttl_hold_under_faults() {
 fn a_subscription_gets_every_change_once_and_in_order() {
     watch_panics();
     let overrides = Overrides { scenarios: Some(vec!["change_streams".into()]), ttl: Some(0), ..sql() };
-    for seed in 1..=2 {
+    // In seed 26, all nodes ask for the subscription at the same moment.
+    for seed in [1, 26] {
         let report = run(Plan::with(seed, overrides.clone()), false);
         assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
     }

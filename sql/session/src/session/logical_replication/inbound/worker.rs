@@ -26,6 +26,8 @@ use crate::session::{Database, Session};
 const SUPERVISE_EVERY: Duration = Duration::from_millis(250);
 /// How often a node asks for the lock of a subscription.
 const CLAIM_EVERY: Duration = Duration::from_secs(2);
+/// Nodes that ask at the same moment refuse each other. So each adds this step to its pause, some times over, and they drift apart.
+const CLAIM_STAGGER: (Duration, u32) = (Duration::from_millis(100), 23);
 /// The pause after an error doubles from the first to the second.
 const RETRY_AFTER: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 /// Characters of an error that are kept.
@@ -127,7 +129,7 @@ impl Worker {
     async fn work_forever(&mut self, session: &mut Option<Session>) {
         loop {
             let Ok(Some(_lock)) = claim(&*self.database.kv, lock_name(self.subscription.id), self.pid, LockWait::NoWait).await else {
-                sleep(CLAIM_EVERY).await;
+                sleep(CLAIM_EVERY + CLAIM_STAGGER.0 * (self.database.kv.node().0 % CLAIM_STAGGER.1)).await;
                 continue;
             };
             let outcome = self.work(session).await;
