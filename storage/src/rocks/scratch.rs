@@ -20,7 +20,7 @@ pub(super) fn remove_leftover(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// A copy inside the store's directory. Nobody can open the original while it exists, and dropping it deletes it.
+/// A copy inside the store's directory. It locks the original against other processes, and dropping it deletes it.
 #[derive(Debug)]
 pub struct ScratchCopy {
     path: PathBuf,
