@@ -171,7 +171,7 @@ fn startup_packets() -> Result<()> {
         ("a value that the setting does not take", with(&[("statement_timeout", "soon")]), "22023"),
         ("an encoding that is not there", with(&[("client_encoding", "LATIN99")]), "22023"),
         ("options that do not parse", with(&[("options", "-z")]), "42601"),
-        ("the replication protocol", with(&[("replication", "database")]), "0A000"),
+        ("physical replication", with(&[("replication", "true")]), "0A000"),
         ("a name of 9,000 bytes", startup(VERSION_3, &[("user", &"x".repeat(9000)), ("database", "defaultdb")]), "28000"),
     ];
     for (name, bytes, code) in &corpus {
