@@ -247,6 +247,84 @@ fn rows_that_a_schema_change_moves_are_not_published_twice() -> Result<()> {
     Ok(())
 }
 
+/// What a publication gets of `transactions`, which run after `setup`. Each change has its operation, table, key and row.
+fn published(at: At, setup: &str, publication: &str, transactions: &[&str]) -> Result<String> {
+    at.run(&format!("DROP SCHEMA public CASCADE; CREATE SCHEMA public; DROP PUBLICATION IF EXISTS p; {setup}"))?;
+    at.run(&format!("CREATE PUBLICATION p FOR {publication}"))?;
+    let from = at.ask("SELECT pg_current_wal_lsn()")?;
+    transactions.iter().try_for_each(|transaction| at.run(transaction))?;
+    let lines = at.changes(&["--from", &from, "--publication", "p"])?;
+    let change = |line: &Value| {
+        let key = if line["op"] == "insert" { &Value::Null } else { &line["key"] };
+        let parts = [&line["op"], &line["table"], key, &line["row"]].into_iter().filter(|part| !part.is_null());
+        parts.map(|part| part.to_string().replace('"', "")).collect::<Vec<_>>().join(" ")
+    };
+    Ok(lines.iter().filter(|line| line["op"] != "commit").map(change).collect::<Vec<_>>().join(", "))
+}
+
+#[test]
+fn a_new_primary_key_is_published_with_updates_and_a_replaced_row_without() -> Result<()> {
+    let node = Meridian::start()?;
+    let setup = "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0), (252, 0)";
+    let transactions = [
+        "UPDATE t SET id = 4 WHERE id = 1; DELETE FROM t WHERE id = 252",
+        "DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (2, 1); UPDATE t SET v = 2 WHERE id = 4",
+        "INSERT INTO t VALUES (5, 0); UPDATE t SET id = 6 WHERE id = 5",
+    ];
+    let with = |operations: &str| published(At(node.port), setup, &format!("TABLE t WITH (publish = '{operations}')"), &transactions);
+    assert_eq!(
+        with("insert, update")?,
+        "delete t {id:1}, insert t {id:4,v:0}, update t {id:2} {id:2,v:1}, update t {id:4} {id:4,v:2}, insert t {id:6,v:0}"
+    );
+    assert_eq!(with("insert, delete")?, "delete t {id:252}, delete t {id:2}, insert t {id:2,v:1}, insert t {id:6,v:0}");
+
+    let setup = "CREATE TABLE t (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF t FOR VALUES FROM (0) TO (10);
+        CREATE TABLE high PARTITION OF t DEFAULT; INSERT INTO t VALUES (1), (2)";
+    let moves = ["UPDATE t SET id = CASE id WHEN 1 THEN 3 ELSE 12 END"];
+    assert_eq!(published(At(node.port), setup, "TABLE t WITH (publish = 'insert')", &moves)?, "insert high {id:12}");
+    Ok(())
+}
+
+#[test]
+fn writes_beside_a_schema_change_are_published() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    let (roots, no_truncate) = ("TABLE t WITH (publish_via_partition_root)", "TABLE t WITH (publish = 'insert, update, delete')");
+    let tables = |key: &str| {
+        format!(
+            "CREATE TABLE t (id int {key}, v int) PARTITION BY LIST (id); CREATE TABLE part (v int, id int {key});
+            INSERT INTO part VALUES (0, 1), (0, 2), (0, 3)"
+        )
+    };
+    let attach = ["ALTER TABLE t ATTACH PARTITION part DEFAULT; UPDATE t SET v = 1 WHERE id = 1; DELETE FROM t WHERE id = 2"];
+    assert_eq!(published(at, &tables("PRIMARY KEY"), roots, &attach)?, "delete t {id:2}, update t {id:1} {id:1,v:1}");
+    assert_eq!(published(at, &tables(""), roots, &attach)?, "delete t {id:1,v:0}, delete t {id:2,v:0}, insert t {id:1,v:1}");
+    let setup = format!("{}; ALTER TABLE t ATTACH PARTITION part DEFAULT", tables("PRIMARY KEY"));
+    let detach = ["UPDATE t SET v = 1 WHERE id = 1; ALTER TABLE t DETACH PARTITION part; DELETE FROM part"];
+    assert_eq!(published(at, &setup, roots, &detach)?, "update t {id:1} {id:1,v:1}");
+
+    let keyed = "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 5), (3, 0)";
+    let transactions = [
+        "ALTER TABLE t ALTER v TYPE int USING v * 2",
+        "DELETE FROM t WHERE id = 1; ALTER TABLE t ALTER id TYPE bigint; UPDATE t SET v = 1 WHERE id = 3",
+        "INSERT INTO t VALUES (4, 0); TRUNCATE t; INSERT INTO t VALUES (2, 10)",
+        "INSERT INTO t VALUES (5, 0); DROP TABLE t",
+    ];
+    assert_eq!(
+        published(at, keyed, no_truncate, &transactions)?,
+        "update t {id:2} {id:2,v:10}, delete t {id:1}, update t {id:3} {id:3,v:1}, \
+        insert t {id:4,v:0}, insert t {id:2,v:10}, insert t {id:5,v:0}"
+    );
+    let keyless = "CREATE TABLE t (v int); INSERT INTO t VALUES (1)";
+    let transactions = ["ALTER TABLE t ALTER v TYPE int USING v * 2", "TRUNCATE t; INSERT INTO t VALUES (2)"];
+    assert_eq!(published(at, keyless, no_truncate, &transactions)?, "insert t {v:2}");
+
+    assert_eq!(at.ask("ALTER TABLE t ALTER v TYPE text; UPDATE t SET v = 'x'")?, "0A000");
+    assert_eq!(at.ask("INSERT INTO t VALUES (3); ALTER PUBLICATION p DROP TABLE t")?, "0A000");
+    assert_eq!(at.ask("ALTER PUBLICATION p DROP TABLE t; DELETE FROM t; ALTER PUBLICATION p ADD TABLE t")?, "0A000");
+    at.run("CREATE TABLE seeded (v int); INSERT INTO seeded VALUES (1); ALTER PUBLICATION p ADD TABLE seeded")
+}
+
 #[test]
 fn changes_are_json_lines_from_a_position_or_a_slot() -> Result<()> {
     let node = Meridian::start()?;

@@ -15,6 +15,7 @@ use super::garbage::Garbage;
 use super::locality::Placing;
 use super::objects::Kind;
 use super::partition;
+use super::replication::markers;
 use super::routine::{Overloads, Routine};
 use super::snapshot::{CatalogSnapshot, Stored, next_version};
 use super::statistics::{changes_key, column_statistics_key, statistics_key};
@@ -50,6 +51,8 @@ pub struct CatalogChanges {
     perhaps_gone: BTreeSet<Oid>,
     /// What is written of each changed object; `None`: it is deleted.
     written: OrdMap<(Kind, Oid), Option<Fingerprint>>,
+    /// The tables and partitions that TRUNCATE has emptied, if change streams need to know.
+    truncated: OrdSet<Oid>,
     /// Storage ids of temporary tables that are new, or no longer used.
     temporary_rows: Vec<(Oid, bool)>,
     /// What is wished of the ranges of changed tables.
@@ -73,6 +76,7 @@ impl CatalogChanges {
             created: OrdSet::new(),
             perhaps_gone: BTreeSet::new(),
             written: OrdMap::new(),
+            truncated: OrdSet::new(),
             temporary_rows: vec![],
             placing: Placing::default(),
             keeps_names: base.stored.names_kept || base.forms.allows(Version::NEGOTIATED),
@@ -378,6 +382,18 @@ impl CatalogChanges {
         self.garbage.push(Garbage { storage, index: None, partition: None });
     }
 
+    /// Notes that TRUNCATE empties a table or a partition. A rewrite changes the same parts of its descriptor.
+    pub fn note_truncated(&mut self, relation: Oid, database: Oid) {
+        if uses::unnoted(|| markers::are_needed(&self.snapshot, database)) {
+            self.truncated.insert(relation);
+        }
+    }
+
+    /// Whether [`Self::note_truncated`] has noted this relation.
+    pub fn has_truncated(&self, relation: Oid) -> bool {
+        self.truncated.contains(&relation)
+    }
+
     /// Leaves the entries of one index to the garbage job.
     pub fn discard_index(&mut self, storage: Oid, index: u32) {
         self.garbage.push(Garbage { storage, index: Some(index), partition: None });
@@ -459,6 +475,7 @@ impl CatalogChanges {
         log.names_kept |= self.keeps_names;
         txn.put(VERSION_KEY.clone(), encode(&(version + 1))?, Expect::AsRead)?;
         txn.put(LOG_KEY.clone(), encode(&log)?, Expect::AsRead)?;
+        self.truncated.iter().try_for_each(|relation| txn.delete(markers::of_truncation(*relation)))?;
         if version != self.snapshot.stored.version {
             return Ok(None);
         }

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use parking_lot::Mutex;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use super::context::ExecContext;
@@ -159,6 +159,8 @@ pub struct Progress {
 struct State {
     accesses: FxHashMap<(Oid, TableAccess), AccessCounts>,
     command: Option<(LongCommand, Progress)>,
+    /// The tables whose rows the open transaction has written, also in savepoints that it has rolled back.
+    written: FxHashSet<Oid>,
 }
 
 /// See the module's description.
@@ -186,6 +188,9 @@ impl SessionMonitor {
     pub fn count(&self, table: Oid, access: TableAccess, counts: AccessCounts) {
         let mut state = self.state.lock();
         state.accesses.entry((table, access)).or_default().add(&counts);
+        if counts.rows > 0 && matches!(access, TableAccess::Insert | TableAccess::Update | TableAccess::Delete) {
+            state.written.insert(table);
+        }
         match (&mut state.command, access) {
             (Some((LongCommand::CreateIndex(_) | LongCommand::Rewrite, progress)), TableAccess::Sequential | TableAccess::Index(_)) => {
                 progress.rows_read += if progress.has_read_all { 0 } else { counts.rows };
@@ -198,6 +203,16 @@ impl SessionMonitor {
     /// What was counted since the last call.
     pub fn take_accesses(&self) -> FxHashMap<(Oid, TableAccess), AccessCounts> {
         std::mem::take(&mut self.state.lock().accesses)
+    }
+
+    /// The tables whose rows were written since [`Self::forget_written`]. A partition counts as its root.
+    pub fn written(&self) -> FxHashSet<Oid> {
+        self.state.lock().written.clone()
+    }
+
+    /// Forgets the written tables, except for `kept`.
+    pub fn forget_written(&self, kept: &FxHashSet<Oid>) {
+        self.state.lock().written.retain(|table| kept.contains(table));
     }
 
     /// Sets the long command that runs, and returns the one before.

@@ -582,6 +582,7 @@ impl DdlRun<'_> {
                 None => ids.push(*id),
             }
         }
+        all.iter().for_each(|id| self.changes.note_truncated(*id, self.database));
         for (partition, of) in partitions.iter().filter(|(_, of)| !ids.contains(&of.table)) {
             self.truncate_partition(partition.id, of)?;
             if truncate.restart {

@@ -312,6 +312,7 @@ impl Session {
             }
             if let Change::Statement(ddl) = change {
                 self.refuse_busy_tables(ddl, &catalog, &changes, &changed.jobs)?;
+                self.check_altered_publications(&catalog, changes.snapshot())?;
                 // BEFORE TRUNCATE triggers see the rows under the locks, and may change the catalog.
                 if !std::mem::replace(&mut has_fired, true) && self.fire_truncate_triggers(ddl, TriggerTiming::Before).await? {
                     continue;
@@ -487,10 +488,12 @@ impl Session {
         if manner.unread {
             running.execution.leave_unread();
         }
+        let written_by_user = self.env.functions.statistics.monitor().written();
         while self.next_batch(&mut running, Arc::from([]), Commit::Later).await?.is_some() {}
         self.note_rows(running.execution.affected());
-        if role.is_some() {
-            self.count_written(running.execution.plan(), running.execution.affected());
+        match role {
+            Some(_) => self.count_written(running.execution.plan(), running.execution.affected()),
+            None => self.env.functions.statistics.monitor().forget_written(&written_by_user),
         }
         Ok(running.execution.affected())
     }

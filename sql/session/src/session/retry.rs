@@ -91,7 +91,10 @@ impl Session {
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction to take back")) };
         match point.savepoint {
             Some(savepoint) => txn.kv.rollback_to(savepoint)?,
-            None => txn.restart(),
+            None => {
+                txn.restart();
+                self.env.functions.statistics.monitor().forget_written(&Default::default());
+            }
         }
         self.restore(&point.checkpoint).await
     }

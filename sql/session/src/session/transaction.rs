@@ -462,6 +462,7 @@ impl Session {
         }
         if self.txn.is_some() {
             self.rely_on_relations().await?;
+            self.check_published_rewrites()?;
         }
         self.env.functions.advisory.check()?;
         let cancel = self.cancel.clone();
@@ -533,6 +534,7 @@ impl Session {
             self.open_changes.clear();
             txn.written.commit_to(&self.db);
         }
+        self.env.functions.statistics.monitor().forget_written(&Default::default());
         self.leave_former_database();
         self.env.functions.notifications.end_transaction();
         let begin = self.settings_at_begin.take();

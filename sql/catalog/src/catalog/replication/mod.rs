@@ -3,6 +3,7 @@
 //! A database's descriptor has them as a hidden setting, since a new field would break programs that construct it. No statement can reach a
 //! setting of a database whose [`StoredSetting::database`] is set.
 
+pub mod markers;
 mod published;
 pub mod state;
 

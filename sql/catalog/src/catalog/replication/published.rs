@@ -33,6 +33,24 @@ impl PublishedTable {
         let all = self.holder.table().into_iter().flat_map(|table| &table.columns);
         all.filter(|column| !column.hidden && column.generated.is_none()).filter(is_listed)
     }
+
+    /// The ids of the columns of its primary key, if it has one and all of them are published.
+    pub fn key(&self) -> Option<Vec<u32>> {
+        let key: Vec<u32> = self.holder.table()?.primary_key()?.declared().iter().map(|key| key.column).collect();
+        key.iter().all(|id| self.columns().any(|column| column.id == *id)).then_some(key)
+    }
+
+    /// Whether the table was rewritten or truncated since it was `old`, and has no key by which to match its rows with the former ones.
+    /// A rewrite can change any value, so a stream cannot tell which rows were written beside it.
+    pub fn has_unmatched_rows(&self, old: &PublishedTable) -> bool {
+        let storage = |of: &PublishedTable| of.holder.table().map(|table| table.storage_id);
+        self.holder.id == old.holder.id && storage(self) != storage(old) && self.key().is_none_or(|key| Some(key) != old.key())
+    }
+
+    /// Its OID, and those of the partitioned tables above it.
+    pub fn lineage<'c>(&self, catalog: &'c CatalogSnapshot) -> impl Iterator<Item = Oid> + 'c {
+        std::iter::successors(Some(self.id), |id| Some(catalog.relations.get(id)?.partition.as_ref()?.parent))
+    }
 }
 
 /// Whether a publication can have this relation.

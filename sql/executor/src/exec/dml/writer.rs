@@ -11,7 +11,9 @@ use rustc_hash::FxHashMap;
 use super::describe::unique_violation;
 use super::index_calls::computes_with_calls;
 use super::key_locks::KeyLocks;
+use crate::catalog::colocation::ordinary_key;
 use crate::catalog::descriptor::{IndexDescriptor, IndexKey, IndexState, RelationDescriptor};
+use crate::catalog::replication::markers;
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::eval::{eval, eval_bool};
@@ -388,6 +390,7 @@ impl TableWriter {
             self.remove_entry(entry, known, cx)?;
             if entry.layout == 0 {
                 cx.txn.mark_moved(&entry.key).map_err(kv_error)?;
+                self.mark_key_change(&entry.key, row, cx)?;
             }
         }
         let before = ByKey::new(old);
@@ -404,6 +407,23 @@ impl TableWriter {
             becomes(known, &entry.key, Some(&entry.value));
             let value = self.value_to_write(entry.layout, &entry.key, entry.value, is_new, cx)?;
             cx.put(entry.key, value, Expect::AsRead)?;
+        }
+        Ok(())
+    }
+
+    /// Tells change streams that the row at `old_key` is updated to `row`. As in PostgreSQL, a move to another partition is no update for them.
+    fn mark_key_change(&self, old_key: &[u8], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+        if !markers::are_needed(&cx.catalog, self.relation.database) {
+            return Ok(());
+        }
+        let primary = &self.layouts[0];
+        let mut partition = primary.prefix.clone();
+        if let Some(number) = primary.keys.first().filter(|_| self.relation.partitioned.is_some()) {
+            number.encode(&row[number.ordinal], &mut partition)?;
+        }
+        if ordinary_key(old_key).starts_with(&partition) {
+            cx.txn.delete(markers::of_row(old_key, markers::KEY_LEFT))?;
+            cx.txn.delete(markers::of_row(&primary.key(row)?, markers::KEY_TAKEN))?;
         }
         Ok(())
     }

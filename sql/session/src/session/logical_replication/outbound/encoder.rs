@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
+use meridian_storage::Key;
 use meridian_storage::row::{has_references, references};
 use tokio::sync::mpsc;
 
@@ -72,15 +73,56 @@ impl Encoder {
     }
 
     pub async fn change(&mut self, change: Change, types: &Types) -> Result<()> {
-        let Change { commit, source, old, new, .. } = &change;
-        let id = source.relation.id;
+        let Change { commit, source, key, old, new } = &change;
+        let unchanged: Vec<u32> = match (old, new) {
+            (Some(old), Some(new)) => {
+                let before = references(old)?;
+                references(new)?.into_iter().filter(|kept| before.contains(kept)).map(|(column, _)| column).collect()
+            }
+            _ => Vec::new(),
+        };
+        let (mut old_values, mut new_values) = (None, None);
+        if let Some(old) = old {
+            let identity = source.columns.iter().zip(&source.relation.columns).filter(|(_, column)| column.is_key);
+            let wanted: Vec<u32> = identity.map(|(id, _)| *id).collect();
+            old_values = Some(self.values(source, (key, old), commit.prev(), &wanted, types).await?);
+        }
+        if let Some(new) = new {
+            let wanted: Vec<u32> = source.columns.iter().copied().filter(|column| !unchanged.contains(column)).collect();
+            let values = new_values.insert(self.values(source, (key, new), *commit, &wanted, types).await?);
+            values
+                .iter_mut()
+                .zip(&source.columns)
+                .filter(|(_, id)| unchanged.contains(id))
+                .for_each(|(value, _)| *value = Value::Unchanged);
+        }
+        self.put_row(*commit, source, old_values, new_values, types).await
+    }
+
+    /// Sends the change of a row. Of `old` only the replica identity is sent, and for an update only if the consumer needs it.
+    pub async fn put_row(
+        &mut self,
+        commit: Timestamp,
+        source: &Arc<Source>,
+        old: Option<Vec<Value>>,
+        new: Option<Vec<Value>>,
+        types: &Types,
+    ) -> Result<()> {
+        let (id, columns) = (source.relation.id, &source.relation.columns);
+        let old = old.map(|mut values| {
+            values.iter_mut().zip(columns).filter(|(_, column)| !column.is_key).for_each(|(value, _)| *value = Value::Null);
+            OldRow { is_whole: source.relation.identity == FULL_IDENTITY, values }
+        });
         let message = match (old, new) {
-            (Some(old), Some(new)) => self.update(&change, old, new, types).await?,
-            (None, Some(new)) => Message::Insert(id, self.values(&change, new, *commit, &source.columns, types).await?),
-            (Some(old), None) => Message::Delete(id, self.old_row(&change, old, types).await?),
+            (Some(old), Some(new)) => {
+                let has_new_key = columns.iter().zip(old.values.iter().zip(&new)).any(|(column, (old, new))| column.is_key && old != new);
+                Message::Update(id, (old.is_whole || has_new_key).then_some(old), new)
+            }
+            (None, Some(new)) => Message::Insert(id, new),
+            (Some(old), None) => Message::Delete(id, old),
             (None, None) => return Ok(()),
         };
-        self.put_change(*commit, std::slice::from_ref(source), message, types);
+        self.put_change(commit, std::slice::from_ref(source), message, types);
         if self.batch_bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
     }
 
@@ -91,35 +133,22 @@ impl Encoder {
         }
     }
 
-    async fn update(&self, change: &Change, old: &Bytes, new: &Bytes, types: &Types) -> Result<Message> {
-        let (source, before) = (&change.source, references(old)?);
-        let unchanged: Vec<u32> = references(new)?.into_iter().filter(|kept| before.contains(kept)).map(|(column, _)| column).collect();
-        let wanted: Vec<u32> = source.columns.iter().copied().filter(|column| !unchanged.contains(column)).collect();
-        let mut values = self.values(change, new, change.commit, &wanted, types).await?;
-        values.iter_mut().zip(&source.columns).filter(|(_, id)| unchanged.contains(id)).for_each(|(value, _)| *value = Value::Unchanged);
-        let old = self.old_row(change, old, types).await?;
-        let keys = source.relation.columns.iter().zip(old.values.iter().zip(&values)).filter(|(column, _)| column.is_key);
-        let is_needed = old.is_whole || keys.into_iter().any(|(_, (old, new))| old != new);
-        Ok(Message::Update(source.relation.id, is_needed.then_some(old), values))
-    }
-
-    async fn old_row(&self, change: &Change, old: &Bytes, types: &Types) -> Result<OldRow> {
-        let source = &change.source;
-        let key: Vec<u32> =
-            source.columns.iter().zip(&source.relation.columns).filter(|(_, column)| column.is_key).map(|(id, _)| *id).collect();
-        let values = self.values(change, old, change.commit.prev(), &key, types).await?;
-        Ok(OldRow { is_whole: source.relation.identity == FULL_IDENTITY, values })
-    }
-
     /// The `wanted` columns of a row that is valid `at` a time. The others are NULL.
-    async fn values(&self, change: &Change, row: &Bytes, at: Timestamp, wanted: &[u32], types: &Types) -> Result<Vec<Value>> {
-        let (source, mut row) = (&change.source, row.clone());
+    pub async fn values(
+        &self,
+        source: &Source,
+        (key, row): (&Key, &Bytes),
+        at: Timestamp,
+        wanted: &[u32],
+        types: &Types,
+    ) -> Result<Vec<Value>> {
+        let mut row = row.clone();
         if has_references(&row) {
-            row = load_exported(&change.key, &row, wanted, &mut *reader(&*self.database.kv, Some(at)), &self.cancel).await?;
+            row = load_exported(key, &row, wanted, &mut *reader(&*self.database.kv, Some(at)), &self.cancel).await?;
         }
         own::within_now(&types.seen, || {
             let mut datums = Vec::with_capacity(source.columns.len());
-            source.reader.read(&change.key, &row, &mut datums)?;
+            source.reader.read(key, &row, &mut datums)?;
             let io = Io { catalog: Some(&*types.lookup), ..Io::from(&*self.view) };
             let columns = datums.iter().zip(&source.columns).zip(&source.relation.columns);
             let value = columns.map(|((datum, id), column)| match datum.is_null() || !wanted.contains(id) {

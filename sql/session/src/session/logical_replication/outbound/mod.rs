@@ -6,6 +6,10 @@
 //!   stream            polls for changes, and follows the catalog
 //!   source            a published table at one time: where its rows are, and how to decode them
 //!   window            the changes between two timestamps, with the rows that they replace, in the order of their commits
+//!   operations        which changes a publication gets that has only some of insert, update and delete
+//!   schema_change     a transaction that changes published tables, and may move their rows to other storage
+//!   moved_rows        the difference between a table's rows before and after such a move
+//!   writer_checks     transactions that cannot be published are refused
 //!   unique_keys       updates that take a unique key from each other
 //!   encoder           changes as messages
 //! ```
@@ -14,12 +18,16 @@
 
 mod commands;
 mod encoder;
+mod moved_rows;
+mod operations;
+mod schema_change;
 mod slots;
 mod source;
 mod stream;
 mod syntax;
 mod unique_keys;
 mod window;
+mod writer_checks;
 
 pub(in crate::session) use self::commands::ReplicationConnection;
 pub(crate) use self::slots::check_slot_name;

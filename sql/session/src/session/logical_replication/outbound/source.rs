@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_storage::{Key, Span};
+use meridian_storage::Span;
 
 use super::super::pgoutput::{Column, FULL_IDENTITY, Relation};
+use super::operations::has_every_row_change;
 use super::unique_keys::UniqueKey;
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::colocation::{Buckets, ordinary_key};
@@ -70,30 +71,8 @@ impl Source {
         let (schema, name) = (schema_name(catalog, &table).to_owned(), table.shown_as.name.clone());
         let relation = Relation { id: table.shown_as.id, schema, name, identity, columns: shown.iter().map(describe).collect() };
         let reader = IndexLayout::new(stored, primary)?.reader(stored, &columns)?;
-        let may_split = table.operations.insert && table.operations.update && table.operations.delete;
-        let unique_keys = if may_split { UniqueKey::all_of(stored) } else { Vec::new() };
+        let unique_keys = if has_every_row_change(table.operations) { UniqueKey::all_of(stored) } else { Vec::new() };
         Ok(Source { table, prefix, spans, relation, columns, reader, unique_keys })
-    }
-
-    /// Whether it differs from `old` in more than its storage, which is all that a TRUNCATE changes.
-    pub fn is_rewrite_of(&self, old: &Source) -> bool {
-        let Some((new, old)) = self.table.holder.table().zip(old.table.holder.table()) else { return true };
-        new.columns != old.columns || new.primary != old.primary
-    }
-
-    /// Whether both identify rows by the same primary key.
-    pub fn has_key_of(&self, other: &Source) -> bool {
-        let key = |of: &Source| {
-            of.relation.columns.iter().filter(|column| column.is_key).map(|column| (column.name.clone(), column.ty)).collect::<Vec<_>>()
-        };
-        self.relation.identity == b'd' && other.relation.identity == b'd' && key(self) == key(other)
-    }
-
-    /// The key that a row of this source has in `other`, if both have the same primary key.
-    pub fn key_in(&self, other: &Source, key: &[u8]) -> Key {
-        let ordinary = ordinary_key(key);
-        let bucket = if other.spans.len() > 1 { &key[..key.len() - ordinary.len()] } else { &[] };
-        [bucket, &other.prefix, ordinary.get(self.prefix.len()..).unwrap_or_default()].concat().into()
     }
 
     fn is_valid_for(&self, catalog: &CatalogSnapshot, table: &PublishedTable) -> bool {

@@ -1,6 +1,5 @@
 //! Polls for committed changes, and decodes each with the catalog of its commit.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -8,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::Span;
-use meridian_storage::mvcc::{self, Export};
 use meridian_txn::api::{KvError, ObjectLocks};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -16,9 +14,10 @@ use tokio::time::{Instant, sleep};
 use super::super::pgoutput::{Frame, Lsn};
 use super::super::reader;
 use super::encoder::{Encoder, Types};
+use super::schema_change::SchemaChange;
 use super::slots::{self, position_after};
-use super::source::{Selection, Source, Sources};
-use super::window::{Window, versions};
+use super::source::{Selection, Sources};
+use super::window::{Window, versions_between};
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication::Definitions;
@@ -172,7 +171,9 @@ impl ChangeReader {
             let sources = own::within_now(&types.seen, || Sources::of(catalog, self.of, &self.selection, Some(&self.sources)))?;
             if !sources.is_same(&self.sources) {
                 self.send_window(commit.prev(), encoder).await?;
-                self.send_schema_change(commit, &sources, &types, encoder).await?;
+                let (before, after) = ((&self.sources, &self.types), (&sources, &types));
+                SchemaChange { database: &self.database, of: self.of, cancel: &self.cancel, commit, before, after }.send(encoder).await?;
+                self.after = commit;
             }
             (self.sources, self.types) = (sources, types);
         }
@@ -181,15 +182,8 @@ impl ChangeReader {
 
     /// The commits that have changed the catalog, ascending.
     async fn schema_changes(&self, until: Timestamp) -> Result<Vec<Timestamp>> {
-        let mut commits = Vec::new();
-        let mut rest = Some(Export::new(Span::point(catalog_version_key()), until, mvcc::Selection::Changes(self.after)));
-        while let Some(export) = rest {
-            let page = self.database.kv.export(&export).await?;
-            commits.extend(versions(page.versions)?.iter().map(|version| version.ts));
-            rest = page.rest;
-        }
-        commits.reverse();
-        Ok(commits)
+        let versions = versions_between(&self.database, Span::point(catalog_version_key()), self.after, until).await?;
+        Ok(versions.iter().rev().map(|version| version.ts).collect())
     }
 
     /// Fails if a publication is gone for good. Its consumer would otherwise pass over changes without a word.
@@ -202,7 +196,7 @@ impl ChangeReader {
 
     async fn send_window(&mut self, until: Timestamp, encoder: &mut Encoder) -> Result<()> {
         if until > self.after {
-            let mut window = Window::new(&self.database, &self.cancel, &self.sources);
+            let mut window = Window::new(&self.database, &self.cancel);
             window.add_changes(&self.sources, (self.after, until), &|_| true).await?;
             let mut changes = window.finish()?;
             while let Some(change) = changes.next()? {
@@ -212,60 +206,5 @@ impl ChangeReader {
             self.after = until;
         }
         Ok(())
-    }
-
-    /// The sources whose rows have moved to other storage, each with where they were. A table that has just become a partition was perhaps not published.
-    fn moves(&self, next: &Sources) -> Result<Vec<(Arc<Source>, Arc<Source>)>> {
-        let has_new_partition = next.all.iter().any(|new| new.table.partition.is_some() && self.sources.find(new.table.id).is_none());
-        let all_tables =
-            || own::within_now(&self.types.seen, || Sources::of(self.sources.catalog.clone(), self.of, &Selection::AllTables, None));
-        let unpublished = has_new_partition.then(all_tables).transpose()?;
-        let before = |id: Oid| self.sources.find(id).or_else(|| unpublished.as_ref()?.find(id));
-        let pairs = next.all.iter().filter_map(|new| Some((before(new.table.id)?.clone(), new.clone())));
-        Ok(pairs.filter(|(old, new)| old.spans != new.spans).collect())
-    }
-
-    /// TRUNCATE and rewrites move a table to new storage. Its old rows are removed, and those in the new storage are inserted. Where the consumer
-    /// cannot be told to remove them, it keeps them.
-    async fn send_schema_change(&mut self, commit: Timestamp, next: &Sources, types: &Types, encoder: &mut Encoder) -> Result<()> {
-        let moves = self.moves(next)?;
-        let has_moved = |source: &Source| moves.iter().any(|(_, new)| new.table.id == source.table.id);
-        let (kept, replaced): (Vec<_>, Vec<_>) = moves.iter().partition(|(old, new)| {
-            let has_same_name = self.sources.find(old.table.id).is_some_and(|old| old.relation.id == new.relation.id);
-            !has_same_name || !old.table.operations.truncate && new.is_rewrite_of(old)
-        });
-        let emptied: Vec<&Arc<Source>> = replaced.iter().map(|(old, _)| old).filter(|old| old.table.operations.truncate).collect();
-        let truncated = self.as_truncate(&emptied, next);
-        let mut window = Window::new(&self.database, &self.cancel, next);
-        window.add_changes(next, (commit.prev(), commit), &|source| !has_moved(source)).await?;
-        for old in emptied.iter().filter(|_| truncated.is_none()) {
-            window.add_rows(old, commit, false).await?;
-        }
-        for (_, new) in replaced {
-            window.add_rows(new, commit, true).await?;
-        }
-        for (old, new) in kept {
-            window.add_moved_rows(old, new, commit).await?;
-        }
-        let mut changes = window.finish()?;
-        encoder.truncate(commit, &truncated.unwrap_or_default(), &self.types);
-        while let Some(change) = changes.next()? {
-            let is_current = next.find(change.source.table.id).is_some_and(|source| Arc::ptr_eq(source, &change.source));
-            encoder.change(change, if is_current { types } else { &self.types }).await?;
-        }
-        encoder.commit();
-        self.after = commit;
-        Ok(())
-    }
-
-    /// The relations whose TRUNCATE removes just the rows of `emptied`. `None`: it would remove more, or foreign keys would prevent it.
-    fn as_truncate(&self, emptied: &[&Arc<Source>], next: &Sources) -> Option<Vec<Arc<Source>>> {
-        let shown: BTreeMap<Oid, &Arc<Source>> = emptied.iter().map(|source| (source.relation.id, *source)).collect();
-        let is_whole = self.sources.all.iter().filter(|source| shown.contains_key(&source.relation.id)).count() == emptied.len();
-        let storage =
-            |catalog: &CatalogSnapshot, id: &Oid| catalog.relations.get(id).and_then(|of| of.table()).map(|table| table.storage_id);
-        let mut children = emptied.iter().filter_map(|source| source.table.holder.table()).flat_map(|table| &table.referenced_by);
-        let is_closed = children.all(|child| storage(&self.sources.catalog, child) != storage(&next.catalog, child));
-        (is_whole && is_closed).then(|| shown.into_values().cloned().collect())
     }
 }

@@ -12,9 +12,11 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, Got, KvTxn};
 
 use super::super::reader;
+use super::operations::{Markers, has_every_row_change};
 use super::source::{Source, Sources};
 use super::unique_keys::TakenKeys;
 use crate::cancel::CancelToken;
+use crate::catalog::replication::markers::{KEY_LEFT, KEY_TAKEN, REPLACED};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::sorted::{EntrySorter, SortedEntries};
 use crate::exec::memory::MemoryBudget;
@@ -35,6 +37,11 @@ const MAY_SPLIT: u8 = 1;
 const UPDATE: u8 = 2;
 const INSERT: u8 = 3;
 
+/// The kinds of entries beside markers. A kind ends the sort key inverted, so a row's markers come before its change.
+const CHANGE: u8 = 0;
+/// One half of an update that is not published.
+const IF_REPLACED: u8 = 1;
+
 /// The change of one row.
 pub(super) struct Change {
     pub commit: Timestamp,
@@ -54,23 +61,55 @@ pub(super) struct Window<'s> {
 }
 
 /// The versions of an exported page.
-pub(super) fn versions(packed: Bytes) -> Result<Vec<ExportedVersion>> {
+fn versions(packed: Bytes) -> Result<Vec<ExportedVersion>> {
     unpack_versions(packed).map_err(|error| SqlError::new(SqlState::DATA_CORRUPTED, error.to_string()))
 }
 
+/// Reads all rows that a source has at one time.
+pub(super) struct RowPages(Vec<Export>);
+
+impl RowPages {
+    pub fn of(source: &Source, at: Timestamp) -> Self {
+        RowPages(source.spans.iter().rev().map(|span| Export::new(span.clone(), at, Selection::Rows)).collect())
+    }
+
+    pub async fn next(&mut self, database: &Database, cancel: &CancelToken) -> Result<Option<Vec<ExportedVersion>>> {
+        let Some(export) = self.0.pop() else { return Ok(None) };
+        cancel.go_on().await?;
+        let page = database.kv.export(&export).await?;
+        self.0.extend(page.rest);
+        versions(page.versions).map(Some)
+    }
+}
+
+/// The versions in a span that have committed above `after` and up to `until`. There must be few.
+pub(super) async fn versions_between(database: &Database, span: Span, after: Timestamp, until: Timestamp) -> Result<Vec<ExportedVersion>> {
+    let (mut all, mut rest) = (Vec::new(), Some(Export::new(span, until, Selection::Changes(after))));
+    while let Some(export) = rest {
+        let page = database.kv.export(&export).await?;
+        all.extend(versions(page.versions)?);
+        rest = page.rest;
+    }
+    Ok(all)
+}
+
 /// Ascending spans that cover those of `sources`.
-fn covering_spans(sources: &[Arc<Source>]) -> Vec<Span> {
-    let mut spans: Vec<&Span> = sources.iter().flat_map(|source| &source.spans).collect();
+fn covering_spans<'s>(sources: impl Iterator<Item = &'s Arc<Source>>) -> Vec<Span> {
+    let mut spans: Vec<&Span> = sources.flat_map(|source| &source.spans).collect();
     spans.sort_by_key(|span| &span.start);
     let hull = |group: &[&Span]| Some(Span::new(group.first()?.start.clone(), group.last()?.end.clone()));
     spans.chunks(spans.len().div_ceil(SPANS_MAX).max(1)).filter_map(hull).collect()
 }
 
+/// A sorter that spills beyond [`MEMORY_BYTES`].
+pub(super) fn sorter(database: &Database) -> EntrySorter {
+    let memory = MemoryBudget::within(database.memory.clone(), MEMORY_BYTES);
+    EntrySorter::with_memory(0, memory.reservation(), database.spill.anew())
+}
+
 impl<'s> Window<'s> {
-    pub fn new(database: &'s Database, cancel: &'s CancelToken, sources: &Sources) -> Self {
-        let memory = MemoryBudget::within(database.memory.clone(), MEMORY_BYTES);
-        let sorter = EntrySorter::with_memory(0, memory.reservation(), database.spill.anew());
-        Window { database, cancel, sources: sources.all.clone(), sorter, taken: TakenKeys::default() }
+    pub fn new(database: &'s Database, cancel: &'s CancelToken) -> Self {
+        Window { database, cancel, sources: Vec::new(), sorter: sorter(database), taken: TakenKeys::default() }
     }
 
     /// Adds what has committed above `after` and up to `until` in the sources that are wanted.
@@ -81,10 +120,14 @@ impl<'s> Window<'s> {
         is_wanted: &(dyn Fn(&Source) -> bool + Sync),
     ) -> Result<()> {
         let (kv, mut before) = (&*self.database.kv, reader(&*self.database.kv, Some(after)));
-        for spans in covering_spans(&sources.all).chunks(SPANS_AT_ONCE) {
+        let first_place = self.sources.len();
+        self.sources.extend(sources.all.iter().cloned());
+        let place_of = |key: &[u8]| sources.place_of(key).filter(|at| is_wanted(&sources.all[*at])).map(|at| first_place + at);
+        let covering = covering_spans(sources.all.iter().filter(|source| is_wanted(source)));
+        for spans in covering.chunks(SPANS_AT_ONCE) {
             let exports: Vec<Export> = spans.iter().map(|span| Export::new(span.clone(), until, Selection::Changes(after))).collect();
             for first in try_join_all(exports.iter().map(|export| kv.export(export))).await? {
-                self.add_span(sources, first, &mut *before, is_wanted).await?;
+                self.add_span(first, &mut *before, &place_of).await?;
             }
         }
         Ok(())
@@ -93,16 +136,15 @@ impl<'s> Window<'s> {
     /// The versions of a key come newest first, so each one replaces the next. The last replaces what `before` reads.
     async fn add_span(
         &mut self,
-        sources: &Sources,
         mut page: ExportPage,
         before: &mut dyn KvTxn,
-        is_wanted: &(dyn Fn(&Source) -> bool + Sync),
+        place_of: &(dyn Fn(&[u8]) -> Option<usize> + Sync),
     ) -> Result<()> {
         let mut newer: Option<(usize, ExportedVersion)> = None;
         loop {
             let mut oldest = Vec::new();
             for version in versions(page.versions)? {
-                let Some(place) = sources.place_of(&version.key).filter(|place| is_wanted(&sources.all[*place])) else { continue };
+                let Some(place) = place_of(&version.key) else { continue };
                 match newer.take() {
                     Some((_, newer)) if newer.key == version.key => {
                         self.add(place, newer.ts, &newer.key, version.value.as_deref(), newer.value.as_deref())?
@@ -130,90 +172,38 @@ impl<'s> Window<'s> {
     pub async fn add_rows(&mut self, source: &Arc<Source>, commit: Timestamp, are_new: bool) -> Result<()> {
         let place = self.sources.len();
         self.sources.push(source.clone());
-        for span in &source.spans {
-            let mut rest = Some(Export::new(span.clone(), if are_new { commit } else { commit.prev() }, Selection::Rows));
-            while let Some(export) = rest {
-                self.cancel.go_on().await?;
-                let page = self.database.kv.export(&export).await?;
-                for version in versions(page.versions)? {
-                    let row = version.value.as_deref();
-                    self.add(place, commit, &version.key, row.filter(|_| !are_new), row.filter(|_| are_new))?;
-                }
-                rest = page.rest;
+        let mut pages = RowPages::of(source, if are_new { commit } else { commit.prev() });
+        while let Some(page) = pages.next(self.database, self.cancel).await? {
+            for version in page {
+                let row = version.value.as_deref();
+                self.add(place, commit, &version.key, row.filter(|_| !are_new), row.filter(|_| are_new))?;
             }
         }
         Ok(())
     }
 
-    /// For a table that has moved from `old` to `new` while the consumer keeps its rows: adds what the transaction has changed beside the move.
-    /// Fails if that cannot be told, which is when rows were deleted, or when their number has changed and they have no common key.
-    pub async fn add_moved_rows(&mut self, old: &Source, new: &Arc<Source>, commit: Timestamp) -> Result<()> {
-        let before = self.count_rows(old, commit.prev()).await?;
-        let kept = match new.has_key_of(old) {
-            _ if before == 0 => self.add_rows(new, commit, true).await.map(|()| 0)?,
-            true => self.add_rows_by_key(old, new, commit).await?,
-            false => self.count_rows(new, commit).await?,
-        };
-        if kept == before {
-            return Ok(());
-        }
-        let message = format!("cannot publish a transaction that both rewrites table \"{}\" and changes its rows", old.relation.name);
-        Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Create a new slot, and copy the tables again."))
-    }
-
-    async fn count_rows(&self, source: &Source, at: Timestamp) -> Result<usize> {
-        let mut count = 0;
-        for span in &source.spans {
-            let mut rest = Some(Export::new(span.clone(), at, Selection::Rows));
-            while let Some(export) = rest {
-                self.cancel.go_on().await?;
-                let page = self.database.kv.export(&export).await?;
-                (count, rest) = (count + versions(page.versions)?.len(), page.rest);
-            }
-        }
-        Ok(count)
-    }
-
-    /// Adds an insert of each row of `new` whose key `old` did not have. The others become updates, unless they have only changed tables.
-    /// Returns the number of those.
-    async fn add_rows_by_key(&mut self, old: &Source, new: &Arc<Source>, commit: Timestamp) -> Result<usize> {
-        let (place, mut past, mut kept) = (self.sources.len(), reader(&*self.database.kv, Some(commit.prev())), 0);
-        self.sources.push(new.clone());
-        for span in &new.spans {
-            let mut rest = Some(Export::new(span.clone(), commit, Selection::Rows));
-            while let Some(export) = rest {
-                let page = self.database.kv.export(&export).await?;
-                for chunk in versions(page.versions)?.chunks(OLD_ROWS_AT_ONCE) {
-                    self.cancel.go_on().await?;
-                    let gets = chunk.iter().map(|row| Get { key: new.key_in(old, &row.key), columns: Columns::All, lock: None });
-                    for (row, got) in chunk.iter().zip(past.get(gets.collect()).await?) {
-                        let (was_there, value) = (!matches!(got, Got::Value(None)), row.value.as_deref());
-                        kept += usize::from(was_there);
-                        if !was_there || old.table.holder.id == new.table.holder.id {
-                            self.add(place, commit, &row.key, value.filter(|_| was_there), value)?;
-                        }
-                    }
-                }
-                rest = page.rest;
-            }
-        }
-        Ok(kept)
-    }
-
     fn add(&mut self, place: usize, commit: Timestamp, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) -> Result<()> {
         let (source, operations) = (&self.sources[place], self.sources[place].table.operations);
-        let phases: &[u8] = match (old, new) {
-            (Some(old), Some(new)) if self.taken.note(&source.unique_keys, commit.as_raw(), old, new)? => &[MAY_SPLIT, UPDATE],
-            (Some(_), Some(_)) if operations.update => &[UPDATE],
-            (Some(_), None) if operations.delete => &[DELETE],
-            (None, Some(_)) if operations.insert => &[INSERT],
-            // Also the tombstones that mark moved and replaced rows.
-            _ => &[],
+        let (key, entries): (&[u8], &[(u8, u8)]) = match (old, new) {
+            (Some(old), Some(new)) if self.taken.note(&source.unique_keys, commit.as_raw(), old, new)? => {
+                (key, &[(MAY_SPLIT, CHANGE), (UPDATE, CHANGE)])
+            }
+            (Some(_), Some(_)) if operations.update => (key, &[(UPDATE, CHANGE)]),
+            (Some(_), Some(_)) => (key, &[(DELETE, IF_REPLACED), (INSERT, IF_REPLACED)]),
+            (Some(_), None) => (key, &[(DELETE, CHANGE)]),
+            (None, Some(_)) => (key, &[(INSERT, CHANGE)]),
+            (None, None) => match key.split_last().filter(|_| !has_every_row_change(operations)) {
+                Some((&KEY_LEFT, row)) => (row, &[(DELETE, KEY_LEFT)]),
+                Some((&KEY_TAKEN, row)) => (row, &[(INSERT, KEY_TAKEN)]),
+                Some((&REPLACED, row)) => (row, &[(DELETE, REPLACED), (INSERT, REPLACED)]),
+                _ => return Ok(()),
+            },
         };
-        phases.iter().try_for_each(|phase| {
+        entries.iter().try_for_each(|(phase, kind)| {
             self.sorter.push(|out| {
                 out.extend(commit.as_raw().to_be_bytes().into_iter().chain([*phase]).chain((place as u32).to_be_bytes()));
                 out.extend_from_slice(key);
+                out.push(!kind);
                 let key_end = out.len();
                 out.extend((old.map_or(0, <[u8]>::len) as u32).to_be_bytes());
                 old.into_iter().chain(new).for_each(|row| out.extend_from_slice(row));
@@ -223,7 +213,7 @@ impl<'s> Window<'s> {
     }
 
     pub fn finish(self) -> Result<SortedChanges> {
-        Ok(SortedChanges { sources: self.sources, entries: self.sorter.finish()?, taken: self.taken })
+        Ok(SortedChanges { sources: self.sources, entries: self.sorter.finish()?, taken: self.taken, markers: Markers::default() })
     }
 }
 
@@ -232,12 +222,18 @@ pub(super) struct SortedChanges {
     sources: Vec<Arc<Source>>,
     entries: SortedEntries,
     taken: TakenKeys,
+    markers: Markers,
 }
 
 impl SortedChanges {
     pub fn next(&mut self) -> Result<Option<Change>> {
-        while let Some((key, rows)) = self.entries.next()? {
-            let (phase, mut change) = self.decode(key, rows).ok_or_else(|| SqlError::internal("a sorted change does not decode"))?;
+        while let Some((mut row, values)) = self.entries.next()? {
+            let kind = row.split_off(row.len().saturating_sub(1)).first().map(|kind| !kind);
+            let decoded = kind.zip(self.decode(row.clone(), values));
+            let (kind, (phase, mut change)) = decoded.ok_or_else(|| SqlError::internal("a sorted change does not decode"))?;
+            if !self.is_published(row, kind, phase, &change) {
+                continue;
+            }
             let is_split = match (&change.old, &change.new) {
                 (Some(old), Some(new)) => self.taken.must_split(&change.source.unique_keys, change.commit.as_raw(), old, new)?,
                 _ => false,
@@ -251,6 +247,22 @@ impl SortedChanges {
             return Ok(Some(change));
         }
         Ok(None)
+    }
+
+    /// Notes a marker, which is never published itself.
+    fn is_published(&mut self, row: Key, kind: u8, phase: u8, change: &Change) -> bool {
+        let operations = change.source.table.operations;
+        match (kind, phase) {
+            (CHANGE, DELETE) => self.markers.sends_delete(&row, operations),
+            (CHANGE, INSERT) => self.markers.sends_insert(&row, operations),
+            (CHANGE, _) => true,
+            (IF_REPLACED, DELETE) => operations.delete && self.markers.is_replaced(&row),
+            (IF_REPLACED, _) => operations.insert && self.markers.is_replaced(&row),
+            (marker, _) => {
+                self.markers.note(change.commit.as_raw(), row, marker);
+                false
+            }
+        }
     }
 
     fn decode(&self, mut key: Key, mut rows: Bytes) -> Option<(u8, Change)> {

@@ -1,0 +1,180 @@
+//! What a transaction has changed in a table whose rows it has also moved to other storage, for a consumer that keeps its rows.
+//!
+//! The move and the writes have the same timestamp. So the rows before and after are compared in their text forms: by primary key if both
+//! sides have the same one, and otherwise as a whole. Equal checksums of both sides spare the sort.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use meridian_storage::Key;
+use meridian_txn::api::{Columns, Get, Got};
+use sha2::{Digest, Sha256};
+
+use super::super::pgoutput::Value;
+use super::super::reader;
+use super::encoder::{Encoder, Types};
+use super::source::Source;
+use super::window::{RowPages, sorter};
+use crate::cancel::CancelToken;
+use crate::error::{Result, SqlError};
+use crate::exec::backfill::sorted::{EntrySorter, SortedEntries};
+use crate::session::Database;
+
+const HASH_BYTES: usize = size_of::<u128>();
+/// Changed rows that one request reads.
+const ROWS_AT_ONCE: usize = 256;
+
+/// A table before or after its move.
+pub(super) struct Side<'s> {
+    pub source: &'s Arc<Source>,
+    pub types: &'s Types,
+    pub at: Timestamp,
+}
+
+pub(super) struct MovedRows<'s> {
+    database: &'s Database,
+    cancel: &'s CancelToken,
+    /// Before and after.
+    sides: [Side<'s>; 2],
+    /// For each published column, its place among the old ones. A new column was NULL.
+    old_places: Vec<Option<usize>>,
+    /// The places of the columns that identify a row.
+    identity: Vec<usize>,
+}
+
+/// The keys of a changed row before and after. An empty key: there is no such row.
+type KeyPair = [Key; 2];
+
+fn hash<'v>(values: impl Iterator<Item = &'v Value>) -> u128 {
+    let mut hasher = Sha256::new();
+    for value in values {
+        let text = if let Value::Text(text) = value { Some(text) } else { None };
+        hasher.update(text.map_or(u64::MAX, |text| text.len() as u64).to_be_bytes());
+        text.into_iter().for_each(|text| hasher.update(text));
+    }
+    hasher.finalize().iter().take(HASH_BYTES).fold(0, |hash, byte| hash << 8 | u128::from(*byte))
+}
+
+impl<'s> MovedRows<'s> {
+    pub fn new(database: &'s Database, cancel: &'s CancelToken, sides: [Side<'s>; 2]) -> Self {
+        let (old, new) = (sides[0].source, sides[1].source);
+        // The ids of columns differ between tables, and their names can change within one.
+        let old_place = |at: usize| match old.table.holder.id == new.table.holder.id {
+            true => old.columns.iter().position(|id| *id == new.columns[at]),
+            false => old.relation.columns.iter().position(|column| column.name == new.relation.columns[at].name),
+        };
+        let old_places: Vec<Option<usize>> = (0..new.columns.len()).map(old_place).collect();
+        let key_places =
+            |of: &Source| -> Option<Vec<usize>> { of.table.key()?.iter().map(|key| of.columns.iter().position(|id| id == key)).collect() };
+        let key = key_places(new).filter(|key| key.iter().map(|at| old_places[*at]).collect::<Option<Vec<_>>>() == key_places(old));
+        let identity = key.unwrap_or_else(|| (0..old_places.len()).collect());
+        MovedRows { database, cancel, sides, old_places, identity }
+    }
+
+    /// A row of either side in the published columns.
+    async fn values(&self, side: usize, row: (&Key, &Bytes), encoder: &Encoder) -> Result<Vec<Value>> {
+        let Side { source, types, at } = self.sides[side];
+        let values = encoder.values(source, row, at, &source.columns, types).await?;
+        let old_value = |place: &Option<usize>| place.map_or(Value::Null, |at| values[at].clone());
+        Ok(if side == 0 { self.old_places.iter().map(old_value).collect() } else { values })
+    }
+
+    /// Returns the checksum of a side. `rows` gets the hash of each row's identity, with the hash of the row and its key.
+    async fn scan(&self, side: usize, encoder: &Encoder, mut rows: Option<&mut EntrySorter>) -> Result<u128> {
+        let (mut pages, mut checksum) = (RowPages::of(self.sides[side].source, self.sides[side].at), 0u128);
+        while let Some(page) = pages.next(self.database, self.cancel).await? {
+            for version in page {
+                let Some(row) = &version.value else { continue };
+                let values = self.values(side, (&version.key, row), encoder).await?;
+                let content = hash(values.iter());
+                checksum = checksum.wrapping_add(content);
+                let Some(rows) = &mut rows else { continue };
+                rows.push(|out| {
+                    out.extend(hash(self.identity.iter().map(|at| &values[*at])).to_be_bytes());
+                    let key_end = out.len();
+                    out.extend(content.to_be_bytes());
+                    out.extend_from_slice(&version.key);
+                    Ok(key_end)
+                })?;
+            }
+        }
+        Ok(checksum)
+    }
+
+    async fn sorted(&self, side: usize, encoder: &Encoder) -> Result<SortedEntries> {
+        let mut rows = sorter(self.database);
+        self.scan(side, encoder, Some(&mut rows)).await?;
+        rows.finish()
+    }
+
+    /// The published changes: deletes, then updates, then inserts. An entry has its phase and both keys, with the length of the new one.
+    pub async fn compare(&self, encoder: &Encoder) -> Result<SortedEntries> {
+        let (mut changes, operations) = (sorter(self.database), self.sides[1].source.table.operations);
+        if self.scan(0, encoder, None).await? == self.scan(1, encoder, None).await? {
+            return changes.finish();
+        }
+        let (mut old_rows, mut new_rows) = (self.sorted(0, encoder).await?, self.sorted(1, encoder).await?);
+        let (mut old, mut new) = (old_rows.next()?, new_rows.next()?);
+        while let Some(identity) = old.iter().chain(&new).map(|(identity, _)| identity.clone()).min() {
+            self.cancel.go_on().await?;
+            let take = |head: &mut Option<(Key, Bytes)>, rest: &mut SortedEntries| match head.take_if(|head| head.0 == identity) {
+                Some((_, row)) => rest.next().map(|next| *head = next).map(|()| Some(row)),
+                None => Ok(None),
+            };
+            let (before, after) = (take(&mut old, &mut old_rows)?, take(&mut new, &mut new_rows)?);
+            let (phase, is_published) = match (&before, &after) {
+                (Some(before), Some(after)) => (1, operations.update && before[..HASH_BYTES] != after[..HASH_BYTES]),
+                (Some(_), None) => (0, operations.delete),
+                (None, _) => (2, operations.insert),
+            };
+            if is_published {
+                changes.push(|out| {
+                    out.push(phase);
+                    out.extend(before.iter().flat_map(|row| &row[HASH_BYTES..]));
+                    // The new key also orders the inserts, so that every stream has the same order.
+                    let old_end = out.len();
+                    out.extend(after.iter().flat_map(|row| &row[HASH_BYTES..]));
+                    let key_end = out.len();
+                    out.extend(((key_end - old_end) as u32).to_be_bytes());
+                    Ok(key_end)
+                })?;
+            }
+        }
+        changes.finish()
+    }
+
+    /// Sends what [`Self::compare`] has found.
+    pub async fn send(&self, mut changes: SortedEntries, encoder: &mut Encoder) -> Result<()> {
+        let Side { source, types, at: commit } = self.sides[1];
+        loop {
+            let pairs = std::iter::from_fn(|| changes.next().transpose()).take(ROWS_AT_ONCE).map(|entry| key_pair(entry?));
+            let pairs = pairs.collect::<Result<Vec<KeyPair>>>()?;
+            if pairs.is_empty() {
+                return Ok(());
+            }
+            let mut rows = [self.read(0, &pairs).await?.into_iter(), self.read(1, &pairs).await?.into_iter()];
+            for pair in &pairs {
+                let mut values = [None, None];
+                for (side, key) in pair.iter().enumerate().filter(|(_, key)| !key.is_empty()) {
+                    let Some(Got::Value(Some(row))) = rows[side].next() else { return Err(SqlError::internal("a moved row is missing")) };
+                    values[side] = Some(self.values(side, (key, &row), encoder).await?);
+                }
+                let [old, new] = values;
+                encoder.put_row(commit, source, old, new, types).await?;
+            }
+        }
+    }
+
+    async fn read(&self, side: usize, pairs: &[KeyPair]) -> Result<Vec<Got>> {
+        let keys = pairs.iter().map(|pair| pair[side].clone()).filter(|key| !key.is_empty());
+        let gets: Vec<Get> = keys.map(|key| Get { key, columns: Columns::All, lock: None }).collect();
+        Ok(reader(&*self.database.kv, Some(self.sides[side].at)).get(gets).await?)
+    }
+}
+
+fn key_pair((keys, new_length): (Key, Bytes)) -> Result<KeyPair> {
+    let old_end = new_length.first_chunk().and_then(|length| keys.len().checked_sub(u32::from_be_bytes(*length) as usize));
+    let old_end = old_end.filter(|end| *end > 0).ok_or_else(|| SqlError::internal("a sorted change does not decode"))?;
+    Ok([keys.slice(1..old_end), keys.slice(old_end..)])
+}

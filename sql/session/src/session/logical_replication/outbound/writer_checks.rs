@@ -1,0 +1,76 @@
+//! Refuses the transactions that a stream would publish wrongly. It sees only what a transaction has left, and not the order of its statements.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashSet;
+
+use crate::catalog::descriptor::Oid;
+use crate::catalog::replication::{Definitions, Publication, PublishedTable, markers, published_tables};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlError, SqlState};
+use crate::session::Session;
+
+impl Session {
+    /// What a publication has of the `written` tables, by OID.
+    fn published_among(
+        &self,
+        catalog: &CatalogSnapshot,
+        publication: &Publication,
+        written: &FxHashSet<Oid>,
+    ) -> Result<BTreeMap<Oid, PublishedTable>> {
+        let all = published_tables(catalog, self.database, &[publication])?.into_iter();
+        Ok(all.filter(|table| written.contains(&table.holder.id)).map(|table| (table.id, table)).collect())
+    }
+
+    /// Fails if a statement changes how a table is published whose rows the transaction has written. A table may still be published for the first time.
+    pub(in crate::session) fn check_altered_publications(&self, before: &CatalogSnapshot, after: &CatalogSnapshot) -> Result<()> {
+        let written = self.env.functions.statistics.monitor().written();
+        if written.is_empty() || !markers::are_needed(after, self.database) {
+            return Ok(());
+        }
+        let [committed, before, altered] =
+            [&*self.db.catalog.latest(), before, after].map(|catalog| Definitions::in_database(catalog, self.database));
+        let (committed, before) = (committed?.publications, before?.publications);
+        for publication in altered?.publications.iter().filter(|publication| !before.contains(publication)) {
+            let [Some(first), Some(last)] = [&committed, &before].map(|all| all.iter().find(|old| old.id == publication.id)) else {
+                continue;
+            };
+            let [first, last, next] = [first, last, publication].map(|version| self.published_among(after, version, &written));
+            let (first, last, next) = (first?, last?, next?);
+            let form = |table: &PublishedTable| (table.shown_as.id, table.operations, table.column_list.clone());
+            let is_changed = |table: &&PublishedTable| last.get(&table.id).map(form) != next.get(&table.id).map(form);
+            if let Some(table) = first.values().chain(last.values()).find(is_changed) {
+                let (name, table) = (&publication.name, &table.holder.name);
+                let message = format!("cannot alter publication \"{name}\" after a write to table \"{table}\" in the same transaction");
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Commit the write first."));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the transaction has both rewritten a table and written its rows, and a consumer can get neither the whole table nor the difference.
+    pub(in crate::session) fn check_published_rewrites(&self) -> Result<()> {
+        let Some(changes) = self.txn.as_ref().and_then(|txn| txn.changes.as_ref()) else { return Ok(()) };
+        let (before, after) = (self.db.catalog.latest(), changes.snapshot());
+        let storage = |catalog: &CatalogSnapshot, id: &Oid| Some(catalog.relations.get(id)?.table()?.storage_id);
+        let mut written = self.env.functions.statistics.monitor().written();
+        written.retain(|id| storage(&before, id).zip(storage(after, id)).is_some_and(|(old, new)| old != new));
+        if written.is_empty() {
+            return Ok(());
+        }
+        for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.operations.truncate) {
+            let old = self.published_among(&before, publication, &written)?;
+            for (id, table) in self.published_among(after, publication, &written)? {
+                if old.get(&id).is_some_and(|old| table.has_unmatched_rows(old))
+                    && !table.lineage(after).any(|id| changes.has_truncated(id))
+                {
+                    let message = format!("cannot both rewrite table \"{}\" and change its rows in one transaction", table.holder.name);
+                    let detail =
+                        format!("Publication \"{}\" does not publish TRUNCATE, and the table keeps no primary key.", publication.name);
+                    return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).detail(detail).hint("Use two transactions."));
+                }
+            }
+        }
+        Ok(())
+    }
+}
