@@ -24,6 +24,8 @@ use crate::session::Database;
 const HASH_BYTES: usize = size_of::<u128>();
 /// Changed rows that one request reads.
 const ROWS_AT_ONCE: usize = 256;
+/// After so many compared rows, the task lets its stream send a keepalive.
+const ROWS_BETWEEN_YIELDS: u64 = 10_000;
 
 /// A table before or after its move.
 pub(super) struct Side<'s> {
@@ -115,9 +117,13 @@ impl<'s> MovedRows<'s> {
             return changes.finish();
         }
         let (mut old_rows, mut new_rows) = (self.sorted(0, encoder).await?, self.sorted(1, encoder).await?);
-        let (mut old, mut new) = (old_rows.next()?, new_rows.next()?);
+        let (mut old, mut new, mut compared) = (old_rows.next()?, new_rows.next()?, 0u64);
         while let Some(identity) = old.iter().chain(&new).map(|(identity, _)| identity.clone()).min() {
             self.cancel.go_on().await?;
+            compared += 1;
+            if compared.is_multiple_of(ROWS_BETWEEN_YIELDS) {
+                tokio::task::yield_now().await;
+            }
             let take = |head: &mut Option<(Key, Bytes)>, rest: &mut SortedEntries| match head.take_if(|head| head.0 == identity) {
                 Some((_, row)) => rest.next().map(|next| *head = next).map(|()| Some(row)),
                 None => Ok(None),

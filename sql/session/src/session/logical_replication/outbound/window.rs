@@ -76,6 +76,8 @@ impl RowPages {
     pub async fn next(&mut self, database: &Database, cancel: &CancelToken) -> Result<Option<Vec<ExportedVersion>>> {
         let Some(export) = self.0.pop() else { return Ok(None) };
         cancel.go_on().await?;
+        // A local export need not wait, and this task also sends the keepalives.
+        tokio::task::yield_now().await;
         let page = database.kv.export(&export).await?;
         self.0.extend(page.rest);
         versions(page.versions).map(Some)
