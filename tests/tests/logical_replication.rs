@@ -326,6 +326,67 @@ fn writes_beside_a_schema_change_are_published() -> Result<()> {
 }
 
 #[test]
+fn a_subscription_applies_many_rows_in_one_statement() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?);
+    let (publisher, subscriber) = (At(servers.0.port), At(servers.1.port));
+    let schema = "CREATE TYPE mood AS ENUM ('low', 'high');
+        CREATE TABLE t (a int, b text, m mood, n numeric(6, 2), tags text[], PRIMARY KEY (b, a));
+        CREATE TABLE places (id int PRIMARY KEY, place int UNIQUE); CREATE TABLE watched (id int PRIMARY KEY, n int)";
+    [publisher, subscriber].iter().try_for_each(|side| side.run(schema))?;
+    subscriber.run(
+        "CREATE EXTENSION pg_stat_statements; CREATE TABLE seen (n int, places int); CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
+            'BEGIN INSERT INTO public.seen SELECT NEW.n, count(*) FROM public.places; RETURN NULL; END';
+        CREATE TRIGGER note AFTER UPDATE ON watched FOR EACH ROW EXECUTE FUNCTION note(); ALTER TABLE watched ENABLE REPLICA TRIGGER note",
+    )?;
+    subscriber.subscribe_to(publisher)?;
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "s|streaming")?;
+    publisher.run(
+        "INSERT INTO t SELECT g, 'k' || g % 3, 'low', g / 7.0, NULL FROM generate_series(1, 1500) g;
+        UPDATE t SET m = 'high' WHERE a % 2 = 0; UPDATE t SET n = NULL, tags = '{x}' WHERE a % 3 = 0; DELETE FROM t WHERE a % 5 = 0;
+        INSERT INTO watched VALUES (1, 0); UPDATE watched SET n = 1;
+        INSERT INTO places SELECT g, g FROM generate_series(1, 4) g; UPDATE watched SET n = 2",
+    )?;
+    subscriber.wait_until_equal(publisher, &["t"])?;
+    assert_eq!(subscriber.ask("TABLE seen ORDER BY n")?, "1|0 2|4");
+    let calls: u32 =
+        subscriber.ask("SELECT sum(calls) FROM pg_stat_statements WHERE query ~ '^(INSERT|UPDATE|DELETE).*public.?\\..?t\\M'")?.parse()?;
+    ensure!((3..100).contains(&calls), "{calls} statements for 3,050 changes");
+
+    // Only the last update of each row is in a batch, so these collide there.
+    publisher.run("UPDATE places SET place = -place; UPDATE places SET place = 5 + place")?;
+    subscriber.wait_until_equal(publisher, &["places"])?;
+    assert_eq!(subscriber.ask("SELECT apply_error_count FROM pg_stat_subscription_stats")?, "0");
+    Ok(())
+}
+
+#[test]
+fn a_subscription_finds_rows_by_rounded_keys_and_notices_a_missing_one() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?);
+    let (publisher, subscriber) = (At(servers.0.port), At(servers.1.port));
+    publisher.run(
+        "CREATE TABLE whole (v numeric); ALTER TABLE whole REPLICA IDENTITY FULL;
+        CREATE TABLE keyed (k numeric, at timestamp, v int, PRIMARY KEY (k, at)); CREATE TABLE keyless (k int PRIMARY KEY, v int)",
+    )?;
+    subscriber.run(
+        "CREATE TABLE whole (v numeric(6, 2));
+        CREATE TABLE keyed (k numeric(6, 2), at timestamp(0), v int, PRIMARY KEY (k, at)); CREATE TABLE keyless (k int, v int)",
+    )?;
+    subscriber.subscribe_to(publisher)?;
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "s|streaming")?;
+    publisher.run(
+        "INSERT INTO whole VALUES (1.5), (2.5); DELETE FROM whole WHERE v = 1.5; UPDATE whole SET v = 3;
+        INSERT INTO keyed SELECT g + 0.126, '2020-01-01 00:00:01.1', 0 FROM generate_series(1, 9) g;
+        UPDATE keyed SET v = 1; DELETE FROM keyed WHERE k > 2; INSERT INTO keyless SELECT g, 0 FROM generate_series(1, 4) g",
+    )?;
+    subscriber.wait_until_equal(publisher, &["keyless"])?;
+    assert_eq!(subscriber.ask("SELECT * FROM whole, keyed")?, "3.00|1.13|2020-01-01 00:00:01|1");
+
+    subscriber.run("UPDATE keyless SET k = 3 WHERE k = 2")?;
+    publisher.run("UPDATE keyless SET v = 1")?;
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "Row (k)=(2)")
+}
+
+#[test]
 fn changes_are_json_lines_from_a_position_or_a_slot() -> Result<()> {
     let node = Meridian::start()?;
     let at = At(node.port);

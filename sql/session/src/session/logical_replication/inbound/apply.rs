@@ -1,4 +1,4 @@
-//! Applies the publisher's transactions. Those that arrive within a short time commit together, so readers see whole ones, in their order.
+//! Applies the publisher's transactions. Those that arrive within a short time commit together as a group, so readers see whole ones, in their order.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::super::pgoutput::{Frame, Lsn, Message, Relation, Value};
 use super::publisher::{Publisher, local_table};
-use super::target::{Statement, Target};
-use super::worker::Worker;
+use super::row_batch::{PendingBatches, RowBatch};
+use super::target::{Operation, Statement, Target};
+use super::worker::{Worker, is_permanent};
 use crate::catalog::replication::state::{self, Position, Tables};
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
@@ -19,8 +20,8 @@ use crate::session::Session;
 use crate::session::background::now_micros;
 use crate::session::upkeep::{TextRows, present_catalog};
 
-/// A batch ends at the first commit after this time.
-const BATCH_TIME: Duration = Duration::from_millis(50);
+/// A group ends at the first commit after this time.
+const GROUP_TIME: Duration = Duration::from_millis(50);
 /// How often the publisher hears of the position.
 const FEEDBACK_EVERY: Duration = Duration::from_secs(1);
 /// A publisher that does not answer for so long is given up.
@@ -33,7 +34,7 @@ pub(super) struct Applier<'w> {
     session: &'w mut Session,
     publisher: &'w mut dyn Publisher,
     tables: Tables,
-    /// What is stored, and what the open batch will store.
+    /// What is stored, and what the open group will store.
     position: Position,
     next: Position,
     /// All before this is applied and durable, or had nothing to apply.
@@ -41,15 +42,24 @@ pub(super) struct Applier<'w> {
     relations: BTreeMap<u32, Relation>,
     /// By the publisher's OID; `None` for a table that is not subscribed.
     targets: BTreeMap<u32, Option<(Target, u64)>>,
+    /// The version of the catalog that `targets` are from.
+    catalog_version: u64,
+    pending: PendingBatches,
+    /// A statement for many rows has failed. Its error names no row, so the worker starts over and applies them one by one.
+    has_failed_batch: bool,
     statements: FxHashMap<(String, Vec<u32>), String>,
     /// The commit LSN of the publisher's open transaction.
     open: Option<Lsn>,
-    /// When the open batch is due.
-    batch_ends: Option<Instant>,
+    /// When the open group is due.
+    group_ends: Option<Instant>,
 }
 
 fn violation(message: &str) -> SqlError {
     SqlError::new(SqlState::PROTOCOL_VIOLATION, format!("the publisher has sent {message}"))
+}
+
+fn row_not_found() -> SqlError {
+    SqlError::new(SqlState::of("P0002"), "the row to be updated was not found")
 }
 
 impl<'w> Applier<'w> {
@@ -72,18 +82,21 @@ impl<'w> Applier<'w> {
             confirmed,
             relations,
             targets,
+            catalog_version: 0,
+            pending: PendingBatches::default(),
+            has_failed_batch: false,
             statements,
             open: None,
-            batch_ends: None,
+            group_ends: None,
         }
     }
 
-    /// Returns only with an error.
+    /// Returns with an error, or to be started again.
     pub async fn run(mut self) -> Result<()> {
         let outcome = self.follow().await;
         let reached = self.open.map_or(self.next.applied, |commit| commit.0.saturating_add(1));
         self.worker.failed_at = self.worker.failed_at.max(reached);
-        outcome
+        if self.has_failed_batch { Ok(()) } else { outcome }
     }
 
     async fn follow(&mut self) -> Result<()> {
@@ -91,12 +104,12 @@ impl<'w> Applier<'w> {
         self.start().await?;
         let (mut heard, mut next_feedback) = (Instant::now(), Instant::now());
         loop {
-            let batch_ends = self.batch_ends.filter(|_| self.open.is_none());
+            let group_ends = self.group_ends.filter(|_| self.open.is_none());
             let received = match self.publisher.receive().now_or_never() {
                 Some(received) => Some(received),
                 None => {
                     meridian_clock::heavy::leave();
-                    timeout_at(batch_ends.unwrap_or(next_feedback), self.publisher.receive()).await.ok()
+                    timeout_at(group_ends.unwrap_or(next_feedback), self.publisher.receive()).await.ok()
                 }
             };
             if let Some(received) = received {
@@ -107,7 +120,7 @@ impl<'w> Applier<'w> {
                 heard = Instant::now();
             }
             let now = Instant::now();
-            if self.open.is_none() && self.batch_ends.is_some_and(|due| due <= now || self.position.applied < self.worker.failed_at) {
+            if self.open.is_none() && self.group_ends.is_some_and(|due| due <= now || self.position.applied < self.worker.failed_at) {
                 self.commit().await?;
                 (heard, next_feedback) = (Instant::now(), now);
             } else if now - heard > SILENCE_MAX {
@@ -136,7 +149,7 @@ impl<'w> Applier<'w> {
         match frame {
             Frame::Data(_, message) => self.apply(message).await.map(|()| false),
             Frame::Keepalive(sent, wants_answer) => {
-                if self.open.is_none() && self.batch_ends.is_none() {
+                if self.open.is_none() && self.group_ends.is_none() {
                     self.confirmed = self.confirmed.max(sent.0);
                     if self.confirmed >= self.worker.failed_at {
                         self.worker.note_progress().await?;
@@ -151,6 +164,7 @@ impl<'w> Applier<'w> {
     async fn apply(&mut self, message: Message) -> Result<()> {
         match (message, self.open) {
             (Message::Relation(relation), _) => {
+                self.apply_pending(relation.id).await?;
                 self.targets.remove(&relation.id);
                 self.relations.insert(relation.id, relation);
             }
@@ -168,11 +182,11 @@ impl<'w> Applier<'w> {
             (Message::Truncate(relations, cascades, restarts), Some(commit)) => {
                 self.truncate(&relations, (cascades, restarts), commit).await?
             }
-            (Message::Insert(relation, new), Some(commit)) => self.change_row(relation, None, Some(&new), commit).await?,
+            (Message::Insert(relation, new), Some(commit)) => self.change(relation, None, Some(new), commit).await?,
             (Message::Update(relation, old, new), Some(commit)) => {
-                self.change_row(relation, Some(old.as_ref().map_or(&new, |old| &old.values)), Some(&new), commit).await?;
+                self.change(relation, Some(old.map_or_else(|| new.clone(), |old| old.values)), Some(new), commit).await?;
             }
-            (Message::Delete(relation, old), Some(commit)) => self.change_row(relation, Some(&old.values), None, commit).await?,
+            (Message::Delete(relation, old), Some(commit)) => self.change(relation, Some(old.values), None, commit).await?,
         }
         Ok(())
     }
@@ -187,6 +201,55 @@ impl<'w> Applier<'w> {
                 .insert(relation, from.map(|from| Target::of(&catalog, self.worker.of, remote).map(|target| (target, from))).transpose()?);
         }
         Ok(self.targets.get(&relation).and_then(Option::as_ref).filter(|(_, from)| commit.0 >= *from).map(|(target, _)| target))
+    }
+
+    /// Adds a change to its table's batch if it can, and otherwise applies it.
+    async fn change(&mut self, relation: u32, old: Option<Vec<Value>>, new: Option<Vec<Value>>, commit: Lsn) -> Result<()> {
+        let may_wait = commit.0 >= self.worker.failed_at && !self.worker.unbatched.contains(&relation);
+        self.begin().await?;
+        let Some(target) = self.target(relation, commit).await? else { return Ok(()) };
+        let Some(shape) = target.shape(old.as_deref(), new.as_deref()).filter(|_| may_wait) else {
+            if target.has_triggers {
+                self.apply_all_pending().await?
+            } else {
+                self.apply_pending(relation).await?
+            }
+            return self.change_row(relation, old.as_deref(), new.as_deref(), commit).await;
+        };
+        if let Some(ended) = self.pending.push(relation, shape, new.or(old).unwrap_or_default()) {
+            self.apply_batch(relation, &ended).await?;
+        }
+        if self.pending.is_full() { self.apply_all_pending().await } else { Ok(()) }
+    }
+
+    async fn apply_all_pending(&mut self) -> Result<()> {
+        while let Some(relation) = self.pending.first() {
+            self.apply_pending(relation).await?;
+        }
+        Ok(())
+    }
+
+    async fn apply_pending(&mut self, relation: u32) -> Result<()> {
+        let Some(batch) = self.pending.take(relation) else { return Ok(()) };
+        self.apply_batch(relation, &batch).await
+    }
+
+    async fn apply_batch(&mut self, relation: u32, batch: &RowBatch) -> Result<()> {
+        for rows in batch.statements() {
+            let Some(Some((target, _))) = self.targets.get(&relation) else { return Err(SqlError::internal("a batch has no table")) };
+            let error = match self.execute(target.change_rows(&batch.shape, rows)?).await {
+                Ok(count) if count < rows.len() as u64 && batch.shape.operation == Operation::Update => row_not_found(),
+                Ok(_) => continue,
+                Err(error) => error,
+            };
+            if is_permanent(&error) {
+                tracing::info!(subscription = self.worker.subscription.name, code = %error.code, "a table's changes are applied one by one");
+                self.worker.unbatched.insert(relation);
+                self.has_failed_batch = true;
+            }
+            return Err(error);
+        }
+        Ok(())
     }
 
     async fn change_row(&mut self, relation: u32, old: Option<&[Value]>, new: Option<&[Value]>, commit: Lsn) -> Result<()> {
@@ -209,10 +272,14 @@ impl<'w> Applier<'w> {
         }
         let mut error = match outcome {
             // A row that is gone already is what a delete wants.
-            Ok(0) if old.is_some() && new.is_some() => SqlError::new(SqlState::of("P0002"), "the row to be updated was not found"),
+            Ok(0) if old.is_some() && new.is_some() => row_not_found(),
             Ok(_) => return Ok(()),
             Err(error) => error,
         };
+        if is_permanent(&error) {
+            // The row is at fault, and not its batch.
+            self.worker.unbatched.remove(&relation);
+        }
         if let Some(target) = self.target(relation, commit).await? {
             let row = target.describe(old.or(new).unwrap_or_default());
             error.fields().context = Some(format!("Row {row} of table {}, in the transaction with finish LSN {commit}", target.name));
@@ -229,6 +296,7 @@ impl<'w> Applier<'w> {
             return Ok(());
         }
         self.begin().await?;
+        self.apply_all_pending().await?;
         let is_partial = names.len() < relations.len();
         let sql = match is_partial {
             // The others were copied later, or are not subscribed. Their rows stay, whatever they refer to.
@@ -248,7 +316,6 @@ impl<'w> Applier<'w> {
 
     /// Returns the number of rows that it has changed.
     async fn execute(&mut self, Statement { sql, types, values }: Statement) -> Result<u64> {
-        self.begin().await?;
         if self.statements.len() >= STATEMENTS_MAX {
             self.statements.drain().for_each(|(_, name)| self.session.close_statement(&name));
         }
@@ -266,17 +333,22 @@ impl<'w> Applier<'w> {
         self.session.simple_query(sql, &mut TextRows::default()).await
     }
 
-    /// Opens a batch unless one is open. The publisher may have checked a deferrable constraint only at its statement's end.
+    /// Opens a group unless one is open. The publisher may have checked a deferrable constraint only at its statement's end.
     async fn begin(&mut self) -> Result<()> {
-        if self.batch_ends.is_none() {
+        if self.group_ends.is_none() {
             self.run_sql("BEGIN; SET CONSTRAINTS ALL DEFERRED").await?;
-            self.batch_ends = Some(Instant::now() + BATCH_TIME);
+            self.group_ends = Some(Instant::now() + GROUP_TIME);
+            let version = self.worker.database.catalog.latest().version;
+            if std::mem::replace(&mut self.catalog_version, version) != version {
+                self.targets.clear();
+            }
         }
         Ok(())
     }
 
     /// I1.
     async fn commit(&mut self) -> Result<()> {
+        self.apply_all_pending().await?;
         let txn = self.session.transaction().kv.as_mut();
         self.worker.lock_position(txn, self.position).await?;
         state::write(txn, &self.worker.subscription.id.to_be_bytes(), Some(&self.next))?;
@@ -284,7 +356,7 @@ impl<'w> Applier<'w> {
             error.fields().context = Some(format!("While committing the transactions up to {}", Lsn(self.next.applied)));
             error
         })?;
-        (self.position, self.confirmed, self.batch_ends) = (self.next, self.confirmed.max(self.next.applied), None);
+        (self.position, self.confirmed, self.group_ends) = (self.next, self.confirmed.max(self.next.applied), None);
         self.worker.note_progress().await
     }
 }

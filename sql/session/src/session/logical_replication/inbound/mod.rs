@@ -6,7 +6,8 @@
 //!   worker         one task for each subscription, at the node that has its lock
 //!   initial_copy   new tables get their rows, each in one transaction
 //!   apply          the stream's transactions, many in one of ours
-//!   target         a change as a statement
+//!   row_batch      changes of one table that one statement can apply
+//!   target         changes as statements
 //! ```
 //! **(I1) Each change is applied once.** The transaction that applies changes also moves the subscription's position, under its lock, from the
 //! value at which it began. A copied table stores the LSN of its snapshot, and gets only the transactions from there on.
@@ -14,6 +15,7 @@
 mod apply;
 mod initial_copy;
 mod publisher;
+mod row_batch;
 mod statements;
 mod target;
 mod worker;

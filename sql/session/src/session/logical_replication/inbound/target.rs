@@ -1,4 +1,4 @@
-//! A change of the publisher as a statement here. Columns are matched by name, and the others get their defaults.
+//! Changes of the publisher as statements here. Columns are matched by name, and the others get their defaults.
 
 use std::fmt::Write;
 
@@ -6,12 +6,12 @@ use bytes::Bytes;
 
 use super::super::pgoutput::{FULL_IDENTITY, Relation, Value};
 use super::publisher::local_table;
-use crate::catalog::descriptor::{Identity, Oid};
+use crate::catalog::descriptor::{ColumnDescriptor, Identity, IndexDescriptor, IndexState, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
 use crate::rights::check::columns;
-use crate::types::DataType;
+use crate::types::{DataType, format_type};
 
 /// Characters of a value that an error quotes.
 const QUOTED_CHARS_MAX: usize = 64;
@@ -27,6 +27,10 @@ const COMPARED_DIRECTLY: [DataType; 8] = [
     DataType::TIMESTAMPTZ,
 ];
 
+/// Types whose modifier rounds a value, or changes its text.
+const ROUNDED: [DataType; 6] =
+    [DataType::NUMERIC, DataType::TIME, DataType::TIMETZ, DataType::TIMESTAMP, DataType::TIMESTAMPTZ, DataType::INTERVAL];
+
 /// A statement with its parameters.
 #[derive(Default)]
 pub(super) struct Statement {
@@ -39,13 +43,30 @@ impl Statement {
     fn parameter(&mut self, column: &TargetColumn, value: &Value) {
         self.types.push(column.ty.0);
         self.values.push(if let Value::Text(text) = value { Some(text.clone()) } else { None });
-        let _ = write!(self.sql, "${}", self.values.len());
+        let _ = write!(self.sql, "${}{}", self.values.len(), column.rounding);
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Operation {
+    Insert,
+    Update,
+    Delete,
+}
+
+/// What the changes that share a statement have in common. Columns are named by their places.
+#[derive(PartialEq, Eq)]
+pub(super) struct Shape {
+    pub operation: Operation,
+    pub key: Vec<usize>,
+    pub written: Vec<usize>,
 }
 
 struct TargetColumn {
     quoted: String,
     ty: DataType,
+    /// The cast that makes a sent value equal to the stored one, or nothing.
+    rounding: String,
     /// Rows are found by it.
     is_key: bool,
     is_generated: bool,
@@ -65,6 +86,30 @@ pub(super) struct Target {
     own_columns: Vec<String>,
     /// Several rows may have the same key.
     has_duplicates: bool,
+    /// An index here guarantees that they do not. Only then does a count of updated rows show that none is missing.
+    has_unique_key: bool,
+    /// A row trigger fires for its changes, and may read any table.
+    pub has_triggers: bool,
+}
+
+fn rounding(column: &ColumnDescriptor) -> String {
+    let is_rounded = column.typmod >= 0 && ROUNDED.contains(&column.ty.element().unwrap_or(column.ty));
+    if is_rounded { format!("::{}", format_type(column.ty, column.typmod)) } else { String::new() }
+}
+
+fn has_unique_key(table: &TableDescriptor, columns: &[TargetColumn]) -> bool {
+    let is_key = |name: &str| columns.iter().any(|column| column.is_key && column.quoted == quote(name));
+    let is_enforced = |index: &&IndexDescriptor| {
+        index.unique && index.state == IndexState::Public && index.predicate.is_none() && index.deferrable.is_none()
+    };
+    let mut indexes = table.all_indexes().filter(is_enforced);
+    indexes.any(|index| index.declared().iter().all(|key| table.column(key.column).is_some_and(|column| is_key(&column.name))))
+}
+
+fn has_replica_triggers(catalog: &CatalogSnapshot, root: &RelationDescriptor) -> bool {
+    let leaves = root.partitioned.iter().flat_map(|partitioned| partitioned.leaves());
+    let partitions = leaves.filter_map(|(_, part)| catalog.relations.get(&part.relation)).map(|partition| &**partition);
+    partitions.chain([root]).flat_map(|table| &table.triggers.list).any(|trigger| trigger.for_each_row && trigger.is_enabled(true))
 }
 
 impl Target {
@@ -84,15 +129,18 @@ impl Target {
             };
             let is_key = own_key.as_ref().map_or(sent.is_key, |key| key.contains(&&sent.name));
             let (is_generated, is_fixed) = (found.generated.is_some(), found.identity == Some(Identity::Always));
-            Ok(TargetColumn { quoted: quote(&found.name), ty: found.ty, is_key, is_generated, is_fixed })
+            Ok(TargetColumn { quoted: quote(&found.name), ty: found.ty, rounding: rounding(found), is_key, is_generated, is_fixed })
         };
         let own = columns(local).iter().filter(|column| column.has_name() && !column.hidden && column.generated.is_none());
+        let sent: Vec<TargetColumn> = remote.columns.iter().map(column).collect::<Result<_>>()?;
         Ok(Target {
             own_columns: own.map(|column| &column.name).filter(|name| !is_sent(name)).map(|name| quote(name)).collect(),
             name: format!("{}.{}", quote(&remote.schema), quote(&remote.name)),
             only: if root.partitioned.is_some() { "" } else { "ONLY " },
-            columns: remote.columns.iter().map(column).collect::<Result<_>>()?,
+            has_unique_key: root.table().is_some_and(|table| has_unique_key(table, &sent)),
+            columns: sent,
             has_duplicates: remote.identity == FULL_IDENTITY && own_key.is_none(),
+            has_triggers: has_replica_triggers(catalog, root),
         })
     }
 
@@ -147,6 +195,65 @@ impl Target {
             statement.parameter(column, value);
         }
         Ok(Some(statement))
+    }
+
+    /// The shape of a change. `None`: it needs a statement of its own.
+    pub fn shape(&self, old: Option<&[Value]>, new: Option<&[Value]>) -> Option<Shape> {
+        if self.has_triggers || old.into_iter().chain(new).any(|row| row.len() != self.columns.len()) {
+            return None;
+        }
+        let places = |has: &dyn Fn(usize, &TargetColumn) -> bool| -> Vec<usize> {
+            self.columns.iter().enumerate().filter(|(at, column)| has(*at, column)).map(|(at, _)| at).collect()
+        };
+        let Some(old) = old else {
+            let written = places(&|_, column| !column.is_generated);
+            let is_whole = !written.is_empty() && !new?.contains(&Value::Unchanged);
+            return is_whole.then_some(Shape { operation: Operation::Insert, key: Vec::new(), written });
+        };
+        let key = places(&|_, column| column.is_key);
+        let is_kept = |at: &usize| matches!(old[*at], Value::Text(_)) && new.is_none_or(|new| new[*at] == old[*at]);
+        if self.has_duplicates || key.is_empty() || !key.iter().all(is_kept) {
+            return None;
+        }
+        let Some(new) = new else { return Some(Shape { operation: Operation::Delete, key, written: Vec::new() }) };
+        let written = places(&|at, column| !column.is_key && !column.is_generated && new[at] != Value::Unchanged);
+        let may_set = self.has_unique_key && !written.is_empty() && written.iter().all(|at| !self.columns[*at].is_fixed);
+        may_set.then_some(Shape { operation: Operation::Update, key, written })
+    }
+
+    /// One statement for changes of this shape. It changes as many rows as it is given.
+    pub fn change_rows(&self, shape: &Shape, rows: &[Vec<Value>]) -> Result<Statement> {
+        match (shape.operation, rows) {
+            (Operation::Insert, [row]) => return self.insert(row),
+            (Operation::Update, [row]) => return self.update(row, row)?.ok_or_else(|| SqlError::internal("an update sets no column")),
+            (Operation::Delete, [row]) => return self.delete(row),
+            _ => {}
+        }
+        let mut statement = Statement::default();
+        for (n, row) in rows.iter().enumerate() {
+            statement.sql.push_str(if n == 0 { "VALUES (" } else { "), (" });
+            for (n, at) in shape.key.iter().chain(&shape.written).enumerate() {
+                statement.sql.push_str(if n == 0 { "" } else { ", " });
+                statement.parameter(&self.columns[*at], &row[*at]);
+            }
+        }
+        let pairs = |places: &[usize], table: &str, first: usize, separator: &str| {
+            let pair = |(at, n): (&usize, usize)| format!("{table}{} = sent.column{n}", self.columns[*at].quoted);
+            places.iter().zip(first..).map(pair).collect::<Vec<_>>().join(separator)
+        };
+        let (name, only, values, matches) = (&self.name, self.only, &statement.sql, pairs(&shape.key, "stored.", 1, " AND "));
+        statement.sql = match shape.operation {
+            Operation::Insert => {
+                let names: Vec<&str> = shape.written.iter().map(|at| self.columns[*at].quoted.as_str()).collect();
+                format!("INSERT INTO {name} ({}) OVERRIDING SYSTEM VALUE {values})", names.join(", "))
+            }
+            Operation::Update => {
+                let assignments = pairs(&shape.written, "", shape.key.len() + 1, ", ");
+                format!("UPDATE {only}{name} stored SET {assignments} FROM ({values})) sent WHERE {matches}")
+            }
+            Operation::Delete => format!("DELETE FROM {only}{name} stored USING ({values})) sent WHERE {matches}"),
+        };
+        Ok(statement)
     }
 
     pub fn has_fixed_columns(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Every node has a task for each enabled subscription. The one that gets its lock does the work, and starts over after any error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,6 +81,7 @@ pub(in crate::session::logical_replication) async fn supervise(database: Arc<Dat
                 pid,
                 failures: 0,
                 failed_at: 0,
+                unbatched: BTreeSet::new(),
                 is_copying: false,
             };
             let handle = group.spawn(Box::pin(worker.run(stopped)));
@@ -96,8 +97,10 @@ pub(super) struct Worker {
     pid: i32,
     /// Errors since the last progress.
     failures: u32,
-    /// The position that a failed batch would have reached. Up to there each transaction is applied by itself, which finds the one that fails.
+    /// The position that a failed group would have reached. Up to there each transaction is applied by itself, which finds the one that fails.
     pub failed_at: u64,
+    /// The publisher's tables whose changes have failed in one statement, though not one by one: rows hand unique keys to each other.
+    pub unbatched: BTreeSet<u32>,
     is_copying: bool,
 }
 
@@ -109,7 +112,7 @@ fn describe(error: &SqlError) -> String {
 }
 
 /// Whether the same changes would fail again.
-fn is_permanent(error: &SqlError) -> bool {
+pub(super) fn is_permanent(error: &SqlError) -> bool {
     !["08", "40", "53", "57", "58"].iter().any(|class| error.code.as_str().starts_with(class)) && error.code != SqlState::OBJECT_IN_USE
 }
 
@@ -192,7 +195,7 @@ impl Worker {
         if std::mem::take(&mut self.failures) > 0 { self.store_failure(None).await } else { Ok(()) }
     }
 
-    /// The first error may be of a batch, or may pass. Only a repeated one is shown as what stops the subscription.
+    /// The first error may be of a group, or may pass. Only a repeated one is shown as what stops the subscription.
     async fn report(&self, error: &SqlError) -> Result<()> {
         let (name, text) = (&self.subscription.name, describe(error));
         if self.failures == 1 {
