@@ -286,6 +286,47 @@ fn a_new_primary_key_is_published_with_updates_and_a_replaced_row_without() -> R
 }
 
 #[test]
+fn a_row_that_one_transaction_inserts_and_deletes_is_published() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    let setup = "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'old'), (2, 'old');
+        CREATE TABLE child (id int PRIMARY KEY REFERENCES t ON DELETE CASCADE)";
+    let transactions = [
+        "INSERT INTO t VALUES (251, 'a'); DELETE FROM t WHERE id = 251; INSERT INTO t VALUES (251, 'b'); UPDATE t SET v = 'c';
+        DELETE FROM t WHERE id <> 2",
+        "BEGIN; INSERT INTO t VALUES (3, 'a'); SAVEPOINT s; DELETE FROM t WHERE id = 3; ROLLBACK TO s; COMMIT",
+        "INSERT INTO t VALUES (4); INSERT INTO child VALUES (4); MERGE INTO t USING (SELECT 4 n) s ON id = n WHEN MATCHED THEN DELETE",
+    ];
+    assert_eq!(
+        published(at, setup, "ALL TABLES", &transactions)?,
+        "delete t {id:1}, insert t {id:251,v:a}, delete t {id:251}, insert t {id:251,v:c}, delete t {id:251}, update t {id:2} {id:2,v:c}, \
+        insert t {id:3,v:a}, insert t {id:4,v:null}, delete t {id:4}, insert child {id:4}, delete child {id:4}"
+    );
+
+    let transaction =
+        "INSERT INTO t VALUES (3); DELETE FROM t; TRUNCATE t CASCADE; INSERT INTO t VALUES (1), (4); DELETE FROM t WHERE id = 1";
+    assert_eq!(
+        published(at, setup, "TABLE t", &[transaction])?,
+        "truncate t, insert t {id:3,v:null}, delete t {id:3}, insert t {id:1,v:null}, delete t {id:1}, insert t {id:4,v:null}"
+    );
+
+    let large: String = (0..200_000).map(|n| format!("{n:x}")).collect();
+    let transaction =
+        format!("INSERT INTO t VALUES (5, '{large}'), (6, '{large}'); DELETE FROM t WHERE id = 5; DELETE FROM t WHERE id > 5");
+    let changes = published(at, setup, "TABLE t WITH (publish = 'insert')", &[&transaction])?;
+    assert_eq!(changes.replace(&large, "large"), "insert t {id:5,v:large}, insert t {id:6,v:large}");
+
+    // The subscriber's unique index must be free for the row.
+    let setup = "CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE); INSERT INTO t VALUES (1, 1)";
+    let transaction = "UPDATE t SET v = 2; INSERT INTO t VALUES (2, 1); DELETE FROM t WHERE id = 2";
+    assert_eq!(
+        published(at, setup, "TABLE t", &[transaction])?,
+        "delete t {id:1}, insert t {id:2,v:1}, delete t {id:2}, insert t {id:1,v:2}"
+    );
+    Ok(())
+}
+
+#[test]
 fn writes_beside_a_schema_change_are_published() -> Result<()> {
     let node = Meridian::start()?;
     let at = At(node.port);
@@ -314,6 +355,11 @@ fn writes_beside_a_schema_change_are_published() -> Result<()> {
         published(at, keyed, no_truncate, &transactions)?,
         "update t {id:2} {id:2,v:10}, delete t {id:1}, update t {id:3} {id:3,v:1}, \
         insert t {id:4,v:0}, insert t {id:2,v:10}, insert t {id:5,v:0}"
+    );
+    let unique = "CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE); INSERT INTO t VALUES (1, 1), (2, 2)";
+    assert_eq!(
+        published(at, unique, no_truncate, &["ALTER TABLE t ALTER v TYPE bigint USING v + 1"])?,
+        "delete t {id:1}, delete t {id:2}, insert t {id:1,v:2}, insert t {id:2,v:3}"
     );
     let keyless = "CREATE TABLE t (v int); INSERT INTO t VALUES (1)";
     let transactions = ["ALTER TABLE t ALTER v TYPE int USING v * 2", "TRUNCATE t; INSERT INTO t VALUES (2)"];

@@ -161,6 +161,10 @@ struct State {
     command: Option<(LongCommand, Progress)>,
     /// The tables whose rows the open transaction has written, also in savepoints that it has rolled back.
     written: FxHashSet<Oid>,
+    /// Those of them into which it has inserted.
+    inserted: FxHashSet<Oid>,
+    /// The number of the session's last row image.
+    last_image: u64,
 }
 
 /// See the module's description.
@@ -190,6 +194,7 @@ impl SessionMonitor {
         state.accesses.entry((table, access)).or_default().add(&counts);
         if counts.rows > 0 && matches!(access, TableAccess::Insert | TableAccess::Update | TableAccess::Delete) {
             state.written.insert(table);
+            state.inserted.extend((access == TableAccess::Insert).then_some(table));
         }
         match (&mut state.command, access) {
             (Some((LongCommand::CreateIndex(_) | LongCommand::Rewrite, progress)), TableAccess::Sequential | TableAccess::Index(_)) => {
@@ -212,7 +217,20 @@ impl SessionMonitor {
 
     /// Forgets the written tables, except for `kept`.
     pub fn forget_written(&self, kept: &FxHashSet<Oid>) {
-        self.state.lock().written.retain(|table| kept.contains(table));
+        let mut state = self.state.lock();
+        state.written.retain(|table| kept.contains(table));
+        state.inserted.retain(|table| kept.contains(table));
+    }
+
+    pub(crate) fn has_inserted(&self, table: Oid) -> bool {
+        self.state.lock().inserted.contains(&table)
+    }
+
+    /// Numbers the images of deleted rows in the order of their deletes.
+    pub(crate) fn next_image(&self) -> u64 {
+        let mut state = self.state.lock();
+        state.last_image += 1;
+        state.last_image
     }
 
     /// Sets the long command that runs, and returns the one before.

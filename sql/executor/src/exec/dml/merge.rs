@@ -158,6 +158,7 @@ impl Change {
                 fk::note_update(&merge.table, &old, &new, cx).map(|()| new)
             }
             Change::Delete { old, entries } => {
+                writer.keep_images(&[&old], cx)?;
                 entries.iter().try_for_each(|entry| writer.remove_entry(entry, known, cx))?;
                 count_written(merge.table.id, TableAccess::Delete, 1, cx);
                 fk::note_delete(&merge.table, &old, cx).map(|()| old)

@@ -26,6 +26,7 @@ pub mod merge;
 pub mod reentry;
 mod row_by_row;
 pub(crate) mod row_writer;
+mod stream_markers;
 pub mod update;
 pub mod writer;
 pub mod written_rows;

@@ -279,6 +279,7 @@ impl RowWriter {
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;
         cx.spill_writes().await?;
+        writer.keep_images(&[old], cx)?;
         entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
         count_written(self.relation.id, TableAccess::Delete, 1, cx);
         cx.state.written.record(writer, old)?;

@@ -11,9 +11,7 @@ use rustc_hash::FxHashMap;
 use super::describe::unique_violation;
 use super::index_calls::computes_with_calls;
 use super::key_locks::KeyLocks;
-use crate::catalog::colocation::ordinary_key;
 use crate::catalog::descriptor::{IndexDescriptor, IndexKey, IndexState, RelationDescriptor};
-use crate::catalog::replication::markers;
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::eval::{eval, eval_bool};
@@ -411,23 +409,6 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Tells change streams that the row at `old_key` is updated to `row`. As in PostgreSQL, a move to another partition is no update for them.
-    fn mark_key_change(&self, old_key: &[u8], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-        if !markers::are_needed(&cx.catalog, self.relation.database) {
-            return Ok(());
-        }
-        let primary = &self.layouts[0];
-        let mut partition = primary.prefix.clone();
-        if let Some(number) = primary.keys.first().filter(|_| self.relation.partitioned.is_some()) {
-            number.encode(&row[number.ordinal], &mut partition)?;
-        }
-        if ordinary_key(old_key).starts_with(&partition) {
-            cx.txn.delete(markers::of_row(old_key, markers::KEY_LEFT))?;
-            cx.txn.delete(markers::of_row(&primary.key(row)?, markers::KEY_TAKEN))?;
-        }
-        Ok(())
-    }
-
     /// Removes an entry of a row. If its index is being built, its key is in `known`.
     pub fn remove_entry(&self, entry: &Entry, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         if self.is_of_another_row(entry, known) {
@@ -441,6 +422,7 @@ impl TableWriter {
     pub async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         count_written(self.relation.id, TableAccess::Delete, rows.len(), cx);
         cx.spill_writes().await?;
+        self.keep_images(rows, cx)?;
         if self.building.is_empty() && !computes_with_calls(checks) {
             return self.remove_rows(rows.iter().copied(), checks, cx);
         }

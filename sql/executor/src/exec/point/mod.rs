@@ -204,9 +204,11 @@ impl PointPlan {
         if let (Action::Insert { writer, .. }, Node::Insert(insert)) = (&self.action, &plan.node) {
             insert::begin(insert, writer, cx).await?;
         }
-        if let Action::Update(Writing { unused, .. }) | Action::Delete(_, unused) = &self.action {
-            cx.state.written.large.unused.clone_from(unused);
-        }
+        cx.state.written.large.unused = match &self.action {
+            Action::Update(writing) => writing.unused.clone(),
+            Action::Delete(writer, unused) => unused.clone().filter(|_| !writer.keeps_images(cx)),
+            _ => None,
+        };
         let source = self.source_row(plan, cx).await;
         cx.state.written.large.unused = None;
         let Some(source) = source? else { return Ok(None) };

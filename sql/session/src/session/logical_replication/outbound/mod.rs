@@ -6,10 +6,12 @@
 //!   stream            polls for changes, and follows the catalog
 //!   source            a published table at one time: where its rows are, and how to decode them
 //!   window            the changes between two timestamps, with the rows that they replace, in the order of their commits
+//!   sorted_changes    reads a window, and gives the changes that a consumer gets
 //!   operations        which changes a publication gets that has only some of insert, update and delete
 //!   schema_change     a transaction that changes published tables, and may move their rows to other storage
 //!   moved_rows        the difference between a table's rows before and after such a move
 //!   writer_checks     transactions that cannot be published are refused
+//!   transient_rows    rows that one transaction inserts and deletes
 //!   unique_keys       updates that take a unique key from each other
 //!   encoder           changes as messages
 //! ```
@@ -22,9 +24,11 @@ mod moved_rows;
 mod operations;
 mod schema_change;
 mod slots;
+mod sorted_changes;
 mod source;
 mod stream;
 mod syntax;
+mod transient_rows;
 mod unique_keys;
 mod window;
 mod writer_checks;
@@ -34,3 +38,14 @@ pub(crate) use self::slots::check_slot_name;
 pub(super) use self::slots::protect_slots;
 pub(in crate::session) use self::slots::{call_function, slot_statuses};
 pub use self::stream::ChangeStream;
+use crate::cancel::CancelToken;
+use crate::error::Result;
+
+/// After so many rows without a message for the consumer, a loop calls [`yield_to_keepalives`].
+const ROWS_BETWEEN_YIELDS: u64 = 10_000;
+
+/// Called between two pieces of long work. One task does that work and sends the keepalives, and a local request need not wait.
+async fn yield_to_keepalives(cancel: &CancelToken) -> Result<()> {
+    tokio::task::yield_now().await;
+    cancel.go_on().await
+}

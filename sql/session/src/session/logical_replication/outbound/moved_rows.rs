@@ -16,16 +16,17 @@ use super::super::reader;
 use super::encoder::{Encoder, Types};
 use super::source::Source;
 use super::window::{RowPages, sorter};
+use super::{ROWS_BETWEEN_YIELDS, yield_to_keepalives};
 use crate::cancel::CancelToken;
 use crate::error::{Result, SqlError};
 use crate::exec::backfill::sorted::{EntrySorter, SortedEntries};
 use crate::session::Database;
 
 const HASH_BYTES: usize = size_of::<u128>();
+/// Where a scanned row has its key, behind two hashes.
+const KEY_START: usize = 2 * HASH_BYTES;
 /// Changed rows that one request reads.
 const ROWS_AT_ONCE: usize = 256;
-/// After so many compared rows, the task lets its stream send a keepalive.
-const ROWS_BETWEEN_YIELDS: u64 = 10_000;
 
 /// A table before or after its move.
 pub(super) struct Side<'s> {
@@ -43,6 +44,8 @@ pub(super) struct MovedRows<'s> {
     old_places: Vec<Option<usize>>,
     /// The places of the columns that identify a row.
     identity: Vec<usize>,
+    /// The places of the columns in other unique keys. A row that changes one is deleted and inserted, since another may take its key.
+    unique: Vec<usize>,
 }
 
 /// The keys of a changed row before and after. An empty key: there is no such row.
@@ -71,7 +74,8 @@ impl<'s> MovedRows<'s> {
             |of: &Source| -> Option<Vec<usize>> { of.table.key()?.iter().map(|key| of.columns.iter().position(|id| id == key)).collect() };
         let key = key_places(new).filter(|key| key.iter().map(|at| old_places[*at]).collect::<Option<Vec<_>>>() == key_places(old));
         let identity = key.unwrap_or_else(|| (0..old_places.len()).collect());
-        MovedRows { database, cancel, sides, old_places, identity }
+        let unique = (0..old_places.len()).filter(|at| new.unique_keys.iter().any(|key| key.depends_on(new.columns[*at]))).collect();
+        MovedRows { database, cancel, sides, old_places, identity, unique }
     }
 
     /// A row of either side in the published columns.
@@ -82,7 +86,7 @@ impl<'s> MovedRows<'s> {
         Ok(if side == 0 { self.old_places.iter().map(old_value).collect() } else { values })
     }
 
-    /// Returns the checksum of a side. `rows` gets the hash of each row's identity, with the hash of the row and its key.
+    /// Returns the checksum of a side. `rows` gets the hash of each row's identity, with the hashes of the row and of its unique keys, and its key.
     async fn scan(&self, side: usize, encoder: &Encoder, mut rows: Option<&mut EntrySorter>) -> Result<u128> {
         let (mut pages, mut checksum) = (RowPages::of(self.sides[side].source, self.sides[side].at), 0u128);
         while let Some(page) = pages.next(self.database, self.cancel).await? {
@@ -96,6 +100,8 @@ impl<'s> MovedRows<'s> {
                     out.extend(hash(self.identity.iter().map(|at| &values[*at])).to_be_bytes());
                     let key_end = out.len();
                     out.extend(content.to_be_bytes());
+                    let unique = if self.unique.is_empty() { 0 } else { hash(self.unique.iter().map(|at| &values[*at])) };
+                    out.extend(unique.to_be_bytes());
                     out.extend_from_slice(&version.key);
                     Ok(key_end)
                 })?;
@@ -110,7 +116,7 @@ impl<'s> MovedRows<'s> {
         rows.finish()
     }
 
-    /// The published changes: deletes, then updates, then inserts. An entry has its phase and both keys, with the length of the new one.
+    /// The published changes: deletes, then updates, then inserts.
     pub async fn compare(&self, encoder: &Encoder) -> Result<SortedEntries> {
         let (mut changes, operations) = (sorter(self.database), self.sides[1].source.table.operations);
         if self.scan(0, encoder, None).await? == self.scan(1, encoder, None).await? {
@@ -119,32 +125,24 @@ impl<'s> MovedRows<'s> {
         let (mut old_rows, mut new_rows) = (self.sorted(0, encoder).await?, self.sorted(1, encoder).await?);
         let (mut old, mut new, mut compared) = (old_rows.next()?, new_rows.next()?, 0u64);
         while let Some(identity) = old.iter().chain(&new).map(|(identity, _)| identity.clone()).min() {
-            self.cancel.go_on().await?;
             compared += 1;
             if compared.is_multiple_of(ROWS_BETWEEN_YIELDS) {
-                tokio::task::yield_now().await;
+                yield_to_keepalives(self.cancel).await?;
             }
             let take = |head: &mut Option<(Key, Bytes)>, rest: &mut SortedEntries| match head.take_if(|head| head.0 == identity) {
                 Some((_, row)) => rest.next().map(|next| *head = next).map(|()| Some(row)),
                 None => Ok(None),
             };
             let (before, after) = (take(&mut old, &mut old_rows)?, take(&mut new, &mut new_rows)?);
-            let (phase, is_published) = match (&before, &after) {
-                (Some(before), Some(after)) => (1, operations.update && before[..HASH_BYTES] != after[..HASH_BYTES]),
-                (Some(_), None) => (0, operations.delete),
-                (None, _) => (2, operations.insert),
-            };
-            if is_published {
-                changes.push(|out| {
-                    out.push(phase);
-                    out.extend(before.iter().flat_map(|row| &row[HASH_BYTES..]));
-                    // The new key also orders the inserts, so that every stream has the same order.
-                    let old_end = out.len();
-                    out.extend(after.iter().flat_map(|row| &row[HASH_BYTES..]));
-                    let key_end = out.len();
-                    out.extend(((key_end - old_end) as u32).to_be_bytes());
-                    Ok(key_end)
-                })?;
+            match (before.as_deref(), after.as_deref()) {
+                (Some(before), Some(after)) if before[HASH_BYTES..KEY_START] != after[HASH_BYTES..KEY_START] => {
+                    push_change(&mut changes, Some(before), None)?;
+                    push_change(&mut changes, None, Some(after))?;
+                }
+                (Some(before), Some(after)) if !operations.update || before[..HASH_BYTES] == after[..HASH_BYTES] => {}
+                (Some(_), None) if !operations.delete => {}
+                (None, _) if !operations.insert => {}
+                (before, after) => push_change(&mut changes, before, after)?,
             }
         }
         changes.finish()
@@ -177,6 +175,20 @@ impl<'s> MovedRows<'s> {
         let gets: Vec<Get> = keys.map(|key| Get { key, columns: Columns::All, lock: None }).collect();
         Ok(reader(&*self.database.kv, Some(self.sides[side].at)).get(gets).await?)
     }
+}
+
+/// Sorts in the change between two scanned rows. The entry has its phase and both keys, with the length of the new one.
+fn push_change(changes: &mut EntrySorter, before: Option<&[u8]>, after: Option<&[u8]>) -> Result<()> {
+    changes.push(|out| {
+        out.push(u8::from(after.is_some()) + u8::from(before.is_none()));
+        out.extend(before.iter().flat_map(|row| &row[KEY_START..]));
+        // The new key also orders the inserts, so that every stream has the same order.
+        let old_end = out.len();
+        out.extend(after.iter().flat_map(|row| &row[KEY_START..]));
+        let key_end = out.len();
+        out.extend(((key_end - old_end) as u32).to_be_bytes());
+        Ok(key_end)
+    })
 }
 
 fn key_pair((keys, new_length): (Key, Bytes)) -> Result<KeyPair> {

@@ -44,6 +44,7 @@ struct Move {
     old: Arc<Source>,
     new: Arc<Source>,
     sent: Sent,
+    is_truncated: bool,
 }
 
 impl SchemaChange<'_> {
@@ -63,6 +64,10 @@ impl SchemaChange<'_> {
         let mut window = Window::new(self.database, self.cancel);
         window.add_changes(before, (commit.prev(), commit), &has_earlier_writes).await?;
         window.add_changes(after, (commit.prev(), commit), &|new| !sent.contains_key(&new.table.id)).await?;
+        // After another move, a row that was moved and deleted would look like a transient one.
+        let fresh: BTreeSet<Oid> = moves.iter().filter(|moved| moved.is_truncated).map(|moved| moved.new.table.id).collect();
+        window.add_transient_rows(before, commit, &|old| fresh.contains(&old.table.id) && !has_earlier_writes(old)).await?;
+        window.add_transient_rows(after, commit, &|new| fresh.contains(&new.table.id)).await?;
         for old in emptied.iter().filter(|_| truncated.is_none()) {
             window.add_rows(old, commit, false).await?;
         }
@@ -76,7 +81,7 @@ impl SchemaChange<'_> {
             differences.push((rows.compare(encoder).await?, rows));
         }
         encoder.truncate(commit, &truncated.unwrap_or_default(), old_types);
-        while let Some(change) = changes.next()? {
+        while let Some(change) = changes.next(self.cancel).await? {
             let is_current = after.find(change.source.table.id).is_some_and(|source| Arc::ptr_eq(source, &change.source));
             encoder.change(change, if is_current { new_types } else { old_types }).await?;
         }
@@ -107,16 +112,16 @@ impl SchemaChange<'_> {
         let moved = after.all.iter().filter_map(|new| {
             let is_attached = |old: &&Arc<Source>| old.table.holder.id != new.table.holder.id;
             let old = before.find(new.table.id).or_else(|| unpublished.as_ref()?.find(new.table.id).filter(is_attached))?;
-            let is_truncated = || new.table.lineage(&after.catalog).any(|id| truncated.contains(&id));
+            let is_truncated = new.table.lineage(&after.catalog).any(|id| truncated.contains(&id));
             let sent = match old.spans == new.spans {
                 true => return None,
-                false if is_truncated() => Sent::AllRows,
+                false if is_truncated => Sent::AllRows,
                 false if is_attached(&old) || old.relation.id != new.relation.id => Sent::Difference,
                 false if new.table.operations.truncate && old.table.operations.truncate => Sent::AllRows,
                 false if new.table.has_unmatched_rows(&old.table) => Sent::Nothing,
                 false => Sent::Difference,
             };
-            Some(Move { old: old.clone(), new: new.clone(), sent })
+            Some(Move { old: old.clone(), new: new.clone(), sent, is_truncated })
         });
         Ok(moved.collect())
     }

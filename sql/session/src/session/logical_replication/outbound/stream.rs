@@ -18,6 +18,7 @@ use super::schema_change::SchemaChange;
 use super::slots::{self, position_after};
 use super::source::{Selection, Sources};
 use super::window::{Window, versions_between};
+use super::yield_to_keepalives;
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication::Definitions;
@@ -164,7 +165,7 @@ impl ChangeReader {
     /// Encodes all up to `until`. A schema change that concerns a published table is a window by itself.
     async fn advance(&mut self, until: Timestamp, encoder: &mut Encoder) -> Result<()> {
         for commit in self.schema_changes(until).await? {
-            self.cancel.go_on().await?;
+            yield_to_keepalives(&self.cancel).await?;
             let catalog = self.database.catalog.snapshot_at(commit).await?;
             self.check_publications(&catalog)?;
             let types = Types::of(&catalog, self.of, &self.view);
@@ -199,7 +200,7 @@ impl ChangeReader {
             let mut window = Window::new(&self.database, &self.cancel);
             window.add_changes(&self.sources, (self.after, until), &|_| true).await?;
             let mut changes = window.finish()?;
-            while let Some(change) = changes.next()? {
+            while let Some(change) = changes.next(&self.cancel).await? {
                 encoder.change(change, &self.types).await?;
             }
             encoder.commit();

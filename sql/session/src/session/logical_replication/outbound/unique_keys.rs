@@ -3,10 +3,10 @@
 //! A stream has each row's net change, so a swap of two keys would violate the subscriber's index in either order. An update whose old key
 //! another update takes is therefore sent as a delete and an insert. Keys are compared by hash, and a false match only splits an update.
 
-use std::hash::{Hash, Hasher};
+use std::hash::{BuildHasher, Hash, Hasher};
 
 use meridian_storage::row::{ColumnValue, RowReader, columns_equal};
-use rustc_hash::{FxHashMap, FxHasher};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHasher};
 
 use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
 use crate::error::Result;
@@ -49,8 +49,17 @@ impl UniqueKey {
         UniqueKey { oid: index.oid, watched, hashed, are_nulls_equal: index.nulls_not_distinct }
     }
 
+    pub fn depends_on(&self, column: u32) -> bool {
+        self.watched.contains(&column)
+    }
+
     pub fn is_changed(&self, old: &[u8], new: &[u8]) -> Result<bool> {
         Ok(!columns_equal(old, new, &self.watched)?)
+    }
+
+    /// Stands for all keys of this index in one transaction.
+    fn hash_of_any(&self, commit: u64) -> u64 {
+        FxBuildHasher.hash_one((commit, self.oid, u8::MAX))
     }
 
     /// `None`: the row conflicts with no other.
@@ -91,12 +100,20 @@ impl TakenKeys {
         Ok(is_changed)
     }
 
-    /// Whether another update takes a key that this one gives up.
+    /// Notes a transient row, whose keys are not known yet.
+    pub fn note_unknown(&mut self, keys: &[UniqueKey], commit: u64) {
+        if self.0.len() < KEYS_MAX {
+            self.0.extend(keys.iter().map(|key| (key.hash_of_any(commit), 1)));
+        }
+    }
+
+    /// Whether another row may take a key that this one gives up.
     pub fn must_split(&self, keys: &[UniqueKey], commit: u64, old: &[u8], new: &[u8]) -> Result<bool> {
         for key in keys {
             let (true, Some(given_up)) = (key.is_changed(old, new)?, key.hash(commit, old)?) else { continue };
             let by_itself = u32::from(key.hash(commit, new)? == Some(given_up));
-            if self.0.len() >= KEYS_MAX || self.0.get(&given_up).is_some_and(|takers| *takers > by_itself) {
+            let is_taken = self.0.get(&given_up).is_some_and(|takers| *takers > by_itself);
+            if is_taken || self.0.len() >= KEYS_MAX || self.0.contains_key(&key.hash_of_any(commit)) {
                 return Ok(true);
             }
         }

@@ -1,24 +1,26 @@
 //! The changes between two timestamps, each with the row that it replaces, in the order of their commits.
 //!
-//! Within a transaction, deletes come first, then updates, then inserts: each may free a unique key for the next. Large windows spill.
+//! Within a transaction, deletes come first, then transient rows, updates and inserts: each may free a unique key for the next. Large windows spill.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
 use meridian_clock::Timestamp;
+use meridian_storage::Span;
 use meridian_storage::mvcc::{Export, ExportPage, ExportedVersion, Selection, unpack_versions};
-use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, Got, KvTxn};
 
 use super::super::reader;
-use super::operations::{Markers, has_every_row_change};
+use super::operations::has_every_row_change;
+use super::sorted_changes::{CHANGE, DELETE, IF_REPLACED, INSERT, MAY_SPLIT, SortedChanges, TOMBSTONE, TRANSIENT, UPDATE};
 use super::source::{Source, Sources};
 use super::unique_keys::TakenKeys;
+use super::yield_to_keepalives;
 use crate::cancel::CancelToken;
-use crate::catalog::replication::markers::{KEY_LEFT, KEY_TAKEN, REPLACED};
+use crate::catalog::replication::markers::{IMAGE, KEY_LEFT, KEY_TAKEN, REPLACED};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::backfill::sorted::{EntrySorter, SortedEntries};
+use crate::exec::backfill::sorted::EntrySorter;
 use crate::exec::memory::MemoryBudget;
 use crate::session::Database;
 
@@ -31,25 +33,8 @@ const SPANS_AT_ONCE: usize = 8;
 /// Rows before their first change that one request reads.
 const OLD_ROWS_AT_ONCE: usize = 512;
 
-/// The order within a transaction. An update that changes a unique key is sorted in as `MAY_SPLIT`, too.
-const DELETE: u8 = 0;
-const MAY_SPLIT: u8 = 1;
-const UPDATE: u8 = 2;
-const INSERT: u8 = 3;
-
-/// The kinds of entries beside markers. A kind ends the sort key inverted, so a row's markers come before its change.
-const CHANGE: u8 = 0;
-/// One half of an update that is not published.
-const IF_REPLACED: u8 = 1;
-
-/// The change of one row.
-pub(super) struct Change {
-    pub commit: Timestamp,
-    pub source: Arc<Source>,
-    pub key: Key,
-    pub old: Option<Bytes>,
-    pub new: Option<Bytes>,
-}
+/// A row before and after a change.
+type Rows<'r> = (Option<&'r [u8]>, Option<&'r [u8]>);
 
 /// Collects changes.
 pub(super) struct Window<'s> {
@@ -58,6 +43,8 @@ pub(super) struct Window<'s> {
     sources: Vec<Arc<Source>>,
     sorter: EntrySorter,
     taken: TakenKeys,
+    /// Set while [`Self::add_transient_rows`] runs.
+    skips_rows: bool,
 }
 
 /// The versions of an exported page.
@@ -75,9 +62,7 @@ impl RowPages {
 
     pub async fn next(&mut self, database: &Database, cancel: &CancelToken) -> Result<Option<Vec<ExportedVersion>>> {
         let Some(export) = self.0.pop() else { return Ok(None) };
-        cancel.go_on().await?;
-        // A local export need not wait, and this task also sends the keepalives.
-        tokio::task::yield_now().await;
+        yield_to_keepalives(cancel).await?;
         let page = database.kv.export(&export).await?;
         self.0.extend(page.rest);
         versions(page.versions).map(Some)
@@ -111,7 +96,7 @@ pub(super) fn sorter(database: &Database) -> EntrySorter {
 
 impl<'s> Window<'s> {
     pub fn new(database: &'s Database, cancel: &'s CancelToken) -> Self {
-        Window { database, cancel, sources: Vec::new(), sorter: sorter(database), taken: TakenKeys::default() }
+        Window { database, cancel, sources: Vec::new(), sorter: sorter(database), taken: TakenKeys::default(), skips_rows: false }
     }
 
     /// Adds what has committed above `after` and up to `until` in the sources that are wanted.
@@ -135,6 +120,19 @@ impl<'s> Window<'s> {
         Ok(())
     }
 
+    /// Adds only the rows that the transaction at `commit` has inserted and deleted.
+    pub async fn add_transient_rows(
+        &mut self,
+        sources: &Sources,
+        commit: Timestamp,
+        is_wanted: &(dyn Fn(&Source) -> bool + Sync),
+    ) -> Result<()> {
+        self.skips_rows = true;
+        let outcome = self.add_changes(sources, (commit.prev(), commit), is_wanted).await;
+        self.skips_rows = false;
+        outcome
+    }
+
     /// The versions of a key come newest first, so each one replaces the next. The last replaces what `before` reads.
     async fn add_span(
         &mut self,
@@ -146,7 +144,7 @@ impl<'s> Window<'s> {
         loop {
             let mut oldest = Vec::new();
             for version in versions(page.versions)? {
-                let Some(place) = place_of(&version.key) else { continue };
+                let Some(place) = place_of(&version.key).filter(|_| !self.skips_rows || version.value.is_none()) else { continue };
                 match newer.take() {
                     Some((_, newer)) if newer.key == version.key => {
                         self.add(place, newer.ts, &newer.key, version.value.as_deref(), newer.value.as_deref())?
@@ -165,7 +163,7 @@ impl<'s> Window<'s> {
                 }
             }
             let Some(rest) = page.rest else { return Ok(()) };
-            self.cancel.go_on().await?;
+            yield_to_keepalives(self.cancel).await?;
             page = self.database.kv.export(&rest).await?;
         }
     }
@@ -186,21 +184,38 @@ impl<'s> Window<'s> {
 
     fn add(&mut self, place: usize, commit: Timestamp, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) -> Result<()> {
         let (source, operations) = (&self.sources[place], self.sources[place].table.operations);
-        let (key, entries): (&[u8], &[(u8, u8)]) = match (old, new) {
+        let entries: &[(u8, u8)] = match (old, new) {
             (Some(old), Some(new)) if self.taken.note(&source.unique_keys, commit.as_raw(), old, new)? => {
-                (key, &[(MAY_SPLIT, CHANGE), (UPDATE, CHANGE)])
+                &[(MAY_SPLIT, CHANGE), (UPDATE, CHANGE)]
             }
-            (Some(_), Some(_)) if operations.update => (key, &[(UPDATE, CHANGE)]),
-            (Some(_), Some(_)) => (key, &[(DELETE, IF_REPLACED), (INSERT, IF_REPLACED)]),
-            (Some(_), None) => (key, &[(DELETE, CHANGE)]),
-            (None, Some(_)) => (key, &[(INSERT, CHANGE)]),
-            (None, None) => match key.split_last().filter(|_| !has_every_row_change(operations)) {
-                Some((&KEY_LEFT, row)) => (row, &[(DELETE, KEY_LEFT)]),
-                Some((&KEY_TAKEN, row)) => (row, &[(INSERT, KEY_TAKEN)]),
-                Some((&REPLACED, row)) => (row, &[(DELETE, REPLACED), (INSERT, REPLACED)]),
-                _ => return Ok(()),
-            },
+            (Some(_), Some(_)) if operations.update => &[(UPDATE, CHANGE)],
+            (Some(_), Some(_)) => &[(DELETE, IF_REPLACED), (INSERT, IF_REPLACED)],
+            (Some(_), None) if self.skips_rows => &[],
+            (Some(_), None) => &[(DELETE, CHANGE)],
+            (None, Some(_)) => &[(INSERT, CHANGE)],
+            (None, None) => return self.add_tombstone(place, commit, key),
         };
+        self.push(place, commit, key, entries, (old, new))
+    }
+
+    /// Adds the tombstone of a key that had no value. Its last byte does not tell whether it is a marker or a transient row.
+    fn add_tombstone(&mut self, place: usize, commit: Timestamp, key: &[u8]) -> Result<()> {
+        let source = &self.sources[place];
+        if key.last() == Some(&IMAGE) {
+            self.taken.note_unknown(&source.unique_keys, commit.as_raw());
+        }
+        let (row, entries): (&[u8], &[(u8, u8)]) = match key.split_last().filter(|_| !has_every_row_change(source.table.operations)) {
+            Some((&KEY_LEFT, row)) => (row, &[(DELETE, KEY_LEFT)]),
+            Some((&KEY_TAKEN, row)) => (row, &[(INSERT, KEY_TAKEN)]),
+            Some((&REPLACED, row)) => (row, &[(DELETE, REPLACED), (INSERT, REPLACED)]),
+            _ => (key, &[]),
+        };
+        self.push(place, commit, row, entries, (None, None))?;
+        self.push(place, commit, key, &[(TRANSIENT, TOMBSTONE)], (None, None))
+    }
+
+    /// Sorts in an entry for each phase and kind of `entries`.
+    fn push(&mut self, place: usize, commit: Timestamp, key: &[u8], entries: &[(u8, u8)], (old, new): Rows<'_>) -> Result<()> {
         entries.iter().try_for_each(|(phase, kind)| {
             self.sorter.push(|out| {
                 out.extend(commit.as_raw().to_be_bytes().into_iter().chain([*phase]).chain((place as u32).to_be_bytes()));
@@ -215,64 +230,6 @@ impl<'s> Window<'s> {
     }
 
     pub fn finish(self) -> Result<SortedChanges> {
-        Ok(SortedChanges { sources: self.sources, entries: self.sorter.finish()?, taken: self.taken, markers: Markers::default() })
-    }
-}
-
-/// The changes of a window, in order.
-pub(super) struct SortedChanges {
-    sources: Vec<Arc<Source>>,
-    entries: SortedEntries,
-    taken: TakenKeys,
-    markers: Markers,
-}
-
-impl SortedChanges {
-    pub fn next(&mut self) -> Result<Option<Change>> {
-        while let Some((mut row, values)) = self.entries.next()? {
-            let kind = row.split_off(row.len().saturating_sub(1)).first().map(|kind| !kind);
-            let decoded = kind.zip(self.decode(row.clone(), values));
-            let (kind, (phase, mut change)) = decoded.ok_or_else(|| SqlError::internal("a sorted change does not decode"))?;
-            if !self.is_published(row, kind, phase, &change) {
-                continue;
-            }
-            let is_split = match (&change.old, &change.new) {
-                (Some(old), Some(new)) => self.taken.must_split(&change.source.unique_keys, change.commit.as_raw(), old, new)?,
-                _ => false,
-            };
-            match (phase, is_split) {
-                (MAY_SPLIT, false) => continue,
-                (MAY_SPLIT, true) => change.new = None,
-                (_, true) => change.old = None,
-                (_, false) => {}
-            }
-            return Ok(Some(change));
-        }
-        Ok(None)
-    }
-
-    /// Notes a marker, which is never published itself.
-    fn is_published(&mut self, row: Key, kind: u8, phase: u8, change: &Change) -> bool {
-        let operations = change.source.table.operations;
-        match (kind, phase) {
-            (CHANGE, DELETE) => self.markers.sends_delete(&row, operations),
-            (CHANGE, INSERT) => self.markers.sends_insert(&row, operations),
-            (CHANGE, _) => true,
-            (IF_REPLACED, DELETE) => operations.delete && self.markers.is_replaced(&row),
-            (IF_REPLACED, _) => operations.insert && self.markers.is_replaced(&row),
-            (marker, _) => {
-                self.markers.note(change.commit.as_raw(), row, marker);
-                false
-            }
-        }
-    }
-
-    fn decode(&self, mut key: Key, mut rows: Bytes) -> Option<(u8, Change)> {
-        use bytes::Buf;
-        let (commit, phase) = (Timestamp::from_raw(key.try_get_u64().ok()?), key.try_get_u8().ok()?);
-        let source = self.sources.get(key.try_get_u32().ok()? as usize)?.clone();
-        let old_length = rows.try_get_u32().ok().filter(|length| *length as usize <= rows.len())?;
-        let old = rows.split_to(old_length as usize);
-        Some((phase, Change { commit, source, key, old: (phase != INSERT).then_some(old), new: (phase != DELETE).then_some(rows) }))
+        Ok(SortedChanges::new(self.sources, self.sorter.finish()?, self.taken))
     }
 }
