@@ -135,6 +135,13 @@ fn a_subscription_gets_every_change_once_and_in_order() {
 }
 
 #[test]
+fn a_subscription_gets_deleted_events_and_rewritten_rows() {
+    watch_panics();
+    let report = run(Plan::with(1, Overrides { scenarios: Some(vec!["stream_events".into()]), ttl: Some(0), ..sql() }), false);
+    assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
+}
+
+#[test]
 fn keys_to_one_partition_and_event_triggers_hold_under_faults() {
     watch_panics();
     for seed in 1..=2 {

@@ -59,7 +59,7 @@ impl Gateway {
 
     /// Also runs slots and subscriptions, if one of `scenarios` needs them. Their tasks would change the schedules of all recorded seeds.
     pub(crate) fn for_scenarios(self, scenarios: &[String], tasks: &TaskGroup) -> Gateway {
-        if scenarios.iter().any(|name| name == "change_streams") {
+        if scenarios.iter().any(|name| name == "change_streams" || name == "stream_events") {
             let loopback = Loopback { database: Arc::downgrade(&self.database), tasks: tasks.clone(), next_pid: self.next_pid.clone() };
             logical_replication::start(&self.database, Arc::new(loopback), tasks);
         }

@@ -18,6 +18,10 @@ pub(super) fn new(_: Setting, _: &mut Rng) -> Arc<dyn Scenario> {
     Arc::new(ChangeStreams)
 }
 
+pub(super) fn catch_up() -> Script {
+    Script::autocommit("catch up", [Step::new(format!("SELECT pg_sleep({CATCH_UP_SECONDS})"))]).independent()
+}
+
 fn count(draw: &mut Draw) -> Step {
     let (id, token) = (draw.below(COUNTERS), draw.token());
     let raise = format!("UPDATE {PUBLISHED}.tallies SET n = n + 1 WHERE id = {id} RETURNING n");
@@ -68,7 +72,7 @@ impl Scenario for ChangeStreams {
         if last {
             let differs = format!("TABLE {PUBLISHED}.tallies EXCEPT TABLE {SUBSCRIBED}.tallies");
             audits.extend([
-                Script::autocommit("catch up", [Step::new(format!("SELECT pg_sleep({CATCH_UP_SECONDS})"))]).independent(),
+                catch_up(),
                 listing("tally_log", &format!("SELECT token FROM {SUBSCRIBED}.tally_log")),
                 forbidden("audit of the copy", Kind::LostWrite, differs),
             ]);

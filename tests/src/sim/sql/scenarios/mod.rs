@@ -28,6 +28,7 @@ mod procedures;
 mod row_ttl;
 mod snapshots;
 mod stable_functions;
+mod stream_events;
 mod triggers;
 mod vectors;
 mod writing_ctes;
@@ -93,7 +94,7 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 9] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 10] = [
     ("procedures", procedures::new),
     ("stable_functions", stable_functions::new),
     ("forwarded_calls", forwarded_calls::new),
@@ -103,6 +104,7 @@ const MORE_ON_REQUEST: [(&str, Constructor); 9] = [
     ("vectors", vectors::new),
     ("row_ttl", row_ttl::new),
     ("change_streams", change_streams::new),
+    ("stream_events", stream_events::new),
 ];
 
 /// Every scenario that can be asked for by name.
