@@ -46,3 +46,13 @@ alter type pair drop attribute w;
 alter type pair drop attribute w cascade;
 select * from without_alias;
 select * from by_name;
+-- A record keeps its other fields when its block drops one.
+create table held (a int, b text, c int);
+create function held_row() returns text language plpgsql as $$
+declare r record;
+begin
+  r := row(1, 'two', 3)::held;
+  alter table held drop column a;
+  return r::text;
+end $$;
+select held_row();

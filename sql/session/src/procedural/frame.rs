@@ -112,7 +112,9 @@ impl Frame {
             (Held::Value(typed), _) => typed.value.clone(),
             (Held::Row(_, None), _) => Datum::Null,
             (Held::Row(_, Some(values)), Some(at)) => values.get(at).cloned().unwrap_or(Datum::Null),
-            (Held::Row(_, Some(values)), None) => whole(self.held_type(used.slot), values),
+            (Held::Row(fields, Some(values)), None) => {
+                whole_by_name(self.held_type(used.slot), fields.as_deref().unwrap_or_default(), values)
+            }
         }
     }
 
@@ -301,8 +303,15 @@ impl Frame {
 
 /// A row as one value. Attributes that the type has lost keep their places in it.
 pub fn whole(ty: Option<DataType>, values: &[Datum]) -> Datum {
+    whole_by_name(ty, &[], values)
+}
+
+/// The same for a record with these `fields`. Its block may have dropped some of them from the type since it was assigned.
+fn whole_by_name(ty: Option<DataType>, fields: &[Field], values: &[Datum]) -> Datum {
     let Some(attributes) = ty.and_then(attributes) else { return Datum::Record(values.into()) };
-    let mut values = values.iter().cloned();
+    let has_lost_fields = fields.len() > attributes.iter().flatten().count();
+    let is_dropped = |field: &Field| has_lost_fields && attributes.iter().flatten().all(|attribute| *attribute.name != field.name);
+    let mut values = values.iter().enumerate().filter(|(at, _)| !fields.get(*at).is_some_and(is_dropped)).map(|(_, value)| value.clone());
     let fields = attributes.iter().map(|attribute| attribute.as_ref().and_then(|_| values.next()).unwrap_or(Datum::Null));
     Datum::Record(crate::types::Record::composite(fields.collect(), &attributes))
 }
