@@ -575,3 +575,18 @@ fn a_slot_keeps_old_versions_up_to_the_limit_and_then_fails() -> Result<()> {
     ensure!(!is_done && output.contains("can no longer get changes"), "{output}");
     Ok(())
 }
+
+#[test]
+fn dropping_a_database_drops_its_slots() -> Result<()> {
+    let node = Meridian::start()?;
+    let (at, create) =
+        (At(node.port), |name: &str| format!("SELECT slot_name FROM pg_create_logical_replication_slot('{name}', 'pgoutput')"));
+    at.run(&create("kept"))?;
+    for _ in 0..2 {
+        at.run("CREATE DATABASE shop")?;
+        assert_eq!(ask(&mut Client::connect(node.port, USER, "shop")?, &create("events"))?, "events");
+        at.run("DROP DATABASE shop")?;
+        assert_eq!(at.ask("SELECT slot_name FROM pg_replication_slots")?, "kept");
+    }
+    Ok(())
+}

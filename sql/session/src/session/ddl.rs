@@ -25,6 +25,7 @@ use super::ddl_locks::{DdlLocking, runs_query};
 use super::ddl_retry::Tries;
 use super::event_triggers::WatchedCommand;
 use super::extras::standing;
+use super::logical_replication::remove_slots_of;
 use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
 use super::transaction::BeginOptions;
@@ -184,6 +185,9 @@ impl Session {
             let mut changed = self.change_catalog_with_notices(Change::Statement(step), notices).await?;
             if let Some(command) = &mut watched {
                 Box::pin(self.watch_step(command, step, &mut changed)).await?;
+            }
+            if let Some(dropped) = dropped_database(step, &changed.before) {
+                Box::pin(remove_slots_of(dropped, self.transaction().kv.as_mut())).await?;
             }
             tag = changed.tag;
             notices.extend(changed.notices);
@@ -762,6 +766,12 @@ pub(super) struct Changed {
     before: Arc<CatalogSnapshot>,
     /// What a statement names, if the database has event triggers.
     named: NamedObjects,
+}
+
+/// The database that a statement drops.
+fn dropped_database(ddl: &Ddl, before: &CatalogSnapshot) -> Option<Oid> {
+    let Ddl::DropDatabase { name, .. } = ddl else { return None };
+    before.database_named(name).map(|database| database.id)
 }
 
 /// Whether a statement that is a transaction of its own fills its index in later ones.

@@ -22,7 +22,7 @@ pub use self::inbound::{Connector, Publisher, SUBSCRIPTIONS_MAX, TextRow};
 pub(super) use self::inbound::{subscription_fields, subscription_status};
 pub use self::outbound::ChangeStream;
 pub(crate) use self::outbound::check_slot_name;
-pub(super) use self::outbound::{ReplicationConnection, call_function, slot_statuses};
+pub(super) use self::outbound::{ReplicationConnection, call_function, remove_slots_of, slot_statuses};
 use super::Database;
 use crate::error::Result;
 

@@ -110,6 +110,12 @@ pub(super) async fn remove(database: &Database, name: &str, pid: i32, wait: Lock
     database.catalog.internal(|txn| Box::pin(delete(txn, name.to_owned()))).await
 }
 
+/// Removes the slots of a database, in the transaction that drops it. No consumer is connected to it any more.
+pub(in crate::session) async fn remove_slots_of(database: Oid, txn: &mut dyn KvTxn) -> Result<()> {
+    let slots = state::slots(txn).await?;
+    slots.iter().filter(|(_, slot)| slot.database == database).try_for_each(|(name, _)| state::write::<Slot>(txn, name.as_bytes(), None))
+}
+
 /// Moves a slot to `position`, unless it is further. Returns where it is.
 pub(super) async fn advance(database: &Database, name: &str, position: u64) -> Result<u64> {
     async fn write(txn: &mut dyn KvTxn, name: String, position: u64) -> Result<u64> {
