@@ -276,12 +276,51 @@ fn a_new_primary_key_is_published_with_updates_and_a_replaced_row_without() -> R
         with("insert, update")?,
         "delete t {id:1}, insert t {id:4,v:0}, update t {id:2} {id:2,v:1}, update t {id:4} {id:4,v:2}, insert t {id:6,v:0}"
     );
-    assert_eq!(with("insert, delete")?, "delete t {id:252}, delete t {id:2}, insert t {id:2,v:1}, insert t {id:6,v:0}");
+    assert_eq!(with("insert, delete")?, "delete t {id:252}, delete t {id:2}, insert t {id:2,v:1}, insert t {id:5,v:0}");
 
     let setup = "CREATE TABLE t (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF t FOR VALUES FROM (0) TO (10);
         CREATE TABLE high PARTITION OF t DEFAULT; INSERT INTO t VALUES (1), (2)";
     let moves = ["UPDATE t SET id = CASE id WHEN 1 THEN 3 ELSE 12 END"];
     assert_eq!(published(At(node.port), setup, "TABLE t WITH (publish = 'insert')", &moves)?, "insert high {id:12}");
+    Ok(())
+}
+
+#[test]
+fn a_publication_without_updates_has_the_inserts_and_deletes_beside_key_changes() -> Result<()> {
+    let node = Meridian::start()?;
+    let (table, rows) = ("CREATE TABLE t (id int PRIMARY KEY, v text)", "INSERT INTO t VALUES (1, 'a'), (2, 'b')");
+    let changes = |setup: &str, steps: &str| {
+        let step = |step: &str| match step.split_once(" to ") {
+            Some((old, new)) => format!("UPDATE t SET id = {new} WHERE id = {old}"),
+            None if step.starts_with('+') => format!("INSERT INTO t VALUES ({step}, 'new')"),
+            None if step.starts_with('-') => format!("DELETE FROM t WHERE -id = {step}"),
+            None => step.to_owned(),
+        };
+        let transaction = format!("BEGIN; {}; COMMIT", steps.split(", ").map(step).collect::<Vec<_>>().join("; "));
+        published(At(node.port), &format!("{setup}; {rows}"), "TABLE t WITH (publish = 'insert, delete')", &[&transaction])
+    };
+    for (steps, expected) in [
+        ("-1, +1, 1 to 11", "delete t {id:1}, insert t {id:1,v:new}"),
+        ("-1, +1, 1 to 11, +1", "delete t {id:1}, insert t {id:1,v:new}, insert t {id:1,v:new}"),
+        ("1 to 10, +1, 1 to 11", "insert t {id:1,v:new}"),
+        ("1 to 10, -10, +10", "delete t {id:10}, insert t {id:10,v:new}"),
+        ("+10, -10, 1 to 10", "insert t {id:10,v:new}, delete t {id:10}"),
+        ("+0, id to id + 10", "insert t {id:0,v:new}"),
+        ("-2, 1 to 2", "delete t {id:2}"),
+        ("id to id - 1", ""),
+        ("1 to 10, 2 to 1, 10 to 2", ""),
+        ("SAVEPOINT s, +10, ROLLBACK TO s, 1 to 10, 10 to 11", ""),
+    ] {
+        assert_eq!(changes(table, steps)?, expected, "{steps}");
+    }
+    let partitioned = format!(
+        "{table} PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF t FOR VALUES FROM (0) TO (100);
+        CREATE TABLE high PARTITION OF t DEFAULT"
+    );
+    assert_eq!(
+        changes(&partitioned, "-1, 2 to 101, 101 to 1, 1 to 5, 5 to 6")?,
+        "delete low {id:1}, delete low {id:2}, insert low {id:1,v:b}, insert high {id:101,v:b}, delete high {id:101}"
+    );
     Ok(())
 }
 
@@ -310,11 +349,20 @@ fn a_row_that_one_transaction_inserts_and_deletes_is_published() -> Result<()> {
         "truncate t, insert t {id:3,v:null}, delete t {id:3}, insert t {id:1,v:null}, delete t {id:1}, insert t {id:4,v:null}"
     );
 
+    let transaction = "DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 'a'), (3, 'a');
+        DELETE FROM t WHERE v = 'a'; INSERT INTO t VALUES (3, 'b')";
+    assert_eq!(
+        published(at, setup, "TABLE t", &[transaction])?,
+        "delete t {id:1}, insert t {id:1,v:a}, delete t {id:1}, insert t {id:3,v:a}, delete t {id:3}, insert t {id:3,v:b}"
+    );
+
     let large: String = (0..200_000).map(|n| format!("{n:x}")).collect();
-    let transaction =
-        format!("INSERT INTO t VALUES (5, '{large}'), (6, '{large}'); DELETE FROM t WHERE id = 5; DELETE FROM t WHERE id > 5");
+    let transaction = format!(
+        "INSERT INTO t VALUES (5, '{large}'), (6, '{large}'); DELETE FROM t WHERE id = 5; DELETE FROM t WHERE id > 5;
+        INSERT INTO t VALUES (7, '{large}'); UPDATE t SET id = 8 WHERE id = 7"
+    );
     let changes = published(at, setup, "TABLE t WITH (publish = 'insert')", &[&transaction])?;
-    assert_eq!(changes.replace(&large, "large"), "insert t {id:5,v:large}, insert t {id:6,v:large}");
+    assert_eq!(changes.replace(&large, "large"), "insert t {id:5,v:large}, insert t {id:6,v:large}, insert t {id:7,v:large}");
 
     // The subscriber's unique index must be free for the row.
     let setup = "CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE); INSERT INTO t VALUES (1, 1)";

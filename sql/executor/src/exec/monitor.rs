@@ -161,10 +161,10 @@ struct State {
     command: Option<(LongCommand, Progress)>,
     /// The tables whose rows the open transaction has written, also in savepoints that it has rolled back.
     written: FxHashSet<Oid>,
-    /// Those of them into which it has inserted.
-    inserted: FxHashSet<Oid>,
-    /// The number of the session's last row image.
-    last_image: u64,
+    /// Those of them in which it has inserted a row, or changed a primary key.
+    with_new_keys: FxHashSet<Oid>,
+    /// The number of the last event that the session has marked for change streams.
+    last_row_event: u64,
 }
 
 /// See the module's description.
@@ -194,7 +194,7 @@ impl SessionMonitor {
         state.accesses.entry((table, access)).or_default().add(&counts);
         if counts.rows > 0 && matches!(access, TableAccess::Insert | TableAccess::Update | TableAccess::Delete) {
             state.written.insert(table);
-            state.inserted.extend((access == TableAccess::Insert).then_some(table));
+            state.with_new_keys.extend((access == TableAccess::Insert).then_some(table));
         }
         match (&mut state.command, access) {
             (Some((LongCommand::CreateIndex(_) | LongCommand::Rewrite, progress)), TableAccess::Sequential | TableAccess::Index(_)) => {
@@ -219,18 +219,21 @@ impl SessionMonitor {
     pub fn forget_written(&self, kept: &FxHashSet<Oid>) {
         let mut state = self.state.lock();
         state.written.retain(|table| kept.contains(table));
-        state.inserted.retain(|table| kept.contains(table));
+        state.with_new_keys.retain(|table| kept.contains(table));
     }
 
-    pub(crate) fn has_inserted(&self, table: Oid) -> bool {
-        self.state.lock().inserted.contains(&table)
+    pub(crate) fn note_new_key(&self, table: Oid) {
+        self.state.lock().with_new_keys.insert(table);
     }
 
-    /// Numbers the images of deleted rows in the order of their deletes.
-    pub(crate) fn next_image(&self) -> u64 {
+    pub(crate) fn has_new_keys(&self, table: Oid) -> bool {
+        self.state.lock().with_new_keys.contains(&table)
+    }
+
+    pub(crate) fn next_row_event(&self) -> u64 {
         let mut state = self.state.lock();
-        state.last_image += 1;
-        state.last_image
+        state.last_row_event += 1;
+        state.last_row_event
     }
 
     /// Sets the long command that runs, and returns the one before.

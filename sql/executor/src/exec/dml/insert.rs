@@ -221,7 +221,7 @@ pub(in crate::exec) async fn insert_row(
 /// Writes an entry of a new row. The commit checks that a unique key is free.
 fn write_blind(writer: &TableWriter, entry: &Entry, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     if entry.layout == 0 {
-        cx.txn.mark_if_replaced(&entry.key)?;
+        writer.mark_insert(&entry.key, cx)?;
     }
     let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
     let value = writer.value_to_write(entry.layout, &entry.key, entry.value.clone(), true, cx)?;

@@ -1,17 +1,44 @@
 //! Writes the [`markers`] of rows that change streams need.
 
-use super::writer::TableWriter;
+use meridian_storage::Key;
+
+use super::writer::{Entry, TableWriter};
 use crate::catalog::colocation::ordinary_key;
 use crate::catalog::replication::{is_publishable, markers};
 use crate::error::Result;
-use crate::exec::context::ExecContext;
+use crate::exec::context::{ExecContext, kv_error};
 use crate::exec::monitor::SessionMonitor;
 use crate::types::Datum;
 
+fn mark_event(key: &[u8], kind: u8, row: &[u8], cx: &mut ExecContext<'_>) -> Result<()> {
+    let number = cx.functions.monitor().map_or(1, SessionMonitor::next_row_event);
+    markers::of_event(key, number, kind, row).try_for_each(|marker| cx.txn.delete(marker).map_err(kv_error))
+}
+
+fn may_have_written(key: &Key, cx: &ExecContext<'_>) -> bool {
+    cx.txn.own_write(key).is_some() || cx.txn.may_have_spilled(key)
+}
+
 impl TableWriter {
-    /// Tells change streams that the row at `old_key` is updated to `row`. As in PostgreSQL, a move to another partition is no update for them.
-    pub(super) fn mark_key_change(&self, old_key: &[u8], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-        if !markers::are_needed(&cx.catalog, self.relation.database) {
+    fn needs_markers(&self, cx: &ExecContext<'_>) -> bool {
+        markers::are_needed(&cx.catalog, self.relation.database) && is_publishable(&cx.catalog, &self.relation)
+    }
+
+    /// Call before a row is inserted at `key`, where the transaction may have removed another.
+    pub(super) fn mark_insert(&self, key: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
+        cx.txn.mark_if_replaced(key).map_err(kv_error)?;
+        if self.needs_markers(cx) && cx.txn.own_write(&markers::of_replacement(key)).is_some() {
+            mark_event(key, markers::INSERTED, &[], cx)?;
+        }
+        Ok(())
+    }
+
+    /// Call before the row of `old` gets the key of `row`. As in PostgreSQL, a move to another partition is a delete and an insert for a stream.
+    pub(super) fn mark_key_change(&self, old: &Entry, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+        if let Some(monitor) = cx.functions.monitor() {
+            monitor.note_new_key(self.relation.id);
+        }
+        if !self.needs_markers(cx) {
             return Ok(());
         }
         let primary = &self.layouts[0];
@@ -19,30 +46,29 @@ impl TableWriter {
         if let Some(number) = primary.keys.first().filter(|_| self.relation.partitioned.is_some()) {
             number.encode(&row[number.ordinal], &mut partition)?;
         }
-        if ordinary_key(old_key).starts_with(&partition) {
-            cx.txn.delete(markers::of_row(old_key, markers::KEY_LEFT))?;
-            cx.txn.delete(markers::of_row(&primary.key(row)?, markers::KEY_TAKEN))?;
-        }
-        Ok(())
+        let (gone, come) = match ordinary_key(&old.key).starts_with(&partition) {
+            true => (markers::KEY_LEFT, markers::KEY_TAKEN),
+            false => (markers::DELETED, markers::INSERTED),
+        };
+        let image: &[u8] = if self.keeps_images(cx) && may_have_written(&old.key, cx) { &old.value } else { &[] };
+        mark_event(&old.key, gone, image, cx)?;
+        mark_event(&primary.key(row)?, come, &[], cx)
     }
 
-    /// Whether a delete may leave images, and so needs the large values of its rows.
+    /// Whether a row that goes may leave its value in markers. The statement must then read its large values.
     pub(in crate::exec) fn keeps_images(&self, cx: &ExecContext<'_>) -> bool {
-        markers::are_needed(&cx.catalog, self.relation.database)
-            && cx.functions.monitor().is_some_and(|monitor| monitor.has_inserted(self.relation.id))
-            && is_publishable(&cx.catalog, &self.relation)
+        self.needs_markers(cx) && cx.functions.monitor().is_some_and(|monitor| monitor.has_new_keys(self.relation.id))
     }
 
-    /// Call before `rows` are deleted. A row that this transaction has inserted leaves no version, so a stream needs its image.
+    /// Call before `rows` are deleted. A row that this transaction has put at its key leaves no version, so a stream needs its image.
     pub(super) fn keep_images(&self, rows: &[&[Datum]], cx: &mut ExecContext<'_>) -> Result<()> {
         if !self.keeps_images(cx) {
             return Ok(());
         }
         for row in rows {
             let key = self.primary_key(row)?;
-            if cx.txn.own_write(&key).is_some() || cx.txn.may_have_spilled(&key) {
-                let image = cx.functions.monitor().map_or(0, SessionMonitor::next_image);
-                markers::of_image(&key, image, &self.layouts[0].value(row)).try_for_each(|marker| cx.txn.delete(marker))?;
+            if may_have_written(&key, cx) {
+                mark_event(&key, markers::DELETED, &self.layouts[0].value(row), cx)?;
             }
         }
         Ok(())

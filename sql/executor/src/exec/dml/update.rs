@@ -65,7 +65,11 @@ impl Writing {
     /// Completes and checks the new version of a row. Returns the index entries that may change, before and after.
     fn entries(&self, update: &Update, old: &[Datum], new: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<(Vec<Entry>, Vec<Entry>)> {
         check_constraints(&update.table, &update.checks, new, cx)?;
-        let before = self.writer.entries_before(old, &update.checks, &self.touched, cx)?;
+        let before = match self.moves && self.writer.keeps_images(cx) {
+            // These have the row's value.
+            true => self.writer.entries_after(old, &update.checks, &self.touched, cx)?,
+            false => self.writer.entries_before(old, &update.checks, &self.touched, cx)?,
+        };
         Ok((before, self.writer.entries_after(new, &update.checks, &self.touched, cx)?))
     }
 

@@ -344,7 +344,7 @@ impl TableWriter {
         count_written(self.relation.id, TableAccess::Insert, 1, cx);
         for entry in entries {
             if entry.layout == 0 {
-                cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
+                self.mark_insert(&entry.key, cx)?;
             }
             becomes(known, &entry.key, Some(&entry.value));
             let value = self.value_to_write(entry.layout, &entry.key, entry.value, true, cx)?;
@@ -385,10 +385,12 @@ impl TableWriter {
         count_written(self.relation.id, TableAccess::Update, 1, cx);
         let after = ByKey::new(&new);
         for entry in old.iter().filter(|entry| after.get(&entry.key).is_none()) {
+            if entry.layout == 0 {
+                self.mark_key_change(entry, row, cx)?;
+            }
             self.remove_entry(entry, known, cx)?;
             if entry.layout == 0 {
                 cx.txn.mark_moved(&entry.key).map_err(kv_error)?;
-                self.mark_key_change(&entry.key, row, cx)?;
             }
         }
         let before = ByKey::new(old);

@@ -11,7 +11,7 @@
 //!   schema_change     a transaction that changes published tables, and may move their rows to other storage
 //!   moved_rows        the difference between a table's rows before and after such a move
 //!   writer_checks     transactions that cannot be published are refused
-//!   transient_rows    rows that one transaction inserts and deletes
+//!   transient_rows    rows that come to a key and go from it in one transaction
 //!   unique_keys       updates that take a unique key from each other
 //!   encoder           changes as messages
 //! ```

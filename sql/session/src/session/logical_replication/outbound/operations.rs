@@ -6,54 +6,41 @@
 use meridian_storage::Key;
 
 use crate::catalog::replication::Operations;
-use crate::catalog::replication::markers::{KEY_LEFT, KEY_TAKEN, REPLACED};
+use crate::catalog::replication::markers::{KEY_LEFT, KEY_TAKEN};
 
 pub(super) fn has_every_row_change(operations: Operations) -> bool {
     operations.insert && operations.update && operations.delete
 }
 
-/// The markers that a reader of sorted changes has met.
+/// The events at the last key that had any.
 #[derive(Default)]
-pub(super) struct Markers {
-    /// The sort key of the last row with markers, and their kinds.
+pub(super) struct KeyEvents {
+    /// The sort key of the row.
     row: Key,
-    kinds: Vec<u8>,
-    /// Rows that have left their key in this transaction, less those that existed before it. The others may have been inserted by it.
-    commit: u64,
-    unexplained_moves: usize,
+    first: u8,
+    last: u8,
 }
 
-impl Markers {
-    pub fn note(&mut self, commit: u64, row: Key, kind: u8) {
-        if std::mem::replace(&mut self.commit, commit) != commit {
-            self.unexplained_moves = 0;
-        }
+impl KeyEvents {
+    pub fn note(&mut self, row: Key, kind: u8) {
         if row != self.row {
-            self.kinds.clear();
+            (self.row, self.first) = (row, kind);
         }
-        self.row = row;
-        self.kinds.push(kind);
-        self.unexplained_moves += usize::from(kind == KEY_LEFT);
+        self.last = kind;
     }
 
-    fn has(&self, row: &Key, kind: u8) -> bool {
-        *row == self.row && self.kinds.contains(&kind)
+    /// For the row that the key had before the transaction. If the first event is the coming of another, it was deleted without a marker.
+    pub fn sends_delete(&self, row: &Key, operations: Operations) -> bool {
+        if *row == self.row && self.first == KEY_LEFT { operations.update } else { operations.delete }
     }
 
-    /// For a row that is gone.
-    pub fn sends_delete(&mut self, row: &Key, operations: Operations) -> bool {
-        let is_update = self.has(row, KEY_LEFT);
-        self.unexplained_moves -= usize::from(is_update);
-        if is_update { operations.update } else { operations.delete }
-    }
-
-    /// For a new row.
+    /// For the row that the key has after the transaction.
     pub fn sends_insert(&self, row: &Key, operations: Operations) -> bool {
-        if self.has(row, KEY_TAKEN) { operations.update || operations.insert && self.unexplained_moves > 0 } else { operations.insert }
+        if *row == self.row && self.last == KEY_TAKEN { operations.update } else { operations.insert }
     }
 
     /// For a key that has a row before and after: whether they are different rows.
     pub fn is_replaced(&self, row: &Key) -> bool {
-        self.has(row, REPLACED)
+        *row == self.row
     }
 }

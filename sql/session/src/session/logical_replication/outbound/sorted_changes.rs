@@ -4,6 +4,7 @@
 //!   key     be64 commit ‖ phase ‖ be32 place of the source ‖ stored key ‖ !kind
 //!   value   be32 length of the old row ‖ old row ‖ new row
 //! ```
+//! The entry of an event has the marker's position behind the stored key, and its bytes as the new row.
 
 use std::sync::Arc;
 
@@ -11,12 +12,13 @@ use bytes::{Buf, Bytes};
 use meridian_clock::Timestamp;
 use meridian_storage::Key;
 
-use super::operations::Markers;
+use super::operations::KeyEvents;
 use super::source::Source;
 use super::transient_rows::TransientRows;
 use super::unique_keys::TakenKeys;
 use super::{ROWS_BETWEEN_YIELDS, yield_to_keepalives};
 use crate::cancel::CancelToken;
+use crate::catalog::replication::markers::POSITION_BYTES;
 use crate::error::{Result, SqlError};
 use crate::exec::backfill::sorted::SortedEntries;
 
@@ -27,12 +29,10 @@ pub(super) const TRANSIENT: u8 = 2;
 pub(super) const UPDATE: u8 = 3;
 pub(super) const INSERT: u8 = 4;
 
-/// The kinds of entries beside markers. A kind ends the sort key inverted, so a row's markers come before its change.
+/// The kinds of entries beside events. A kind ends the sort key inverted, so a row's events come before its change.
 pub(super) const CHANGE: u8 = 0;
 /// One half of an update that is not published.
 pub(super) const IF_REPLACED: u8 = 1;
-/// The tombstone of a key that had no value. Inverted, it sorts a row before its image.
-pub(super) const TOMBSTONE: u8 = 0x80;
 
 /// The change of one row.
 #[derive(Clone)]
@@ -50,7 +50,7 @@ pub(super) struct SortedChanges {
     entries: SortedEntries,
     entries_read: u64,
     taken: TakenKeys,
-    markers: Markers,
+    events: KeyEvents,
     transient: TransientRows,
     /// The delete of the transient row whose insert was returned last.
     pending_delete: Option<Change>,
@@ -62,8 +62,8 @@ fn undecodable() -> SqlError {
 
 impl SortedChanges {
     pub fn new(sources: Vec<Arc<Source>>, entries: SortedEntries, taken: TakenKeys) -> Self {
-        let (markers, transient) = Default::default();
-        SortedChanges { sources, entries, entries_read: 0, taken, markers, transient, pending_delete: None }
+        let (events, transient) = Default::default();
+        SortedChanges { sources, entries, entries_read: 0, taken, events, transient, pending_delete: None }
     }
 
     pub async fn next(&mut self, cancel: &CancelToken) -> Result<Option<Change>> {
@@ -77,24 +77,31 @@ impl SortedChanges {
                 yield_to_keepalives(cancel).await?;
             }
             let kind = row.split_off(row.len().saturating_sub(1)).first().map(|kind| !kind).ok_or_else(undecodable)?;
-            let change = if kind == TOMBSTONE { self.of_tombstone(row)? } else { self.of_entry(row, kind, values)? };
+            let change =
+                if matches!(kind, CHANGE | IF_REPLACED) { self.of_entry(row, kind, values)? } else { self.of_event(row, kind, &values)? };
             if change.is_some() {
                 return Ok(change);
             }
         }
     }
 
-    fn of_tombstone(&mut self, key: Key) -> Result<Option<Change>> {
-        let Some((row, image)) = self.transient.push(key) else { return Ok(None) };
-        let (_, change) = self.decode_key(row).ok_or_else(undecodable)?;
-        let operations = change.source.table.operations;
-        self.pending_delete = operations.delete.then(|| Change { old: Some(image.clone()), ..change.clone() });
-        Ok(operations.insert.then_some(Change { new: Some(image), ..change }))
+    fn of_event(&mut self, mut row: Key, kind: u8, values: &[u8]) -> Result<Option<Change>> {
+        row.truncate(row.len().saturating_sub(POSITION_BYTES));
+        let (phase, change) = self.decode_key(row.clone()).ok_or_else(undecodable)?;
+        if phase != TRANSIENT {
+            self.events.note(row, kind);
+            return Ok(None);
+        }
+        let bytes = values.get(size_of::<u32>()..).ok_or_else(undecodable)?;
+        let Some(gone) = self.transient.push(&row, kind, bytes) else { return Ok(None) };
+        let (sends_insert, sends_delete) = gone.published(change.source.table.operations);
+        self.pending_delete = sends_delete.then(|| Change { old: Some(gone.value.clone()), ..change.clone() });
+        Ok(sends_insert.then_some(Change { new: Some(gone.value), ..change }))
     }
 
     fn of_entry(&mut self, row: Key, kind: u8, mut values: Bytes) -> Result<Option<Change>> {
         let (phase, mut change) = self.decode_key(row.clone()).ok_or_else(undecodable)?;
-        if !self.is_published(row, kind, phase, &change) {
+        if !self.is_published(&row, kind, phase, &change) {
             return Ok(None);
         }
         let old_length = values.try_get_u32().ok().filter(|length| *length as usize <= values.len()).ok_or_else(undecodable)?;
@@ -110,19 +117,13 @@ impl SortedChanges {
         Ok(Some(change))
     }
 
-    /// Notes a marker, which is never published itself.
-    fn is_published(&mut self, row: Key, kind: u8, phase: u8, change: &Change) -> bool {
+    fn is_published(&self, row: &Key, kind: u8, phase: u8, change: &Change) -> bool {
         let operations = change.source.table.operations;
-        match (kind, phase) {
-            (CHANGE, DELETE) => self.markers.sends_delete(&row, operations),
-            (CHANGE, INSERT) => self.markers.sends_insert(&row, operations),
-            (CHANGE, _) => true,
-            (IF_REPLACED, DELETE) => operations.delete && self.markers.is_replaced(&row),
-            (IF_REPLACED, _) => operations.insert && self.markers.is_replaced(&row),
-            (marker, _) => {
-                self.markers.note(change.commit.as_raw(), row, marker);
-                false
-            }
+        match phase {
+            _ if kind == IF_REPLACED && !self.events.is_replaced(row) => false,
+            DELETE => self.events.sends_delete(row, operations),
+            INSERT => self.events.sends_insert(row, operations),
+            _ => true,
         }
     }
 

@@ -13,12 +13,13 @@ use meridian_txn::api::{Columns, Get, Got, KvTxn};
 
 use super::super::reader;
 use super::operations::has_every_row_change;
-use super::sorted_changes::{CHANGE, DELETE, IF_REPLACED, INSERT, MAY_SPLIT, SortedChanges, TOMBSTONE, TRANSIENT, UPDATE};
+use super::sorted_changes::{CHANGE, DELETE, IF_REPLACED, INSERT, MAY_SPLIT, SortedChanges, TRANSIENT, UPDATE};
 use super::source::{Source, Sources};
+use super::transient_rows::{DISCARDED, OCCUPIED, VACANT};
 use super::unique_keys::TakenKeys;
 use super::yield_to_keepalives;
 use crate::cancel::CancelToken;
-use crate::catalog::replication::markers::{IMAGE, KEY_LEFT, KEY_TAKEN, REPLACED};
+use crate::catalog::replication::markers::{self, DELETED, EventPiece, INSERTED, KEY_LEFT, KEY_TAKEN, MORE, POSITION_BYTES};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::sorted::EntrySorter;
 use crate::exec::memory::MemoryBudget;
@@ -35,6 +36,14 @@ const OLD_ROWS_AT_ONCE: usize = 512;
 
 /// A row before and after a change.
 type Rows<'r> = (Option<&'r [u8]>, Option<&'r [u8]>);
+
+/// A version of a row, with the place of its source.
+struct RowVersion {
+    place: usize,
+    version: ExportedVersion,
+    /// Markers of events follow the versions of its key.
+    may_have_events: bool,
+}
 
 /// Collects changes.
 pub(super) struct Window<'s> {
@@ -134,38 +143,52 @@ impl<'s> Window<'s> {
     }
 
     /// The versions of a key come newest first, so each one replaces the next. The last replaces what `before` reads.
+    /// A row's markers come right after it, and no row's key is a prefix of another's.
     async fn add_span(
         &mut self,
         mut page: ExportPage,
         before: &mut dyn KvTxn,
         place_of: &(dyn Fn(&[u8]) -> Option<usize> + Sync),
     ) -> Result<()> {
-        let mut newer: Option<(usize, ExportedVersion)> = None;
+        let mut last: Option<RowVersion> = None;
         loop {
             let mut oldest = Vec::new();
             for version in versions(page.versions)? {
-                let Some(place) = place_of(&version.key).filter(|_| !self.skips_rows || version.value.is_none()) else { continue };
-                match newer.take() {
-                    Some((_, newer)) if newer.key == version.key => {
-                        self.add(place, newer.ts, &newer.key, version.value.as_deref(), newer.value.as_deref())?
+                let Some(place) = place_of(&version.key) else { continue };
+                match last.as_mut().and_then(|last| Some((version.key.strip_prefix(&last.version.key[..])?, last))) {
+                    Some(([], newer)) => {
+                        let rows = (version.value.as_deref(), newer.version.value.as_deref());
+                        self.add(place, newer.version.ts, &version.key, rows, true)?;
+                        newer.version = version;
                     }
-                    other => oldest.extend(other),
-                }
-                newer = Some((place, version));
-            }
-            oldest.extend(newer.take_if(|_| page.rest.is_none()));
-            for chunk in oldest.chunks(OLD_ROWS_AT_ONCE) {
-                self.cancel.go_on().await?;
-                let gets = chunk.iter().map(|(_, version)| Get { key: version.key.clone(), columns: Columns::All, lock: None }).collect();
-                for ((place, version), got) in chunk.iter().zip(before.get(gets).await?) {
-                    let Got::Value(old) = got else { return Err(SqlError::internal("a read without a lock was skipped")) };
-                    self.add(*place, version.ts, &version.key, old.as_deref(), version.value.as_deref())?;
+                    Some((suffix, row)) => {
+                        let Some(piece) = markers::event_piece(suffix) else { continue };
+                        row.may_have_events = true;
+                        self.add_event(place, version.ts, &row.version.key, &piece)?;
+                    }
+                    None => oldest.extend(last.replace(RowVersion { place, version, may_have_events: false })),
                 }
             }
+            oldest.extend(last.take_if(|_| page.rest.is_none()));
+            oldest.retain(|row| row.may_have_events || !self.skips_rows);
+            self.add_oldest(&oldest, before).await?;
             let Some(rest) = page.rest else { return Ok(()) };
             yield_to_keepalives(self.cancel).await?;
             page = self.database.kv.export(&rest).await?;
         }
+    }
+
+    /// Adds the first change of each row.
+    async fn add_oldest(&mut self, rows: &[RowVersion], before: &mut dyn KvTxn) -> Result<()> {
+        for chunk in rows.chunks(OLD_ROWS_AT_ONCE) {
+            self.cancel.go_on().await?;
+            let gets = chunk.iter().map(|row| Get { key: row.version.key.clone(), columns: Columns::All, lock: None }).collect();
+            for (RowVersion { place, version, may_have_events }, got) in chunk.iter().zip(before.get(gets).await?) {
+                let Got::Value(old) = got else { return Err(SqlError::internal("a read without a lock was skipped")) };
+                self.add(*place, version.ts, &version.key, (old.as_deref(), version.value.as_deref()), *may_have_events)?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds an insert of each row that `source` has at `commit`, or a delete of each that it had before.
@@ -176,42 +199,51 @@ impl<'s> Window<'s> {
         while let Some(page) = pages.next(self.database, self.cancel).await? {
             for version in page {
                 let row = version.value.as_deref();
-                self.add(place, commit, &version.key, row.filter(|_| !are_new), row.filter(|_| are_new))?;
+                self.add(place, commit, &version.key, (row.filter(|_| !are_new), row.filter(|_| are_new)), false)?;
             }
         }
         Ok(())
     }
 
-    fn add(&mut self, place: usize, commit: Timestamp, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) -> Result<()> {
+    fn add(&mut self, place: usize, commit: Timestamp, key: &[u8], (old, new): Rows<'_>, may_have_events: bool) -> Result<()> {
         let (source, operations) = (&self.sources[place], self.sources[place].table.operations);
         let entries: &[(u8, u8)] = match (old, new) {
+            _ if self.skips_rows => &[],
             (Some(old), Some(new)) if self.taken.note(&source.unique_keys, commit.as_raw(), old, new)? => {
                 &[(MAY_SPLIT, CHANGE), (UPDATE, CHANGE)]
             }
             (Some(_), Some(_)) if operations.update => &[(UPDATE, CHANGE)],
             (Some(_), Some(_)) => &[(DELETE, IF_REPLACED), (INSERT, IF_REPLACED)],
-            (Some(_), None) if self.skips_rows => &[],
             (Some(_), None) => &[(DELETE, CHANGE)],
             (None, Some(_)) => &[(INSERT, CHANGE)],
-            (None, None) => return self.add_tombstone(place, commit, key),
+            (None, None) => &[],
         };
+        // A transient row can be sent only if the consumer's row at this key is deleted first.
+        let is_free = old.is_none() || entries.iter().any(|(phase, _)| *phase == DELETE);
+        if may_have_events && is_free {
+            let state = if old.is_some() { OCCUPIED } else { VACANT };
+            self.push(place, commit, &[key, &[0; POSITION_BYTES]].concat(), &[(TRANSIENT, state)], (None, None))?;
+        }
         self.push(place, commit, key, entries, (old, new))
     }
 
-    /// Adds the tombstone of a key that had no value. Its last byte does not tell whether it is a marker or a transient row.
-    fn add_tombstone(&mut self, place: usize, commit: Timestamp, key: &[u8]) -> Result<()> {
-        let source = &self.sources[place];
-        if key.last() == Some(&IMAGE) {
+    /// Adds a marker of the row at `key`.
+    fn add_event(&mut self, place: usize, commit: Timestamp, key: &[u8], piece: &EventPiece<'_>) -> Result<()> {
+        let (source, kind) = (&self.sources[place], piece.kind);
+        if kind == DELETED {
             self.taken.note_unknown(&source.unique_keys, commit.as_raw());
         }
-        let (row, entries): (&[u8], &[(u8, u8)]) = match key.split_last().filter(|_| !has_every_row_change(source.table.operations)) {
-            Some((&KEY_LEFT, row)) => (row, &[(DELETE, KEY_LEFT)]),
-            Some((&KEY_TAKEN, row)) => (row, &[(INSERT, KEY_TAKEN)]),
-            Some((&REPLACED, row)) => (row, &[(DELETE, REPLACED), (INSERT, REPLACED)]),
-            _ => (key, &[]),
+        let key = [key, &piece.position[..]].concat();
+        if kind != MORE && !has_every_row_change(source.table.operations) {
+            self.push(place, commit, &key, &[(DELETE, kind), (INSERT, kind)], (None, None))?;
+        }
+        // Beside a TRUNCATE every row is sent as an insert at its last key, so its earlier keys count for nothing.
+        let kind = match kind {
+            KEY_TAKEN if self.skips_rows => INSERTED,
+            KEY_LEFT if self.skips_rows => DISCARDED,
+            other => other,
         };
-        self.push(place, commit, row, entries, (None, None))?;
-        self.push(place, commit, key, &[(TRANSIENT, TOMBSTONE)], (None, None))
+        self.push(place, commit, &key, &[(TRANSIENT, kind)], (None, Some(piece.bytes)))
     }
 
     /// Sorts in an entry for each phase and kind of `entries`.
