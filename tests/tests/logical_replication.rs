@@ -282,6 +282,14 @@ fn a_new_primary_key_is_published_with_updates_and_a_replaced_row_without() -> R
         CREATE TABLE high PARTITION OF t DEFAULT; INSERT INTO t VALUES (1), (2)";
     let moves = ["UPDATE t SET id = CASE id WHEN 1 THEN 3 ELSE 12 END"];
     assert_eq!(published(At(node.port), setup, "TABLE t WITH (publish = 'insert')", &moves)?, "insert high {id:12}");
+
+    // The subscriber's unique index must be free for the first row.
+    let setup = "CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE); INSERT INTO t VALUES (1, 10), (2, 20)";
+    let handover = ["UPDATE t SET v = 30 WHERE id = 2; UPDATE t SET v = 20 WHERE id = 1"];
+    assert_eq!(
+        published(At(node.port), setup, "TABLE t WITH (publish = 'insert, update')", &handover)?,
+        "delete t {id:2}, update t {id:1} {id:1,v:20}, insert t {id:2,v:30}"
+    );
     Ok(())
 }
 

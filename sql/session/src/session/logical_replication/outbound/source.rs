@@ -6,7 +6,6 @@ use std::sync::Arc;
 use meridian_storage::Span;
 
 use super::super::pgoutput::{Column, FULL_IDENTITY, Relation};
-use super::operations::has_every_row_change;
 use super::unique_keys::UniqueKey;
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::colocation::{Buckets, ordinary_key};
@@ -71,7 +70,7 @@ impl Source {
         let (schema, name) = (schema_name(catalog, &table).to_owned(), table.shown_as.name.clone());
         let relation = Relation { id: table.shown_as.id, schema, name, identity, columns: shown.iter().map(describe).collect() };
         let reader = IndexLayout::new(stored, primary)?.reader(stored, &columns)?;
-        let unique_keys = if has_every_row_change(table.operations) { UniqueKey::all_of(stored) } else { Vec::new() };
+        let unique_keys = if table.operations.update { UniqueKey::all_of(stored) } else { Vec::new() };
         Ok(Source { table, prefix, spans, relation, columns, reader, unique_keys })
     }
 
