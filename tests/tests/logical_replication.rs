@@ -422,6 +422,7 @@ fn writes_beside_a_schema_change_are_published() -> Result<()> {
     assert_eq!(published(at, keyless, no_truncate, &transactions)?, "insert t {v:2}");
 
     assert_eq!(at.ask("ALTER TABLE t ALTER v TYPE text; UPDATE t SET v = 'x'")?, "0A000");
+    assert_eq!(at.ask("TRUNCATE t; INSERT INTO t VALUES (3); TRUNCATE t")?, "0A000");
     assert_eq!(at.ask("INSERT INTO t VALUES (3); ALTER PUBLICATION p DROP TABLE t")?, "0A000");
     assert_eq!(at.ask("ALTER PUBLICATION p DROP TABLE t; DELETE FROM t; ALTER PUBLICATION p ADD TABLE t")?, "0A000");
     at.run("CREATE TABLE seeded (v int); INSERT INTO seeded VALUES (1); ALTER PUBLICATION p ADD TABLE seeded")

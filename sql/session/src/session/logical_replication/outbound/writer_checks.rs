@@ -48,6 +48,31 @@ impl Session {
         Ok(())
     }
 
+    /// Fails if a TRUNCATE discards storage that the transaction has created and may have written, and a consumer needs those writes.
+    pub(in crate::session) fn check_published_truncation(&self, before: &CatalogSnapshot, after: &CatalogSnapshot) -> Result<()> {
+        let written = self.env.functions.statistics.monitor().written();
+        if written.is_empty() || !markers::are_needed(after, self.database) {
+            return Ok(());
+        }
+        let committed = self.db.catalog.latest();
+        let storage = |table: &PublishedTable| (table.holder.table().map(|stored| stored.storage_id), table.partition);
+        for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.operations.truncate) {
+            let [first, last, next] = [&*committed, before, after].map(|catalog| self.published_among(catalog, publication, &written));
+            let (first, last, next) = (first?, last?, next?);
+            let has_other_storage = |all: &BTreeMap<Oid, PublishedTable>, table: &PublishedTable| {
+                all.get(&table.id).is_some_and(|other| storage(other) != storage(table))
+            };
+            if let Some(table) = last.values().find(|table| has_other_storage(&first, table) && has_other_storage(&next, table)) {
+                let name = &table.holder.name;
+                let message =
+                    format!("cannot truncate table \"{name}\" after both writing and truncating or rewriting it in one transaction");
+                let detail = format!("Publication \"{}\" does not publish TRUNCATE.", publication.name);
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).detail(detail).hint("Commit first, or use DELETE."));
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if the transaction has both rewritten a table and written its rows, and a consumer can get neither the whole table nor the difference.
     pub(in crate::session) fn check_published_rewrites(&self) -> Result<()> {
         let Some(changes) = self.txn.as_ref().and_then(|txn| txn.changes.as_ref()) else { return Ok(()) };
