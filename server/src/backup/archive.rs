@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, sleep, timeout};
 
+use super::archive_settings::{Change, History, Settings};
 use super::chain::{self, Chain};
 use super::create::{LayerWriter, is_kept, protect, table_ranges, write_layer};
 use super::flags::BackupFlags;
@@ -48,13 +49,6 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(30);
 const KEYS_KEPT: Duration = Duration::from_secs(60);
 /// Expired files are deleted at least this often.
 const PRUNE_EVERY_MAX: Duration = Duration::from_secs(600);
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Settings {
-    pub target: String,
-    pub full_every: Duration,
-    pub retention: Duration,
-}
 
 /// The content of the row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -109,7 +103,7 @@ struct Tenure {
     poll_error: Option<String>,
 }
 
-fn unavailable(error: SystemError) -> SqlError {
+pub(super) fn unavailable(error: SystemError) -> SqlError {
     SqlError::new(SqlState::CANNOT_CONNECT_NOW, format!("the archive's state cannot be reached: {}", error.0))
 }
 
@@ -135,17 +129,30 @@ impl Archive {
         Ok(found)
     }
 
-    /// Starts the archive, changes its settings, or stops it. Returns the settings that it had.
-    pub async fn configure(&self, settings: Option<Settings>) -> Result<Option<Settings>> {
+    /// Starts the archive or changes its settings. Returns the new settings.
+    pub async fn start(&self, change: &Change) -> Result<Settings> {
         loop {
-            let before = self.read().await?;
-            let restorable = before.as_ref().filter(|(_, old)| Some(&old.settings.target) == settings.as_ref().map(|new| &new.target));
-            let (restorable, started) = (restorable.and_then(|(_, old)| old.restorable), Millis::before(self.cluster.kv().now()));
-            let state = settings.clone().map(|settings| State { settings, started, archiver: None, restorable, key: None, error: None });
-            let old_settings = before.as_ref().map(|(_, old)| old.settings.clone());
-            if self.replace(before.map(|(row, _)| row), state).await? {
+            let (row, old) = self.read().await?.unzip();
+            let history = History::record(&self.system, old.as_ref().map(|old| &old.settings)).await?;
+            let settings = change.complete(&history, &self.flags).await?;
+            let restorable = old.filter(|old| old.settings.target == settings.target).and_then(|old| old.restorable);
+            let started = Millis::before(self.cluster.kv().now());
+            let state = State { settings: settings.clone(), started, archiver: None, restorable, key: None, error: None };
+            if self.replace(row, Some(state)).await? {
                 self.changed.notify_one();
-                return Ok(old_settings);
+                return Ok(settings);
+            }
+        }
+    }
+
+    /// Stops the archive. Returns the settings that it had, which stay in the history.
+    pub async fn stop(&self) -> Result<Option<Settings>> {
+        loop {
+            let Some((row, old)) = self.read().await? else { return Ok(None) };
+            History::record(&self.system, Some(&old.settings)).await?;
+            if self.replace(Some(row), None).await? {
+                self.changed.notify_one();
+                return Ok(Some(old.settings));
             }
         }
     }

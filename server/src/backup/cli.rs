@@ -63,12 +63,14 @@ pub(crate) enum ArchiveCommand {
     Start {
         #[command(flatten)]
         destination: Destination,
-        /// The time between two full backups. A restore replays the changes since the last one.
-        #[arg(long, value_parser = flags::duration, default_value = "24h")]
-        full_every: Duration,
-        /// How far back every instant stays restorable. The archiver deletes older backups in the target, manual ones too.
-        #[arg(long, value_parser = flags::duration, default_value = "7d")]
-        retention: Duration,
+        /// Time between full backups. A restore replays the changes since the last one. If omitted, the stored value stays; the first
+        /// archive uses 24h.
+        #[arg(long, value_parser = flags::duration)]
+        full_every: Option<Duration>,
+        /// How far back a restore can go. The archiver deletes older backups in the target, including manual ones. If omitted, the stored
+        /// value stays; the first archive uses 7d.
+        #[arg(long, value_parser = flags::duration)]
+        retention: Option<Duration>,
     },
     /// Stops the archive after a last increment. Its files stay.
     Stop(Connection),

@@ -5,6 +5,7 @@
 //!   protocol    requests and answers on a SQL connection
 //!   service     checks and runs a request on the node
 //!   archive     the elected archiver
+//!   archive_settings   its schedule and retention, and those of earlier archives
 //!   create      reads the versions of one layer: a full backup or an increment
 //!   chunks      writes them in chunks
 //!   restore     restores a cluster or a database
@@ -24,6 +25,7 @@
 //! ```
 
 mod archive;
+mod archive_settings;
 mod chain;
 mod chunks;
 pub(crate) mod cli;

@@ -33,7 +33,8 @@ pub(super) enum Request {
     Verify { target: String },
     RotateKey { target: String },
     Restore { target: String, unix_micros: Option<i64>, database: Option<DatabaseChoice> },
-    StartArchive { target: String, regional_targets: RegionalTargets, full_every: Duration, retention: Duration },
+    // Nodes of earlier releases need both periods. They refuse a request that omits one, and so reset nothing.
+    StartArchive { target: String, regional_targets: RegionalTargets, full_every: Option<Duration>, retention: Option<Duration> },
     StopArchive,
     ArchiveStatus,
 }

@@ -15,7 +15,8 @@ use meridian_sql::types::{DataType, NO_TYPMOD};
 use meridian_txn::api::BACKUPS;
 
 use super::Cluster;
-use super::archive::{Archive, Settings};
+use super::archive::Archive;
+use super::archive_settings::Change;
 use super::chain::{self, Chain};
 use super::create::{is_kept, write_layer};
 use super::flags::BackupFlags;
@@ -134,7 +135,7 @@ impl BackupService {
                 self.restore(target, unix_micros.map(restore_time).transpose()?, database.as_ref(), progress).await
             }
             Request::StartArchive { target, regional_targets, full_every, retention } => {
-                self.start_archive(Settings { target: target.clone(), full_every: *full_every, retention: *retention }, regional_targets)
+                self.start_archive(Change { target: target.clone(), full_every: *full_every, retention: *retention }, regional_targets)
                     .await
             }
             Request::StopArchive => self.stop_archive(progress).await,
@@ -214,19 +215,20 @@ impl BackupService {
         Ok(newest)
     }
 
-    async fn start_archive(&self, settings: Settings, regional_targets: &RegionalTargets) -> Result<Vec<String>> {
-        if settings.full_every.min(settings.retention) < ARCHIVE_PERIOD_MIN {
+    async fn start_archive(&self, change: Change, regional_targets: &RegionalTargets) -> Result<Vec<String>> {
+        if [change.full_every, change.retention].into_iter().flatten().any(|period| period < ARCHIVE_PERIOD_MIN) {
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "--full-every and --retention must be at least 1s"));
         }
-        let target = self.create_target(&settings.target, regional_targets).await?;
+        let target = self.create_target(&change.target, regional_targets).await?;
         residency::destinations(&self.cluster, &target, None, self.cluster.kv().now()).await?;
-        self.archive.configure(Some(settings)).await?;
-        Ok(vec!["the archive is started; meridian backup archive status shows when it can restore".into()])
+        let mut lines = self.archive.start(&change).await?.describe();
+        lines.insert(0, "the archive is started; meridian backup archive status shows when it can restore".into());
+        Ok(lines)
     }
 
     /// Ends with an increment, so that the archive has everything that was committed before the request.
     async fn stop_archive(&self, progress: &Progress) -> Result<Vec<String>> {
-        let Some(settings) = self.archive.configure(None).await? else { return Ok(vec!["there is no archive".into()]) };
+        let Some(settings) = self.archive.stop().await? else { return Ok(vec!["there is no archive".into()]) };
         let last_increment = async {
             let target = self.target(&settings.target).await?;
             target.prepare_writing(&self.cluster.id).await?;
@@ -249,18 +251,14 @@ impl BackupService {
 
     async fn archive_status(&self) -> Result<Vec<String>> {
         let Some((_, state)) = self.archive.read().await? else { return Ok(vec!["there is no archive".into()]) };
-        let span =
-            |duration: Duration| jiff::SignedDuration::try_from(duration).map_or_else(|_| "forever".to_owned(), |span| format!("{span:#}"));
         let age = state.age(self.cluster.kv().now()).as_secs();
-        let mut lines = vec![
-            format!("target: {}", state.settings.target),
-            format!("full backup every: {}", span(state.settings.full_every)),
-            format!("retention: {}", span(state.settings.retention)),
+        let mut lines = state.settings.describe();
+        lines.extend([
             format!("archiver: {}", state.archiver.map_or_else(|| "none yet".to_owned(), |(node, _)| format!("node {node}"))),
             state
                 .restorable
                 .map_or_else(|| "no instant can be restored yet".to_owned(), |at| format!("restorable up to: {at} ({age} s ago)")),
-        ];
+        ]);
         lines.extend(state.key.map(|key| format!("key: {key}")));
         lines.extend(state.error.map(|error| format!("error: {error}")));
         Ok(lines)

@@ -70,3 +70,28 @@ fn expired_backups_are_deleted() -> Result<()> {
     // The archiver notices the stop at its next heartbeat.
     wait_until("the rest is intact", LIMIT, || meridian(&server, &["backup", "verify", "--from", "target"]).is_ok()).map(drop)
 }
+
+#[test]
+fn omitted_flags_keep_their_stored_values() -> Result<()> {
+    let scratch = Scratch::new("archive-settings")?;
+    let server = start(&scratch, "node", port(648))?;
+    let ensure_started = |flags: &str, full_every: &str, retention: &str| -> Result<()> {
+        let arguments: Vec<&str> = ["backup", "archive", "start"].into_iter().chain(flags.split(' ')).collect();
+        let expected = format!("full backup every: {full_every}\nretention: {retention}");
+        for said in [meridian(&server, &arguments)?, meridian(&server, &["backup", "archive", "status"])?] {
+            ensure!(said.contains(&expected), "after {flags}: {said}");
+        }
+        Ok(())
+    };
+    ensure_started("--to first", "24h", "168h")?;
+    ensure_started("--to first --retention 90d", "24h", "2160h")?;
+    ensure_started("--to first --full-every 12h", "12h", "2160h")?;
+
+    wait_until("the archive has a full backup", LIMIT, || status(&server, "restorable up to: ").is_some())?;
+    meridian(&server, &["backup", "archive", "stop"])?;
+    ensure_started("--to first", "12h", "2160h")?;
+
+    // A new target inherits the settings. A known target gets its own back, under any of its names.
+    ensure_started("--to second --retention 1h", "12h", "1h")?;
+    ensure_started(&format!("--to file://{}", scratch.path().join("first").display()), "12h", "2160h")
+}

@@ -113,7 +113,7 @@ fn a_bucket_holds_backups_and_an_archive() -> Result<()> {
     let is_deleted = || meridian(&source, &["backup", "list", "--from", target]).is_ok_and(|listed| !listed.contains(&first));
     wait_until("the first backup expires", LIMIT, is_deleted)?;
     sql(&source, "shop", &["DELETE FROM item WHERE id > 400"])?;
-    meridian(&source, &["backup", "archive", "start", "--to", target])?;
+    meridian(&source, &["backup", "archive", "start", "--to", target, "--full-every", "24h", "--retention", "7d"])?;
     meridian(&source, &["backup", "archive", "stop"])?;
     let restored = start_with_buckets(&scratch, "restored", port(732))?;
     meridian(&restored, &["restore", "--from", target])?;
