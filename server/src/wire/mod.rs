@@ -27,7 +27,7 @@ pub mod replication;
 pub mod sessions;
 pub mod sink;
 pub mod socket;
-mod socket_watchdog;
+pub mod socket_watchdog;
 pub mod startup;
 mod tls_details;
 
