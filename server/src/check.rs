@@ -32,16 +32,16 @@ const TABLES: &str = "SELECT c.oid, c.oid::regclass::text FROM pg_class c JOIN p
 /// Flags of `meridian check`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CheckOptions {
-    /// Where to connect, as for `meridian sql`. The role must be a superuser, or have EXECUTE on meridian_check and SELECT on the tables.
+    /// Connection URL, as for `meridian sql`. The role must be a superuser, or have EXECUTE on meridian_check and SELECT on the tables.
     #[arg(long)]
     pub url: Option<String>,
-    /// A database to check; may be repeated. Without it, all databases are checked.
+    /// Database to check; may be repeated. The default is all databases.
     #[arg(long)]
     pub database: Vec<String>,
-    /// A table to check, as name or schema.name without quotes; may be repeated. Without it, all tables are checked.
+    /// Table to check, given as name or schema.name without quotes; may be repeated. The default is all tables.
     #[arg(long)]
     pub table: Vec<String>,
-    /// Prints no progress.
+    /// Hides progress messages.
     #[arg(long)]
     pub quiet: bool,
 }

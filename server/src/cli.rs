@@ -1,19 +1,24 @@
-//! The commands of `meridian` and their flags. `main` runs them; man pages, shell completion and the reference are made from them.
+//! The released types of the command line, for programs that use this crate as a library.
+//!
+//! The binary parses a private type, `commands::CommandLine`, which defines every command and flag. [`Cli`] and [`Command`] cannot grow,
+//! because a new variant or field would break programs that match on them. They take their definitions and their help from the private
+//! type, so `Cli::command()` describes the whole command line, and they hold the parts that they have fields for.
 
+pub(crate) mod commands;
+mod examples;
 #[cfg(test)]
 mod manual;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
-use crate::backup::cli::BackupCommands;
-use crate::backup::flags::BackupFlags;
+use self::commands::{CommandLine, HELP_COLUMNS_MAX};
 use crate::cert::CertCommand;
 use crate::check::CheckOptions;
 use crate::cluster::ClusterCommand;
-use crate::cluster::trials::TrialCommand;
-use crate::encryption::EncryptionFlags;
 use crate::import::ImportOptions;
 use crate::node_command::NodeCommand;
 use crate::reference::ReferenceCommand;
@@ -21,102 +26,85 @@ use crate::serve::{MemberFlags, NodeFlags};
 use crate::store_command::StoreCommand;
 use crate::upgrade::UpgradeCommand;
 
-/// A globally distributed, strictly serializable SQL database that speaks PostgreSQL.
+/// A globally distributed, strictly serializable SQL database that is compatible with PostgreSQL.
 #[derive(Parser)]
-#[command(name = "meridian", version = crate::VERSION, subcommands = added_commands())]
+#[command(name = "meridian", version = crate::VERSION, max_term_width = HELP_COLUMNS_MAX, subcommands = later_commands())]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// The id and the long name of `init --require-majority`.
-pub(crate) const REQUIRE_MAJORITY: &str = "require-majority";
-
-/// This flag is no field of [`Command::Init`], because a new field would break programs that match on that variant.
-fn require_majority() -> Arg {
-    let help = "Fail if no majority of the node's --join addresses answers within 30 seconds. Without this flag the cluster is then founded anyway";
-    Arg::new(REQUIRE_MAJORITY).long(REQUIRE_MAJORITY).action(ArgAction::SetTrue).conflicts_with("alone").help(help)
+/// The commands that [`Command`] has no variant for.
+fn later_commands() -> Vec<clap::Command> {
+    CommandLine::command().get_subcommands().filter(|command| !Command::has_subcommand(command.get_name())).cloned().collect()
 }
 
-/// These are no variants of [`Command`], because new variants would break programs that match on it.
-fn added_commands() -> Vec<clap::Command> {
-    let all = ReplicationCommands::augment_subcommands(BackupCommands::augment_subcommands(clap::Command::new("meridian")));
-    all.get_subcommands().cloned().collect()
+/// Replaces the definition of each variant of [`Command`] with the complete one. Leaves the commands of an embedding program alone.
+fn complete_definitions() -> impl FnMut(clap::Command) -> clap::Command {
+    let complete = CommandLine::command();
+    move |derived: clap::Command| {
+        let definition = complete.find_subcommand(derived.get_name()).filter(|found| Command::has_subcommand(found.get_name())).cloned();
+        definition.unwrap_or(derived)
+    }
 }
 
-/// The commands that use logical replication.
+/// The commands that a library user can match on.
 #[derive(Subcommand)]
-pub(crate) enum ReplicationCommands {
-    /// Prints committed changes as JSON lines, in the order of their commits, or posts them to a webhook.
-    Changes(crate::changes::ChangesOptions),
-    /// Moves a database from PostgreSQL while it is in use: reports what is unsupported, copies schema and rows, and follows the changes. If it is
-    /// interrupted, run it again.
-    Migrate(crate::migrate::MigrateOptions),
-}
-
-/// What the binary can do.
-#[derive(Subcommand)]
+#[command(mut_subcommands = complete_definitions())]
 pub enum Command {
-    /// Runs a cluster of one node.
-    #[command(args = BackupFlags::arguments(), args = EncryptionFlags::arguments())]
+    /// `meridian start-single-node`
     StartSingleNode(NodeFlags),
-    /// Runs one node of a cluster.
-    #[command(args = BackupFlags::arguments(), args = EncryptionFlags::arguments(), arg = crate::serve::partition::flag())]
+    /// `meridian start`
     Start {
         #[command(flatten)]
         node: NodeFlags,
         #[command(flatten)]
         member: MemberFlags,
     },
-    /// Founds a cluster on a node that waits for it, or has it join the one that is there.
-    #[command(arg = require_majority())]
+    /// `meridian init`
     Init {
-        /// The node's node-to-node address.
+        /// `--host`
         #[arg(long)]
         host: String,
-        /// In a secure cluster, a directory with the certificate of any node: ca.crt, node.crt and node.key. Root's certificate is not enough.
+        /// `--certs-dir`
         #[arg(long)]
         certs_dir: Option<PathBuf>,
-        /// Do not wait for the node's --join addresses to answer: there is certainly no cluster yet.
+        /// `--alone`
         #[arg(long)]
         alone: bool,
     },
-    /// Shows and finishes the upgrade of a cluster to a newer release.
+    /// `meridian upgrade`
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
-    /// Lists the nodes of a cluster, drains one before it is stopped, takes one out for good.
+    /// `meridian node`
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Runs a multi-region cluster on this machine.
-    #[command(subcommand, subcommands = TrialCommand::definitions())]
+    /// `meridian cluster`
+    #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Runs SQL: statements of --execute, of files, or of standard input.
-    #[command(args = crate::shell::PsqlFlags::arguments())]
+    /// `meridian sql`
     Sql {
-        /// Where to connect, in libpq's words, those about TLS included: postgresql://root@HOST:26257/defaultdb?sslmode=verify-full&sslrootcert=certs/ca.crt. Without it,
-        /// where PGHOST and its kin say, or else postgresql://root@127.0.0.1:26257/defaultdb.
+        /// `--url`
         #[arg(long)]
         url: Option<String>,
-        /// A statement to run; may be repeated.
+        /// `--execute`
         #[arg(short, long)]
         execute: Vec<String>,
     },
-    /// Compares indexes with their tables and verifies constraints, while the cluster runs. Prints each finding with the SQL that repairs it, and
-    /// changes nothing. Fails if there are findings.
+    /// `meridian check`
     Check(CheckOptions),
-    /// Loads files as people have them into tables: CSV, JSON and workbooks, whatever their spelling.
+    /// `meridian import`
     Import(Box<ImportOptions>),
-    /// Runs a standard workload against any PostgreSQL server.
+    /// `meridian workload`
     #[command(subcommand)]
     Workload(meridian_workload::command::WorkloadCommand),
-    /// Looks at the store of a node that does not run, has it go on after damage, and recovers from a lost majority.
-    #[command(subcommand, subcommands = crate::store_command::added_commands())]
-    #[command(args = EncryptionFlags::arguments().into_iter().map(|flag| flag.global(true)))]
+    /// `meridian store`
+    #[command(subcommand)]
     Store(StoreCommand),
-    /// Makes TLS material.
+    /// `meridian cert`
     #[command(subcommand)]
     Cert(CertCommand),
-    /// Prints the reference, man pages and shell completion.
+    /// `meridian reference`
     #[command(subcommand)]
     Reference(ReferenceCommand),
 }

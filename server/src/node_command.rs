@@ -24,36 +24,37 @@ const FIRST_ANSWER_LIMIT: Duration = Duration::from_secs(15);
 /// What can be done with nodes.
 #[derive(clap::Subcommand, Debug)]
 pub enum NodeCommand {
-    /// Lists the nodes: where they are, how they do, what they hold. Without a majority it shows what the asked node knows.
+    /// Lists the nodes with their locality, status and replicas. Without a majority, it shows what the contacted node knows.
     List {
         #[command(flatten)]
         asked: Asked,
-        /// Those, too, that were taken out of the cluster.
+        /// Includes decommissioned nodes.
         #[arg(long)]
         all: bool,
     },
-    /// Has a node give its leases to others and send its clients away, as it does when it is stopped (--drain-time). Its replicas stay, and it serves again when it is started
-    /// again. Refused while a range needs the node for its majority because another node is down.
+    /// Moves a node's leases to other nodes and disconnects its clients, as a shutdown does (--drain-time). The node keeps its replicas,
+    /// and serves again after a restart. Refused if a range would lose its majority because another node is down.
     Drain {
         #[command(flatten)]
         asked: Asked,
-        /// The node's id.
+        /// Node ID.
         #[arg(required = true)]
         node: u32,
     },
-    /// Takes nodes out of the cluster for good: others get their replicas first, then their processes end. Waits until that is done.
+    /// Removes nodes from the cluster permanently: moves their replicas to other nodes, then stops their processes. Waits until that is
+    /// done.
     Decommission {
         #[command(flatten)]
         asked: Asked,
-        /// Ids of the nodes.
+        /// Node IDs.
         #[arg(required = true)]
         nodes: Vec<u32>,
     },
-    /// Has nodes stay that are being taken out.
+    /// Cancels a decommission.
     Recommission {
         #[command(flatten)]
         asked: Asked,
-        /// Ids of the nodes.
+        /// Node IDs.
         #[arg(required = true)]
         nodes: Vec<u32>,
     },

@@ -13,21 +13,21 @@ use meridian_sql::session::settings::{ADVICE, Kind, PRESETS, SETTINGS};
 /// What can be printed.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ReferenceCommand {
-    /// Prints the page with all commands, flags and settings, in Markdown.
+    /// Prints the reference of all commands, flags and settings, in Markdown.
     Page,
     /// Prints the page on SQL compatibility: supported features, limits, and differences from PostgreSQL.
     Sql,
     /// Writes a man page for each command into a directory.
     Man {
-        /// The directory.
+        /// Output directory.
         dir: std::path::PathBuf,
     },
     /// Prints a completion script.
     Completion {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: clap_complete::Shell,
     },
-    /// Prints the configuration of the package's service, with every flag of `meridian start` explained.
+    /// Prints the configuration file of the packaged service, with a description of every flag of `meridian start`.
     Service,
 }
 
@@ -96,7 +96,7 @@ fn commands(command: &Command, described: &mut BTreeMap<String, String>, out: &m
             continue;
         }
         let name = inner.get_bin_name().unwrap_or(inner.get_name());
-        let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
+        let about = inner.get_long_about().or_else(|| inner.get_about()).map(ToString::to_string).unwrap_or_default();
         _ = writeln!(out, "\n### `{name}`\n\n{about}");
         let mut rows = String::new();
         let mut shared: BTreeMap<String, Vec<String>> = BTreeMap::new();

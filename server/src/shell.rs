@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
-use clap::{ArgMatches, Args, FromArgMatches};
+use clap::{ArgMatches, Args};
 use futures::{SinkExt, StreamExt, TryFutureExt};
 use meridian_sql::front::script::{ClientCopy, client_copy, whole_statements};
 use meridian_workload::frame::gateway::{Gateway, explain};
@@ -14,27 +14,34 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::advice::unreached;
 
-// These are no fields of `Command::Sql`, because new fields would break programs that match that variant.
-#[derive(Clone, Debug, Default, Args)]
-#[group(skip)]
-pub(crate) struct PsqlFlags {
-    /// The same as --execute.
+/// The flags of `meridian sql`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct SqlOptions {
+    /// Connection URL in libpq's format, including its TLS options:
+    /// postgresql://root@HOST:26257/defaultdb?sslmode=verify-full&sslrootcert=certs/ca.crt. The default comes from libpq's environment
+    /// variables, then postgresql://root@127.0.0.1:26257/defaultdb.
+    #[arg(long)]
+    url: Option<String>,
+    /// Statement to run; may be repeated.
+    #[arg(short, long)]
+    execute: Vec<String>,
+    /// Same as --execute.
     #[arg(short, long, value_name = "SQL", allow_hyphen_values = true)]
     command: Vec<String>,
-    /// A file whose statements run one at a time, or - for standard input; may be repeated.
+    /// File whose statements run one at a time, or - for standard input; may be repeated.
     #[arg(short, long, value_name = "FILE")]
     file: Vec<PathBuf>,
-    /// Separates values by | and does not pad them.
+    /// Prints unaligned output, with values separated by |.
     #[arg(short = 'A', long)]
     no_align: bool,
-    /// Prints rows only: no names of columns, and no count.
+    /// Prints rows only, without column names or the row count.
     #[arg(short, long)]
     tuples_only: bool,
 }
 
-impl PsqlFlags {
-    pub fn arguments() -> Vec<clap::Arg> {
-        PsqlFlags::augment_args(clap::Command::new("meridian")).get_arguments().map(|flag| flag.clone().display_order(999)).collect()
+impl SqlOptions {
+    pub fn new(url: Option<String>, execute: Vec<String>) -> Self {
+        SqlOptions { url, execute, ..SqlOptions::default() }
     }
 }
 
@@ -46,21 +53,20 @@ enum Input {
 
 /// Runs statements from `execute`, or from standard input, one result after the other. Answers whether all succeeded. Without a `url` the server is where libpq's variables say.
 pub async fn run(url: Option<&str>, execute: &[String]) -> Result<bool> {
-    run_inputs(url, execute.iter().cloned().map(Input::Text).collect(), &PsqlFlags::default()).await
+    run_inputs(url, execute.iter().cloned().map(Input::Text).collect(), &SqlOptions::default()).await
 }
 
-/// [`run`] with psql's flags. Statements and files run in the order of the command line.
-pub(crate) async fn run_with(url: Option<&str>, execute: Vec<String>, matches: &ArgMatches) -> Result<bool> {
-    let flags = PsqlFlags::from_arg_matches(matches)?;
+/// [`run`] with all flags. Statements and files run in the order of the command line, which `matches` has.
+pub(crate) async fn run_with(flags: &SqlOptions, matches: &ArgMatches) -> Result<bool> {
     let places = |flag: &str| matches.indices_of(flag).into_iter().flatten();
-    let texts = places("execute").zip(execute).chain(places("command").zip(flags.command.clone()));
+    let texts = places("execute").zip(flags.execute.clone()).chain(places("command").zip(flags.command.clone()));
     let files = places("file").zip(flags.file.iter().cloned().map(Input::File));
     let mut inputs: Vec<(usize, Input)> = texts.map(|(place, text)| (place, Input::Text(text))).chain(files).collect();
     inputs.sort_by_key(|(place, _)| *place);
-    run_inputs(url, inputs.into_iter().map(|(_, input)| input).collect(), &flags).await
+    run_inputs(flags.url.as_deref(), inputs.into_iter().map(|(_, input)| input).collect(), flags).await
 }
 
-async fn run_inputs(url: Option<&str>, inputs: Vec<Input>, flags: &PsqlFlags) -> Result<bool> {
+async fn run_inputs(url: Option<&str>, inputs: Vec<Input>, flags: &SqlOptions) -> Result<bool> {
     let gateway = url.map_or_else(Gateway::of_environment, str::parse).map_err(|error| anyhow!("{error}"))?;
     let (client, connection) = gateway.dial().await.map_err(|error| anyhow!("connecting to {gateway}: {}", unreached(&error)))?;
     let mut shell = Shell { client, flags, ok: true };
@@ -98,7 +104,7 @@ type Outcome = Result<(), tokio_postgres::Error>;
 
 struct Shell<'f> {
     client: Client,
-    flags: &'f PsqlFlags,
+    flags: &'f SqlOptions,
     /// No statement has failed.
     ok: bool,
 }
@@ -203,7 +209,7 @@ impl Shell<'_> {
     }
 }
 
-fn print_table(names: &[String], rows: &[Vec<String>], flags: &PsqlFlags, out: &mut impl Write) -> std::io::Result<()> {
+fn print_table(names: &[String], rows: &[Vec<String>], flags: &SqlOptions, out: &mut impl Write) -> std::io::Result<()> {
     let width = |column: usize| rows.iter().map(|row| &row[column]).chain([&names[column]]).map(|value| value.chars().count()).max();
     let widths: Vec<usize> = (0..names.len()).filter_map(width).collect();
     let line = |row: &[String]| {

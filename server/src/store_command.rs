@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use clap::{ArgMatches, FromArgMatches, Subcommand};
 use meridian_clock::Timestamp;
 use meridian_replication::api::RangeId;
 use meridian_replication::store::{Store, loss};
@@ -20,47 +19,60 @@ use crate::encryption::{self, EncryptionFlags};
 /// What can be done with a store.
 #[derive(clap::Subcommand, Debug)]
 pub enum StoreCommand {
-    /// Reads everything and lists what is damaged, and what is lost with it. Changes nothing. Fails if there is damage.
+    /// Reads the whole store, and lists damaged files and the data lost with them. Changes nothing. Fails if it finds damage.
     Check(StoreDir),
-    /// Lists what is lost, then makes a store that opens of what is left. Acknowledged commits may be gone for good.
+    /// Rebuilds the store from its readable data, after listing what is lost. Acknowledged commits may be lost permanently.
     AcceptLoss(StoreDir),
 }
 
 /// Where a node keeps its data.
 #[derive(clap::Args, Clone, Debug)]
 pub struct StoreDir {
-    /// The --data-dir of the node, which must not run.
+    /// Data directory of the node, which must be stopped.
     #[arg(long)]
     pub data_dir: PathBuf,
 }
 
-/// These are no variants of [`StoreCommand`], because new variants would break programs that match on it.
-#[derive(Subcommand)]
-enum AddedCommand {
-    /// Shows how much of a store is encrypted under which key. It needs no key, and the node may be running.
+/// All subcommands and flags of `meridian store`. New ones go here: the released [`StoreCommand`] cannot grow.
+#[derive(Debug, clap::Args)]
+pub(crate) struct StoreOptions {
+    #[command(subcommand)]
+    task: StoreTask,
+    #[command(flatten)]
+    encryption: EncryptionFlags,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum StoreTask {
+    #[command(flatten)]
+    Released(StoreCommand),
+    /// Recovers from the permanent loss of a majority of nodes: reports what the survivors hold, and writes it as a backup for a new
+    /// cluster.
+    Recover(RecoverOptions),
+    /// Shows how much of a store each key encrypts. It needs no key, and the node may be running.
     Encryption {
-        /// The --data-dir of the node.
+        /// Data directory of the node.
         #[arg(long)]
         data_dir: PathBuf,
     },
-    /// After a majority of the nodes is lost for good: reports what the survivors have, and writes that as a backup for a new cluster.
-    Recover(RecoverOptions),
 }
 
-pub(crate) fn added_commands() -> Vec<clap::Command> {
-    AddedCommand::augment_subcommands(clap::Command::new("store")).get_subcommands().cloned().collect()
-}
-
-/// Carries out the subcommand in the arguments of `meridian store`.
-pub(crate) async fn run_matches(store: &ArgMatches) -> Result<bool> {
-    crate::permissions::create_files_for_owner_only();
-    let keys = EncryptionFlags::from_arg_matches(store)?.load().await?;
-    if !store.subcommand_name().is_some_and(AddedCommand::has_subcommand) {
-        return run_with(&StoreCommand::from_arg_matches(store)?, &keys);
+impl From<StoreCommand> for StoreOptions {
+    fn from(command: StoreCommand) -> Self {
+        StoreOptions { task: StoreTask::Released(command), encryption: EncryptionFlags::default() }
     }
-    match AddedCommand::from_arg_matches(store)? {
-        AddedCommand::Encryption { data_dir } => encryption::print_status(&data_dir).map(|()| true),
-        AddedCommand::Recover(options) => recover::run(options, &keys).await.map(|()| true),
+}
+
+impl StoreOptions {
+    /// Runs the subcommand. `false`: the store is damaged.
+    pub async fn run(self) -> Result<bool> {
+        crate::permissions::create_files_for_owner_only();
+        let keys = self.encryption.load().await?;
+        match self.task {
+            StoreTask::Released(command) => run_with(&command, &keys),
+            StoreTask::Recover(options) => recover::run(options, &keys).await.map(|()| true),
+            StoreTask::Encryption { data_dir } => encryption::print_status(&data_dir).map(|()| true),
+        }
     }
 }
 

@@ -10,13 +10,13 @@ use meridian_replication::registry::{self, UpgradeStatus};
 /// What `upgrade` can do.
 #[derive(clap::Subcommand, Debug)]
 pub enum UpgradeCommand {
-    /// Shows in which version the cluster writes, and what holds the next one back.
+    /// Shows the cluster's active version, and what blocks the next one.
     Status(Asked),
-    /// Has the cluster use what only the newer release understands. From then on no node can go back to the older one.
+    /// Activates the features of the newer release. After that, no node can be downgraded.
     Finish {
         #[command(flatten)]
         asked: Asked,
-        /// Ids of nodes that are down and will never return, comma-separated: they are removed from the cluster.
+        /// Removes these permanently lost nodes from the cluster: node IDs, comma-separated.
         #[arg(long, value_delimiter = ',')]
         without: Vec<u32>,
     },
@@ -25,10 +25,10 @@ pub enum UpgradeCommand {
 /// The node that is asked.
 #[derive(clap::Args, Debug)]
 pub struct Asked {
-    /// The node-to-node address of any node.
+    /// Node-to-node address of any node.
     #[arg(long)]
     pub host: String,
-    /// In a secure cluster, a directory with the certificate of any node: ca.crt, node.crt and node.key. Root's certificate is not enough.
+    /// For a secure cluster: a directory with ca.crt and any node's node.crt and node.key. The root user's certificate is not enough.
     #[arg(long)]
     pub certs_dir: Option<PathBuf>,
 }

@@ -14,26 +14,20 @@ use super::protocol::{DatabaseChoice, OUTPUT, PREFIX, Request};
 use crate::advice::unreached;
 use crate::serve::flags;
 
-/// The commands for backups.
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum BackupCommands {
-    /// Makes, lists and verifies backups, and runs the continuous archive.
-    #[command(subcommand)]
-    Backup(BackupCommand),
-    /// Fills a new cluster from backups, or brings one database into a running cluster. If it is interrupted, run it again.
-    Restore {
-        #[command(flatten)]
-        source: Source,
-        /// The instant, as a timestamptz of SQL: '2026-12-29 14:05:00+01'. Without it, the newest one.
-        #[arg(long, value_name = "TIME")]
-        at: Option<String>,
-        /// Restores only this database. Its roles must exist. Without it, all databases and roles replace those of a new cluster.
-        #[arg(long, value_name = "NAME")]
-        database: Option<String>,
-        /// Gives the database another name.
-        #[arg(long = "as", value_name = "NAME", requires = "database")]
-        new_name: Option<String>,
-    },
+#[derive(Debug, clap::Args)]
+pub(crate) struct RestoreOptions {
+    #[command(flatten)]
+    source: Source,
+    /// Point in time to restore, as a SQL timestamptz: '2026-12-29 14:05:00+01'. The default is the latest one.
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    /// Restores only this database. Its roles must exist. By default all databases and roles are restored, and replace those of a new
+    /// cluster.
+    #[arg(long, value_name = "NAME")]
+    database: Option<String>,
+    /// Restores the database under this name.
+    #[arg(long = "as", value_name = "NAME", requires = "database")]
+    new_name: Option<String>,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -42,24 +36,24 @@ pub(crate) enum BackupCommand {
     Create {
         #[command(flatten)]
         destination: Destination,
-        /// Writes only the changes since the newest backup in the target, which must be younger than --gc-ttl.
+        /// Writes only the changes since the target's latest backup, which must be more recent than --gc-ttl.
         #[arg(long)]
         incremental: bool,
     },
-    /// Shows the full backups in a target, and the instants that can be restored.
+    /// Lists the full backups in a target, and the points in time that can be restored.
     List(Source),
     /// Reads every file in a target, and fails if one is damaged or missing.
     Verify(Source),
-    /// Encrypts the backups in a target with the node's first key, so that they no longer need the other keys.
+    /// Re-encrypts the backups in a target with the node's first key, so that they no longer need the other keys.
     RotateKey(Source),
-    /// The continuous archive.
+    /// Manages the continuous archive, for point-in-time recovery.
     #[command(subcommand)]
     Archive(ArchiveCommand),
 }
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ArchiveCommand {
-    /// Has the cluster write its changes to a target every second, or changes the settings of its archive.
+    /// Starts archiving the cluster's changes to a target every second, or changes the archive's settings.
     Start {
         #[command(flatten)]
         destination: Destination,
@@ -72,28 +66,28 @@ pub(crate) enum ArchiveCommand {
         #[arg(long, value_parser = flags::duration)]
         retention: Option<Duration>,
     },
-    /// Stops the archive after a last increment. Its files stay.
+    /// Stops the archive after a final incremental backup. Its files and settings are kept.
     Stop(Connection),
-    /// Shows the archive's settings, its node, its newest restorable instant and its last error.
+    /// Shows the archive's settings, the node that writes it, the latest restorable time and the last error.
     Status(Connection),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Connection {
-    /// Where to connect, as for `meridian sql`. The role must be a superuser.
+    /// Connection URL, as for `meridian sql`. The role must be a superuser.
     #[arg(long)]
     url: Option<String>,
-    /// Prints no progress.
+    /// Hides progress messages.
     #[arg(long)]
     quiet: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Destination {
-    /// The target: a directory in the node's --backup-dir, as a relative path or a file:// URL, or s3://BUCKET/PREFIX.
+    /// Backup target: s3://BUCKET/PREFIX, or a directory in the node's --backup-dir, as a relative path or a file:// URL.
     #[arg(long, value_name = "TARGET")]
     to: String,
-    /// Where the rows go that must stay in a region. Repeat it for each region. The target remembers it.
+    /// Target for the rows that must stay in a region. Repeat it for each region. Later backups to the same main target reuse it.
     #[arg(long = "regional-target", value_name = "REGION=TARGET", value_parser = regional_target)]
     regional_targets: Vec<(String, String)>,
     #[command(flatten)]
@@ -102,7 +96,7 @@ pub(crate) struct Destination {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Source {
-    /// The target: a directory in the node's --backup-dir, as a relative path or a file:// URL, or s3://BUCKET/PREFIX.
+    /// Backup target: s3://BUCKET/PREFIX, or a directory in the node's --backup-dir, as a relative path or a file:// URL.
     #[arg(long, value_name = "TARGET")]
     from: String,
     #[command(flatten)]
@@ -114,20 +108,20 @@ fn regional_target(text: &str) -> Result<(String, String), &'static str> {
     parts.map(|(region, url)| (region.to_owned(), url.to_owned())).ok_or("it is not of the form REGION=TARGET")
 }
 
-pub(crate) async fn run(command: BackupCommands) -> Result<()> {
-    let (connection, request) = match command {
-        BackupCommands::Restore { source: Source { from, connection }, at, database, new_name } => {
-            let client = connection.connect().await?;
-            let unix_micros = match at {
-                Some(time) => Some(parse_time(&client, &time).await?),
-                None => None,
-            };
-            let database = database.map(|name| DatabaseChoice { new_name: new_name.unwrap_or_else(|| name.clone()), name });
-            return send(&client, &Request::Restore { target: from, unix_micros, database }, connection.quiet).await;
-        }
-        BackupCommands::Backup(command) => command.into_request(),
-    };
+pub(crate) async fn backup(command: BackupCommand) -> Result<()> {
+    let (connection, request) = command.into_request();
     send(&connection.connect().await?, &request, connection.quiet).await
+}
+
+pub(crate) async fn restore(options: RestoreOptions) -> Result<()> {
+    let RestoreOptions { source: Source { from, connection }, at, database, new_name } = options;
+    let client = connection.connect().await?;
+    let unix_micros = match at {
+        Some(time) => Some(parse_time(&client, &time).await?),
+        None => None,
+    };
+    let database = database.map(|name| DatabaseChoice { new_name: new_name.unwrap_or_else(|| name.clone()), name });
+    send(&client, &Request::Restore { target: from, unix_micros, database }, connection.quiet).await
 }
 
 impl BackupCommand {

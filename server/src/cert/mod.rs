@@ -31,58 +31,58 @@ use crate::serve::flags;
 /// What `cert` can do.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub enum CertCommand {
-    /// Makes an authority: ca.crt and ca.key.
+    /// Creates a certificate authority (CA): ca.crt and ca.key.
     CreateCa {
         #[command(flatten)]
         at: CertsDir,
-        /// How long it is valid.
+        /// Validity period.
         #[arg(long, value_parser = flags::duration, default_value = "3650d")]
         valid_for: Duration,
     },
-    /// Makes a node certificate: node.crt and node.key.
+    /// Creates a node certificate: node.crt and node.key.
     CreateNode {
         #[command(flatten)]
         at: CertsDir,
-        /// How long it is valid.
+        /// Validity period.
         #[arg(long, value_parser = flags::duration, default_value = "730d")]
         valid_for: Duration,
-        /// Replaces the one that is there. A running node takes the new one up by itself. Without HOSTS it is for the same ones.
+        /// Replaces the existing certificate. A running node reloads it automatically. Without HOSTS, it keeps the same hosts.
         #[arg(long)]
         replace: bool,
-        /// Names and addresses by which the node is reached.
+        /// Host names and IP addresses of the node.
         hosts: Vec<String>,
     },
-    /// Makes a certificate with which a user logs in without a password: client.USER.crt and client.USER.key.
+    /// Creates a client certificate for login without a password: client.USER.crt and client.USER.key.
     CreateClient {
         #[command(flatten)]
         at: CertsDir,
-        /// How long it is valid.
+        /// Validity period.
         #[arg(long, value_parser = flags::duration, default_value = "365d")]
         valid_for: Duration,
-        /// Replaces the one that is there.
+        /// Replaces the existing certificate.
         #[arg(long)]
         replace: bool,
-        /// The user.
+        /// User name.
         user: String,
     },
-    /// Makes a new authority beside the old one, which stays trusted until `retire-ca`.
+    /// Creates a new CA. The old one stays trusted until `retire-ca`.
     RotateCa {
         #[command(flatten)]
         at: CertsDir,
-        /// How long the new one is valid.
+        /// Validity period of the new CA.
         #[arg(long, value_parser = flags::duration, default_value = "3650d")]
         valid_for: Duration,
     },
-    /// Ends the trust in all authorities but the newest.
+    /// Stops trusting all CAs except the newest.
     RetireCa(CertsDir),
-    /// Lists the certificates: whose they are and until when.
+    /// Lists the certificates with their owners and expiry dates.
     Show(CertsDir),
 }
 
 /// Where certificates are.
 #[derive(clap::Args, Clone, Debug)]
 pub struct CertsDir {
-    /// The directory with ca.crt and ca.key.
+    /// Directory with ca.crt and ca.key.
     #[arg(long)]
     pub certs_dir: PathBuf,
 }

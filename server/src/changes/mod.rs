@@ -31,28 +31,28 @@ const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = iso_8601; SET T
 /// Flags of `meridian changes`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ChangesOptions {
-    /// Where to connect, as for `meridian sql`; several hosts are tried in turn. The role must be a superuser or have REPLICATION.
+    /// Connection URL, as for `meridian sql`. Several hosts are tried in turn. The role must be a superuser or have REPLICATION.
     #[arg(long)]
     url: Option<String>,
-    /// Begin at this position, which a commit line has printed. Without it and without --slot, begin now.
+    /// Starts at this position, taken from a commit line. Without --from and --slot, the stream starts now.
     #[arg(long, value_name = "POSITION")]
     from: Option<Lsn>,
-    /// Keep the position in this replication slot, so that the next run goes on from there. It is created if it does not exist.
+    /// Stores the position in this replication slot, so that the next run resumes there. The slot is created if it does not exist.
     #[arg(long)]
     slot: Option<String>,
-    /// End when all changes up to this position are delivered. `SELECT pg_current_wal_lsn()` gives the present one.
+    /// Exits after delivering all changes up to this position. `SELECT pg_current_wal_lsn()` returns the current one.
     #[arg(long, value_name = "POSITION")]
     until: Option<Lsn>,
-    /// Only the tables of this publication; may be repeated. Without it, all tables of the database.
+    /// Streams only the tables of this publication; may be repeated. The default is all tables of the database.
     #[arg(long)]
     publication: Vec<String>,
-    /// Only this table, as name or schema.name without quotes; may be repeated.
+    /// Streams only this table, given as name or schema.name without quotes; may be repeated.
     #[arg(long)]
     table: Vec<String>,
-    /// POST the lines to this URL instead of printing them.
+    /// Posts the lines to this URL instead of printing them.
     #[arg(long, value_name = "URL")]
     webhook: Option<String>,
-    /// A header of each request, as "Name: value"; may be repeated.
+    /// HTTP header for each request, as "Name: value"; may be repeated.
     #[arg(long, requires = "webhook", env = "MERIDIAN_WEBHOOK_HEADER", hide_env_values = true)]
     header: Vec<String>,
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::CommandFactory;
 use clap::error::ErrorKind;
 
-use super::Cli;
+use super::commands::CommandLine;
 
 /// Words that may stand before a command in a shell.
 const BEFORE: [&str; 9] = ["do", "then", "else", "if", "until", "while", "!", "sudo", "exec"];
@@ -23,7 +23,7 @@ struct Named {
 impl Named {
     /// What the binary says against it.
     fn error(&self) -> Option<String> {
-        let error = Cli::command().try_get_matches_from(&self.words).err()?;
+        let error = CommandLine::command().try_get_matches_from(&self.words).err()?;
         let missing =
             [ErrorKind::MissingRequiredArgument, ErrorKind::MissingSubcommand, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand];
         let fine =
@@ -134,6 +134,16 @@ fn what_the_pages_name_can_be_given() {
 }
 
 #[test]
+fn the_examples_in_the_help_can_be_given() {
+    let meridian = CommandLine::command();
+    for help in meridian.get_subcommands().chain([&meridian]).filter_map(clap::Command::get_after_help) {
+        let examples: Vec<Named> = help.to_string().replace("\\\n", " ").lines().flat_map(commands).collect();
+        assert!(!examples.is_empty(), "{help}");
+        assert_eq!(examples.iter().filter_map(Named::error).collect::<Vec<_>>(), Vec::<String>::new());
+    }
+}
+
+#[test]
 fn commands_are_cut_out_of_lines() {
     let words = |line: &str| commands(line).into_iter().map(|command| command.words.join(" ")).collect::<Vec<_>>();
     assert_eq!(
@@ -151,7 +161,7 @@ fn commands_are_cut_out_of_lines() {
 /// The flags with which the package's service starts, and those that its configuration and the manual recommend.
 #[test]
 fn the_service_can_start_as_it_is_configured() {
-    let file = crate::reference::service(Cli::command());
+    let file = crate::reference::service(CommandLine::command());
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations");
     let manual = ["deployment.md", "security.md"].map(|page| std::fs::read_to_string(folder.join(page)).unwrap()).concat();
     let lines = || file.lines().chain(manual.lines()).map(|line| line.trim_start_matches(['#', ' ']));

@@ -8,8 +8,8 @@ mod partition;
 mod process;
 mod sample;
 mod state;
+pub(crate) mod task;
 mod tour;
-pub(crate) mod trials;
 mod wait;
 
 use std::path::{Path, PathBuf};
@@ -32,77 +32,78 @@ pub enum ClusterCommand {
     Up {
         #[command(flatten)]
         at: ClusterDir,
-        /// First port: node N uses base+10(N-1) (SQL), +1 (node to node), +2 (HTTP).
+        /// First port. Node N uses base+10(N-1) for SQL, the next port for node-to-node traffic, and the one after that for HTTP.
         #[arg(long, default_value_t = 26257)]
         base_port: u16,
         /// Regions, comma-separated.
         #[arg(long, value_delimiter = ',', default_value = "us-east,eu-west,ap-south")]
         regions: Vec<String>,
-        /// Nodes in each region.
+        /// Number of nodes in each region.
         #[arg(long, default_value_t = 1)]
         nodes_per_region: usize,
-        /// Round-trip times between regions; by default real distances between cloud regions.
+        /// File with round-trip times between regions. The default uses times measured between cloud regions.
         #[arg(long)]
         latency_matrix: Option<PathBuf>,
-        /// No distance between regions.
+        /// Disables the simulated latency between regions.
         #[arg(long, conflicts_with = "latency_matrix")]
         no_latency: bool,
-        /// TLS everywhere, with certificates made for this cluster; root logs in with one of them, other users with passwords or certificates.
+        /// Enables TLS, with certificates generated for this cluster. The root user logs in with a certificate, other users with a password
+        /// or a certificate.
         #[arg(long)]
         secure: bool,
-        /// Loads sample data: customers, products, orders and their lines.
+        /// Loads sample data: customers, products, orders and order lines.
         #[arg(long)]
         sample_data: bool,
-        /// Seconds after which a silent node's replicas are replaced.
+        /// Seconds after which the cluster replaces the replicas of an unreachable node.
         #[arg(long, default_value_t = 300)]
         dead_after: u64,
-        /// Cache of each node, in MiB; by default 256.
+        /// Cache size of each node in MiB. The default is 256.
         #[arg(long)]
         cache_mib: Option<usize>,
-        /// The nodes treat their clocks as off by at most this much, for instance 5ms; by default they know that they share the host's.
+        /// Maximum clock error that the nodes assume, for example 5ms. By default they rely on sharing the host's clock.
         #[arg(long)]
         clock_bound: Option<String>,
-        /// How far each node's clock is set off, comma-separated, for instance 3ms,-3ms,0ms: for tests, at most by the bound.
+        /// Clock offset of each node for tests, comma-separated, for example 3ms,-3ms,0ms. Each must be within --clock-bound.
         #[cfg(debug_assertions)]
         #[arg(long, value_delimiter = ',', allow_hyphen_values = true, requires = "clock_bound")]
         clock_skew: Vec<String>,
     },
-    /// Stops all nodes and removes the directory.
+    /// Stops all nodes and deletes the cluster's directory.
     Down {
         #[command(flatten)]
         at: ClusterDir,
-        /// Keep data and logs.
+        /// Keeps the data and the logs.
         #[arg(long)]
         keep: bool,
     },
-    /// Shows every node.
+    /// Shows the state and the addresses of each node.
     Status(ClusterDir),
-    /// Prints one SQL URL a line.
+    /// Prints the SQL URL of each node, one per line.
     Urls(ClusterDir),
     /// Kills a node (SIGKILL).
     Kill(NodeArg),
-    /// Starts a node again (ending it first if it runs).
+    /// Restarts a node, stopping it first if it is running.
     Restart(NodeArg),
-    /// Freezes a node (SIGSTOP).
+    /// Pauses a node (SIGSTOP).
     Pause(NodeArg),
-    /// Lets a frozen node go on (SIGCONT).
+    /// Resumes a paused node (SIGCONT).
     Resume(NodeArg),
     /// Adds one node to a running cluster.
     Add {
         #[command(flatten)]
         at: ClusterDir,
-        /// Its region.
+        /// Region of the new node.
         #[arg(long)]
         region: String,
     },
-    /// Kills a node and removes its data: it comes back, with `restart`, as a new node.
+    /// Kills a node and deletes its data. After `restart`, it joins as a new node.
     Wipe(NodeArg),
 }
 
 /// Where the cluster lives.
 #[derive(clap::Args, Clone, Debug)]
 pub struct ClusterDir {
-    /// The cluster's directory.
+    /// Directory for the cluster's data, logs and state.
     #[arg(long)]
     pub dir: PathBuf,
 }
@@ -110,9 +111,9 @@ pub struct ClusterDir {
 /// One node of a cluster.
 #[derive(clap::Args, Clone, Debug)]
 pub struct NodeArg {
-    /// The node's number, from 1.
+    /// Node number, starting at 1.
     pub node: usize,
-    /// The cluster's directory.
+    /// Directory for the cluster's data, logs and state.
     #[arg(long)]
     pub dir: PathBuf,
 }
@@ -317,10 +318,7 @@ async fn start_all(mut state: ClusterState, fresh: bool, sample_data: bool) -> R
     let url = state.sql_url(&state.nodes[0]);
     if sample_data {
         eprintln!("loading sample data");
-        if sample::load(&state).await? {
-            eprintln!("waiting until its rows are in their regions");
-            tour::wait_for_placement(&state).await?;
-        }
+        sample::load(&state).await?;
         eprintln!("sample data is loaded: tables customers, products, orders, order_lines");
     }
     print!("{}", wait::table(&state).await);

@@ -16,9 +16,9 @@ use super::row::{Cell, Form, Row, Taker};
 /// Which value counts if an object has a key twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum DuplicateKeys {
-    /// The first one.
+    /// Use the first value.
     First,
-    /// The last one.
+    /// Use the last value.
     Last,
 }
 

@@ -62,23 +62,23 @@ use plan::{Plan, TableColumn};
 /// What to load, how, and where to.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ImportOptions {
-    /// CSV and its relatives, JSON (an object a line, or an array) and workbooks (.xlsx).
+    /// Files to import: CSV or other delimited text, JSON (one object per line, or an array), or Excel workbooks (.xlsx).
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// The table for all files; without it each file has its own, named after it. It is made if it is not there.
+    /// Table for all files. By default each file goes into a table named after it. A missing table is created.
     #[arg(long, value_name = "NAME")]
     table: Option<String>,
-    /// Where to connect, in libpq's words, those about TLS included. Without it, libpq's variables (PGHOST, PGPORT, PGDATABASE, …) apply, and then
-    /// postgresql://root@127.0.0.1:26257/defaultdb.
+    /// Connection URL in libpq's format, including its TLS options. The default comes from libpq's environment variables (PGHOST, PGPORT,
+    /// PGDATABASE, …), then postgresql://root@127.0.0.1:26257/defaultdb.
     #[arg(long)]
     url: Option<String>,
-    /// Says what would be done, and does nothing.
+    /// Shows what would be imported, and changes nothing.
     #[arg(long)]
     dry_run: bool,
-    /// The primary key of a new table: columns with commas between them.
+    /// Primary key columns of a new table, comma-separated.
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     primary_key: Vec<String>,
-    /// Commits after so many rows. Without it everything is loaded or nothing.
+    /// Commits after every ROWS rows. By default the import is all or nothing.
     #[arg(long, value_name = "ROWS", value_parser = clap::value_parser!(u64).range(1..))]
     batch_rows: Option<u64>,
     #[command(flatten)]

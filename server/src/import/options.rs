@@ -35,85 +35,85 @@ fn separator(text: &str) -> Result<char, String> {
 /// What happens to a row that may be no data: totals, or a repeated header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Totals {
-    /// It is left out.
+    /// Skip the row.
     Skip,
-    /// It is a row like the others.
+    /// Import the row as data.
     Keep,
 }
 
 /// How files are read.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Reading {
-    /// The text's encoding, such as windows-1252.
+    /// Character encoding, such as windows-1252.
     #[arg(long, value_name = "NAME")]
     pub encoding: Option<String>,
-    /// What stands between the fields: one character, "tab", or "none" for a file with one column.
+    /// Field separator: one character, "tab", or "none" for a file with one column.
     #[arg(long, value_name = "CHARACTER", value_parser = separator)]
     pub separator: Option<char>,
-    /// Quotes are ordinary characters and do not enclose fields.
+    /// Treats quotes as ordinary characters.
     #[arg(long)]
     pub no_quotes: bool,
-    /// The line with the names of the columns; 0: there is none.
+    /// Line number of the header, or 0 if there is none.
     #[arg(long, value_name = "LINE")]
     pub header: Option<u64>,
-    /// Leaves a line out; may be repeated.
+    /// Skips this line; may be repeated.
     #[arg(long, value_name = "LINE")]
     pub skip: Vec<u64>,
-    /// The last line of the table; the lines below it are left out.
+    /// Last line to import.
     #[arg(long, value_name = "LINE")]
     pub last_line: Option<u64>,
-    /// The file has one table, also where a row looks like the names of another.
+    /// Reads the file as one table, even if a row looks like the header of a second one.
     #[arg(long)]
     pub one_table: bool,
-    /// The sheet of a workbook.
+    /// Worksheet to import.
     #[arg(long, value_name = "NAME")]
     pub sheet: Option<String>,
-    /// What stands before the fraction of a number: point or comma.
+    /// Decimal separator.
     #[arg(long, value_enum)]
     pub decimal: Option<Decimal>,
-    /// What comes first in dates such as 03/04/2025 and 24-01-31: the day (dmy), the month (mdy) or the year (ymd).
+    /// Order of day, month and year in ambiguous dates such as 03/04/2025 and 24-01-31.
     #[arg(long, value_enum)]
     pub date_order: Option<DateOrder>,
-    /// The first of the hundred years that two-digit years stand for: with 1930, 68 is 1968 and 24 is 2024.
+    /// Start of the 100-year window for two-digit years. With 1930, 68 means 1968 and 24 means 2024.
     #[arg(long, value_name = "YEAR", value_parser = clap::value_parser!(u32).range(1..=9900))]
     pub first_year: Option<u32>,
-    /// A text that stands for no value, such as n/a; may be repeated.
+    /// Text that means NULL, such as n/a; may be repeated.
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
     pub null: Vec<String>,
-    /// A column's type, such as zip=text; may be repeated.
+    /// Sets a column's type, such as zip=text; may be repeated.
     #[arg(long = "type", value_name = "COLUMN=TYPE")]
     pub types: Vec<Pair>,
-    /// The table's column for a name of the file; may be repeated.
+    /// Maps a column name in the file to a column of the table; may be repeated.
     #[arg(long, value_name = "NAME=COLUMN")]
     pub rename: Vec<Pair>,
-    /// Leaves a column out, by its name in the file; may be repeated.
+    /// Skips a column, given by its name in the file; may be repeated.
     #[arg(long, value_name = "NAME")]
     pub ignore: Vec<String>,
-    /// What happens to a last row of totals: skip or keep.
+    /// How to handle a final row of totals.
     #[arg(long, value_enum)]
     pub totals: Option<Totals>,
-    /// What happens to rows that repeat the header: skip or keep.
+    /// How to handle rows that repeat the header.
     #[arg(long, value_enum, value_name = "ACTION")]
     pub repeated_header: Option<Totals>,
-    /// Which value counts if a JSON object or an hstore has a key twice: first or last.
+    /// Which value to use if a JSON object or an hstore has a duplicate key.
     #[arg(long, value_enum, value_name = "WHICH")]
     pub duplicate_keys: Option<DuplicateKeys>,
-    /// The rows are the array under this key of one JSON object, such as data; may be a path, such as result.items.
+    /// Imports the array under this key of a JSON object, such as data, or under a path, such as result.items.
     #[arg(long, value_name = "KEY")]
     pub unwrap: Option<String>,
     /// What the server has said of the types that the table and `--type` name.
     #[arg(skip)]
     pub user_types: UserTypes,
-    /// What formulas that were never calculated hold: nothing (empty), or the placeholder that the workbook has for them (stored).
+    /// What to import for formulas that were never calculated.
     #[arg(long, value_enum)]
     pub formulas: Option<Formulas>,
-    /// What the cells behind the first one of merged cells hold: its value (fill) or nothing (empty).
+    /// What to import for the cells of a merged range after the first.
     #[arg(long, value_enum)]
     pub merged: Option<Merged>,
-    /// Rows may end before the last column: the rest is empty.
+    /// Accepts rows with too few fields, and treats the missing ones as empty.
     #[arg(long)]
     pub short_rows: bool,
-    /// Numbers may lose digits, and dates times, that a column of the table has no room for.
+    /// Allows rounding numbers, and dropping the time from dates, to fit the table's columns.
     #[arg(long)]
     pub round: bool,
 }

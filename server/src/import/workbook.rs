@@ -15,9 +15,9 @@ use super::serial::{self, Epoch};
 /// What formulas hold that were never calculated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Formulas {
-    /// No value.
+    /// NULL.
     Empty,
-    /// The placeholder that the workbook stores: zero, or no value.
+    /// The placeholder stored in the workbook: zero or NULL.
     Stored,
 }
 
@@ -33,9 +33,9 @@ pub struct Uncalculated {
 /// What happens to cells below and beside the first one of merged cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Merged {
-    /// They have its value.
+    /// The value of the first cell.
     Fill,
-    /// They are empty.
+    /// NULL.
     Empty,
 }
 

@@ -30,28 +30,30 @@ const SETTINGS: &str = "SET search_path = pg_catalog; SET DateStyle = ISO; SET I
 /// Flags of `meridian migrate`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct MigrateOptions {
-    /// The PostgreSQL database, as a libpq URL, with a superuser. The nodes connect with the same URL. PostgreSQL 15 or later, with wal_level=logical.
+    /// libpq URL of the source database, with a superuser. The nodes connect with the same URL. Needs PostgreSQL 15 or later, with
+    /// wal_level=logical.
     #[arg(long, value_name = "URL", env = "MERIDIAN_MIGRATE_FROM", hide_env_values = true)]
     from: String,
-    /// The empty database in Meridian, as for `meridian sql`, with a superuser.
+    /// Connection URL of the empty target database, as for `meridian sql`. The role must be a superuser.
     #[arg(long)]
     url: Option<String>,
-    /// Only report what cannot be moved.
+    /// Only reports what cannot be migrated.
     #[arg(long, conflicts_with_all = ["cut_over", "cancel"])]
     check: bool,
-    /// Move the database without what the report lists as unsupported.
+    /// Skips the objects that the report lists as unsupported.
     #[arg(long)]
     skip_unsupported: bool,
-    /// After the application has stopped writing: wait for the last changes, compare all tables, set the sequences, and stop following.
+    /// Finishes the migration: waits for the last changes, compares all tables, sets the sequences and stops replication. Stop the
+    /// application's writes first.
     #[arg(long, conflicts_with = "cancel")]
     cut_over: bool,
-    /// Cut over although definitions in PostgreSQL have changed since the migration began. Make the same changes in Meridian first.
+    /// Cuts over even if the source schema has changed since the migration began. Make the same changes in Meridian first.
     #[arg(long, requires = "cut_over")]
     accept_schema_changes: bool,
-    /// Stop following, and remove the slot and the publication from PostgreSQL. What was copied stays.
+    /// Stops replication, and removes the slot and the publication from PostgreSQL. The copied data stays.
     #[arg(long)]
     cancel: bool,
-    /// The pg_dump to read the schema with. It must not be older than the server.
+    /// The pg_dump program that reads the schema. It must not be older than the source server.
     #[arg(long, default_value = "pg_dump", value_name = "PATH")]
     pg_dump: PathBuf,
 }

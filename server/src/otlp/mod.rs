@@ -38,11 +38,12 @@ static DROPPED: AtomicU64 = AtomicU64::new(0);
 /// Flags about traces.
 #[derive(Clone, Debug, clap::Args)]
 pub struct TraceFlags {
-    /// URL of an OpenTelemetry collector that accepts OTLP over HTTP, for instance http://127.0.0.1:4318. A URL without a path gets
-    /// /v1/traces. Without this flag the node records no traces.
+    /// URL of an OpenTelemetry collector that accepts OTLP over HTTP, for example http://127.0.0.1:4318. The default path is /v1/traces.
+    /// Without this flag the node records no traces.
     #[arg(long, value_name = "URL", value_parser = client::parse_endpoint)]
     pub otlp_endpoint: Option<String>,
-    /// Share of statements that are traced, from 0 to 1. A statement with a traceparent in a SQL comment follows its caller's decision.
+    /// Fraction of statements to trace, from 0 to 1. A statement with a traceparent in a SQL comment follows its caller's sampling
+    /// decision.
     #[arg(long, value_name = "RATIO", value_parser = parse_ratio, default_value = "0.001", requires = "otlp_endpoint")]
     pub trace_sample_ratio: f64,
 }

@@ -19,20 +19,19 @@ const MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// Flags about SQL clients.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ClientFlags {
-    /// SQL address.
-    #[arg(long, default_value = "127.0.0.1:26257")]
+    /// Address for SQL connections.
+    #[arg(long, default_value = "127.0.0.1:26257", help_heading = "Addresses")]
     pub listen: String,
-    /// Maximum number of SQL clients.
+    /// Maximum number of SQL connections.
     #[arg(long, default_value_t = 1000)]
     pub max_connections: usize,
-    /// Places among --max-connections that are kept for superusers, so that an administrator gets in when all others are taken. At most a quarter of
-    /// --max-connections.
+    /// Connections within --max-connections that are reserved for superusers. At most a quarter of --max-connections.
     #[arg(long, default_value_t = 3)]
     pub superuser_reserved_connections: usize,
-    /// How long transactions may go on when the node is told to stop. Then they are cancelled.
+    /// Time that open transactions get to finish at shutdown, before the node cancels them.
     #[arg(long, value_parser = flags::duration, default_value = "10s")]
     pub drain_time: Duration,
-    /// How long the node reports that it is not ready, and still serves new clients, before it begins to drain. Set it to the time that the load
+    /// Time before draining during which the node reports that it is not ready but still accepts clients. Set it to the time that the load
     /// balancer needs to notice. A second signal ends the delay.
     #[arg(long, value_parser = flags::duration, default_value = "0s")]
     pub shutdown_delay: Duration,

@@ -23,22 +23,22 @@ use crate::node::Node;
 /// Flags about peers, of a node that has some.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ClusterFlags {
-    /// Node-to-node address.
-    #[arg(long, default_value = "127.0.0.1:26357")]
+    /// Address for node-to-node connections.
+    #[arg(long, default_value = "127.0.0.1:26357", help_heading = "Addresses")]
     pub rpc_listen: String,
-    /// By which address other nodes reach this one, where that is not the one of --rpc-listen: a node that listens on all addresses (0.0.0.0), or in a container.
-    #[arg(long, value_name = "HOST:PORT")]
+    /// Address at which other nodes reach this one, if it differs from --rpc-listen: for example in a container, or with 0.0.0.0.
+    #[arg(long, value_name = "HOST:PORT", help_heading = "Addresses")]
     pub advertise: Option<String>,
-    /// Node-to-node addresses of the other nodes, comma-separated. The node's own may be among them.
+    /// Node-to-node addresses of the other nodes, comma-separated. The list may include this node.
     #[arg(long, value_delimiter = ',', required = true)]
     pub join: Vec<String>,
-    /// File with round-trip times between regions, by which messages between nodes are delayed: for trials on one machine.
-    #[arg(long)]
+    /// File with round-trip times between regions. The node delays its messages to simulate them.
+    #[arg(long, help_heading = "Testing on one machine")]
     pub latency_matrix: Option<PathBuf>,
-    /// How long a node may be silent before its replicas are replaced.
+    /// Time after which the cluster replaces the replicas of an unreachable node.
     #[arg(long, value_parser = flags::duration, default_value = "300s")]
     pub dead_after: Duration,
-    /// Requests a second above which a range is split, if they come from clients of several nodes and a split halves them. 0: never.
+    /// Requests per second above which a range splits, if they come through several nodes and a split would halve them. 0 disables this.
     #[arg(long, default_value_t = SPLIT_REQUESTS)]
     pub range_max_requests: u64,
 }
@@ -46,8 +46,8 @@ pub struct ClusterFlags {
 /// Flags about upgrades, of every node.
 #[derive(Clone, Debug, clap::Args)]
 pub struct UpgradeFlags {
-    /// How long all nodes must have run a newer release before the cluster uses what is new in it. From then on no node can go back to the old one.
-    /// `meridian upgrade finish` does not wait.
+    /// Time that all nodes must have run a newer release before the cluster finishes the upgrade. After that, no node can be downgraded.
+    /// `meridian upgrade finish` skips the wait.
     #[arg(long, value_parser = flags::duration, default_value = "1h")]
     pub finish_upgrade_after: Duration,
 }

@@ -2,6 +2,7 @@
 //!
 //! Each room has its flags, what they lead to, and its figures:
 //! ```text
+//!   options    all flags of the two commands
 //!   store      data, caches, the space on the disk
 //!   memory     the budget and its parts
 //!   time       the clock
@@ -25,6 +26,7 @@ mod greeting;
 mod huge_pages;
 mod memory;
 mod metrics;
+pub(crate) mod options;
 mod pages;
 pub(crate) mod partition;
 pub(crate) mod retention;
@@ -52,13 +54,13 @@ pub use self::clients::ClientFlags;
 pub use self::cluster::{ClusterFlags, UpgradeFlags};
 use self::memory::MemoryPlan;
 pub use self::memory::resident_bytes;
+use self::options::{NodeOptions, PeerOptions};
 use self::pages::Administrators;
 use self::security::Security;
 pub use self::security::{SecurityFlags, tls_paths};
 use self::status::Status;
 pub use self::store::StoreFlags;
 pub use self::time::ClockFlags;
-use crate::backup::flags::BackupFlags;
 use crate::backup::service::BackupService;
 use crate::http::{self, Open};
 use crate::limits::FileBudget;
@@ -73,33 +75,33 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// Flags of every node.
 #[derive(Clone, Debug, clap::Args)]
 pub struct NodeFlags {
-    /// HTTP address.
-    #[arg(long, default_value = "127.0.0.1:8080")]
+    /// Address for HTTP: the console, health checks and metrics.
+    #[arg(long, default_value = "127.0.0.1:8080", help_heading = "Addresses")]
     pub http: String,
-    /// Where the node stands, for instance region=eu-west,zone=b.
-    #[arg(long, value_parser = flags::locality, default_value = "")]
+    /// Location of the node, for example region=eu-west,zone=b.
+    #[arg(long, value_parser = flags::locality, default_value = "", help_heading = "Cluster")]
     pub locality: Locality,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Storage")]
     pub store: StoreFlags,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "SQL clients")]
     pub clients: ClientFlags,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Tracing")]
     pub traces: crate::otlp::TraceFlags,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Security")]
     pub security: SecurityFlags,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Cluster")]
     pub upgrade: UpgradeFlags,
     #[cfg(debug_assertions)]
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Clock")]
     pub skew: time::SkewFlags,
 }
 
 /// Flags of a node that has peers.
 #[derive(Clone, Debug, clap::Args)]
 pub struct MemberFlags {
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Cluster")]
     pub cluster: ClusterFlags,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Clock")]
     pub clock: ClockFlags,
 }
 
@@ -114,22 +116,17 @@ pub struct ServeOptions {
 
 /// Runs a node until it is told to stop.
 pub async fn run(options: ServeOptions) -> Result<()> {
-    run_with(options, AddedFlags::default()).await
+    run_with(options.node.into(), options.member.map(PeerOptions::from)).await
 }
 
-/// The flags that the released [`ServeOptions`] has no fields for.
-#[derive(Debug, Default)]
-pub(crate) struct AddedFlags {
-    pub backups: BackupFlags,
-    pub encryption: crate::encryption::EncryptionFlags,
-    pub partition_file: Option<std::path::PathBuf>,
-}
-
-/// Like [`run`], with more flags.
-pub(crate) async fn run_with(options: ServeOptions, added: AddedFlags) -> Result<()> {
+/// Like [`run`], with all flags. `peers` is `None` for a single node.
+pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> Result<()> {
+    let NodeOptions { flags, encryption, backups } = node;
+    let (member, partition_file) = peers.map_or((None, None), |peers| (Some(peers.flags), peers.partition_file));
+    let options = ServeOptions { node: flags, member };
     let flags = &options.node;
     security::check(&flags.security)?;
-    let backups = added.backups.checked()?;
+    let backups = backups.checked()?;
     crate::permissions::create_files_for_owner_only();
     // From here on it ends nobody.
     let hangup = signal(SignalKind::hangup())?;
@@ -146,15 +143,15 @@ pub(crate) async fn run_with(options: ServeOptions, added: AddedFlags) -> Result
     let has_peers = options.member.as_ref().is_some_and(|member| !member.cluster.others().is_empty());
     let memory = MemoryPlan::apply(&flags.store)?;
     let keys_hangup = signal(SignalKind::hangup())?;
-    let keys = added.encryption.load().await?;
+    let keys = encryption.load().await?;
     let engine = store::open(&flags.store, &memory, &keys, files.store, has_peers)?;
     if keys.current().is_some() {
         meridian_storage::encryption::encrypt_temporary_files();
-        tasks.spawn(added.encryption.follow(keys, keys_hangup));
+        tasks.spawn(encryption.follow(keys, keys_hangup));
     }
     let clock = time::start(source, single, &*engine)?;
     let transport = cluster::open_transport(&options, &clock, &entropy, &tasks).await?;
-    if let Some(file) = added.partition_file {
+    if let Some(file) = partition_file {
         tasks.spawn(partition::follow(file, transport.clone()));
     }
     let sql = TcpListener::bind(&flags.clients.listen).await.with_context(|| format!("listening for SQL on {}", flags.clients.listen))?;

@@ -11,16 +11,10 @@ use meridian_replication::api::NodeId;
 use meridian_replication::transport::Transport;
 use meridian_replication::transport::grpc::GrpcTransport;
 
-/// The id and the long name of the flag.
+/// The long name of the flag.
 pub(crate) const FLAG: &str = "partition-file";
 /// How often a node reads the file.
 pub(crate) const POLL: Duration = Duration::from_millis(200);
-
-/// This flag is no field of [`super::MemberFlags`], because a new field would break programs that construct that struct.
-pub(crate) fn flag() -> clap::Arg {
-    let help = "File by which `meridian cluster partition` cuts this node off from others: for trials on one machine";
-    clap::Arg::new(FLAG).long(FLAG).value_name("FILE").value_parser(clap::value_parser!(PathBuf)).help(help)
-}
 
 /// The nodes on other lines than `node`. None if it is on no line.
 fn cut_off(text: &str, node: NodeId) -> BTreeSet<NodeId> {

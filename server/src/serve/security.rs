@@ -25,30 +25,30 @@ const ADVISE_EVERY: Duration = Duration::from_secs(86_400);
 /// Flags about security.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SecurityFlags {
-    /// No TLS and no passwords: everybody who reaches the ports can read and change all data.
+    /// Disables TLS and passwords. Anyone who can reach the ports can read and change all data.
     #[arg(long)]
     pub insecure: bool,
-    /// Directory with ca.crt, node.crt and node.key. `meridian cert` makes them.
+    /// Directory with ca.crt, node.crt and node.key, as created by `meridian cert`.
     #[arg(long)]
     pub certs_dir: Option<PathBuf>,
-    /// File whose first line becomes root's password, if root has none yet. Later it is changed with ALTER ROLE.
+    /// File whose first line becomes the password of root, if root has none yet. Use ALTER ROLE to change it later.
     #[arg(long, env = "MERIDIAN_ROOT_PASSWORD_FILE")]
     pub root_password_file: Option<PathBuf>,
-    /// Rules in the form of PostgreSQL's pg_hba.conf: who may log in from where, and by which method. Without it: TLS, and a password or a certificate of `meridian cert
-    /// create-client`. Read again on SIGHUP.
+    /// Client authentication rules, in the format of PostgreSQL's pg_hba.conf. By default clients need TLS, and a password or a certificate
+    /// from `meridian cert create-client`. Reloaded on SIGHUP.
     #[arg(long)]
     pub hba_file: Option<PathBuf>,
-    /// Maps of names in certificates and tokens to users, in the form of pg_ident.conf. Read again on SIGHUP.
+    /// Maps from names in certificates and tokens to users, in the format of pg_ident.conf. Reloaded on SIGHUP.
     #[arg(long, requires = "hba_file")]
     pub ident_file: Option<PathBuf>,
-    /// File for a line of JSON about each login and each change of roles, rights and schemas; `stderr`: among the node's own lines. Reopened on SIGHUP. Audited operations
-    /// block while the log is unwritable.
+    /// File that gets a JSON line for each login and each change to roles, privileges and schemas. `stderr` writes them to the node's log.
+    /// Reopened on SIGHUP. Audited operations block while the log is unwritable.
     #[arg(long, value_name = "FILE")]
     pub audit_log: Option<Target>,
-    /// Asks for a login for health and metrics too, not only for pages that show data.
+    /// Requires a login for health checks and metrics too, not only for pages that show data.
     #[arg(long)]
     pub http_login: bool,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Token login")]
     pub jwt: JwtFlags,
 }
 

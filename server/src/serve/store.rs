@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use meridian_clock::thresholds;
 use anyhow::{Context, Result, bail};
 use meridian_replication::registry::SET_ASIDE_META_KEY;
 use meridian_storage::encryption::Keyring;
@@ -34,38 +35,38 @@ const IN_USE_PATIENCE: Duration = Duration::from_secs(5);
 /// Flags about data.
 #[derive(Clone, Debug, clap::Args)]
 pub struct StoreFlags {
-    /// Directory with the node's data. It is made if it is not there.
+    /// Directory for the node's data. It is created if it does not exist.
     #[arg(long)]
     pub data_dir: PathBuf,
-    /// Directory below which COPY reads and writes files, for superusers and members of pg_read_server_files and pg_write_server_files. Without it
-    /// COPY touches no file of the server.
+    /// Directory in which COPY may read and write server files, for superusers and members of pg_read_server_files and
+    /// pg_write_server_files. By default COPY cannot use server files.
     #[arg(long, value_parser = flags::directory)]
     pub copy_dir: Option<PathBuf>,
-    /// Memory of the node, in MiB, the cache included. Near it statements spill, then wait, then fail with 53200. By default four fifths of the
-    /// machine's memory, or of the cgroup's limit if that is lower.
-    #[arg(long)]
+    /// Memory limit of the node in MiB, including the cache. Near the limit, statements spill to disk, then wait, then fail with 53200. The
+    /// default is 80% of the machine's memory, or of the cgroup's limit if that is lower.
+    #[arg(long, help_heading = "Memory")]
     pub memory_mib: Option<usize>,
-    /// Size of the cache, in MiB. A quarter is for blocks of the store. Rows that are read again take up to five eighths, and columns of tables
-    /// that are aggregated take the rest. `auto`: a third of --memory-mib.
-    #[arg(long, value_parser = memory::parse_cache_mib, default_value = "auto")]
+    /// Cache size in MiB. Storage blocks get a quarter, frequently read rows up to five eighths, and columns for aggregation the rest.
+    /// `auto` is a third of --memory-mib.
+    #[arg(long, value_parser = memory::parse_cache_mib, default_value = "auto", help_heading = "Memory")]
     pub cache_mib: usize,
-    /// Runs without these caches of rows: rows, runs, dead, columns. That is slower, and shows what each of them is worth for a workload.
-    #[arg(long, value_delimiter = ',', value_name = "CACHES")]
+    /// Disables these caches, comma-separated: rows, runs, dead, columns. Use it to measure how much each one helps a workload.
+    #[arg(long, value_delimiter = ',', value_name = "CACHES", help_heading = "Memory")]
     pub without_cache: Vec<meridian_txn::CacheKind>,
-    /// Free space on the disk, in MiB, below which writes are refused.
+    /// Free disk space in MiB below which the node refuses writes.
     #[arg(long, default_value_t = 256)]
     pub min_free_mib: u64,
-    /// How long old versions of rows are kept. Must be the same on all nodes.
+    /// How long old row versions are kept. Must be the same on all nodes.
     #[arg(long, value_parser = flags::duration, default_value = "4h")]
     pub gc_ttl: Duration,
-    /// Maximum age of a snapshot that may hold back garbage collection. Older transactions fail with 55000. If it is not larger than --gc-ttl, open
-    /// transactions hold nothing back.
+    /// Maximum age of a snapshot that may delay garbage collection. Older transactions fail with 55000. If it does not exceed --gc-ttl,
+    /// open transactions never delay garbage collection.
     #[arg(long, value_parser = flags::duration, default_value = "24h")]
     pub snapshot_age_max: Duration,
-    /// Size at which a range splits, in MiB.
+    /// Size in MiB at which a range splits.
     #[arg(long, default_value_t = 512)]
     pub range_max_mib: u64,
-    /// Neighbouring ranges that are small, and have been asked for little for this long, become one; 0: none do.
+    /// Time after which small adjacent ranges with little traffic merge. 0 disables merging.
     #[arg(long, value_parser = flags::duration, default_value = "10m")]
     pub range_merge_after: Duration,
 }
@@ -198,7 +199,8 @@ pub(super) fn txn_config(flags: &StoreFlags, memory: &MemoryPlan, collected_belo
         snapshot_age_max: flags.snapshot_age_max,
         collected_below,
         gc_period,
-        proposal_bytes_max: proposal_bytes_of_tests().unwrap_or(defaults.proposal_bytes_max),
+        proposal_bytes_max: proposal_bytes_of_tests().unwrap_or(defaults.proposal_bytes_max.min(thresholds::PROPOSAL_BYTES_CAP.get())),
+        column_block_rows: defaults.column_block_rows.min(thresholds::COLUMN_BLOCK_ROWS_CAP.get()),
         scan_tasks,
         row_cache_bytes: memory.cache / 8 * 5,
         column_cache_bytes: memory.cache / 8,

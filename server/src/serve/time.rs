@@ -31,10 +31,10 @@ const FAR: Duration = Duration::from_secs(60);
 /// Flags about time, of a node that has peers.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ClockFlags {
-    /// Maximum error of this host's clock, for instance 5ms. Without it the kernel's own bound counts, which chrony keeps.
+    /// Maximum error of this host's clock, for example 5ms. By default the node uses the kernel's error bound, which chrony maintains.
     #[arg(long, value_parser = flags::duration)]
     pub clock_bound: Option<Duration>,
-    /// All nodes run on this host and share its clock.
+    /// Declares that all nodes run on this host and share its clock.
     #[arg(long, conflicts_with = "clock_bound")]
     pub shared_host_clock: bool,
 }
@@ -43,7 +43,7 @@ pub struct ClockFlags {
 #[cfg(debug_assertions)]
 #[derive(Clone, Debug, clap::Args)]
 pub struct SkewFlags {
-    /// Sets the clock off, for instance by -3ms: for tests, in a cluster at most by the bound.
+    /// Offsets the clock for tests, for example by -3ms. In a cluster, the offset must be within the clock bound.
     #[arg(long, value_parser = flags::skew, default_value = "0ms", allow_hyphen_values = true)]
     pub clock_skew: i64,
 }

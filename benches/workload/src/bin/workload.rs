@@ -3,9 +3,9 @@
 use clap::Parser;
 use meridian_workload::command::{WorkloadCommand, run};
 
-/// Standard workloads over the PostgreSQL wire.
+/// Runs standard benchmark workloads against any PostgreSQL-compatible server.
 #[derive(Parser)]
-#[command(name = "workload", version)]
+#[command(name = "workload", version, max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
     command: WorkloadCommand,

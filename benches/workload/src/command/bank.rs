@@ -9,34 +9,34 @@ use crate::bank;
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum BankCommand {
-    /// Makes the accounts. What is there already is left.
+    /// Creates the accounts. Existing rows are kept.
     Init {
         #[command(flatten)]
         target: Target,
-        /// Loading sessions.
+        /// Number of connections for loading.
         #[arg(long, default_value_t = 4)]
         connections: usize,
-        /// Accounts.
+        /// Number of accounts.
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(2..=1_000_000_000))]
         accounts: u64,
     },
-    /// Runs transfers and audits and prints the figures. An audit that finds another total counts as an error.
+    /// Runs transfers and audits, and prints the results. An audit that finds a wrong total counts as an error.
     Run {
         #[command(flatten)]
         target: Target,
-        /// Sessions.
+        /// Number of connections.
         #[arg(long, default_value_t = 16)]
         connections: usize,
         #[command(flatten)]
         measurement: Measurement,
-        /// Audits of a hundred transactions.
+        /// Percentage of transactions that are audits.
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
         audit_percent: u32,
-        /// Reads lock the rows: no level of isolation loses money then.
+        /// Locks rows when reading them, so that no isolation level loses money.
         #[arg(long)]
         lock: bool,
     },
-    /// Whether all the money is there; while a run goes on, too.
+    /// Checks that the total balance is unchanged. It also works during a run.
     Check {
         #[command(flatten)]
         target: Target,

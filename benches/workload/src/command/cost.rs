@@ -13,39 +13,39 @@ use crate::frame::gateway::Gateway;
 /// What to do about the cost of strictness.
 #[derive(Debug, Subcommand)]
 pub enum CostCommand {
-    /// Measures one fresh cluster.
+    /// Measures one new cluster.
     Measure {
-        /// A node; node 1 first, then the others in their order.
+        /// Connection URL of a node. Repeat it for each node, in order from node 1.
         #[arg(long = "url", required = true)]
         urls: Vec<Gateway>,
-        /// The HTTP address (host:port) of each node, in the same order.
+        /// HTTP address (host:port) of each node, in the same order.
         #[arg(long = "http", required = true)]
         https: Vec<String>,
-        /// What this arrangement of replicas is called.
+        /// Name of this replica placement in the report.
         #[arg(long)]
         topology: String,
-        /// The bound on the clock's error that the nodes were started with, in milliseconds.
+        /// Clock error bound that the nodes were started with, in milliseconds.
         #[arg(long)]
         epsilon: f64,
-        /// The round trip to the nearest other replica, in milliseconds, if it is known.
+        /// Round-trip time to the nearest other replica in milliseconds, if known.
         #[arg(long)]
         round_trip: Option<f64>,
-        /// How long to measure.
+        /// Measurement time.
         #[arg(long, default_value = "40s", value_parser = duration)]
         duration: Duration,
-        /// Samples of each operation at most.
+        /// Maximum number of samples per operation.
         #[arg(long, default_value_t = 400)]
         samples: u64,
-        /// Where to write the figures.
+        /// Output file for the results, in JSON.
         #[arg(long)]
         json: PathBuf,
     },
-    /// Prints the tables of the figures of several clusters.
+    /// Prints tables that compare the results of several clusters.
     Report {
-        /// Figures that `measure --json` wrote.
+        /// Result files from `measure --json`.
         #[arg(required = true)]
         json: Vec<PathBuf>,
-        /// Where to draw the plot.
+        /// Output file for the plot.
         #[arg(long)]
         svg: PathBuf,
     },

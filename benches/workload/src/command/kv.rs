@@ -10,45 +10,45 @@ use crate::kv;
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum KvCommand {
-    /// Loads the keys. What is there already is left.
+    /// Loads the keys. Existing rows are kept.
     Init {
         #[command(flatten)]
         target: Target,
-        /// Loading sessions.
+        /// Number of connections for loading.
         #[arg(long, default_value_t = 4)]
         connections: usize,
-        /// Keys.
+        /// Number of keys.
         #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
         keys: u64,
-        /// Size of a value.
+        /// Size of each value, in bytes.
         #[arg(long, default_value_t = 100, value_parser = value_bytes)]
         value_bytes: usize,
-        /// The values are a function of this.
+        /// Random seed for the values.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Runs reads and writes and prints the figures.
+    /// Runs reads and writes, and prints the results.
     Run {
         #[command(flatten)]
         target: Target,
-        /// Sessions.
+        /// Number of connections.
         #[arg(long, default_value_t = 16)]
         connections: usize,
         #[command(flatten)]
         measurement: Measurement,
-        /// Keys that are used: what was loaded, or the first of it.
+        /// Number of keys to use, up to the number loaded.
         #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
         keys: u64,
-        /// Reads of a hundred transactions.
+        /// Percentage of transactions that are reads.
         #[arg(long, default_value_t = 95, value_parser = clap::value_parser!(u32).range(0..=100))]
         read_percent: u32,
-        /// How keys are chosen.
+        /// Distribution of the keys.
         #[arg(long, value_enum, default_value_t = Distribution::Uniform)]
         distribution: Distribution,
-        /// Size of what is written.
+        /// Size of each written value, in bytes.
         #[arg(long, default_value_t = 100, value_parser = value_bytes)]
         value_bytes: usize,
-        /// Keys of a transaction.
+        /// Number of keys per transaction.
         #[arg(long, default_value_t = 1)]
         batch: usize,
     },

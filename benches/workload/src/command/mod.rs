@@ -32,31 +32,31 @@ pub enum WorkloadCommand {
     /// A workload derived from TPC-C (revision 5.11); not audited, not comparable with published results.
     #[command(subcommand)]
     Tpcc(tpcc::TpccCommand),
-    /// Transfers between accounts, and audits: the total is constant.
+    /// Transfers between bank accounts, with audits of the constant total.
     #[command(subcommand)]
     Bank(bank::BankCommand),
-    /// Reads and writes of keys.
+    /// Key-value reads and writes.
     #[command(subcommand)]
     Kv(kv::KvCommand),
-    /// The six core workloads of YCSB.
+    /// The YCSB core workloads, A to F.
     #[command(subcommand)]
     Ycsb(ycsb::YcsbCommand),
     /// The tables and the 22 queries of TPC-H.
     #[command(subcommand)]
     Tpch(tpch::TpchCommand),
-    /// What commit wait, validation and the reply rule of Meridian cost, by the bound on the clock's error.
+    /// Measures the latency that strict serializability adds in Meridian, for a given clock error bound.
     #[command(subcommand)]
     Cost(cost::CostCommand),
-    /// Makes one HTML page of the figures of one or several runs, of any workload.
+    /// Creates an HTML report from one or more runs of any workload.
     Report(Report),
-    /// Renders what scripts/bench-compare measured.
+    /// Formats the measurements of scripts/bench-compare.
     Compare {
-        /// The measurements, one JSON object a line.
+        /// File with the measurements, one JSON object per line.
         measurements: PathBuf,
-        /// The table; it is printed, too.
+        /// Output file for the table, which is also printed.
         #[arg(long)]
         markdown: Option<PathBuf>,
-        /// The ratios as bars.
+        /// Output file for a bar chart of the ratios.
         #[arg(long)]
         svg: Option<PathBuf>,
     },
@@ -65,11 +65,12 @@ pub enum WorkloadCommand {
 /// Where to work.
 #[derive(Debug, Args)]
 pub struct Target {
-    /// A gateway; may be repeated: sessions are dealt to them, and one whose gateway is lost goes on at the next. TLS as libpq has it: sslmode,
-    /// sslrootcert, sslcert, sslkey. Without it, libpq's variables (PGHOST, PGPORT, PGDATABASE, …) apply, and then postgresql://root@127.0.0.1:26257/defaultdb.
+    /// Connection URL; may be repeated. Connections are spread over the URLs, and fail over to the next one. Supports libpq's sslmode,
+    /// sslrootcert, sslcert and sslkey. The default comes from libpq's environment variables (PGHOST, PGPORT, PGDATABASE, …), then
+    /// postgresql://root@127.0.0.1:26257/defaultdb.
     #[arg(long = "url")]
     urls: Vec<Gateway>,
-    /// The level of isolation of all transactions: read-committed, repeatable-read or serializable. The server's own if it is not given.
+    /// Isolation level: read-committed, repeatable-read or serializable. The default is the server's.
     #[arg(long, visible_alias = "isolation-level", value_name = "LEVEL")]
     isolation: Option<Isolation>,
 }
@@ -91,25 +92,25 @@ impl Target {
 /// How long to run, and where the figures go.
 #[derive(Debug, Args)]
 pub struct Measurement {
-    /// What is measured; an interrupt (SIGINT) ends it earlier.
+    /// Measurement time. SIGINT ends the run early.
     #[arg(long, default_value = "60s", value_parser = duration)]
     duration: Duration,
-    /// What comes before. By default 10s; 60s where users type and think.
+    /// Warm-up time. The default is 10s, or 60s with keying and think times.
     #[arg(long, value_parser = duration)]
     ramp: Option<Duration>,
-    /// Where to write the figures.
+    /// Output file for the results, in JSON.
     #[arg(long)]
     json: Option<PathBuf>,
-    /// Where to write the table of the figures for spreadsheets.
+    /// Output file for the results, in CSV.
     #[arg(long)]
     csv: Option<PathBuf>,
-    /// Where Prometheus can read the figures while it runs (/metrics): a port of 127.0.0.1, or an address and a port.
+    /// Serves Prometheus metrics at /metrics during the run: a port on 127.0.0.1, or an address and a port.
     #[arg(long, visible_alias = "prometheus-port", value_name = "PORT|ADDRESS:PORT")]
     prometheus: Option<PageAddress>,
-    /// What the sessions do is a function of this.
+    /// Random seed for the operations.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// A server on this machine whose CPU and disk are watched, with all its processes: NAME=PID; may be repeated.
+    /// Records the CPU and disk use of a local server and its child processes; may be repeated.
     #[arg(long = "server", value_name = "NAME=PID")]
     servers: Vec<Watched>,
 }
@@ -117,10 +118,10 @@ pub struct Measurement {
 /// A page to make.
 #[derive(Debug, Args)]
 pub struct Report {
-    /// Figures that `run --json` wrote.
+    /// Result files from `run --json`.
     #[arg(required = true)]
     json: Vec<PathBuf>,
-    /// The page.
+    /// Output file for the report.
     #[arg(long, default_value = "report.html")]
     out: PathBuf,
 }

@@ -22,27 +22,29 @@ use crate::tpcc::{self, spread};
 /// What to do. Figures are derived from TPC-C, not audited, not comparable with published results.
 #[derive(Debug, Subcommand)]
 pub enum TpccCommand {
-    /// Makes the tables and loads them. What is there already is left: a load that was broken off goes on.
+    /// Creates and loads the tables. Existing rows are kept, so an interrupted load resumes.
     #[command(visible_alias = "prepare")]
     Init {
         #[command(flatten)]
         target: Target,
-        /// Warehouses.
+        /// Number of warehouses.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i32).range(1..))]
         warehouses: i32,
         #[command(flatten)]
         loading: Loading,
-        /// Splits the tables before they are loaded, the large ones by warehouse (Meridian, CockroachDB).
+        /// Splits the tables before loading, the large ones by warehouse (Meridian, CockroachDB).
         #[arg(long)]
         split: bool,
-        /// Stores each warehouse in the region of its gateway, and the items in all: give a --url in each region (Meridian, CockroachDB).
+        /// Stores each warehouse in the region of its gateway node, and the items in all regions. Give one --url per region (Meridian,
+        /// CockroachDB).
         #[arg(long)]
         by_region: bool,
-        /// Waits until the ranges are spread over the nodes, and says how; asks the server to spread them if it can be asked.
+        /// Waits until the ranges are spread over the nodes, and prints their distribution. Asks the server to spread them if it supports
+        /// that.
         #[arg(long)]
         scatter: bool,
     },
-    /// Runs the mix and prints the figures: derived from TPC-C, not audited, not comparable with published results.
+    /// Runs the transaction mix and prints the results: derived from TPC-C, not audited, not comparable with published results.
     Run {
         #[command(flatten)]
         target: Target,
@@ -50,63 +52,64 @@ pub enum TpccCommand {
         load: Box<Terminals>,
         #[command(flatten)]
         measurement: Box<Measurement>,
-        /// Where to write the result of each delivery, one JSON object a line.
+        /// Output file for the result of each delivery, one JSON object per line.
         #[arg(long)]
         delivery_log: Option<PathBuf>,
-        /// Of tables that `init --by-region` made, with the same --url: tells New-Orders that stay in their region from the others, by gateway.
+        /// Reports local and cross-region New-Order transactions separately for each gateway node. Needs tables from `init --by-region`,
+        /// and the same --url flags.
         #[arg(long)]
         by_region: bool,
     },
-    /// Asks the twelve consistency conditions; while a run goes on, too.
+    /// Checks the twelve consistency conditions. It also works during a run.
     Check {
         #[command(flatten)]
         target: Target,
-        /// For large data: two warehouses chosen at random, and not the three conditions that read all of HISTORY.
+        /// For large data sets: checks two random warehouses, and skips the three conditions that read all of HISTORY.
         #[arg(long)]
         quick: bool,
-        /// As --quick, of these warehouses, comma-separated.
+        /// Like --quick, but checks these warehouses, comma-separated.
         #[arg(long = "warehouse", value_delimiter = ',', conflicts_with = "quick")]
         these: Vec<i32>,
     },
-    /// Brings back the population that was loaded, so that the next run begins like the last one.
+    /// Restores the initial data, so that runs are comparable.
     Reset {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         loading: Loading,
     },
-    /// Drops the workload's own tables and procedures. Other tables with their names stay.
+    /// Drops the tables and procedures that the workload created. Other tables with the same names are kept.
     #[command(visible_alias = "cleanup")]
     Drop {
         #[command(flatten)]
         target: Target,
     },
-    /// Makes one figure of those of several load generators that ran at the same time, each with terminals at warehouses of its own.
+    /// Merges the results of load generators that ran at the same time on separate warehouses.
     Merge {
-        /// Figures that `run --json` wrote.
+        /// Result files from `run --json`.
         #[arg(required = true)]
         figures: Vec<PathBuf>,
-        /// Where to write the figures.
+        /// Output file for the results, in JSON.
         #[arg(long)]
         json: Option<PathBuf>,
-        /// Where to write the table of the figures for spreadsheets.
+        /// Output file for the results, in CSV.
         #[arg(long)]
         csv: Option<PathBuf>,
     },
-    /// Makes one HTML page of the figures of one or several runs.
+    /// Creates an HTML report from one or more runs.
     Report(Report),
 }
 
 /// How tables are loaded.
 #[derive(Debug, Args)]
 pub struct Loading {
-    /// Loading sessions.
+    /// Number of connections for loading.
     #[arg(long, default_value_t = 4)]
     connections: usize,
-    /// The population is a function of this.
+    /// Random seed for the data.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Makes the ten foreign keys of the schema, after the loading.
+    /// Creates the schema's ten foreign keys after loading.
     #[arg(long, visible_alias = "fks")]
     foreign_keys: bool,
 }
@@ -120,32 +123,32 @@ impl Loading {
 /// Who sends what.
 #[derive(Debug, Args)]
 pub struct Terminals {
-    /// Warehouses of the data set.
+    /// Number of warehouses in the data set.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i32).range(1..))]
     warehouses: i32,
-    /// The first warehouse with terminals, when several load generators share one data set.
+    /// First warehouse to use, when several load generators share one data set.
     #[arg(long, visible_alias = "start-warehouse-id", default_value_t = 1)]
     first_warehouse: i32,
-    /// Warehouses with terminals, from the first one on. All if it is not given.
+    /// Number of warehouses to use, starting at --first-warehouse. The default is all.
     #[arg(long)]
     active_warehouses: Option<i32>,
-    /// Connections, which terminals and queued deliveries share: by default ten a warehouse. There may be fewer than terminals; whoever waits for one
-    /// is answered later.
+    /// Number of connections, shared by terminals and queued deliveries. The default is ten per warehouse. Waiting for a free connection
+    /// counts as response time.
     #[arg(long, visible_alias = "conns")]
     connections: Option<usize>,
-    /// Terminals: ten a warehouse; without waiting as many as connections, if no other number is given.
+    /// Number of terminals. The default is ten per warehouse, or one per connection with --no-wait.
     #[arg(long, visible_alias = "workers")]
     terminals: Option<usize>,
-    /// Keying and think times, as a factor of those of the specification.
+    /// Factor for the specification's keying and think times.
     #[arg(long, default_value = "1", value_parser = factor, conflicts_with = "no_wait")]
     wait: f64,
-    /// Without keying and think times: --wait 0.
+    /// Disables keying and think times, like --wait 0.
     #[arg(long)]
     no_wait: bool,
-    /// Transactions by kind: NAME=NUMBER, comma-separated, or five numbers.
+    /// Weights of the transaction types: NAME=NUMBER pairs or five numbers, comma-separated.
     #[arg(long, visible_alias = "weight", default_value_t = Mix::STANDARD)]
     mix: Mix,
-    /// Who runs deliveries. By default they are deferred; without waiting synchronous, because nothing would keep a queue short.
+    /// How deliveries run. The default is deferred, or synchronous with --no-wait, where the queue would grow without limit.
     #[arg(long, value_enum)]
     delivery: Option<Mode>,
     /// Runs each transaction as one CALL of a PL/pgSQL procedure. The run creates or replaces six routines named tpcc_*.

@@ -12,43 +12,43 @@ use crate::tpch::{self, KINDS};
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum TpchCommand {
-    /// Makes the tables and loads them. What is there already is left.
+    /// Creates and loads the tables. Existing rows are kept.
     Init {
         #[command(flatten)]
         target: Target,
-        /// Loading sessions.
+        /// Number of connections for loading.
         #[arg(long, default_value_t = 4)]
         connections: usize,
-        /// The scale factor: 1 is six million lines, a gigabyte.
+        /// Scale factor. 1 is six million line items, or one gigabyte.
         #[arg(long, default_value_t = 0.1)]
         scale: f64,
-        /// The population is a function of this.
+        /// Random seed for the data.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Runs the queries, each timed, and prints the figures.
+    /// Runs the queries, and prints the time of each.
     Run {
         #[command(flatten)]
         target: Target,
-        /// Streams that run all queries, side by side.
+        /// Number of concurrent query streams.
         #[arg(long, default_value_t = 1)]
         connections: usize,
-        /// How often each stream runs each query.
+        /// Number of times that each stream runs each query.
         #[arg(long, default_value_t = 1)]
         rounds: usize,
-        /// Only these, by number, comma-separated.
+        /// Runs only these queries: numbers, comma-separated.
         #[arg(long, value_delimiter = ',')]
         queries: Vec<usize>,
-        /// A query that takes longer is ended and counted as failed.
+        /// Time after which a query is cancelled and counted as failed.
         #[arg(long, default_value = "10m", value_parser = duration)]
         timeout: Duration,
-        /// Where to write the figures.
+        /// Output file for the results, in JSON.
         #[arg(long)]
         json: Option<PathBuf>,
-        /// Where to write what was answered, as text.
+        /// Output file for the rows that the queries return, as text.
         #[arg(long)]
         answers: Option<PathBuf>,
-        /// The orders of all streams but the first are functions of this.
+        /// Random seed for the query order of all streams except the first.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },

@@ -9,30 +9,30 @@ use crate::ycsb::{self, Letter};
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum YcsbCommand {
-    /// Loads the records. What is there already is left.
+    /// Loads the records. Existing rows are kept.
     Init {
         #[command(flatten)]
         target: Target,
-        /// Loading sessions.
+        /// Number of connections for loading.
         #[arg(long, default_value_t = 4)]
         connections: usize,
-        /// Records.
+        /// Number of records.
         #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
         records: u64,
-        /// The fields are a function of this.
+        /// Random seed for the field values.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Runs one of the six and prints the figures.
+    /// Runs one YCSB workload, and prints the results.
     Run {
         #[command(flatten)]
         target: Target,
-        /// Sessions.
+        /// Number of connections.
         #[arg(long, default_value_t = 16)]
         connections: usize,
         #[command(flatten)]
         measurement: Measurement,
-        /// Which of the six.
+        /// YCSB workload, A to F.
         #[arg(long, value_enum, ignore_case = true)]
         workload: Letter,
     },

@@ -9,11 +9,11 @@ const THETA: f64 = 0.99;
 /// How keys are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Distribution {
-    /// Each as often as any other.
+    /// All keys are equally likely.
     Uniform,
-    /// Few are asked for very often; which ones is scattered over the key space.
+    /// A few keys, scattered over the key space, get most requests.
     Zipfian,
-    /// As zipfian, and the newest are the popular ones.
+    /// Like zipfian, but the newest keys get most requests.
     Latest,
 }
 

@@ -27,9 +27,9 @@ pub type Delivered = [Option<i32>; DISTRICTS as usize];
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
-    /// A terminal queues them and goes on, as the specification wants (2.7.2).
+    /// The terminal queues the delivery and continues, as the specification requires (2.7.2).
     Deferred,
-    /// The terminal itself, which waits for them, as with most other tools.
+    /// The terminal runs the delivery and waits for it, as in most other tools.
     Synchronous,
 }
 

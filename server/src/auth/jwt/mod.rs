@@ -23,19 +23,19 @@ const LOGIN_TYPES: [&str; 3] = ["jwt", "at+jwt", "jose"];
 /// Flags of login by token.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct JwtFlags {
-    /// Accepts JSON Web Tokens with this `iss` claim: for SQL where a rule of --hba-file names the method `jwt`, and on the HTTP port.
+    /// Accepts JSON Web Tokens with this `iss` claim: on the HTTP port, and for SQL where a rule in --hba-file has the method `jwt`.
     #[arg(long, value_name = "ISSUER", requires_all = ["jwt_audience", "jwt_keys"])]
     pub jwt_issuer: Option<String>,
-    /// A token's `aud` claim must have one of these values, separated by commas.
+    /// Accepted values of the `aud` claim, comma-separated.
     #[arg(long, value_name = "AUDIENCES", value_delimiter = ',', requires = "jwt_issuer")]
     pub jwt_audience: Vec<String>,
     /// The issuer's public keys as a JSON Web Key Set: a file, or an https:// URL.
     #[arg(long, value_name = "FILE_OR_URL", requires = "jwt_issuer")]
     pub jwt_keys: Option<String>,
-    /// The claim that names the role, or a list of roles. Without it: `sub`.
+    /// Claim that holds the role, or a list of roles. The default is `sub`.
     #[arg(long, value_name = "CLAIM", requires = "jwt_issuer")]
     pub jwt_claim: Option<String>,
-    /// A map of --ident-file from values of that claim to roles. Without it the value is the role's name.
+    /// Map in --ident-file from values of that claim to roles. By default the value is the role name.
     #[arg(long, value_name = "MAP", requires_all = ["jwt_issuer", "ident_file"])]
     pub jwt_map: Option<String>,
 }

@@ -39,13 +39,13 @@ const ARCHIVE_HOST: usize = 0;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverOptions {
-    /// The --data-dir of a surviving node, which must not run. Repeat it for each survivor.
+    /// Data directory of a surviving node, which must be stopped. Repeat it for each survivor.
     #[arg(long = "data-dir", value_name = "DATA_DIR", required = true)]
     data_dirs: Vec<PathBuf>,
-    /// The target for the new backup: a directory in --backup-dir, or s3://BUCKET/PREFIX. It must hold no backup yet.
+    /// Target for the new backup: a directory in --backup-dir, or s3://BUCKET/PREFIX. It must not contain a backup yet.
     #[arg(long, value_name = "TARGET")]
     to: String,
-    /// The target with the cluster's backups or its archive, for ranges without a survivor.
+    /// Target with the cluster's backups or archive, used for ranges that have no surviving replica.
     #[arg(long, value_name = "TARGET")]
     archive: Option<String>,
     /// Writes the backup. Without this flag the command only reports what would be lost.
