@@ -539,7 +539,7 @@ fn a_temporary_table_does_not_freeze_the_catalog() {
         b.all("truncate t").await;
         at_once(&mut a, "select count(*) from t").await
     };
-    // Without the rule the plan has the truncated storage, which the check of V1 refuses.
+    // Without the rule the plan has the truncated storage, which the check of PS1 refuses.
     needs(Control::CatalogRebase, scenario, "0", "40001");
 }
 

@@ -4,7 +4,7 @@
 //! From then on every writer stores its own ID in each row, behind the last column. Rows without an ID have the ID of the mark, as if that
 //! transaction had rewritten the table.
 //!
-//! **(X1)** Every row version that is committed after the mark has an ID in it, so two committed versions of a row never show the same `xmin`. A
+//! **(XM1)** Every row version that is committed after the mark has an ID in it, so two committed versions of a row never show the same `xmin`. A
 //! mark is valid for one storage only. A rewrite copies rows without their IDs, and the next use marks the table again with a newer ID.
 
 use meridian_storage::Version;

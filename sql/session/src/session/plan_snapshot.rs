@@ -1,6 +1,6 @@
 //! A plan and its snapshot belong together.
 //!
-//! **(V1) No read uses an index or a table's storage that its snapshot does not have.** It would find no rows there.
+//! **(PS1) No read uses an index or a table's storage that its snapshot does not have.** It would find no rows there.
 //!
 //! Most statements plan with the catalog of the snapshot that they read. A function that is not volatile reads its caller's snapshot, so it plans with
 //! the catalog of that snapshot too. Every execution is checked before its first read, whatever has planned it.
@@ -64,7 +64,7 @@ impl Session {
         snapshot.is_none_or(|snapshot| snapshot.at != txn.kv.read_timestamp()) && !controls::off(Control::PlanSnapshot)
     }
 
-    /// V1. Fails with a conflict, so that the statement runs again with a new snapshot where that is possible.
+    /// PS1. Fails with a conflict, so that the statement runs again with a new snapshot where that is possible.
     pub(super) async fn check_snapshot(&mut self, plan: &Plan) -> Result<()> {
         let at = self.transaction().kv.read_timestamp();
         let then = match self.db.catalog.cached_at(at) {

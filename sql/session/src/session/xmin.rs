@@ -1,6 +1,6 @@
 //! Makes a table record `xmin` when a statement first names it (`catalog::xmin`).
 //!
-//! The mark is a schema change under a `SHARE` lock, which waits for the table's open writers (X1). It commits in a transaction of its own, so that it
+//! The mark is a schema change under a `SHARE` lock, which waits for the table's open writers (XM1). It commits in a transaction of its own, so that it
 //! outlives a reader's rollback. A transaction that may have written the table cannot wait for itself: it marks the table as a schema change of its
 //! own. The rows that it wrote before get the mark's `xmin` at its commit, and after a rollback a later mark gives all rows another one. So an optimistic
 //! lock can fail without need, but never misses a change.

@@ -95,7 +95,7 @@ impl ExecContext<'_> {
         Ok(())
     }
 
-    /// L2: keeps the references of a row that was read under its lock.
+    /// LV2: keeps the references of a row that was read under its lock.
     pub(super) fn note_locked(&mut self, key: &Key, row: &[u8]) -> Result<()> {
         let locked = &mut self.state.written.large.locked;
         if has_references(row) && !self.state.only_reads {
@@ -107,7 +107,7 @@ impl ExecContext<'_> {
         Ok(())
     }
 
-    /// L1.
+    /// LV1.
     async fn read_values(&mut self, stored: &[Stored], is_locked: bool) -> Result<Vec<Vec<u8>>> {
         let mut values = Vec::with_capacity(stored.len());
         for (value, mut found) in stored.iter().zip(chunks::read(stored, None, self.txn, &self.cancel).await?) {

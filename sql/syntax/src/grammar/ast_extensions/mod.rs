@@ -5,10 +5,10 @@
 //!
 //! Invariants, each tested in `tests.rs`:
 //!
-//! * **X1** `of` returns the node that was stored.
-//! * **X2** SQL text cannot forge a node: the grammar creates a carrier only from a typed node, and no identifier is read as a carrier's tag.
-//! * **X3** sqlparser's visitors reach every subexpression of a node.
-//! * **X4** The text that a carrier prints is a stored format, because the catalog keeps views and expressions as printed text.
+//! * **AX1** `of` returns the node that was stored.
+//! * **AX2** SQL text cannot forge a node: the grammar creates a carrier only from a typed node, and no identifier is read as a carrier's tag.
+//! * **AX3** sqlparser's visitors reach every subexpression of a node.
+//! * **AX4** The text that a carrier prints is a stored format, because the catalog keeps views and expressions as printed text.
 //!
 //! A parameter `E` is the type of a subexpression: `Expr` in a node that is being built, `&Expr` in one that is read. Neither direction
 //! copies the subexpression. `Cow` fields serve the same purpose.

@@ -1,4 +1,4 @@
-//! The invariants X1 to X4 of the module.
+//! The invariants AX1 to AX4 of the module.
 
 use std::ops::ControlFlow;
 

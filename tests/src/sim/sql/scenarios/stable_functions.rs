@@ -1,4 +1,4 @@
-//! Statements call a STABLE function while one session indexes and rewrites the function's table. The function finds every row (V1).
+//! Statements call a STABLE function while one session indexes and rewrites the function's table. The function finds every row (PS1).
 
 use std::sync::Arc;
 
