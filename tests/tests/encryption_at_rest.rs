@@ -137,7 +137,7 @@ async fn kills_during_a_conversion_and_during_rotations_lose_nothing() -> Result
     Ok(())
 }
 
-/// A killed node's store with `contents.sql`, under key 1. `scripts/store-fixture` with `ENCRYPTION_KEY` writes such stores.
+/// A killed node's store with `contents.sql`, under key 1. `scripts/store-fixture` writes such stores.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_stored_fixture_needs_its_key_and_survives_damage() -> Result<()> {
     let scratch = Scratch::new("fixture")?;
