@@ -4,7 +4,10 @@
 # From `run`: APP (the installed application), SOURCE (the script's directory), WORK (a scratch directory), SERVER, KEEP and BASE_PORT.
 set -euo pipefail
 shopt -s inherit_errexit
-[ -n "${WORK:-}" ] && [ "$(ip -oneline link show up | wc -l)" = 0 ] || { echo "start this script with tests/applications/run" >&2; exit 2; }
+if [ -z "${WORK:-}" ] || [ "$(ip -oneline link show up | wc -l)" != 0 ]; then
+  echo "start this script with tests/applications/run" >&2
+  exit 2
+fi
 
 # Names the part of the script that follows, for the report of a failure.
 step() { echo "step: $*"; }

@@ -2,7 +2,7 @@
 # Every kind of object (everything.sql) goes through pg_dumpall, pg_dump --create and pg_restore, into a second Meridian and into PostgreSQL 15.
 # SOURCE_URL and COPY_URL name two fresh Meridian clusters and REFERENCE_URL a fresh PostgreSQL, each without a database: postgresql://root@host:port
 set -uo pipefail
-cd "$(dirname "$0")"
+cd "$(dirname "$0")" || exit
 . ../steps.sh
 bin=${PGBIN:-/usr/lib/postgresql/15/bin}
 work=$(mktemp -d)
@@ -48,4 +48,4 @@ views_restore() {
 }
 step 'PostgreSQL restores views that are printed as they are stored' views_restore "$REFERENCE_URL"
 step 'Meridian restores them' views_restore "$COPY_URL"
-exit "$failed"
+finish

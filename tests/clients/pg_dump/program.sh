@@ -3,7 +3,7 @@
 # REFERENCE_URL, if given, is a PostgreSQL 15: a dump from here, loaded there, is dumped there to the same bytes.
 # With BRIEF, only plain dumps are tried: what CI has time for.
 set -uo pipefail
-cd "$(dirname "$0")"
+cd "$(dirname "$0")" || exit
 . ../steps.sh
 bin=${PGBIN:-/usr/lib/postgresql/15/bin}
 server=${DATABASE_URL%/*}
@@ -42,4 +42,4 @@ reference() {
     diff <(plain "$work/dump.sql") <(plain "$work/reference.sql")
 }
 [ -z "${REFERENCE_URL:-}" ] || step 'PostgreSQL loads it and dumps the same text' reference
-exit "$failed"
+finish
