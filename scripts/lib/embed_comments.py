@@ -43,7 +43,8 @@ def embed(texts: list[str]) -> np.ndarray:
         ids, mask = np.array([one.ids for one in encoded]), np.array([one.attention_mask for one in encoded])
         states = model.run(None, {"input_ids": ids, "attention_mask": mask, "token_type_ids": np.zeros_like(ids)})[0]
         vectors[places] = (states * mask[:, :, None]).sum(axis=1)
-    return vectors / np.linalg.norm(vectors, axis=1, keepdims=True)
+    vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
+    return vectors
 
 
 np.save(sys.argv[1], embed(sentences()))

@@ -6,6 +6,7 @@ from typing import Any
 from xmlrpc.client import Fault
 
 from proteus import Model, config
+
 from steps import finish, same, step
 
 config.set_xmlrpc(f"http://admin:only-for-tests@127.0.0.1:{os.environ['PORT_A']}/app/rpc/")

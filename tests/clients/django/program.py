@@ -12,7 +12,8 @@ import tempfile
 import uuid
 from decimal import Decimal
 
-sys.path[:0] = [os.path.dirname(os.path.abspath(__file__)), os.path.dirname(os.path.dirname(os.path.abspath(__file__)))]
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 
 import django
@@ -107,7 +108,7 @@ def _():
     ann = Customer.objects.get(name="Ann")
     pens = list(Article.objects.order_by("title"))
     for month in (1, 2, 3):
-        order = Order.objects.create(customer=ann, placed=datetime.datetime(2024, month, 5, tzinfo=datetime.timezone.utc), took=datetime.timedelta(hours=month))
+        order = Order.objects.create(customer=ann, placed=datetime.datetime(2024, month, 5, tzinfo=datetime.UTC), took=datetime.timedelta(hours=month))
         Line.objects.bulk_create([Line(order=order, article=pen, count=month) for pen in pens[:month]])
     try:
         with transaction.atomic():
