@@ -41,18 +41,20 @@ export class Chart {
       const next = Number(point.time) + SAMPLE_SECONDS;
       return Number(points[i + 1]?.time) > next ? [point, { time: next }] : [point];
     });
-    const columns = ["time", ...this.series.map(({ field }) => field)].map((field) => padded.map((point) => point[field] ?? null));
+    const times = padded.map((point) => Number(point.time));
+    const columns = this.series.map(({ field }) => padded.map((point) => point[field] ?? null));
     this.plot.batch(() => {
-      this.plot.setData(columns, false);
+      this.plot.setData([times, ...columns], false);
       this.plot.setScale("x", { min: Math.min(points[0]?.time ?? now, now - SPAN_SECONDS_MIN), max: now });
     });
-    this.plot.setLegend({ idx: this.plot.cursor.idx ?? null });
+    this.plot.setLegend({ idxs: this.plot.series.map(() => this.plot.cursor.idx ?? null) });
   }
 }
 
 /**
  * @param {Series[]} series
  * @param {(value: number | null) => string} format
+ * @returns {uPlot.Options}
  */
 function options(series, format) {
   const axis = { stroke: cssColor("--muted"), font: "11px system-ui, sans-serif", ticks: { show: false } };
@@ -61,9 +63,9 @@ function options(series, format) {
    * @type {(plot: any, value: number | null, column: number, row: number | null) => string}
    */
   const value = (plot, value, column, row) => format(row == null ? plot.data[column].at(-1) : value);
-  /** @type {(label: (tick: number) => string) => (plot: any, ticks: number[]) => string[]} */
+  /** @type {(label: (tick: number) => string) => (plot: uPlot, ticks: number[]) => string[]} */
   const labels = (label) => (_plot, ticks) => ticks.map(label);
-  /** @type {(plot: any, min: number, max: number | null) => number[]} */
+  /** @type {(plot: uPlot, min: number, max: number | null) => uPlot.Range.MinMax} */
   const fromZero = (_plot, _min, max) => [0, max ? max * 1.15 : 1];
   return {
     width: 300,

@@ -1,6 +1,7 @@
 // Builds and updates elements. Strings always become text nodes: nothing in the console parses HTML.
 
-/** @typedef {Node | string | number | null | undefined | false | Child[]} Child */
+/** @typedef {Node | string | number | null | undefined | false | Children} Child */
+/** @typedef {Child[]} Children */
 /** @typedef {Record<string, string | number | boolean | null | undefined | ((event: any) => unknown)>} Attributes */
 
 const HANDLERS = ["onclick", "onchange", "oninput", "onsubmit"];
