@@ -133,8 +133,8 @@ def create_index(rng: Random, table: Table) -> Step:
         parts[0] = rng.choice(expressions)
     parts = parts[: rng.randint(1, 2)]
     is_unique = table.layout is not Layout.PARTITIONED and rng.random() < 0.2
-    # Meridian refuses a unique key that names a nondeterministic collation which its column lacks (0A000).
-    is_unique &= "label COLLATE ci" not in parts
+    # Meridian refuses a unique key over `citext` under a nondeterministic collation (0A000).
+    is_unique &= table.label_kind != CITEXT or "label COLLATE ci" not in parts
     columns = ", ".join(parts + (["n"] if is_unique else []))
     include = rng.choice(["", "", "", " INCLUDE (n, label)", " INCLUDE (code, qty)"])
     predicate = rng.choice(["", "", "", " WHERE qty > 4", " WHERE code IS NOT NULL"])

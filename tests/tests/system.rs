@@ -10,6 +10,7 @@ mod catalog_queries;
 mod clients;
 mod clocks;
 mod cluster;
+mod combinations;
 mod conflicts;
 mod connections;
 mod console;
